@@ -118,6 +118,8 @@ export const brokerScript: Script = {
     assert(shows(0, "rename", "identity"), "the identity is stored");
     assert(shows(1, "rename", "hosting"), "a replica's notes are stored");
     assert(shows(2, "rename", ".snapshot.tmp"), "retention retires a checkpoint");
+    assert(shows(2, "write", "journal/reserve"), "a segment gets a write buffer");
+    assert(shows(2, "write", "journal/2"), "the journal's second file grows");
     assert(shows(2, "remove", ".segment"), "retention drops a segment");
     return operations;
   },

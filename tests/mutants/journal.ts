@@ -112,8 +112,8 @@ export const journalMutants: readonly Mutant[] = [
   {
     name: "journal-forgets-direct-writes",
     file: "lib/consensus/storage/journaled_disk.ts",
-    find: "    if (!isSmall || this.needsDirectSync) this.lastUnjournaledWrite = this.writes;\n",
-    put: "    if (!isSmall && this.needsDirectSync) this.lastUnjournaledWrite = this.writes;\n",
+    find: "    this.writes += 1;\n    this.lastUnjournaledWrite = this.writes;\n  }\n\n  append",
+    put: "    this.writes += 1;\n  }\n\n  append",
     breaks: "A large write that bypassed the journal is reported as durable after the journal's " +
       "sync.",
     killers: [DISK],

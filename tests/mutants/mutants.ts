@@ -35,12 +35,14 @@ import { storeHttpMutants } from "./store_http.ts";
 import { ticketMutants } from "./tickets.ts";
 import { transactionMutants } from "./transactions.ts";
 import { workerMutants } from "./workers.ts";
+import { writeBufferMutants } from "./write_buffers.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...raftMutants,
   ...storageMutants,
   ...backupMutants,
   ...journalMutants,
+  ...writeBufferMutants,
   ...pacingMutants,
   ...replicaMutants,
   ...followerBatchingMutants,

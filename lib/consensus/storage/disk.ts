@@ -45,6 +45,14 @@ export interface DiskFile {
    * truncated to its previous length, so that no partial record remains.
    */
   writeAt(position: number, bytes: Uint8Array): void;
+  /**
+   * Like `writeAt` at the end of the file, but the bytes may stay in a write buffer of this process
+   * (write_buffers.ts). Reads and syncs cover them as usual. Only journaled segments have this
+   * method.
+   */
+  appendBuffered?(position: number, bytes: Uint8Array): void;
+  /** Writes the buffered bytes to the file, where other processes can read them. */
+  flushBuffer?(): void;
   truncate(size: number): void;
   /** Resolves when all writes made before the call are durable. A failure is `disk_failed`. */
   sync(): Promise<void>;

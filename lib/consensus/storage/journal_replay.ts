@@ -33,7 +33,7 @@ import type { Disk, DiskFile } from "./disk.ts";
 import type { JournaledWrite, Row } from "./journal_batch.ts";
 import { readJournal } from "./journal_reader.ts";
 import type { StoredGroup } from "./groups.ts";
-import { groupDirectory, type SegmentId, segmentPath } from "./layout.ts";
+import { groupDirectory, JOURNAL_RESERVE_FILE, type SegmentId, segmentPath } from "./layout.ts";
 import { unlessCorrupt } from "./corrupt_file.ts";
 import { Reserve } from "./reserve.ts";
 import { readHead } from "./segment.ts";
@@ -82,6 +82,8 @@ export async function replayConcurrently(disk: Disk, owner: ReplayOwner): Promis
 
 /** Writes the journal's data into the segments and returns them. The caller must sync them. */
 function writeBack(disk: Disk, owner: ReplayOwner): ReplayedSegment[] {
+  // This frees the space for the data that was in write buffers when the process ended.
+  disk.remove(JOURNAL_RESERVE_FILE);
   const { cluster, groups } = owner;
   const groupsByNumber = new Map(groups?.map(({ number, group }) => [number, group]));
   const byDirectory = new Map<number, ReplayedSegment | null>();

@@ -1,9 +1,13 @@
 /**
  * This module manages the two journal files, which are written alternately. When one is full, the
  * other is overwritten from its start. One pass over a file is called a lap. Syncing overwritten
- * space is cheaper than syncing a growing file, so the files are extended with zeros in steps, up
- * to their size limit or their share of the disk. After its first lap, a file needs no more
- * allocation.
+ * space is cheaper than syncing a growing file, so the files are filled with zeros in advance, up
+ * to their size limit or their share of the disk.
+ *
+ * A sync waits for all unsynced bytes of its file. The file that grows is therefore the idle one:
+ * in the second half of a lap, it is extended in the background to a multiple of the current file's
+ * size. The journal of a broker with little traffic thus stays small. The current file is extended
+ * only if it is full before the other one can be used.
  *
  * Each batch is synced before the next one is written, so a readable batch proves that all earlier
  * ones were durable.
@@ -17,6 +21,7 @@
  * durable.
  */
 
+import type { Clock } from "../../base/clock.ts";
 import { type Disk, type DiskFile, isDiskFull, tryWrite } from "./disk.ts";
 import { Magic, preamble } from "./file_format.ts";
 import {
@@ -31,8 +36,17 @@ import { JOURNAL_DIRECTORY, journalFile, syncDirectoryChain } from "./layout.ts"
 import type { Start } from "./start_count.ts";
 
 /** The step by which a file is extended with zeros. */
-const STEP_BYTES = 1024 * 1024;
+const STEP_BYTES = 256 * 1024;
 const ZEROS = new Uint8Array(STEP_BYTES);
+/** A file is created only if the disk would allow it to reach this size. */
+const MIN_USEFUL_BYTES = 1024 * 1024;
+/** The idle file grows to this multiple of the current file's size. */
+const GROWTH_FACTOR = 4;
+/**
+ * The end of a lap costs a direct sync of every segment that depends on it. A file that can still
+ * grow is therefore left only if its lap has at least this many bytes for each of them.
+ */
+const MIN_LAP_BYTES_PER_SEGMENT = 2 * PAGE_BYTES;
 /**
  * The fraction of the available space that the journal may use, half of it for each file. The
  * available space is the disk's free space plus the journal's current size.
@@ -44,6 +58,16 @@ interface RingFile {
   readonly seed: number;
   /** The allocated size of the file. */
   size: number;
+}
+
+/** The segments whose data the journal holds. */
+export interface JournalUsers {
+  /** Whether no segment needs the batches of this lap or of earlier laps. */
+  isFree(lap: number): boolean;
+  /** Returns the number of segments that need any batch. */
+  countDependents(): number;
+  /** Called if the disk fails while a file grows in the background. */
+  onFailed(error: unknown): void;
 }
 
 export class JournalRing {
@@ -58,35 +82,94 @@ export class JournalRing {
   private recordedOldest = 1;
   /** The number of the current lap. Its file is the lap number modulo {@link JOURNAL_FILES}. */
   lap = 0;
+  /**
+   * Whether the idle file is being extended. It takes no batches meanwhile, because of two
+   * concurrent syncs of a file only one may report a failure.
+   */
+  private isGrowing = false;
+  /** The last lap in which the disk had no space for the idle file to grow. */
+  private refusedLap = -1;
+  private isClosed = false;
 
   /** `fileBytes` is the maximum size of one file. */
   constructor(
     private readonly disk: Disk,
     private readonly owner: Start,
     private readonly fileBytes: number,
-    /** Whether no segment needs the batches of this lap or of earlier laps. */
-    private readonly isFree: (lap: number) => boolean,
+    private readonly clock: Clock,
+    private readonly users: JournalUsers,
   ) {}
 
   /**
    * Writes a batch and returns the file to sync. Returns null if there is no space, because the
-   * disk is full or the other file is still needed. Throws `disk_failed`.
+   * disk is full or the other file is still needed or growing. Throws `disk_failed`.
    */
   write(parts: readonly JournaledWrite[]): DiskFile | null {
     const size = this.writer.sizeOf(parts);
     // Leave space for the empty batch that `switchFile` may have to write after this one.
     const spare = sizeAfter(parts);
-    const neededBytes = this.isFree(this.lap - 1) ? size : size + spare;
-    return this.ensureCapacity(neededBytes) || this.switchFile(size + spare)
-      ? this.append(parts)
-      : null;
+    const neededBytes = this.isIdleFileFree ? size : size + spare;
+    const hasSpace = this.prefersIdleFile(neededBytes) && this.switchFile(size + spare) ||
+      this.ensureCapacity(neededBytes) || this.switchFile(size + spare);
+    if (!hasSpace) return null;
+    const file = this.append(parts);
+    if (this.shouldGrow()) void this.growIdleFile();
+    return file;
+  }
+
+  private get current(): RingFile | null {
+    return this.files[this.lap % JOURNAL_FILES];
+  }
+
+  private get idleFileBytes(): number {
+    return this.files[(this.lap + 1) % JOURNAL_FILES]?.size ?? 0;
+  }
+
+  private get isIdleFileFree(): boolean {
+    return this.users.isFree(this.lap - 1);
+  }
+
+  /** Whether `size` bytes overflow the current file, and a switch is better than extending it. */
+  private prefersIdleFile(size: number): boolean {
+    const { current, position } = this;
+    return current !== null && position + size > current.size &&
+      this.idleFileBytes >= Math.max(current.size, 2 * size + PAGE_BYTES) &&
+      position >= this.users.countDependents() * MIN_LAP_BYTES_PER_SEGMENT;
+  }
+
+  private shouldGrow(): boolean {
+    const { size } = this.current!;
+    return this.idleFileBytes < Math.min(2 * size, this.fileBytes) &&
+      (this.position >= size / 2 || size === this.fileBytes && this.lap > 0) &&
+      !this.isGrowing && this.refusedLap < this.lap;
+  }
+
+  /** Extends the idle file step by step. Each step is synced, so that no long write builds up. */
+  private async growIdleFile(): Promise<void> {
+    const at = (this.lap + 1) % JOURNAL_FILES;
+    const targetBytes = Math.min(this.current!.size * GROWTH_FACTOR, this.fileBytes);
+    this.isGrowing = true;
+    try {
+      // The caller syncs its batch first.
+      await new Promise<void>((resolve) => this.clock.nextTurn(resolve));
+      if (this.isClosed) return;
+      const entry = this.files[at] ??= this.open(at);
+      while (entry !== null && entry.size < targetBytes && !this.isClosed && this.extend(entry)) {
+        await entry.file.sync();
+      }
+    } catch (thrown) {
+      if (!isDiskFull(thrown)) this.users.onFailed(thrown);
+    } finally {
+      this.isGrowing = false;
+      if (this.idleFileBytes < targetBytes) this.refusedLap = this.lap;
+    }
   }
 
   private append(parts: readonly JournaledWrite[]): DiskFile | null {
     const size = this.writer.sizeOf(parts);
     const { file, seed } = this.files[this.lap % JOURNAL_FILES]!;
     const number = this.number + 1;
-    const oldest = this.isFree(this.lap - 1) ? this.firstOfCurrent : this.firstOfPrevious;
+    const oldest = this.isIdleFileFree ? this.firstOfCurrent : this.firstOfPrevious;
     const { position } = this;
     const batch = this.writer.build({ seed, position }, number, oldest, parts);
     if (!tryWrite(() => file.writeAt(position, batch))) return null;
@@ -98,6 +181,7 @@ export class JournalRing {
   }
 
   close(): void {
+    this.isClosed = true;
     for (const entry of this.files) entry?.file.close();
   }
 
@@ -115,7 +199,7 @@ export class JournalRing {
    * states this.
    */
   private switchFile(size: number): boolean {
-    if (this.position === PAGE_BYTES || !this.isFree(this.lap - 1)) return false;
+    if (this.position === PAGE_BYTES || this.isGrowing || !this.isIdleFileFree) return false;
     if (this.recordedOldest < this.firstOfCurrent) {
       const file = this.append([]);
       if (file === null) return false;
@@ -134,7 +218,7 @@ export class JournalRing {
     let file: DiskFile | null = null;
     try {
       const exists = this.disk.exists(path);
-      const first = Math.min(STEP_BYTES, this.fileBytes);
+      const first = Math.min(MIN_USEFUL_BYTES, this.fileBytes);
       if (!exists && !this.mayGrow(first, first)) return null;
       this.disk.makeDirectory(JOURNAL_DIRECTORY);
       file = this.disk.open(path, exists ? "write" : "create");
@@ -153,7 +237,8 @@ export class JournalRing {
   }
 
   private extend(entry: RingFile): boolean {
-    const size = Math.min(entry.size + STEP_BYTES, this.fileBytes);
+    const steps = Math.floor(entry.size / STEP_BYTES) + 1;
+    const size = Math.min(steps * STEP_BYTES, this.fileBytes);
     if (size <= entry.size || !this.mayGrow(size, size - entry.size)) return false;
     const zeros = ZEROS.subarray(0, size - entry.size);
     if (!tryWrite(() => entry.file.writeAt(entry.size, zeros))) return false;

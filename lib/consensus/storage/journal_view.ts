@@ -25,12 +25,25 @@ export interface JournalInspection {
   readonly segments: ReadonlyMap<string, readonly JournaledWrite[]>;
 }
 
+/** The maximum number of times that a journal with a missing batch is read. */
+const MAX_READS = 3;
+
 /**
  * Reads the journal of the last start. Returns null if it is unreadable, because a process is
  * writing to it or because it is corrupt. Corruption then appears in the segments that need the
  * journal.
  */
 export function inspectJournal(disk: Disk): JournalInspection | null {
+  // A running process may write a batch just behind the reader. Its data may still be in a write
+  // buffer, so without the batch the segment would appear to have a hole.
+  for (let reads = 1;; reads += 1) {
+    let isComplete = true;
+    const inspection = readOnce(disk, () => isComplete = false);
+    if (isComplete || reads === MAX_READS) return inspection;
+  }
+}
+
+function readOnce(disk: Disk, lost: () => void): JournalInspection | null {
   const segments = new Map<string, JournaledWrite[]>();
   let bytes = 0;
   try {
@@ -47,7 +60,7 @@ export function inspectJournal(disk: Disk): JournalInspection | null {
       if (parts === undefined) segments.set(path, [part]);
       else parts.push(part);
     };
-    const batches = readJournal(disk, lastStart(disk, identity), { part, lost: () => {} });
+    const batches = readJournal(disk, lastStart(disk, identity), { part, lost });
     return { batches, bytes, segments };
   } catch (thrown) {
     if (thrown instanceof TrilogError) return null;

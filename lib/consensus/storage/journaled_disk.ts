@@ -1,7 +1,7 @@
 /**
  * This module makes small writes to many segments durable with one sync, by copying them to a
- * journal. The segments are still written immediately, but they are synced later. See "The journal"
- * in DESIGN.md.
+ * journal. The segments themselves are written in larger parts (write_buffers.ts) and are synced
+ * later. See "The journal" in DESIGN.md.
  *
  * The sync requests of one event-loop turn are handled together. If they cover little data per
  * file, one journal batch holds them all. Large writes are not written twice, and their files are
@@ -15,8 +15,9 @@
  * and the start counter numbers these runs.
  */
 
+import { type Clock, sleep } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { type Disk, type DiskFile, isDiskFull } from "./disk.ts";
+import { type Disk, type DiskFile, isDiskFull, tryWrite } from "./disk.ts";
 import { DiskLayer, FileLayer } from "./disk_layer.ts";
 import { GroupCommit } from "./group_commit.ts";
 import { JOURNAL_FILES, type JournaledWrite, PAGE_BYTES } from "./journal_batch.ts";
@@ -24,6 +25,7 @@ import { JournalRing } from "./journal_ring.ts";
 import { groupDirectory, parseSegmentPath, type SegmentPath } from "./layout.ts";
 import { OpenPaths } from "./open_paths.ts";
 import type { Start } from "./start_count.ts";
+import { BufferedFile, WriteBufferPool } from "./write_buffers.ts";
 
 /** The largest segment write that goes through the journal. */
 const MAX_JOURNALED_BYTES = 256 * 1024;
@@ -36,6 +38,8 @@ const MAX_SINGLE_FILE_JOURNALED_BYTES = 16 * 1024;
 const MAX_UNSYNCED_BYTES = 4 * 1024 * 1024;
 /** The number of segments that are synced concurrently to free the journal. */
 const CONCURRENT_DIRECT_SYNCS = 2;
+/** The interval at which a direct sync retries a write buffer that the disk has refused. */
+const FLUSH_RETRY_MS = 200;
 
 /** The size of the shared buffer for writes that are waiting for the journal. */
 const STAGING_BYTES = 256 * 1024;
@@ -68,10 +72,13 @@ export class JournaledDisk extends DiskLayer {
   /** The error of a failed journal sync, after which the journal's data may be lost. */
   private failure: unknown = null;
   private readonly fileBytes: number;
+  private readonly buffers: WriteBufferPool;
+  private isClosed = false;
 
   /** `journalBytes` is the maximum size of the journal, or 0 to disable it. */
-  constructor(disk: Disk, journalBytes: number) {
+  constructor(disk: Disk, journalBytes: number, private readonly clock: Clock) {
     super(disk);
+    this.buffers = new WriteBufferPool(disk, journalBytes);
     this.fileBytes = Math.floor(journalBytes / JOURNAL_FILES / PAGE_BYTES) * PAGE_BYTES;
   }
 
@@ -81,6 +88,12 @@ export class JournaledDisk extends DiskLayer {
    */
   begin(owner: StoredOwner): void {
     if (this.fileBytes >= MIN_FILE_BYTES) this.owner = owner;
+  }
+
+  /** Ends the background work, because another process may now use the directory. */
+  close(): void {
+    this.isClosed = true;
+    this.ring?.close();
   }
 
   /**
@@ -104,9 +117,12 @@ export class JournaledDisk extends DiskLayer {
   }
 
   override open(path: string, mode: "read" | "write" | "create"): DiskFile {
+    if (!path.includes(".segment")) return this.disk.open(path, mode);
+    // The new handle must see everything that was written through an earlier one.
+    for (const earlier of this.openFiles.under(path)) earlier.flushBuffer();
     const file = this.disk.open(path, mode);
-    if (mode === "read" || !path.includes(".segment")) return file;
-    const journaledFile = new JournaledFile(this, file, path);
+    if (mode === "read") return file;
+    const journaledFile = new JournaledFile(this, new BufferedFile(file, this.buffers), path);
     this.openFiles.add(journaledFile);
     return journaledFile;
   }
@@ -120,8 +136,17 @@ export class JournaledDisk extends DiskLayer {
     if (this.ring !== null) return true;
     if (this.owner === null || this.owner.hasUnstored) return false;
     const { replicaId, startCounter } = this.owner;
-    const isFree = (lap: number) => this.isFree(lap);
-    this.ring = new JournalRing(this.disk, { replicaId, startCounter }, this.fileBytes, isFree);
+    this.ring = new JournalRing(
+      this.disk,
+      { replicaId, startCounter },
+      this.fileBytes,
+      this.clock,
+      {
+        isFree: (lap) => this.isFree(lap),
+        countDependents: () => this.dependentFiles.size,
+        onFailed: (error) => this.fail(error),
+      },
+    );
     return true;
   }
 
@@ -210,7 +235,7 @@ export class JournaledDisk extends DiskLayer {
   private writeBatch(files: readonly JournaledFile[]): DiskFile | null {
     if (this.failure !== null) throw this.failure;
     const parts = files.flatMap((file) => file.staged);
-    if (parts.length === 0) return null;
+    if (parts.length === 0 || this.isClosed) return null;
     const size = parts.reduce((sum, { length }) => sum + length, 0);
     const isAlone = files.length === 1;
     if (size > (isAlone ? MAX_SINGLE_FILE_JOURNALED_BYTES : files.length * MAX_JOURNALED_BYTES)) {
@@ -267,6 +292,12 @@ export class JournaledDisk extends DiskLayer {
     this.directSyncWorkers -= 1;
   }
 
+  /** @internal Waits before a flush is retried. Throws if this disk was closed in the meantime. */
+  async waitForSpace(): Promise<void> {
+    await sleep(this.clock, FLUSH_RETRY_MS);
+    if (this.isClosed) throw new TrilogError("disk_failed", "Cannot use log: it is closed");
+  }
+
   /** @internal */
   removeDependent(file: JournaledFile): void {
     this.dependentFiles.delete(file);
@@ -321,29 +352,49 @@ class JournaledFile extends FileLayer {
   isQueuedForSync = false;
   /** The journal sync in flight that covers the file's latest writes. */
   journalSyncInFlight: Promise<void> | null = null;
+  private isClosed = false;
   private writes = 0;
   /** The number of the last write that only a direct sync can make durable. */
   private lastUnjournaledWrite = 0;
   private syncedWrites = 0;
   private readonly directSyncs = new GroupCommit(() => this.syncFile());
 
-  constructor(private readonly disk: JournaledDisk, file: DiskFile, public path: string) {
-    super(file);
+  constructor(
+    private readonly disk: JournaledDisk,
+    private readonly buffered: BufferedFile,
+    public path: string,
+  ) {
+    super(buffered);
     this.segment = parseSegmentPath(path);
   }
 
   override writeAt(position: number, bytes: Uint8Array): void {
     this.file.writeAt(position, bytes);
+    if (this.mayJournal(bytes)) return this.stage(position, bytes);
     this.writes += 1;
-    const { segment } = this;
-    const isSmall = segment !== null && this.disk.isJournaling &&
+    this.lastUnjournaledWrite = this.writes;
+  }
+
+  appendBuffered(position: number, bytes: Uint8Array): void {
+    if (!this.mayJournal(bytes)) return this.writeAt(position, bytes);
+    this.buffered.appendBuffered(position, bytes);
+    this.stage(position, bytes);
+  }
+
+  flushBuffer(): void {
+    this.buffered.flushBuffer();
+  }
+
+  private mayJournal(bytes: Uint8Array): boolean {
+    return this.segment !== null && this.disk.isJournaling && !this.needsDirectSync &&
       bytes.length <= MAX_JOURNALED_BYTES;
-    if (!isSmall || this.needsDirectSync) this.lastUnjournaledWrite = this.writes;
-    else {
-      const { directory, segment: number } = segment;
-      const copy = this.disk.staging.copy(bytes);
-      this.staged.push({ directory, segment: number, position, length: copy.length, bytes: copy });
-    }
+  }
+
+  private stage(position: number, bytes: Uint8Array): void {
+    const { directory, segment } = this.segment!;
+    const copy = this.disk.staging.copy(bytes);
+    this.writes += 1;
+    this.staged.push({ directory, segment, position, length: copy.length, bytes: copy });
   }
 
   override truncate(size: number): void {
@@ -368,13 +419,30 @@ class JournaledFile extends FileLayer {
   }
 
   override close(): void {
+    let isWaiting = false;
     try {
-      if (this.lap !== null) this.syncDirectlyNow();
-      this.unstage();
+      isWaiting = !tryWrite(() => this.flushBuffer());
+      if (!isWaiting && this.lap !== null) this.syncDirectlyNow();
     } finally {
-      this.disk.closed(this);
-      this.file.close();
+      if (isWaiting) void this.closeWhenFlushed();
+      else this.closeNow();
     }
+  }
+
+  /**
+   * Keeps the file open until the disk accepts its buffer. Until then, the journal keeps the data,
+   * and the segment cannot be opened again.
+   */
+  private async closeWhenFlushed(): Promise<void> {
+    // After a failure, the file keeps its lap, and the next start replays it.
+    await this.syncDirectly().finally(() => this.closeNow()).catch(() => {});
+  }
+
+  private closeNow(): void {
+    this.isClosed = true;
+    this.unstage();
+    this.disk.closed(this);
+    this.file.close();
   }
 
   /** Releases the staged writes, which are in the journal or no longer need it. */
@@ -417,7 +485,7 @@ class JournaledFile extends FileLayer {
     try {
       this.file.syncNow();
     } catch (thrown) {
-      // Without a file descriptor, the sync was not attempted and nothing is lost.
+      // Without a file descriptor or space for the buffer, the sync was not attempted.
       throw isDiskFull(thrown) ? thrown : this.directSyncs.poison(thrown);
     }
     this.unstage();
@@ -426,7 +494,10 @@ class JournaledFile extends FileLayer {
     this.afterDirectSync();
   }
 
+  /** A full disk delays this sync instead of failing it, because a failed sync is permanent. */
   private async syncFile(): Promise<void> {
+    while (!tryWrite(() => this.flushBuffer())) await this.disk.waitForSpace();
+    if (this.isClosed && this.syncedWrites === this.writes) return;
     const { writes } = this;
     this.lapSinceDirectSync = null;
     await this.file.sync();

@@ -7,6 +7,7 @@
  *     starts                               a second copy of the start counter (start_count.ts)
  *     opened                               the formats of the last start (known_versions.ts)
  *     journal/1, journal/2                 copies of unsynced segment writes (journal_batch.ts)
+ *     journal/reserve                      space reserved for write buffers (write_buffers.ts)
  *     groups/00000001/                     one directory per Raft group
  *       00000002-0000000000000042.segment  segment number and first index
  *       00000002.index                     the index of a closed segment; can be rebuilt
@@ -29,6 +30,7 @@ export const STARTS_FILE = "starts";
 export const OPENED_FILE = "opened";
 export const GROUPS_DIRECTORY = "groups";
 export const JOURNAL_DIRECTORY = "journal";
+export const JOURNAL_RESERVE_FILE = `${JOURNAL_DIRECTORY}/reserve`;
 export const RESERVE_FILE = "reserve";
 export const SPARE_FILE = "spare";
 export const SYNC_MARK_FILE = "synced";

@@ -117,6 +117,7 @@ export class Reserve {
   }
 }
 
-function filler(bytes: number): Uint8Array {
+/** Returns bytes that no file system stores as a hole. */
+export function filler(bytes: number): Uint8Array {
   return new Uint8Array(bytes).fill(0xa5);
 }

@@ -199,7 +199,7 @@ class SegmentLog implements LogStore {
     }
     const count = entries.length + (hardState === null ? 0 : 1);
     if (count === 0) return;
-    this.write(maySpendReserve(entries), count);
+    this.write(maySpendReserve(entries), count, "buffered");
     if (hardState !== null) this.hardState = hardState;
     this.firstTimestampMs ??= firstTimestampOf(entries);
     const { number } = segment.header;
@@ -220,11 +220,18 @@ class SegmentLog implements LogStore {
     writer.start(segment.seed, segmentFile.bytes, synced);
   }
 
-  /** Appends the writer's content to the active segment. */
-  private write(mayUseReserve: boolean, records: number): void {
+  /**
+   * Appends the writer's content to the active segment. A base record is written at once, because
+   * tools that read a running server's files must find it when the older segments are gone.
+   */
+  private write(mayUseReserve: boolean, records: number, mode: "buffered" | "at once"): void {
     const { active } = this;
+    const { segment: { file }, segmentFile: { bytes: position } } = active;
     const bytes = writer.finish();
-    const write = () => active.segment.file.writeAt(active.segmentFile.bytes, bytes);
+    const write = () => {
+      if (mode === "buffered" && file.appendBuffered) file.appendBuffered(position, bytes);
+      else file.writeAt(position, bytes);
+    };
     this.orPoison(() => this.reserve.use(write, mayUseReserve));
     active.segmentFile.bytes += bytes.length;
     active.records += records;
@@ -467,7 +474,7 @@ class SegmentLog implements LogStore {
    * those segments to be scanned.
    */
   private writeBaseOnFullDisk(base: SnapshotMeta, records: number): void {
-    if (tryWrite(() => this.write(true, records))) return;
+    if (tryWrite(() => this.write(true, records, "at once"))) return;
     this.orPoison(() => {
       for (const { number } of this.segments) {
         if (this.index.hasEntriesAbove(number, base.last.index)) break;
@@ -475,7 +482,7 @@ class SegmentLog implements LogStore {
         this.logDir.disk.remove(joinPath(this.logDir.directory, indexName(number)));
       }
     });
-    this.write(true, records);
+    this.write(true, records, "at once");
   }
 
   /**
@@ -516,8 +523,12 @@ class SegmentLog implements LogStore {
 
   mark(): void {
     this.commit.check();
-    const { segmentFile, synced } = this.active;
-    this.orPoison(() => this.syncMark.write(segmentFile.number, synced));
+    const { segment, segmentFile, synced } = this.active;
+    this.orPoison(() => {
+      // A mark beyond the end of the file would look like corruption to `verify`.
+      if (!tryWrite(() => segment.file.flushBuffer?.())) return;
+      this.syncMark.write(segmentFile.number, synced);
+    });
   }
 
   /**

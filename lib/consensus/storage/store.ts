@@ -111,7 +111,7 @@ export interface LogStore {
 
   /**
    * Appends a hard state and then entries. The entries must be consecutive. If the first is at or
-   * below the last index, they replace the log from there. The data is written before this returns,
+   * below the last index, they replace the log from there. The data can be read when this returns,
    * but is durable only after `sync`. The log may roll to a new segment. Throws `disk_full`, in
    * which case nothing was appended and the call can be retried, or `disk_failed`.
    */
@@ -198,8 +198,9 @@ export interface LogStore {
 
   /**
    * Records the log's synced position in a separate file, so that corruption at the end of the log
-   * can be distinguished from bytes that were never synced. It is cheap and does not sync. Call it
-   * when the log becomes idle, and once per second while it is busy.
+   * can be distinguished from bytes that were never synced. It also flushes the log's write buffer.
+   * It is cheap and does not sync. Call it when the log becomes idle, and once per second while it
+   * is busy.
    */
   mark(): void;
   /** Syncs the log and its sync mark, and closes it. The store must not be used afterwards. */

@@ -128,6 +128,7 @@ export class Broker {
   private readonly offsetCleaner: OffsetCleaner;
   private readonly jobIds: JobIds;
   private readonly clock: Clock;
+  private readonly journaledDisk: JournaledDisk;
   /** The cluster's feature level, as last reported by the managers. */
   level = FIRST_LEVEL;
   /**
@@ -144,7 +145,8 @@ export class Broker {
     this.clock = clock;
     this.access = options.access ?? new Access(false);
     const syncs = new DeferredSyncs(options.disk);
-    const disk = new JournaledDisk(syncs, options.journalBytes ?? limits.journalBytes);
+    const { journalBytes = limits.journalBytes } = options;
+    const disk = this.journaledDisk = new JournaledDisk(syncs, journalBytes, clock);
     this.process = new ServerProcess({
       ...options,
       users: this.access,
@@ -280,6 +282,7 @@ export class Broker {
       broker.serve();
     } catch (thrown) {
       void broker.process.stop();
+      broker.journaledDisk.close();
       throw thrown;
     }
     return broker;
@@ -333,6 +336,7 @@ export class Broker {
     await this.process.transferLeaderships(2_000);
     for (const partition of this.hosting.served()) partition.wakeAll();
     await this.process.stop();
+    this.journaledDisk.close();
     this.servedReplica(COORDINATOR_TOPIC, STORE_PARTITION)?.close();
     this.queue.close();
   }

@@ -40,14 +40,15 @@ export class HostedGroups {
   private files: JournaledDisk | null = null;
 
   constructor(
-    private readonly node: Pick<SimMachine, "disk" | "name"> & { readonly id: ReplicaId },
+    private readonly node: Pick<SimMachine, "clock" | "disk" | "name"> & { readonly id: ReplicaId },
     private readonly options: WorldOptions,
   ) {}
 
   /** Opens the data directory for a new process, and throws if that fails. */
   start(): void {
-    const { disk, name } = this.node;
-    this.files = new JournaledDisk(new PooledDisk(disk, OPEN_FILES), this.options.journalBytes);
+    const { clock, disk, name } = this.node;
+    const { journalBytes } = this.options;
+    this.files = new JournaledDisk(new PooledDisk(disk, OPEN_FILES), journalBytes, clock);
     this.directory = openDataDirectory(disk, { name, newReplicaId: () => this.node.id });
     this.directory.becomeMember(CLUSTER);
     this.files.begin(this.directory);

@@ -11,6 +11,7 @@ import type { Disk } from "../../../lib/consensus/storage/disk.ts";
 import { JournaledDisk } from "../../../lib/consensus/storage/journaled_disk.ts";
 import { unlessCorrupt } from "../../../lib/consensus/storage/corrupt_file.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
+import { EagerClock } from "../../base/eager_clock.ts";
 import { command, commands, opening, openLog } from "./fixtures.ts";
 import { type CrashMode, type Image, JournalDisk } from "./journal_disk.ts";
 import { comparable, isValidAfterCrash, Recorder, stateOf } from "./recorder.ts";
@@ -25,7 +26,7 @@ interface Run {
 }
 
 function start(disk: JournalDisk): JournaledDisk {
-  const journaled = new JournaledDisk(disk, JOURNAL_BYTES);
+  const journaled = new JournaledDisk(disk, JOURNAL_BYTES, new EagerClock());
   journaled.begin(openDataDirectory(disk, opening));
   return journaled;
 }

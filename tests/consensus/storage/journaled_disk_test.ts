@@ -5,38 +5,19 @@ import { deferred } from "../../../lib/base/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { NoDescriptorError } from "../../../lib/consensus/storage/disk.ts";
 import { FORMAT_VERSION, preamble } from "../../../lib/consensus/storage/file_format.ts";
-import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
-import { JournaledDisk } from "../../../lib/consensus/storage/journaled_disk.ts";
+import type { JournaledDisk } from "../../../lib/consensus/storage/journaled_disk.ts";
 import { inspectJournal, withJournal } from "../../../lib/consensus/storage/journal_view.ts";
 import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
 import { listSegments } from "../../../lib/consensus/storage/segment_chain.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import { allEntries, command, commands, opening, openLog } from "./fixtures.ts";
 import { type Image, JournalDisk } from "./journal_disk.ts";
+import { appendTo, MIB, openAt, start } from "./journaled.ts";
 import { before, onOpened, refuseSyncs } from "./hooks.ts";
 import { throwsWith } from "../../refusals.ts";
 
-const MIB = 1024 * 1024;
-
-function start(disk: JournalDisk, journalBytes = MIB): JournaledDisk {
-  const journaled = new JournaledDisk(disk, journalBytes);
-  journaled.begin(openDataDirectory(disk, opening));
-  return journaled;
-}
-
-function openAt(disk: JournaledDisk, number: number): LogStore {
-  const directory = `groups/${String(number).padStart(8, "0")}`;
-  return openLog(disk, { directory, group: `p/${number}/0`, segmentBytes: 64 * MIB });
-}
-
 function openBoth(disk: JournaledDisk): LogStore[] {
   return [openAt(disk, 1), openAt(disk, 2)];
-}
-
-/** Appends an entry to each log and syncs them together. */
-async function appendTo(logs: readonly LogStore[], bytes: number): Promise<void> {
-  for (const log of logs) log.append(null, [command(log.lastIndex() + 1, 1, bytes)]);
-  await Promise.all(logs.map((log) => log.sync()));
 }
 
 /** Changes a byte in a page of a file. */
