@@ -29,7 +29,7 @@ import {
   type Term,
   type TermRun,
 } from "../raft/types.ts";
-import { withFile } from "./disk.ts";
+import { isDiskFull, tryWrite, withFile } from "./disk.ts";
 import { encodeChecked, Magic, readChecked } from "./file_format.ts";
 import { indexName, joinPath } from "./layout.ts";
 import { corrupt } from "./corrupt_file.ts";
@@ -348,6 +348,8 @@ export function writeIndexFile(
     withFile(disk, path, "create", (file) => file.writeAt(0, bytes));
   } catch (thrown) {
     logger.warn("cannot write the index file of a segment", { segment, error: String(thrown) });
+    // An empty file would be reported by `verify`, whereas a missing one is normal.
+    if (isDiskFull(thrown)) tryWrite(() => disk.remove(path));
   }
 }
 

@@ -18,7 +18,7 @@ import {
 } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 import { codeOf } from "../../refusals.ts";
-import { before, refuseSyncs } from "./hooks.ts";
+import { before, onOpened, refuseSyncs } from "./hooks.ts";
 
 const vote = (term: number) => ({ term, vote: "r2", commit: 0 });
 
@@ -286,4 +286,14 @@ Deno.test("a segment whose name was not synced before a kill is durable before i
   again.append(null, [command(next, 1)]);
   again.syncNow();
   assertEquals(allEntries(openLog(disk.afterPowerLoss())), commands(1, next, 1));
+});
+
+Deno.test("an index file for which the disk has no space is not left behind empty", () => {
+  const disk = new JournalDisk();
+  const log = openLog(disk);
+  log.append(null, commands(1, 3, 1));
+  onOpened(disk, ".index", () => disk.fill(0));
+  log.roll();
+  assertEquals(pathsOf(disk.image(), ".index"), []);
+  assertEquals(allEntries(log), commands(1, 3, 1));
 });
