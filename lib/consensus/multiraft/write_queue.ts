@@ -239,7 +239,8 @@ export class WriteQueue {
   private append(withHardState: boolean, entries: readonly Entry[]): boolean {
     if (!withHardState && entries.length === 0) return true;
     const commit = this.isCommitAheadOfLog ? this.writtenCommit : this.newest.commit;
-    const hardState = withHardState ? { ...this.newest, commit } : null;
+    const { term, vote } = this.newest;
+    const hardState = withHardState ? { term, vote, commit } : null;
     if (!tryWrite(() => this.store.append(hardState, entries))) return false;
     if (withHardState) this.writtenCommit = commit;
     return true;
@@ -255,7 +256,7 @@ function blockedWriteOf({ sequence, snapshot, hardState, entries }: Ready): Bloc
  * kind for each receiver is kept.
  */
 function holdMessages(heldMessages: Message[], messages: readonly Message[]): void {
-  heldMessages.push(...messages);
+  for (const message of messages) heldMessages.push(message);
   if (heldMessages.length <= MAX_HELD_MESSAGES) return;
   const newest = new Map(heldMessages.map((message) => [`${message.kind} ${message.to}`, message]));
   heldMessages.splice(0, heldMessages.length, ...newest.values());

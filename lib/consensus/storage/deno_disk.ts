@@ -21,12 +21,15 @@ const UNSUPPORTED = ["EINVAL", "EBADF"];
 /** A disk whose paths are relative to the directory `root`, which is created if it is missing. */
 export class DenoDisk implements Disk {
   private isWarned = false;
+  /** The normalized root, followed by a separator. */
+  private readonly prefix: string;
 
   /**
    * `warn` is called once if the file system cannot sync directories, as with some shared folders.
    * New files may then be missing after a power failure.
    */
   constructor(readonly root: string, private readonly warn: (reason: string) => void = () => {}) {
+    this.prefix = join(root, "/");
     attempt("create", root, () => {
       try {
         Deno.mkdirSync(root, PRIVATE_DIRECTORY);
@@ -38,8 +41,9 @@ export class DenoDisk implements Disk {
     });
   }
 
+  /** Paths are already normalized, and `join` would take longer than opening the file. */
   private resolve(path: string): string {
-    return join(this.root, path);
+    return this.prefix + path;
   }
 
   makeDirectory(path: string): void {

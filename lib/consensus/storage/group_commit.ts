@@ -18,6 +18,10 @@ export class GroupCommit {
     return this.running !== null;
   }
 
+  get hasFailed(): boolean {
+    return this.failure !== null;
+  }
+
   /** Resolves when everything written before this call is durable. */
   sync(): Promise<void> {
     if (this.failure !== null) return Promise.reject(this.failure);

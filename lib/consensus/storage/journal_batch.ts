@@ -84,13 +84,14 @@ export function sizeAfter(parts: readonly JournaledWrite[]): number {
 export class BatchWriter {
   private bytes = new Uint8Array(64 * 1024);
   private view = viewOf(this.bytes);
-  /** The rows of the last batch that was written. */
-  private previous = new Uint8Array(0);
+  /** The rows of the last batch that was written, which take the first `previousBytes`. */
+  private previous = new Uint8Array(PAGE_BYTES);
+  private previousBytes = 0;
   private rowsEnd = HEAD_BYTES;
 
   /** Returns the size that a batch of `parts` takes in its file. */
   sizeOf(parts: readonly JournaledWrite[]): number {
-    let size = HEAD_BYTES + this.previous.length + parts.length * ROW_BYTES;
+    let size = HEAD_BYTES + this.previousBytes + parts.length * ROW_BYTES;
     for (const { length } of parts) size += length;
     return roundUpToPage(size);
   }
@@ -111,8 +112,8 @@ export class BatchWriter {
       this.view = viewOf(this.bytes);
     }
     const rowsEnd = this.addRows(parts);
-    this.bytes.set(this.previous, rowsEnd);
-    let end = rowsEnd + this.previous.length;
+    this.bytes.set(this.previous.subarray(0, this.previousBytes), rowsEnd);
+    let end = rowsEnd + this.previousBytes;
     for (const { bytes } of parts) {
       this.bytes.set(bytes, end);
       end += bytes.length;
@@ -122,7 +123,7 @@ export class BatchWriter {
     setUint64(this.view, 16, oldest);
     this.view.setUint32(24, end, true);
     this.view.setUint32(28, parts.length, true);
-    this.view.setUint32(32, this.previous.length / ROW_BYTES, true);
+    this.view.setUint32(32, this.previousBytes / ROW_BYTES, true);
     this.view.setUint32(36, 0, true);
     const seed = (location.seed ^ location.position) >>> 0;
     this.view.setUint32(4, crc32(this.bytes.subarray(HEAD_BYTES, end), seed), true);
@@ -133,7 +134,10 @@ export class BatchWriter {
 
   /** Records that the last built batch was written, so that the next batch repeats its rows. */
   markWritten(): void {
-    this.previous = this.bytes.slice(HEAD_BYTES, this.rowsEnd);
+    const rows = this.bytes.subarray(HEAD_BYTES, this.rowsEnd);
+    if (rows.length > this.previous.length) this.previous = new Uint8Array(2 * rows.length);
+    this.previous.set(rows);
+    this.previousBytes = rows.length;
   }
 
   private addRows(parts: readonly JournaledWrite[]): number {

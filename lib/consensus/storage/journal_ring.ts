@@ -166,7 +166,6 @@ export class JournalRing {
   }
 
   private append(parts: readonly JournaledWrite[]): DiskFile | null {
-    const size = this.writer.sizeOf(parts);
     const { file, seed } = this.files[this.lap % JOURNAL_FILES]!;
     const number = this.number + 1;
     const oldest = this.isIdleFileFree ? this.firstOfCurrent : this.firstOfPrevious;
@@ -176,7 +175,7 @@ export class JournalRing {
     this.writer.markWritten();
     this.recordedOldest = oldest;
     this.number = number;
-    this.position += size;
+    this.position += batch.length;
     return file;
   }
 

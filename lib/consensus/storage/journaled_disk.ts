@@ -234,9 +234,15 @@ export class JournaledDisk extends DiskLayer {
    */
   private writeBatch(files: readonly JournaledFile[]): DiskFile | null {
     if (this.failure !== null) throw this.failure;
-    const parts = files.flatMap((file) => file.staged);
+    const parts: JournaledWrite[] = [];
+    let size = 0;
+    for (const file of files) {
+      for (const part of file.staged) {
+        parts.push(part);
+        size += part.length;
+      }
+    }
     if (parts.length === 0 || this.isClosed) return null;
-    const size = parts.reduce((sum, { length }) => sum + length, 0);
     const isAlone = files.length === 1;
     if (size > (isAlone ? MAX_SINGLE_FILE_JOURNALED_BYTES : files.length * MAX_JOURNALED_BYTES)) {
       return null;
@@ -403,11 +409,11 @@ class JournaledFile extends FileLayer {
     this.lastUnjournaledWrite = this.writes;
   }
 
-  override async sync(): Promise<void> {
-    this.directSyncs.check();
-    if (this.needsDirectSync) await this.syncDirectly();
-    else if (this.staged.length > 0) await this.disk.syncViaJournal(this);
-    else await this.journalSyncInFlight;
+  /** The files of one batch share one promise. */
+  override sync(): Promise<void> {
+    if (this.needsDirectSync || this.directSyncs.hasFailed) return this.syncDirectly();
+    if (this.staged.length > 0) return this.disk.syncViaJournal(this);
+    return this.journalSyncInFlight ?? Promise.resolve();
   }
 
   override syncNow(): void {

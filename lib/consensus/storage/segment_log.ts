@@ -177,6 +177,7 @@ class SegmentLog implements LogStore {
         this.rollIfOld(entries[from]);
       }
       const to = this.endOfPart(entries, from);
+      if (to - from === entries.length) return this.appendPart(hardState, entries, memberships);
       const part = [entries.slice(from, to), memberships.slice(from, to)] as const;
       this.appendPart(from === 0 ? hardState : null, ...part);
       from = to;

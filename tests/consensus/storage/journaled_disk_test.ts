@@ -10,7 +10,7 @@ import { inspectJournal, withJournal } from "../../../lib/consensus/storage/jour
 import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
 import { listSegments } from "../../../lib/consensus/storage/segment_chain.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
-import { allEntries, command, commands, opening, openLog } from "./fixtures.ts";
+import { allEntries, command, commands, openLog } from "./fixtures.ts";
 import { type Image, JournalDisk } from "./journal_disk.ts";
 import { appendTo, MIB, openAt, start } from "./journaled.ts";
 import { before, onOpened, refuseSyncs } from "./hooks.ts";
