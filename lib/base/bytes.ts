@@ -116,3 +116,35 @@ export function hexOf(bytes: Uint8Array): string {
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
+
+/**
+ * Reads a big-endian int32, which must lie within `bytes`. For a few numbers, this is cheaper than
+ * creating a `DataView`.
+ */
+export function int32At(bytes: Uint8Array, at: number): number {
+  return bytes[at] << 24 | bytes[at + 1] << 16 | bytes[at + 2] << 8 | bytes[at + 3];
+}
+
+/** Like {@link int32At}, for an int16. */
+export function int16At(bytes: Uint8Array, at: number): number {
+  return bytes[at] << 24 >> 16 | bytes[at + 1];
+}
+
+/** Like {@link int32At}, for an int64. A value beyond the safe integers is rounded. */
+export function int64At(bytes: Uint8Array, at: number): number {
+  return int32At(bytes, at) * 2 ** 32 + (int32At(bytes, at + 4) >>> 0);
+}
+
+/** Writes the lowest 32 bits of an integer in big-endian order. See {@link int32At}. */
+export function setInt32At(bytes: Uint8Array, at: number, value: number): void {
+  bytes[at] = value >> 24;
+  bytes[at + 1] = value >> 16;
+  bytes[at + 2] = value >> 8;
+  bytes[at + 3] = value;
+}
+
+/** Writes a safe integer as a big-endian int64. See {@link int32At}. */
+export function setInt64At(bytes: Uint8Array, at: number, value: number): void {
+  setInt32At(bytes, at, Math.floor(value / 2 ** 32));
+  setInt32At(bytes, at + 4, value | 0);
+}

@@ -5,7 +5,8 @@
 
 import type { Clock } from "./clock.ts";
 
-interface Waiter {
+/** `end` is called when the condition is true or all are woken. It must remove the waiter. */
+export interface Waiter {
   readonly isDone: () => boolean;
   readonly end: () => void;
 }
@@ -37,10 +38,19 @@ export class ChangeNotifier {
     });
   }
 
+  /** Registers a waiter that has its own timeout, such as one that waits for several notifiers. */
+  add(waiter: Waiter): void {
+    this.waiters.add(waiter);
+  }
+
+  remove(waiter: Waiter): void {
+    this.waiters.delete(waiter);
+  }
+
   /** Wakes the callers whose conditions are now true. */
   notify(): void {
     if (this.waiters.size === 0) return;
-    for (const { isDone, end } of [...this.waiters]) if (isDone()) end();
+    for (const { isDone, end } of this.waiters) if (isDone()) end();
   }
 
   /** Wakes all callers, regardless of their conditions. */

@@ -30,6 +30,7 @@ import { storageMutants } from "./storage.ts";
 import { kafkaDataMutants } from "./kafka_data.ts";
 import { kafkaGroupMutants } from "./kafka_groups.ts";
 import { largeBatchMutants } from "./large_batches.ts";
+import { requestPathMutants } from "./request_path.ts";
 import { storeMutants } from "./store.ts";
 import { storeHttpMutants } from "./store_http.ts";
 import { ticketMutants } from "./tickets.ts";
@@ -69,6 +70,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...kafkaDataMutants,
   ...kafkaGroupMutants,
   ...largeBatchMutants,
+  ...requestPathMutants,
   ...workerMutants,
   ...lockMutants,
   ...storeBackupMutants,

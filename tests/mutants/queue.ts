@@ -73,8 +73,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "epoch-of-the-entry",
     file: "lib/queue/kafka/fetching.ts",
-    find: "  if (reportsCurrentTerm(host, outcome.partition)) {",
-    put: "  if (!reportsCurrentTerm(host, outcome.partition)) {",
+    find: " && reportsCurrentTerm(host, outcome.partition)) {",
+    put: " && !reportsCurrentTerm(host, outcome.partition)) {",
     breaks: "Leader epochs decrease as offsets increase in a compacted partition.",
     killers: ["tests/queue/kafka/leader_epochs_test.ts"],
   },
@@ -548,8 +548,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "answer-released-before-it-is-written",
     file: "lib/queue/kafka/connection.ts",
-    find: "recordSize(response.buffer.byteLength);",
-    put: "recordSize(response.length); releaseBuffer(response);",
+    find: "this.setUnreadBytes(bytes.buffer.byteLength);",
+    put: "this.setUnreadBytes(bytes.length); releaseFrameBytes(bytes);",
     breaks: "A slow Kafka consumer receives bytes of another consumer's response.",
     killers: ["tests/queue/kafka/fetching_test.ts"],
   },

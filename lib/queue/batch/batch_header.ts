@@ -20,7 +20,7 @@
  * change. In them, "it" is the batch, and "not known here" means that trilog lacks support.
  */
 
-import { viewOf } from "../../base/bytes.ts";
+import { int16At, int32At, int64At, setInt32At, setInt64At, viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits.ts";
 import { type Compression, compressionCodes, compressionOf } from "./compression.ts";
 import { crc32c } from "../../base/crc32c.ts";
@@ -118,30 +118,29 @@ export function readDetachedHeader(header: Uint8Array): BatchHeader {
 
 function readHeader(bytes: Uint8Array, at: number, availableBytes: number): BatchHeader {
   if (bytes.length - at < BATCH_HEADER_BYTES) throw invalidBatch("it is shorter than its header");
-  const view = viewOf(bytes);
-  const sizeBytes = view.getInt32(at + field.length) + BATCH_PREFIX_BYTES;
+  const sizeBytes = int32At(bytes, at + field.length) + BATCH_PREFIX_BYTES;
   if (sizeBytes < BATCH_HEADER_BYTES || sizeBytes > availableBytes) {
     throw invalidBatch("its length field does not match its bytes");
   }
   if (sizeBytes > limits.largeBatchBytes) throw invalidBatch("it is larger than the limit");
-  const magic = view.getInt8(at + field.magic);
+  const magic = bytes[at + field.magic] << 24 >> 24;
   if (magic !== BATCH_MAGIC) throw invalidBatch(`format version ${magic} is not known here`);
-  const attributes = view.getInt16(at + field.attributes);
+  const attributes = int16At(bytes, at + field.attributes);
   const isTransactional = (attributes & FLAG_BITS) === TRANSACTIONAL;
   const header: BatchHeader = {
-    baseOffset: readSafeInt64(view, at + field.baseOffset),
+    baseOffset: readSafeInt64(bytes, at + field.baseOffset),
     sizeBytes,
-    leaderEpoch: view.getInt32(at + field.leaderEpoch),
-    crc: view.getUint32(at + field.crc),
+    leaderEpoch: int32At(bytes, at + field.leaderEpoch),
+    crc: int32At(bytes, at + field.crc) >>> 0,
     compression: compressionOf(isTransactional ? attributes ^ TRANSACTIONAL : attributes),
     isTransactional,
-    count: view.getInt32(at + field.count),
-    offsets: view.getInt32(at + field.lastOffsetDelta) + 1,
-    baseTimestampMs: readSafeInt64(view, at + field.baseTimestamp),
-    maxTimestampMs: readSafeInt64(view, at + field.maxTimestamp),
-    producerId: readSafeInt64(view, at + field.producerId),
-    producerEpoch: view.getInt16(at + field.producerEpoch),
-    baseSequence: view.getInt32(at + field.baseSequence),
+    count: int32At(bytes, at + field.count),
+    offsets: int32At(bytes, at + field.lastOffsetDelta) + 1,
+    baseTimestampMs: readSafeInt64(bytes, at + field.baseTimestamp),
+    maxTimestampMs: readSafeInt64(bytes, at + field.maxTimestamp),
+    producerId: readSafeInt64(bytes, at + field.producerId),
+    producerEpoch: int16At(bytes, at + field.producerEpoch),
+    baseSequence: int32At(bytes, at + field.baseSequence),
   };
   checkRelations(header);
   return header;
@@ -186,13 +185,11 @@ export function clearTransactional(batch: Uint8Array): Uint8Array {
 
 /** Returns the producer id of a batch that has not been validated. */
 export function producerOf(batch: Uint8Array): number {
-  return batch.length < BATCH_HEADER_BYTES
-    ? NO_PRODUCER
-    : Number(viewOf(batch).getBigInt64(field.producerId));
+  return batch.length < BATCH_HEADER_BYTES ? NO_PRODUCER : int64At(batch, field.producerId);
 }
 
-function readSafeInt64(view: DataView, at: number): number {
-  const value = view.getInt32(at) * 2 ** 32 + view.getUint32(at + 4);
+function readSafeInt64(bytes: Uint8Array, at: number): number {
+  const value = int64At(bytes, at);
   if (!Number.isSafeInteger(value)) throw invalidBatch("a number in its header is out of range");
   return value;
 }
@@ -282,14 +279,13 @@ export function writeInt64(view: DataView, at: number, value: number): void {
  * bytes must not be shared, so do not use it on a log's bytes, which replication also uses.
  */
 export function patchBaseOffset(batch: Uint8Array, baseOffset: number, leaderEpoch: number): void {
-  const view = viewOf(batch);
-  writeInt64(view, field.baseOffset, baseOffset);
-  view.setInt32(field.leaderEpoch, leaderEpoch);
+  setInt64At(batch, field.baseOffset, baseOffset);
+  patchLeaderEpoch(batch, leaderEpoch);
 }
 
 /** Sets the leader epoch in place. As with {@link patchBaseOffset}, the bytes must not be shared. */
 export function patchLeaderEpoch(batch: Uint8Array, leaderEpoch: number): void {
-  viewOf(batch).setInt32(field.leaderEpoch, leaderEpoch);
+  setInt32At(batch, field.leaderEpoch, leaderEpoch);
 }
 
 /** The timestamp of an empty batch. */

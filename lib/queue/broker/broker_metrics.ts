@@ -3,6 +3,7 @@
  * per message. Gauges are computed when the metrics are requested.
  */
 
+import { int32At } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
 import {
   Histogram,
@@ -12,7 +13,7 @@ import {
   type Sample,
   singleSampleFamily,
 } from "../../base/metrics.ts";
-import { readBatchHeader } from "../batch/batch_header.ts";
+import { field, readBatchHeader } from "../batch/batch_header.ts";
 import {
   beyondEnd,
   type FetchResponse,
@@ -68,7 +69,7 @@ export class BrokerMetrics {
     }
     this.commitTimes.observeMs(latencyMs);
     this.produced.batches += 1;
-    this.produced.messages += readBatchHeader(batch).count;
+    this.produced.messages += int32At(batch, field.count);
     this.produced.bytes += batch.length;
     this.produced.duplicates += Number(stored.duplicate);
     return stored;

@@ -10,7 +10,7 @@ import { compressLarge } from "../batch/large_compression.ts";
 import type { CommandOf } from "../partition/commands.ts";
 import type { MergedBatch, SourceBatch } from "../partition/live_batches.ts";
 import { largeHeaderIn } from "../partition/pieces.ts";
-import { batchWithOffset, entriesFromOffset, isAborted, notOnDiskError } from "./fetching.ts";
+import { batchWithOffset, isAborted, notOnDiskError } from "./fetching.ts";
 import { proposeBatchCommand, type ServedPartition } from "./served_partition.ts";
 
 /** The number of log bytes to read in one event-loop turn. */
@@ -34,7 +34,11 @@ export class CompactionReader {
       if (location === null || location.baseOffset >= to) return;
       const entries = partition.replica.readCommitted(location.index, READ_BYTES);
       if (entries[0]?.index !== location.index) throw notOnDiskError(partition, "compact", next);
-      for (const [entry, { baseOffset, count }] of entriesFromOffset(partition, entries, next)) {
+      for (const entry of entries) {
+        // Each batch is located only now, because retention may run between two of them.
+        const current = partition.machine.locate(next);
+        if (current?.index !== entry.index) continue;
+        const { baseOffset, count } = current;
         if (baseOffset >= to) return;
         next = baseOffset + count;
         // The batch is copied, because a view would keep the whole read buffer in memory.

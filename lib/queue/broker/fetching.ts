@@ -6,7 +6,7 @@
  */
 
 import { ByteReservations } from "../../base/byte_reservations.ts";
-import { type Clock, sleep, TIME_SLICE_MS, yieldToEventLoop } from "../../base/clock.ts";
+import { type Clock, TIME_SLICE_MS, yieldToEventLoop } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { TurnBudget } from "../../base/turn_budget.ts";
@@ -24,6 +24,7 @@ import type { Location } from "../partition/offset_index.ts";
 import { largeHeaderIn } from "../partition/pieces.ts";
 import type { FetchRequest, FetchResponse } from "../protocol/mod.ts";
 import type { Entry } from "../../consensus/raft/types.ts";
+import { FetchWaits } from "./fetch_waits.ts";
 import type { ServedPartition } from "./served_partition.ts";
 import { storedBatch } from "./stored_batches.ts";
 
@@ -48,7 +49,7 @@ export interface ResponsePath {
 }
 
 interface FetchLimits extends Pick<FetchRequest, "minBytes" | "maxBytes" | "maxWaitMs"> {
-  /** Returns the signal that cancels the wait. It is called only if the fetch has to wait. */
+  /** Returns the signal that cancels the wait. It is called only if a wait takes long. */
   readonly signal: () => AbortSignal;
   /**
    * Runs after each wait, and may wait for a read barrier. If it is omitted, the fetch skips any
@@ -64,10 +65,12 @@ export class FetchService {
   waiting = 0;
   private readonly budget: TurnBudget;
   private readonly largeResponses: ByteReservations;
+  private readonly waits: FetchWaits;
 
   constructor(private readonly clock: Clock, private readonly maxWaiting: number = MAX_WAITING) {
     this.budget = new TurnBudget(clock);
     this.largeResponses = new ByteReservations(clock, LARGE_RESPONSES_BYTES);
+    this.waits = new FetchWaits(clock);
   }
 
   async fetch(
@@ -85,7 +88,8 @@ export class FetchService {
     // The replica may have lost and regained the leadership during a wait.
     const afterWait = () =>
       needsReadBarrier(partition, request.offset) ? replica.readBarrier() : null;
-    const fetchLimits = { ...request, maxBytes: reader.maxBytes, signal, afterWait, path };
+    const { minBytes, maxWaitMs } = request;
+    const fetchLimits = { minBytes, maxBytes: reader.maxBytes, maxWaitMs, signal, afterWait, path };
     await this.readUntilEnough([reader], fetchLimits);
     if (reader.failure !== null) throw reader.failure;
     // More messages may have arrived since the last read. They must be included, because a client
@@ -115,34 +119,35 @@ export class FetchService {
    */
   async readUntilEnough(readers: readonly BatchReader[], fetchLimits: FetchLimits): Promise<void> {
     const { clock, budget } = this;
-    const endMs = clock.monotonicMs() + Math.min(fetchLimits.maxWaitMs, MAX_WAIT_MS);
+    const { minBytes, maxBytes, maxWaitMs, signal, afterWait, path } = fetchLimits;
+    const endMs = clock.monotonicMs() + Math.min(maxWaitMs, MAX_WAIT_MS);
     let isWaiting = false;
-    if (fetchLimits.path !== undefined) readers.forEach((reader) => reader.defersLargeBatch = true);
+    let isCancelled = false;
+    for (const reader of readers) reader.defersLargeBatch = path !== undefined;
     try {
       for (;;) {
         // One new message may wake thousands of fetches, so the work per event-loop turn is
         // limited.
         if (budget.isExhausted) await this.waitForBudget(fetchLimits);
-        if (!isWaiting) readers.forEach((reader) => reader.attempt(() => reader.requireInRange()));
-        const isEnough = this.readAvailable(readers, fetchLimits) >=
-          Math.min(fetchLimits.minBytes, fetchLimits.maxBytes);
-        const hasFailed = readers.some(({ failure }) => failure !== null);
+        if (!isWaiting) { for (const reader of readers) reader.attempt(requireInRange); }
+        const isEnough = this.readAvailable(readers, maxBytes) >= Math.min(minBytes, maxBytes);
+        if (isEnough || isCancelled || readers.some(endsWaiting)) break;
         const leftMs = endMs - clock.monotonicMs();
-        const isComplete = readers.some((reader) => reader.isComplete);
-        if (isEnough || isComplete || hasFailed || leftMs <= 0 || fetchLimits.signal().aborted) {
-          break;
-        }
+        if (leftMs <= 0) break;
         if (!isWaiting) this.registerWaiter(readers);
         isWaiting = true;
-        await waitForMore(clock, readers, leftMs, fetchLimits.signal());
-        await fetchLimits.afterWait?.();
+        for (const reader of readers) reader.discardBatches();
+        isCancelled = await this.waits.wait(readers, leftMs, endMs, signal) === "cancelled";
+        const barrier = afterWait?.();
+        if (barrier) await barrier;
       }
     } finally {
       if (isWaiting) this.waiting -= 1;
     }
-    const discarded = readers.filter(({ hasDiscardedBatches }) => hasDiscardedBatches);
-    for (const reader of discarded) reader.attempt(() => reader.restart());
-    if (discarded.length > 0) this.readAvailable(readers, fetchLimits);
+    if (readers.some(hasDiscardedBatches)) {
+      for (const reader of readers.filter(hasDiscardedBatches)) reader.attempt(restart);
+      this.readAvailable(readers, maxBytes);
+    }
     const first = readers.find(({ bytes, deferredBytes }) => bytes + deferredBytes > 0);
     if (first?.deferredBytes) await this.readDeferred(first, fetchLimits);
   }
@@ -175,19 +180,23 @@ export class FetchService {
    * Reads the batches that are available now. Returns the total bytes found in all partitions. Only
    * the first batch of a response may exceed a size limit (KIP-74).
    */
-  private readAvailable(readers: readonly BatchReader[], { maxBytes }: FetchLimits): number {
-    let bytes = readers.reduce((sum, reader) => sum + reader.bytes, 0);
+  private readAvailable(readers: readonly BatchReader[], maxBytes: number): number {
+    let bytes = 0;
+    for (const reader of readers) bytes += reader.bytes;
     let isFull = false;
     for (const reader of readers) {
-      reader.attempt(() => {
+      if (reader.failure !== null) continue;
+      try {
         reader.partition.requireLeader("fetch from");
-        if (isFull || !reader.partition.replica.divergence.mayExposeState) return;
+        if (isFull || !reader.partition.replica.divergence.mayExposeState) continue;
         const otherBytes = bytes - reader.bytes;
         reader.readAvailable(otherBytes === 0 ? null : maxBytes - otherBytes);
         bytes = otherBytes + reader.bytes;
-        const isCutOff = reader.isComplete && maxBytes - otherBytes <= reader.maxBytes;
+        const isCutOff: boolean = reader.isComplete && maxBytes - otherBytes <= reader.maxBytes;
         isFull = isCutOff || reader.deferredBytes > 0 || (bytes > 0 && bytes >= maxBytes);
-      });
+      } catch (thrown) {
+        reader.failure = thrown;
+      }
     }
     this.budget.charge(bytes);
     return bytes;
@@ -222,24 +231,10 @@ export function needsReadBarrier(partition: ServedPartition, offset: number): bo
   return offset > partition.machine.endOffset || !partition.replica.divergence.mayExposeState;
 }
 
-/**
- * Resolves when one of the partitions has new messages or a new leader, or when the wait times out.
- */
-async function waitForMore(
-  clock: Clock,
-  readers: readonly BatchReader[],
-  timeoutMs: number,
-  signal: AbortSignal,
-): Promise<void> {
-  if (readers.length === 0) return await sleep(clock, timeoutMs);
-  const woken = readers.length === 1 ? null : new AbortController();
-  const end = woken === null ? signal : AbortSignal.any([signal, woken.signal]);
-  for (const reader of readers) reader.discardBatches();
-  await Promise.race(
-    readers.map((reader) => reader.partition.waitUntil(() => reader.hasMore, timeoutMs, end)),
-  );
-  woken?.abort();
-}
+const requireInRange = (reader: BatchReader) => reader.requireInRange();
+const restart = (reader: BatchReader) => reader.restart();
+const hasDiscardedBatches = (reader: BatchReader) => reader.hasDiscardedBatches;
+const endsWaiting = ({ isComplete, failure }: BatchReader) => isComplete || failure !== null;
 
 /**
  * The isolation level of a read. `committed` stops at the first open transaction and omits aborted
@@ -337,11 +332,12 @@ export class BatchReader {
    * end offset.
    */
   requireInRange(): void {
-    const { offset, partition: { label, startOffset, machine: { endOffset } } } = this;
+    const { offset, partition } = this;
+    const { startOffset, machine: { endOffset } } = partition;
     if (offset >= startOffset && offset <= endOffset) return;
     throw new TrilogError(
       "offset_out_of_range",
-      `Cannot fetch from ${label} at offset ${offset}: the valid offsets are ` +
+      `Cannot fetch from ${partition.label} at offset ${offset}: the valid offsets are ` +
         `${startOffset} to ${endOffset}`,
     );
   }
@@ -350,9 +346,9 @@ export class BatchReader {
    * Runs `action` and records its error, so that a failure in one partition does not affect the other
    * partitions of the fetch.
    */
-  attempt(action: () => void): void {
+  attempt(action: (reader: BatchReader) => void): void {
     try {
-      if (this.failure === null) action();
+      if (this.failure === null) action(this);
     } catch (thrown) {
       this.failure = thrown;
     }
@@ -396,9 +392,10 @@ export class BatchReader {
    * reached.
    */
   private addBatches(entries: readonly Entry[]): boolean {
-    const located = [...entriesFromOffset(this.partition, entries, this.nextOffset)];
-    const locatedBytes = located.reduce((sum, [{ data }]) => sum + data.length, 0);
-    for (const [entry, location] of located) {
+    const located = entriesFromOffset(this.partition, entries, this.nextOffset);
+    let locatedBytes = 0;
+    for (const { entry } of located) locatedBytes += entry.data.length;
+    for (const { entry, location } of located) {
       const { baseOffset, count } = location;
       const largeHeader = largeHeaderIn(entry.data);
       if (largeHeader !== null) return this.hasMore && this.addLarge(entry, location, largeHeader);
@@ -461,21 +458,23 @@ export function batchAt(
 }
 
 /**
- * Yields the entries that contain the offsets from `offset` on, in offset order, with their
+ * Returns the entries that contain the offsets from `offset` on, in offset order, with their
  * locations. Other entries are skipped, because compaction copies old batches to the end of the
  * log, so that the log is not in offset order.
  */
-export function* entriesFromOffset(
+function entriesFromOffset(
   { machine }: Pick<ServedPartition, "machine">,
   entries: readonly Entry[],
   offset: number,
-): Generator<readonly [Entry, Location], void, undefined> {
+): { readonly entry: Entry; readonly location: Location }[] {
+  const located = [];
   let location = machine.locate(offset);
   for (const entry of entries) {
     if (location?.index !== entry.index) continue;
-    yield [entry, location];
+    located.push({ entry, location });
     location = machine.locate(location.baseOffset + location.count);
   }
+  return located;
 }
 
 /**

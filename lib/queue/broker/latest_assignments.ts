@@ -7,7 +7,6 @@
 import { formerName } from "../../consensus/node/member_plan.ts";
 import type { NodeInfo, ReplicaId } from "../../consensus/raft/types.ts";
 import type { AssignedReplica, Assignments, Peer } from "../protocol/mod.ts";
-import { partitionLabel } from "../protocol/partition_label.ts";
 
 const NO_ASSIGNMENTS: Assignments = {
   version: 0,
@@ -22,8 +21,8 @@ export class LatestAssignments {
   current: Assignments = NO_ASSIGNMENTS;
   private peers = new Map<ReplicaId, Peer>();
   private byRaftGroupId = new Map<string, AssignedReplica>();
-  /** The assigned replicas by `TOPIC/PARTITION`. */
-  private byLabel = new Map<string, AssignedReplica>();
+  /** The assigned replicas by topic and partition. */
+  private byTopic = new Map<string, Map<number, AssignedReplica>>();
 
   get version(): number {
     return this.current.version;
@@ -40,9 +39,11 @@ export class LatestAssignments {
     this.byRaftGroupId = new Map(
       assignments.replicas.map((replica) => [replica.raftGroupId, replica]),
     );
-    this.byLabel = new Map(
-      assignments.replicas.map((replica) => [partitionLabel(replica), replica]),
-    );
+    this.byTopic = new Map();
+    for (const replica of assignments.replicas) {
+      const ofTopic = this.byTopic.get(replica.topic) ?? new Map<number, AssignedReplica>();
+      this.byTopic.set(replica.topic, ofTopic.set(replica.partition, replica));
+    }
     return true;
   }
 
@@ -56,7 +57,7 @@ export class LatestAssignments {
    * one.
    */
   replicaOf(topic: string, partition: number): AssignedReplica | undefined {
-    return this.byLabel.get(partitionLabel({ topic, partition }));
+    return this.byTopic.get(topic)?.get(partition);
   }
 
   /** Returns the address that the managers have recorded for a broker. */

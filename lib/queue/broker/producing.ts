@@ -3,14 +3,15 @@
  * batches, never single messages.
  */
 
+import { int64At } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import {
   type BatchHeader,
   correctMaxTimestamp,
+  field,
   NO_PRODUCER,
   producerOf,
-  readBatchHeader,
 } from "../batch/batch_header.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import { recordsAsStored, validateBatch, validateStored } from "../batch/batch_reader.ts";
@@ -89,7 +90,7 @@ export function checkBatch(partition: ServedPartition, batch: Uint8Array): Batch
   }
   const header = validateBatch(batch);
   // Searches by timestamp rely on a correct maximum timestamp in the header.
-  if (readBatchHeader(batch).maxTimestampMs !== header.maxTimestampMs) {
+  if (int64At(batch, field.maxTimestamp) !== header.maxTimestampMs) {
     correctMaxTimestamp(batch, header.maxTimestampMs);
   }
   requireKeys(partition, batch);
@@ -97,15 +98,15 @@ export function checkBatch(partition: ServedPartition, batch: Uint8Array): Batch
 }
 
 /** Throws if the topic is compacted and a message in the batch has no key. */
-export function requireKeys({ compaction, label }: ServedPartition, batch: Uint8Array): void {
-  if (compaction() === null) return;
+export function requireKeys(partition: ServedPartition, batch: Uint8Array): void {
+  if (partition.compaction() === null) return;
   const indexes: number[] = [];
   let at = 0;
   for (const { key } of recordsAsStored(batch)) {
     if (key === null) indexes.push(at);
     at += 1;
   }
-  if (indexes.length > 0) throw new MissingKeysError(label, indexes);
+  if (indexes.length > 0) throw new MissingKeysError(partition.label, indexes);
 }
 
 /**

@@ -25,9 +25,9 @@ const MAX_NAME_LENGTH = 249;
  * The time range in which the messages between the previous record and `endOffset` were committed.
  */
 interface CommitRecord {
-  readonly endOffset: number;
+  endOffset: number;
   readonly fromMs: number;
-  readonly toMs: number;
+  toMs: number;
 }
 
 /** A range of consecutive messages that one client has fetched. */
@@ -63,11 +63,12 @@ export class Trace {
     const last = this.commitRecords.at(-1);
     if (endOffset <= (last?.endOffset ?? this.storedOffset)) return;
     const nowMs = this.clock.wallMs();
-    if (last !== undefined && nowMs - last.fromMs < MERGE_INTERVAL_MS) this.commitRecords.pop();
-    const fromMs = last !== undefined && nowMs - last.fromMs < MERGE_INTERVAL_MS
-      ? last.fromMs
-      : nowMs;
-    this.commitRecords.push({ endOffset, fromMs, toMs: nowMs });
+    if (last !== undefined && nowMs - last.fromMs < MERGE_INTERVAL_MS) {
+      last.endOffset = endOffset;
+      last.toMs = nowMs;
+      return;
+    }
+    this.commitRecords.push({ endOffset, fromMs: nowMs, toMs: nowMs });
     if (this.commitRecords.length > MAX_COMMIT_RECORDS) {
       this.commitRecords = mergeOlderHalf(this.commitRecords);
     }
@@ -144,8 +145,9 @@ export function recordFetch(
   trace: Trace,
   { offset, minBytes }: FetchRequest,
   { batches }: FetchResponse,
-  { caller, from }: Pick<Call, "caller" | "from">,
+  { caller, from, isAborted }: Pick<Call, "caller" | "from" | "isAborted">,
 ): void {
+  if (isAborted) return;
   if (batches.length === 0 || minBytes === 0 || caller.replicaId !== null) return;
   trace.recordFetched(offset, endOffsetOf(batches[batches.length - 1]), caller.name, from);
 }

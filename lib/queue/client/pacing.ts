@@ -42,21 +42,23 @@ export class Pacing {
 
   /** Whether a new batch must wait until it is allowed to be sent. */
   get isBusy(): boolean {
-    return this.count >= BUSY_BATCHES;
+    return this.hasInFlight(BUSY_BATCHES);
   }
 
   /** Whether a new batch should linger longer than normal. */
   get isLoaded(): boolean {
-    return this.count >= LOADED_BATCHES;
+    return this.hasInFlight(LOADED_BATCHES);
   }
 
-  private get count(): number {
+  /** Returns whether at least `count` batches are in flight, without the slow ones. */
+  private hasInFlight(count: number): boolean {
+    if (this.inFlight.size < count) return false;
     const slowSinceMs = this.clock.monotonicMs() - SLOW_MS;
     for (const batch of this.inFlight) {
       if (batch.sinceMs > slowSinceMs) break;
       this.inFlight.delete(batch);
     }
-    return this.inFlight.size;
+    return this.inFlight.size >= count;
   }
 
   /** Registers a callback that is called once, when fewer batches are in flight. */

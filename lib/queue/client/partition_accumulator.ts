@@ -270,11 +270,12 @@ export class PartitionAccumulator {
     assert(builder !== null, "there is a batch to close");
     const bufferedBytes = builder.sizeBytes;
     this.nextBufferBytes = builder.isLarge ? undefined : Math.ceil(bufferedBytes * BUFFER_HEADROOM);
-    const numbered = { producerId: this.producerId, baseSequence: this.nextSequence };
-    const bytes = builder.finish({
-      ...(this.usesSequenceNumbers ? { producerEpoch: 0, ...numbered } : {}),
-      compression: this.settings.compression,
-    });
+    const { producerId, nextSequence: baseSequence, settings: { compression } } = this;
+    const bytes = builder.finish(
+      this.usesSequenceNumbers
+        ? { compression, producerId, producerEpoch: 0, baseSequence }
+        : { compression },
+    );
     this.nextSequence = (this.nextSequence + builder.count) % SEQUENCE_MODULUS;
     this.queue.push({
       ordinal: ++this.lastOrdinal,

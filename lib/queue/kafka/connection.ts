@@ -5,7 +5,7 @@
  * connection holds at most one large response in memory.
  */
 
-import { releaseBuffer } from "../../base/buffer_pool.ts";
+import { concatBytes } from "../../base/bytes.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -13,6 +13,7 @@ import { limits } from "../../base/limits.ts";
 import type { Socket } from "../../consensus/net/socket.ts";
 import type { Dispatcher, KafkaPeer } from "./dispatcher.ts";
 import type { UnreadResponses } from "./fetching.ts";
+import { acquireFrameBytes, MAX_SMALL_FRAME_BYTES, releaseFrameBytes } from "./frame_buffers.ts";
 import { FrameReader, frameTooLarge } from "./frame_reader.ts";
 import { type Reserve, type StartedRequest, streamLargeProduce } from "./large_produce.ts";
 import { apis } from "./messages/mod.ts";
@@ -46,13 +47,24 @@ export interface KafkaConnectionOptions {
   readonly reserve?: Reserve;
 }
 
+/** A response frame, or null if the client expects none. */
+type Response = Uint8Array | null;
+
+/** A request whose response has not been written yet. */
+interface PendingRequest {
+  readonly bytes: number;
+  /** The response of a request that has started, or the function that starts the request. */
+  readonly response: Promise<Response> | (() => Promise<Response>);
+  /** The response, if it was complete before those of the earlier requests had been written. */
+  ready: Response | undefined;
+}
+
 export class KafkaConnection {
   private readonly reader: FrameReader;
   private readonly tickets = new ConnectionTickets();
   private readonly failure = deferred<void>();
-  /** Settles when the most recent request has been answered. */
-  private lastResponseSent: Promise<void> = Promise.resolve();
-  private pendingRequests = 0;
+  /** The requests in the order of their arrival. */
+  private readonly pending: PendingRequest[] = [];
   private pendingBytes = 0;
   /** The memory used by requests that have been read but are still queued. */
   private queuedBytes = 0;
@@ -115,26 +127,35 @@ export class KafkaConnection {
       }
       if (length > limits.kafkaRequestBytes) await this.handleLargeRequest(length);
       else {
-        const frame = await this.reader.take(length);
+        const frame = this.reader.takeBuffered(length) ?? await this.reader.take(length);
         if (frame === null) return;
-        await this.handleRequest(frame);
+        const starting = this.handleRequest(frame);
+        if (starting !== null) await starting;
       }
       this.reportMemoryUse();
       while (
-        this.pendingRequests >= MAX_PENDING_REQUESTS || this.pendingBytes > MAX_PENDING_BYTES
+        this.pending.length >= MAX_PENDING_REQUESTS || this.pendingBytes > MAX_PENDING_BYTES
       ) {
         await new Promise<void>((resolve) => this.resumeReading = resolve);
       }
     }
   }
 
-  private async handleRequest(frame: Uint8Array): Promise<void> {
-    const { dispatcher, peer } = this.options;
-    const { length } = frame;
+  /** Returns null, or a promise that must resolve before the connection reads the next request. */
+  private handleRequest(frame: Uint8Array): Promise<void> | null {
     const tickets = this.tickets.forNextRequest();
     if (isProduce(frame)) {
-      return this.queueProduceResponse(length, await this.produce(frame, tickets));
+      const { dispatcher, peer } = this.options;
+      this.respondInOrder(frame.length, dispatcher.respond(frame, peer, tickets));
+      return peer.order.allStarted && this.holdUntilStarted(frame.length);
     }
+    this.queueRequest(frame, tickets);
+    return null;
+  }
+
+  private queueRequest(frame: Uint8Array, tickets: RequestTickets): void {
+    const { dispatcher, peer } = this.options;
+    const { length } = frame;
     if (hasClientSoftwareName(frame)) this.tickets.hasClientName = true;
     const bytes = length > LARGE_REQUEST_BYTES ? length * PARSED_SIZE_FACTOR : length;
     this.queuedBytes += bytes;
@@ -148,10 +169,9 @@ export class KafkaConnection {
   private async handleLargeRequest(length: number): Promise<void> {
     const tickets = this.tickets.forNextRequest();
     const startRequest = (request: Uint8Array) => this.produce(request, tickets);
-    this.queueProduceResponse(
-      limits.kafkaRequestBytes,
-      await streamLargeProduce(this.reader, length, startRequest, this.options.reserve),
-    );
+    const { reserve } = this.options;
+    const { response } = await streamLargeProduce(this.reader, length, startRequest, reserve);
+    this.respondInOrder(limits.kafkaRequestBytes, response);
   }
 
   /**
@@ -163,71 +183,92 @@ export class KafkaConnection {
     const response = dispatcher.respond(frame, peer, tickets);
     // A rejection is handled when it is time to send this response.
     response.catch(() => {});
-    const { allStarted } = peer.order;
-    if (allStarted !== null) {
-      this.queuedBytes += frame.length;
-      this.reportMemoryUse();
-      await allStarted;
-      this.queuedBytes -= frame.length;
-    }
+    await this.holdUntilStarted(frame.length);
     return { response };
   }
 
-  /**
-   * Queues the response of a Produce request that has started. The closures here must not reference
-   * the request, or it would stay in memory until the response is sent.
-   */
-  private queueProduceResponse(bytes: number, { response }: StartedRequest): void {
-    let readyBytes = 0;
-    const recordSize = (responseFrame: Uint8Array | null) => {
-      readyBytes = responseFrame?.length ?? 0;
-      this.readyBytes += readyBytes;
-      this.reportMemoryUse();
-    };
-    // A rejection is handled when it is time to send this response.
-    response.then(recordSize, () => {});
-    this.respondInOrder(bytes, async () => {
-      const responseFrame = await response;
-      this.readyBytes -= readyBytes;
-      return responseFrame;
-    });
+  /** Counts the bytes of a Produce request as queued until all its batches have started. */
+  private async holdUntilStarted(bytes: number): Promise<void> {
+    const { allStarted } = this.options.peer.order;
+    if (allStarted === null) return;
+    this.queuedBytes += bytes;
+    this.reportMemoryUse();
+    await allStarted;
+    this.queuedBytes -= bytes;
   }
 
   /**
-   * Calls `respond` after all earlier requests have been answered, and sends its result. `bytes` is
-   * the size of the request.
+   * Sends a response after all earlier requests have been answered. If `response` is a function, it
+   * is called only then. `bytes` is the size of the request.
    */
-  private respondInOrder(bytes: number, respond: () => Promise<Uint8Array | null>): void {
-    this.pendingRequests += 1;
+  private respondInOrder(bytes: number, response: PendingRequest["response"]): void {
+    const request: PendingRequest = { bytes, response, ready: undefined };
     this.pendingBytes += bytes;
-    this.lastResponseSent = this.lastResponseSent.then(async () => {
-      const response = await respond();
-      this.tickets.countResponse();
-      if (response !== null) await this.write(response);
-      this.onResponseSent?.();
-      this.pendingRequests -= 1;
-      this.pendingBytes -= bytes;
-      this.resumeReading?.();
-    });
-    this.lastResponseSent.catch((thrown) => this.failure.reject(thrown));
+    if (this.pending.push(request) === 1) return void this.sendResponses();
+    if (typeof response === "function") return;
+    // A rejection is handled when it is time to send this response.
+    response.then((frame) => {
+      request.ready = frame;
+      this.readyBytes += frame?.length ?? 0;
+      this.reportMemoryUse();
+    }, () => {});
   }
 
-  private async write(response: Uint8Array): Promise<void> {
-    const { socket, unreadResponses } = this.options;
-    const recordSize = (bytes: number) => {
-      unreadResponses.add(bytes - this.unreadBytes);
-      this.unreadBytes = bytes;
-      this.reportMemoryUse();
-    };
-    recordSize(response.buffer.byteLength);
+  /** Answers the pending requests. After a failure they stay pending, so that none is answered. */
+  private async sendResponses(): Promise<void> {
+    const { pending, options: { socket } } = this;
     try {
-      for (let unwritten = response; unwritten.length > 0;) {
-        unwritten = unwritten.subarray(await socket.write(unwritten));
+      while (pending.length > 0) {
+        const { response } = pending[0];
+        const first = await (typeof response === "function" ? response() : response);
+        // The next responses are often completed by the same commit, one microtask later.
+        if (pending.length > 1) await Promise.resolve();
+        const responses = this.takeResponses(first);
+        const bytes = joinResponses(responses);
+        if (bytes !== null) {
+          this.setUnreadBytes(bytes.buffer.byteLength);
+          let written = await socket.write(bytes);
+          while (written < bytes.length) written += await socket.write(bytes.subarray(written));
+          releaseFrameBytes(bytes);
+          this.setUnreadBytes(0);
+        }
+        this.onResponseSent?.();
+        for (let at = 0; at < responses.length; at += 1) {
+          this.pendingBytes -= pending.shift()!.bytes;
+        }
+        this.resumeReading?.();
       }
-      releaseBuffer(response);
-    } finally {
-      recordSize(0);
+    } catch (thrown) {
+      this.setUnreadBytes(0);
+      this.failure.reject(thrown);
     }
+  }
+
+  /**
+   * Returns the response to the first pending request, followed by those that are ready and can
+   * share its write. Each write costs both sides a system call.
+   */
+  private takeResponses(first: Response): Response[] {
+    const { pending } = this;
+    const responses = [first];
+    let bytes = first?.length ?? 0;
+    for (let at = 1; at < pending.length; at += 1) {
+      const { ready } = pending[at];
+      bytes += ready?.length ?? 0;
+      if (ready === undefined || bytes > MAX_SMALL_FRAME_BYTES) break;
+      responses.push(ready);
+    }
+    for (let at = 0; at < responses.length; at += 1) {
+      this.readyBytes -= pending[at].ready?.length ?? 0;
+      this.tickets.countResponse();
+    }
+    return responses;
+  }
+
+  private setUnreadBytes(bytes: number): void {
+    this.options.unreadResponses.add(bytes - this.unreadBytes);
+    this.unreadBytes = bytes;
+    this.reportMemoryUse();
   }
 
   private scheduleIdleCheck(afterMs: number): void {
@@ -235,11 +276,21 @@ export class KafkaConnection {
     this.idleTimer = clock.after(afterMs, () => {
       const remainingMs = this.lastRequestMs + IDLE_MS - clock.monotonicMs();
       if (remainingMs > 0) return this.scheduleIdleCheck(Math.ceil(remainingMs));
-      if (this.pendingRequests > 0) return this.scheduleIdleCheck(IDLE_MS);
+      if (this.pending.length > 0) return this.scheduleIdleCheck(IDLE_MS);
       const message = "Cannot keep the connection open: the Kafka client is idle";
       this.failure.reject(new TrilogError("connection_closed", message));
     });
   }
+}
+
+/** Returns the bytes to write for consecutive responses, or null if there are none. */
+function joinResponses(responses: readonly Response[]): Uint8Array | null {
+  if (responses.length === 1) return responses[0];
+  const frames = responses.filter((response) => response !== null);
+  if (frames.length === 0) return null;
+  const joined = concatBytes(frames, acquireFrameBytes);
+  for (const frame of frames) releaseFrameBytes(frame);
+  return joined;
 }
 
 /** Returns whether a frame is a Produce request. A request begins with its API key, an int16. */

@@ -19,7 +19,6 @@ import {
   isSupported,
   readRequestBody,
   readRequestHeader,
-  type RequestHeader,
   writeResponse,
 } from "./frames.ts";
 import { type ApiName, apis, type KafkaRequest, type KafkaResponse } from "./messages/mod.ts";
@@ -167,29 +166,19 @@ export class Dispatcher {
       const response = this.apiVersions(kafkaError.unsupportedVersion);
       return writeResponse(name, { ...header, version: 0 }, response);
     }
-    if (name === undefined || !(name in this.handlers) || !isSupported(name, header.version)) {
+    const handler = name && this.handlers[name] as Handler<ApiName> | undefined;
+    if (name === undefined || handler === undefined || !isSupported(name, header.version)) {
       const reason = `version ${header.version} of ${name ?? `API ${header.key}`} is not supported`;
       throw new TrilogError("unsupported_version", `Cannot answer Kafka client: ${reason}`);
     }
     if (!apisBeforeLogin.includes(name)) requireLogin(peer);
-    return await this.runHandler(name, header, reader, peer, tickets);
-  }
-
-  private async runHandler(
-    name: ApiName,
-    header: RequestHeader,
-    reader: WireReader,
-    peer: KafkaPeer,
-    tickets: RequestTickets | undefined,
-  ): Promise<Uint8Array | null> {
     const { clientId, request } = readRequestBody(reader, name, header.version);
-    const handler = this.handlers[name] as Handler<ApiName>;
     const buffersToRelease: Uint8Array[] = [];
     const context = { version: header.version, clientId, peer, buffersToRelease, tickets };
     const response = await handler(request, context);
-    const frame = response === null ? null : writeResponse(name, header, response);
-    buffersToRelease.forEach(releaseBuffer);
-    return frame;
+    const responseFrame = response === null ? null : writeResponse(name, header, response);
+    for (const buffer of buffersToRelease) releaseBuffer(buffer);
+    return responseFrame;
   }
 
   private apiVersions(errorCode: number): KafkaResponse<"ApiVersions"> {

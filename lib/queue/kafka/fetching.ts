@@ -7,24 +7,33 @@
 import { limits } from "../../base/limits.ts";
 import { emptyBatch, patchLeaderEpoch } from "../batch/batch_header.ts";
 import { BatchReader, FetchService, type Isolation, needsReadBarrier } from "../broker/fetching.ts";
+import type { ServedPartition } from "../broker/served_partition.ts";
 import { type Handler, type RequestContext, requireLogin } from "./dispatcher.ts";
 import { kafkaError, readErrorCodeOf } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import { EpochCheck, reportsCurrentTerm } from "./leader_epochs.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
-import { mapPartitions } from "./time_slicing.ts";
+import { clientDisconnected, mapPartitions } from "./time_slicing.ts";
 import { partitionFor, topicNameOf } from "./producing.ts";
-import type { TopicRef } from "./topic_ids.ts";
 
 type Request = KafkaRequest<"Fetch">;
-type PartitionRequest = Request["topics"][number]["partitions"][number];
-type PartitionResponse = KafkaResponse<"Fetch">["responses"][number]["partitions"][number];
+type TopicRequest = Request["topics"][number];
+type PartitionRequest = TopicRequest["partitions"][number];
+type TopicResponse = KafkaResponse<"Fetch">["responses"][number];
+type PartitionResponse = TopicResponse["partitions"][number];
 
 /** A requested partition, with either the reader that collects its batches or an error code. */
 interface RequestedPartition {
   readonly request: PartitionRequest;
-  readonly outcome: BatchReader | number;
+  outcome: BatchReader | number;
 }
+
+interface RequestedTopic extends Pick<TopicRequest, "topic" | "topicId"> {
+  readonly partitions: readonly RequestedPartition[];
+}
+
+/** A request with up to this many topics and partitions is opened without time slices. */
+const MAX_SHORT_REQUEST_ITEMS = 256;
 
 /**
  * When unread responses exceed this size (a quarter of the memory for all clients), fetch responses
@@ -68,60 +77,31 @@ export function fetchHandler(host: KafkaHost, unreadResponses: UnreadResponses):
       return { errorCode: kafkaError.fetchSessionIdNotFound, responses: [] };
     }
     const maxBytes = Math.min(request.maxBytes, unreadResponses.maxResponseBytes);
-    const isolation = isolationOf(request.isolationLevel);
-    const seenPartitions = new Set<string>();
-    const { signal } = context.peer;
-    const topics = await mapPartitions(host.clock, request.topics, async (partition, topic) => {
-      const { topic: name, topicId } = topic;
-      const label = `${name}${topicId}/${partition.partition}`;
-      // Refuse duplicates. Otherwise, a partition that is listed 100,000 times would be checked
-      // 100,000 times for each new message.
-      if (seenPartitions.has(label)) {
-        return { request: partition, outcome: kafkaError.invalidRequest };
+    const opener = new PartitionOpener(host, epochCheck, context, request, maxBytes);
+    const { signal, responsePath: path } = context.peer;
+    if (signal.aborted) throw clientDisconnected("answer the request");
+    const topics = isShort(request)
+      ? request.topics.map((topic) => opener.openTopic(topic))
+      : await mapPartitions(host.clock, request.topics, opener.open.bind(opener), signal);
+    if (opener.barriers.length > 0) await Promise.all(opener.barriers);
+    const readers: BatchReader[] = [];
+    let { minBytes, maxWaitMs } = request;
+    for (const { partitions } of topics) {
+      for (const { outcome } of partitions) {
+        if (typeof outcome === "number") maxWaitMs = 0;
+        else readers.push(outcome);
       }
-      seenPartitions.add(label);
-      const opened = openPartition(
-        host,
-        epochCheck,
-        context,
-        { name, topicId },
-        partition,
-        maxBytes,
-        isolation,
-      );
-      return { request: partition, outcome: await opened.catch(readErrorCodeOf) };
-    }, signal);
-    const outcomes = topics.flatMap(({ partitions }) => partitions.map(({ outcome }) => outcome));
-    const readable = outcomes.filter((outcome) => typeof outcome !== "number");
-    const maxWaitMs = readable.length < outcomes.length ? 0 : request.maxWaitMs;
-    await fetchService.readUntilEnough(readable, {
-      ...request,
-      maxBytes,
-      maxWaitMs,
-      signal: () => signal,
-      path: context.peer.responsePath,
-    });
-    return {
-      responses: topics.map(({ topic, topicId, partitions }) => {
-        const name = partitions.flatMap(({ outcome }) =>
-          typeof outcome === "number" ? [] : outcome.partition.topic
-        )[0];
-        // The permission may have been revoked while the request waited.
-        const mayRead = name === undefined || context.peer.allows("consume", name);
-        if (mayRead && name !== undefined) {
-          requireLogin(context.peer);
-        }
-        const refused = { outcome: kafkaError.topicAuthorizationFailed };
-        return {
-          topic,
-          topicId,
-          partitions: partitions.map((requested) =>
-            partitionResponse(host, mayRead ? requested : { ...requested, ...refused }, context)
-          ),
-        };
-      }),
-    };
+    }
+    const fetchLimits = { minBytes, maxBytes, maxWaitMs, signal: () => signal, path };
+    await fetchService.readUntilEnough(readers, fetchLimits);
+    return { responses: topics.map((topic) => topicResponse(host, topic, context)) };
   };
+}
+
+function isShort({ topics }: Request): boolean {
+  let items = topics.length;
+  for (const { partitions } of topics) items += partitions.length;
+  return items <= MAX_SHORT_REQUEST_ITEMS;
 }
 
 /** Returns which messages a client may read at an isolation level. Level 1 is `read_committed`. */
@@ -129,24 +109,91 @@ export function isolationOf(isolationLevel: number): Isolation {
   return isolationLevel === 1 ? "committed" : "all";
 }
 
-async function openPartition(
+/** Checks the partitions of one request, and creates their readers. */
+class PartitionOpener {
+  /**
+   * The read barriers that must complete before any partition is read. One that fails replaces the
+   * reader of its partition with an error code.
+   */
+  readonly barriers: Promise<unknown>[] = [];
+  /** The partitions that have been opened, by the name or the id of their topic. */
+  private readonly seen = new Map<string, Set<number>>();
+  private readonly isolation: Isolation;
+
+  constructor(
+    private readonly host: KafkaHost,
+    private readonly epochCheck: EpochCheck,
+    private readonly context: RequestContext,
+    { isolationLevel }: Request,
+    private readonly maxBytes: number,
+  ) {
+    this.isolation = isolationOf(isolationLevel);
+  }
+
+  openTopic(request: TopicRequest): RequestedTopic {
+    const { topic, topicId, partitions } = request;
+    return { topic, topicId, partitions: partitions.map((one) => this.open(one, request)) };
+  }
+
+  open(request: PartitionRequest, { topic: name, topicId }: TopicRequest): RequestedPartition {
+    const { host, context, isolation } = this;
+    const { partition: index, currentLeaderEpoch, fetchOffset, partitionMaxBytes } = request;
+    // Refuse duplicates. Otherwise, a partition that is listed 100,000 times would be checked
+    // 100,000 times for each new message.
+    if (this.isDuplicate(name || topicId, index)) {
+      return { request, outcome: kafkaError.invalidRequest };
+    }
+    try {
+      const topic = topicNameOf(host, { name, topicId }, index);
+      const partition = partitionFor(host, context, "consume", topic, index);
+      const confirmation = this.epochCheck.require(context.peer, partition, currentLeaderEpoch);
+      const barrier = confirmation === null
+        ? barrierFor(partition, fetchOffset)
+        : confirmation.then(() => barrierFor(partition, fetchOffset));
+      const readerBytes = Math.min(partitionMaxBytes, this.maxBytes);
+      const reader = new BatchReader(partition, fetchOffset, readerBytes, isolation);
+      reader.isolatesLargeBatch = false;
+      const requested: RequestedPartition = { request, outcome: reader };
+      if (barrier !== null) {
+        this.barriers.push(barrier.catch((thrown) => requested.outcome = readErrorCodeOf(thrown)));
+      }
+      return requested;
+    } catch (thrown) {
+      return { request, outcome: readErrorCodeOf(thrown) };
+    }
+  }
+
+  private isDuplicate(topic: string, index: number): boolean {
+    const indexes = this.seen.get(topic);
+    if (indexes?.has(index)) return true;
+    if (indexes === undefined) this.seen.set(topic, new Set<number>().add(index));
+    else indexes.add(index);
+    return false;
+  }
+}
+
+function barrierFor(partition: ServedPartition, offset: number): Promise<unknown> | null {
+  return needsReadBarrier(partition, offset) ? partition.replica.readBarrier() : null;
+}
+
+function topicResponse(
   host: KafkaHost,
-  epochCheck: EpochCheck,
+  { topic, topicId, partitions }: RequestedTopic,
   context: RequestContext,
-  topicRef: TopicRef,
-  { partition: index, currentLeaderEpoch, fetchOffset, partitionMaxBytes }: PartitionRequest,
-  maxBytes: number,
-  isolation: Isolation,
-): Promise<BatchReader> {
-  const topic = topicNameOf(host, topicRef, index);
-  const partition = partitionFor(host, context, "consume", topic, index);
-  const confirmation = epochCheck.require(context.peer, partition, currentLeaderEpoch);
-  if (confirmation !== null) await confirmation;
-  if (needsReadBarrier(partition, fetchOffset)) await partition.replica.readBarrier();
-  const readerBytes = Math.min(partitionMaxBytes, maxBytes);
-  const reader = new BatchReader(partition, fetchOffset, readerBytes, isolation);
-  reader.isolatesLargeBatch = false;
-  return reader;
+): TopicResponse {
+  const opened = partitions.find(({ outcome }) => typeof outcome !== "number")?.outcome;
+  const name = typeof opened === "object" ? opened.partition.topic : undefined;
+  // The permission may have been revoked while the request waited.
+  const mayRead = name === undefined || context.peer.allows("consume", name);
+  if (mayRead && name !== undefined) {
+    requireLogin(context.peer);
+  }
+  if (!mayRead) { for (const one of partitions) one.outcome = kafkaError.topicAuthorizationFailed; }
+  return {
+    topic,
+    topicId,
+    partitions: partitions.map((requested) => partitionResponse(host, requested, context)),
+  };
 }
 
 function partitionResponse(
@@ -160,8 +207,10 @@ function partitionResponse(
     return { partitionIndex, errorCode, highWatermark: -1, lastStableOffset: -1, records: [] };
   }
   const { partition: { startOffset, machine, replica, trace }, nextOffset, batches } = outcome;
-  trace.recordFetched(fetchOffset, nextOffset, clientId ?? "", peer.host);
-  if (reportsCurrentTerm(host, outcome.partition)) {
+  if (nextOffset > fetchOffset && !peer.signal.aborted) {
+    trace.recordFetched(fetchOffset, nextOffset, clientId ?? "", peer.host);
+  }
+  if (batches.length > 0 && reportsCurrentTerm(host, outcome.partition)) {
     for (const batch of batches) patchLeaderEpoch(batch, replica.raft.term);
   }
   for (const batch of batches) buffersToRelease?.push(batch);

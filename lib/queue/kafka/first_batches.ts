@@ -53,18 +53,18 @@ export class FirstBatchOrder {
   }
 
   /** Throws `unavailable` if the batch would overtake an earlier batch that was refused. */
-  requireInOrder(incoming: IncomingBatch, { machine, label }: ServedPartition): void {
+  requireInOrder(incoming: IncomingBatch, partition: ServedPartition): void {
     const refused = this.refused.get(incoming.peer);
     const batchSequence = refused === undefined ? null : sequenceOf(incoming);
     if (batchSequence === null) return;
     if (
       !this.followsRefusedBatch(incoming.peer, batchSequence) ||
-      machine.hasProducer(batchSequence.producerId)
+      partition.machine.hasProducer(batchSequence.producerId)
     ) {
       return void refused!.delete(batchSequence.key);
     }
     const reason = "an earlier batch of this producer was refused and must be retried first";
-    throw new TrilogError("unavailable", `Cannot produce to ${label}: ${reason}`);
+    throw new TrilogError("unavailable", `Cannot produce to ${partition.label}: ${reason}`);
   }
 
   private followsRefusedBatch(peer: KafkaPeer, { key, sequence }: BatchSequence): boolean {

@@ -39,7 +39,7 @@ export class LargeBatches {
    * proposed before this method returns. `signal` cancels a large batch when the client no longer waits
    * for the response. `rule` applies only to a large batch.
    */
-  async produce(
+  produce(
     peer: KafkaPeer,
     partition: ServedPartition,
     batch: Uint8Array,
@@ -48,18 +48,19 @@ export class LargeBatches {
     rule: LargeBatchRule | null = null,
   ): Promise<AppendResult> {
     const { raftGroupId } = partition;
-    const storeLarge = () =>
-      partition.largeBatches.areSupported
+    const mustWait = this.queues.get(peer)?.has(raftGroupId) === true;
+    try {
+      const header = mustWait ? null : validateUnsplit(partition, batch);
+      if (header !== null) return append(partition, batch, header, ticket);
+    } catch (thrown) {
+      return Promise.reject(thrown);
+    }
+    return this.enqueue(peer, raftGroupId, () => {
+      const header = mustWait ? validateUnsplit(partition, batch) : null;
+      if (header !== null) return append(partition, batch, header, ticket);
+      return partition.largeBatches.areSupported
         ? appendLarge(partition, batch, "kafka", signal, ticket, rule)
         : this.split(partition, batch, signal, rule);
-    if (this.queues.get(peer)?.has(raftGroupId) !== true) {
-      const header = validateUnsplit(partition, batch);
-      if (header !== null) return await append(partition, batch, header, ticket);
-      return await this.enqueue(peer, raftGroupId, storeLarge);
-    }
-    return await this.enqueue(peer, raftGroupId, () => {
-      const header = validateUnsplit(partition, batch);
-      return header === null ? storeLarge() : append(partition, batch, header, ticket);
     });
   }
 

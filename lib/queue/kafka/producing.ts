@@ -11,6 +11,7 @@ import {
   BATCH_PREFIX_BYTES,
   type BatchHeader,
   field,
+  isTransactional,
   producerOf,
   readBatchHeader,
 } from "../batch/batch_header.ts";
@@ -57,25 +58,27 @@ interface ProduceState {
 export function produceHandler(host: KafkaHost, configs: TopicConfigs): Handler<"Produce"> {
   const batches = new LargeBatches(host.clock);
   const shared = { host, configs, batches, firstBatches: new FirstBatchOrder(host.clock) };
-  return async ({ acks, transactionalId, topicData }, context) => {
-    const fields = { acks, transactionalId };
-    const topics = topicData.map((topic) => ({
-      ...topic,
-      pendingResponses: [] as Promise<PartitionResponse>[],
-    }));
-    const startAppends = topics.flatMap(({ partitionData, pendingResponses, ...topic }) =>
-      partitionData.map(({ index, records }) => () => {
-        pendingResponses.push(append(shared, context, fields, topic, index, records));
-      })
-    );
-    await context.peer.order.run(startAppends, configs.ensureLoaded(servedTopics(host, topicData)));
-    const responses = topics.map(async ({ name, topicId, pendingResponses }) => ({
-      name,
-      topicId,
-      partitionResponses: await Promise.all(pendingResponses),
-    }));
-    const response = { responses: await Promise.all(responses) };
-    return acks === 0 ? noResponse(response) : response;
+  return async (request, context) => {
+    const { acks, topicData } = request;
+    const pending: Promise<PartitionResponse>[] = [];
+    const startAppends: (() => void)[] = [];
+    for (const topic of topicData) {
+      for (const { index, records } of topic.partitionData) {
+        startAppends.push(() => {
+          pending.push(append(shared, context, request, topic, index, records));
+        });
+      }
+    }
+    const loading = configs.ensureLoaded(servedTopics(host, topicData));
+    const starting = context.peer.order.run(startAppends, loading);
+    if (starting !== null) await starting;
+    const results = pending.length === 1 ? [await pending[0]] : await Promise.all(pending);
+    let end = 0;
+    const responses = topicData.map(({ name, topicId, partitionData: { length } }) => {
+      end += length;
+      return { name, topicId, partitionResponses: results.slice(end - length, end) };
+    });
+    return acks === 0 ? noResponse({ responses }) : { responses };
   };
 }
 
@@ -97,10 +100,13 @@ export function noResponse({ responses }: KafkaResponse<"Produce">): null {
  * omitted.
  */
 function servedTopics(host: KafkaHost, topics: KafkaRequest<"Produce">["topicData"]): string[] {
-  return topics.flatMap(({ partitionData: [first], ...topicRef }) => {
-    const name = first && findName(host, topicRef, first.index);
-    return name !== undefined && host.served(name, first.index) ? [name] : [];
-  });
+  const names: string[] = [];
+  for (const topic of topics) {
+    const first = topic.partitionData.at(0);
+    const name = first && findName(host, topic, first.index);
+    if (first && name !== undefined && host.served(name, first.index)) names.push(name);
+  }
+  return names;
 }
 
 async function append(
@@ -128,7 +134,7 @@ async function append(
     const sent = isMessageSet(records) ? batchOfMessageSet(records, nowMs) : records;
     const settings = configs.settingsOf(topic, index);
     const { batch, logAppendTimeMs, rule } = applyTopicSettings(settings, topic, sent, nowMs);
-    const ticket = batchTicketOf(context, partition);
+    const ticket = isTransactional(batch) ? batchTicketOf(context, partition) : null;
     // A client that expects no response may disconnect immediately. Its batches are still stored.
     const signal = acks === 0 ? null : context.peer.signal;
     const stored = batches.produce(context.peer, partition, batch, signal, ticket, rule);

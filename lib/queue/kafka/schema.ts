@@ -68,24 +68,28 @@ type StructInput<F extends Fields> =
   & { readonly [Name in Exclude<keyof F, OptionalNames<F>>]: InputOf<F[Name]> }
   & { readonly [Name in OptionalNames<F>]?: InputOf<F[Name]> };
 
-type NumberName = "int8" | "int16" | "uint16" | "int32" | "int64" | "float64";
-
-function number(name: NumberName, minBytes: number): Type<number> {
-  return {
-    name,
-    minBytes,
-    read: (reader) => reader[name](),
-    write: (writer, value) => writer[name](value),
-  };
+/** Each type has its own functions, so that V8 can optimize them separately. */
+function number(
+  name: string,
+  minBytes: number,
+  read: Type<number>["read"],
+  write: Type<number>["write"],
+): Type<number> {
+  return { name, minBytes, read, write };
 }
 
-export const int8 = number("int8", 1);
-export const int16 = number("int16", 2);
-export const uint16 = number("uint16", 2);
-export const float64 = number("float64", 8);
-export const int32 = number("int32", 4);
+export const int8 = number("int8", 1, (from) => from.int8(), (to, value) => to.int8(value));
+export const int16 = number("int16", 2, (from) => from.int16(), (to, value) => to.int16(value));
+export const uint16 = number("uint16", 2, (from) => from.uint16(), (to, value) => to.uint16(value));
+export const float64 = number(
+  "float64",
+  8,
+  (from) => from.float64(),
+  (to, value) => to.float64(value),
+);
+export const int32 = number("int32", 4, (from) => from.int32(), (to, value) => to.int32(value));
 /** The type of offsets, timestamps and ids. A value is decoded to the nearest safe integer. */
-export const int64 = number("int64", 8);
+export const int64 = number("int64", 8, (from) => from.int64(), (to, value) => to.int64(value));
 
 const UUID_BYTES = 16;
 /** The all-zero UUID, which means that there is no id. */
@@ -96,7 +100,7 @@ export const uuid: Type<string> = {
   name: "uuid",
   minBytes: UUID_BYTES,
   read: (reader) => reader.take(UUID_BYTES).toHex(),
-  write: (writer, value) => writer.raw(Uint8Array.fromHex(value)),
+  write: (writer, value) => writer.hex(value),
 };
 
 export const bool: Type<boolean> = {
@@ -115,21 +119,21 @@ interface Length {
   write(writer: WireWriter, length: number | null, format: Format): void;
 }
 
-function lengthOf(fixedWidthType: "int16" | "int32"): Length {
+function lengthOf(fixedWidth: Type<number>): Length {
   return {
-    read(reader, { flexible }) {
-      const length = flexible ? reader.varint() - 1 : reader[fixedWidthType]();
+    read(reader, format) {
+      const length = format.flexible ? reader.varint() - 1 : fixedWidth.read(reader, format);
       return length === -1 ? null : length;
     },
-    write(writer, length, { flexible }) {
-      if (flexible) writer.varint(length === null ? 0 : length + 1);
-      else writer[fixedWidthType](length ?? -1);
+    write(writer, length, format) {
+      if (format.flexible) writer.varint(length === null ? 0 : length + 1);
+      else fixedWidth.write(writer, length ?? -1, format);
     },
   };
 }
 
-const shortLength = lengthOf("int16");
-const longLength = lengthOf("int32");
+const shortLength = lengthOf(int16);
+const longLength = lengthOf(int32);
 
 /** A type with a length prefix, which can therefore also represent null. */
 interface LengthPrefixed<Read, Input = Read> extends Type<Read, Input> {
@@ -162,11 +166,19 @@ function notNull<T>(value: T | null): T {
   return value;
 }
 
+/** Matches the strings, such as most names, that are copied faster than they are encoded. */
+const SHORT_ASCII = /^[ -~]{0,64}$/;
+
 export const string: LengthPrefixed<string> = lengthPrefixed(
   { name: "string" },
   shortLength,
   (reader, length) => reader.text(length),
   (writer, value, format) => {
+    if (SHORT_ASCII.test(value)) {
+      shortLength.write(writer, value.length, format);
+      for (let at = 0; at < value.length; at += 1) writer.int8(value.charCodeAt(at));
+      return;
+    }
     const encoded = utf8(value);
     shortLength.write(writer, encoded.length, format);
     writer.raw(encoded);
@@ -193,7 +205,8 @@ export const records: LengthPrefixed<Uint8Array, Uint8Array | readonly Uint8Arra
   name: "records",
   write(writer, input, format) {
     const batches = input instanceof Uint8Array ? [input] : input;
-    const length = batches.reduce((sum, batch) => sum + batch.length, 0);
+    let length = 0;
+    for (const batch of batches) length += batch.length;
     longLength.write(writer, length, format);
     for (const batch of batches) writer.rawByReference(batch);
   },
@@ -213,17 +226,19 @@ export function array(
   typeOrFields: Type<unknown, unknown> | Fields,
 ): LengthPrefixed<readonly unknown[]> {
   const element = isType(typeOrFields) ? typeOrFields : struct(typeOrFields);
-  const { name, fields } = element;
+  const { name, fields, minBytes, read, write } = element;
   return lengthPrefixed(
     { name: `[]${name}`, ...(fields === undefined ? {} : { fields }) },
     longLength,
     (reader, length, format) => {
-      reader.expectElements(length, element.minBytes);
-      return Array.from({ length }, () => element.read(reader, format));
+      reader.expectElements(length, minBytes);
+      const values = [];
+      for (let at = 0; at < length; at += 1) values.push(read(reader, format));
+      return values;
     },
     (writer, values, format) => {
       longLength.write(writer, values.length, format);
-      for (const value of values) element.write(writer, value, format);
+      for (const value of values) write(writer, value, format);
     },
   );
 }
@@ -239,6 +254,7 @@ export function struct<F extends Fields>(fields: F): Type<StructRead<F>, StructI
   const all = Object.entries(fields) as Field[];
   const entries = all.filter(([, { tag }]) => tag === undefined);
   const taggedFields = all.filter(([, { tag }]) => tag !== undefined);
+  const layoutOf = layoutsOf(entries);
   return {
     name: "struct",
     fields,
@@ -248,16 +264,18 @@ export function struct<F extends Fields>(fields: F): Type<StructRead<F>, StructI
     ),
     read(reader, format) {
       const value: Record<string, unknown> = {};
-      for (const [name, type] of entries) {
-        value[name] = isWritten(type, format) ? type.read(reader, format) : type.fallback;
+      for (const { name, isPresent, read, fallback } of layoutOf(format)) {
+        value[name] = isPresent ? read(reader, format) : fallback;
       }
       if (format.flexible) readTaggedFields(reader, taggedFields, value, format);
       return value as StructRead<F>;
     },
     write(writer, value, format) {
       const input = value as Record<string, unknown>;
-      for (const [name, type] of entries) {
-        if (isWritten(type, format)) type.write(writer, input[name], format);
+      for (const { name, isPresent, write, fallback } of layoutOf(format)) {
+        if (!isPresent) continue;
+        const field = input[name];
+        write(writer, field === undefined ? fallback : field, format);
       }
       if (format.flexible) writeTaggedFields(writer, taggedFields, input, format);
     },
@@ -265,6 +283,31 @@ export function struct<F extends Fields>(fields: F): Type<StructRead<F>, StructI
 }
 
 type Field = readonly [name: string, type: Type<unknown, unknown>];
+
+/** A field in one version. Unlike types, all slots have one shape, which V8 reads much faster. */
+interface Slot extends Pick<Type<unknown>, "read" | "write"> {
+  readonly name: string;
+  readonly isPresent: boolean;
+  readonly fallback: unknown;
+}
+
+/** Layouts are kept for the versions below this one. Some versions come from clients unchecked. */
+const CACHED_VERSIONS = 32;
+
+/** Returns a function that returns the slots of the fields in a version, and prepares them once. */
+function layoutsOf(fields: readonly Field[]): (format: Format) => readonly Slot[] {
+  const layouts = new Array<readonly Slot[] | undefined>(CACHED_VERSIONS).fill(undefined);
+  const prepare = (format: Format) =>
+    fields.map(([name, type]): Slot => {
+      const { read, write, fallback } = type;
+      return { name, isPresent: isWritten(type, format), read, write, fallback };
+    });
+  return (format) => {
+    const { version } = format;
+    if (version < 0 || version >= CACHED_VERSIONS) return prepare(format);
+    return layouts[version] ??= prepare(format);
+  };
+}
 
 function isWritten({ versions }: Type<unknown, unknown>, { version }: Format): boolean {
   return versions === undefined || (version >= versions.from && version <= versions.to);
@@ -304,7 +347,7 @@ function writeTaggedFields(
   input: Record<string, unknown>,
   format: Format,
 ): void {
-  if (fields.length === 0) return writer.varint(0);
+  if (!fields.some((field) => input[field[0]] !== undefined)) return writer.varint(0);
   const present = fields.filter(([name, type]) =>
     input[name] !== undefined && isWritten(type, format)
   );
@@ -373,13 +416,8 @@ export function within<Read, Input>(
   type: Type<Read, Input>,
   fallback: Read & Input,
 ): Type<Read, Input | undefined> {
-  return {
-    ...type,
-    versions: { from, to },
-    fallback,
-    write: (writer, value, format) =>
-      type.write(writer, value === undefined ? fallback : value, format),
-  };
+  // The struct that contains the field substitutes the fallback.
+  return { ...type as Type<Read, Input | undefined>, versions: { from, to }, fallback };
 }
 
 /** Returns a field that exists from version `from` on. */

@@ -9,19 +9,23 @@ import { deferred } from "../../base/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 
 const MAX_CONCURRENT_ITEMS = 64;
+/**
+ * A connection's time slice is renewed only after it has used this much, because scheduling the
+ * renewal costs a turn of the event loop.
+ */
+const MIN_RENEWED_MS = 1;
 
 type TurnClock = Pick<Clock, "monotonicMs" | "nextTurn">;
 
 /**
- * Limits how long the work for one request, or for one connection, runs in each event-loop turn.
+ * Limits how long the work for one request runs in each event-loop turn.
  */
 export class TimeSlice {
   private endMs: number;
   private pendingYield: Promise<void> | null = null;
 
-  /** `remainingMs` is the time that the work may take before it first yields. */
-  constructor(private readonly clock: TurnClock, remainingMs: number = TIME_SLICE_MS) {
-    this.endMs = clock.monotonicMs() + remainingMs;
+  constructor(private readonly clock: TurnClock) {
+    this.endMs = clock.monotonicMs() + TIME_SLICE_MS;
   }
 
   /** The time that remains in this event-loop turn. When it is used up, call {@link yieldTurn}. */
@@ -99,39 +103,65 @@ export class ProduceOrder {
    * already started.
    */
   allStarted: Promise<void> | null = null;
-  /**
-   * The time that remains in this event-loop turn. It is undefined if no time has been used yet.
-   */
-  private remainingMs: number | undefined;
+  /** The time that remains in this event-loop turn. */
+  private remainingMs = TIME_SLICE_MS;
+  private isRenewalScheduled = false;
 
   /** `signal` is aborted when the connection closes. */
   constructor(private readonly clock: TurnClock, private readonly signal: AbortSignal) {}
 
   /**
-   * Calls each function in `starters`. All calls happen before this method returns, unless they exceed
-   * the time slice or must wait for `precondition`. The next request must wait for {@link allStarted}.
-   * Rejects if the connection closes first.
+   * Calls each function in `starters`, and returns null if all calls have happened. If they exceed
+   * the time slice or must wait for `precondition`, it returns a promise, and the next request must
+   * wait for {@link allStarted}. Throws or rejects if the connection closes first.
    */
-  async run(
+  run(
     starters: readonly (() => void)[],
     precondition: Promise<void> | null = null,
+  ): Promise<void> | null {
+    if (precondition !== null) return this.runLater(starters, 0, precondition);
+    const next = this.runInSlice(starters, 0);
+    return next === starters.length ? null : this.runLater(starters, next, null);
+  }
+
+  private async runLater(
+    starters: readonly (() => void)[],
+    first: number,
+    precondition: Promise<void> | null,
   ): Promise<void> {
     const { promise, resolve } = deferred<void>();
     this.allStarted = promise;
     try {
       if (precondition !== null) await precondition;
-      const timeSlice = new TimeSlice(this.clock, this.remainingMs);
-      for (const item of starters) {
-        if (timeSlice.remainingMs <= 0) await timeSlice.yieldTurn();
-        if (this.signal.aborted) throw clientDisconnected("produce");
-        item();
+      for (let next = first; next < starters.length; next = this.runInSlice(starters, next)) {
+        if (this.remainingMs > 0) continue;
+        await yieldToEventLoop(this.clock);
+        this.remainingMs = TIME_SLICE_MS;
       }
-      if (this.remainingMs === undefined) this.clock.nextTurn(() => this.remainingMs = undefined);
-      this.remainingMs = timeSlice.remainingMs;
     } finally {
       this.allStarted = null;
       resolve();
     }
+  }
+
+  /** Calls the functions from `first` on while time remains. Returns the index of the next one. */
+  private runInSlice(starters: readonly (() => void)[], first: number): number {
+    const { clock } = this;
+    const endMs = clock.monotonicMs() + this.remainingMs;
+    let next = first;
+    for (; next < starters.length && this.remainingMs > 0; next += 1) {
+      if (this.signal.aborted) throw clientDisconnected("produce");
+      starters[next]();
+      this.remainingMs = endMs - clock.monotonicMs();
+    }
+    if (this.remainingMs <= TIME_SLICE_MS - MIN_RENEWED_MS && !this.isRenewalScheduled) {
+      this.isRenewalScheduled = true;
+      clock.nextTurn(() => {
+        this.isRenewalScheduled = false;
+        this.remainingMs = TIME_SLICE_MS;
+      });
+    }
+    return next;
   }
 }
 

@@ -33,6 +33,8 @@ const MAX_WAIT_MS = 250;
 
 export class TopicConfigs {
   private optionsByTopic: ReadonlyMap<string, Options> = new Map();
+  /** The settings that each set of options results in. Deriving them for each batch is too slow. */
+  private readonly derived = new WeakMap<Options, ProduceSettings>();
   private deletedTopics: ReadonlySet<string> = new Set();
   private refreshedAtMs = -Infinity;
   /** The version of the broker's assignments at the time at which the cached settings were requested. */
@@ -107,9 +109,9 @@ export class TopicConfigs {
     }
     const options = this.newerOptionsOf(topic, partition) ?? this.optionsByTopic.get(topic);
     if (options === undefined) return NO_SETTINGS;
-    const config = { ...NO_CONFIG, options };
-    const explicit = explicitSettings(config);
-    return (name) => explicit.has(name) ? effectiveValue(config, name) : null;
+    const settings = this.derived.get(options) ?? settingsFrom(options);
+    this.derived.set(options, settings);
+    return settings;
   }
 
   /** Returns the options in a partition's assignment, if the cache may be older than that. */
@@ -144,4 +146,15 @@ export class TopicConfigs {
 
 function mapOf(options: readonly TopicOption[]): Options {
   return new Map(options.map(({ name, value }) => [name, value]));
+}
+
+function settingsFrom(options: Options): ProduceSettings {
+  const config = { ...NO_CONFIG, options };
+  const explicit = explicitSettings(config);
+  const values = new Map<string, string | null>();
+  return (name) => {
+    if (!explicit.has(name)) return null;
+    if (!values.has(name)) values.set(name, effectiveValue(config, name));
+    return values.get(name) ?? null;
+  };
 }

@@ -21,12 +21,35 @@ export function topicIdOf(clusterId: string, raftGroupId: string): string {
   return idPrefixOf(clusterId) + Number(number).toString(16).padStart(NUMBER_DIGITS, "0");
 }
 
+/** The cache of Raft group ids is cleared when it has this many. */
+export const MAX_CACHED_GROUPS = 32_768;
+
+/**
+ * The results of {@link raftGroupOf}, by topic id and partition. A new string for each request
+ * would have to be hashed for every lookup. The results depend only on the arguments, so they stay
+ * correct when a topic is deleted or created again.
+ */
+const cache = { clusterId: "", size: 0, groups: new Map<string, Map<number, string>>() };
+
 /** Returns the Raft group id of a partition, or null if the topic id belongs to another cluster. */
 export function raftGroupOf(clusterId: string, topicId: string, partition: number): string | null {
+  const cached = cache.groups.get(topicId)?.get(partition);
+  if (cached !== undefined && cache.clusterId === clusterId) return cached;
   if (!CLUSTER_ID_PATTERN.test(clusterId) || !topicId.startsWith(idPrefixOf(clusterId))) {
     return null;
   }
-  return `p/${parseInt(topicId.slice(-NUMBER_DIGITS), 16)}/${partition}`;
+  if (cache.clusterId !== clusterId || cache.size === MAX_CACHED_GROUPS) {
+    Object.assign(cache, { clusterId, size: 0, groups: new Map() });
+  }
+  const raftGroupId = `p/${parseInt(topicId.slice(-NUMBER_DIGITS), 16)}/${partition}`;
+  cache.groups.set(topicId, (cache.groups.get(topicId) ?? new Map()).set(partition, raftGroupId));
+  cache.size += 1;
+  return raftGroupId;
+}
+
+/** Returns the number of cached Raft group ids. */
+export function cachedGroupCount(): number {
+  return [...cache.groups.values()].reduce((sum, { size }) => sum + size, 0);
 }
 
 /**

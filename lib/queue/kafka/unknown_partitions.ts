@@ -30,15 +30,22 @@ interface Answer extends TopicRef {
   readonly outcome: Outcome;
 }
 
-/** Returns the partitions of a topic that were refused with NOT_LEADER_OR_FOLLOWER. */
-function refusedOf<Partition extends Outcome>(
+/** Adds the partitions of a topic that were refused with NOT_LEADER_OR_FOLLOWER to `refused`. */
+function addRefused<Partition extends Outcome>(
+  refused: Answer[],
   { name = "", topicId = NO_UUID }: { name?: string | undefined; topicId?: string | undefined },
   partitions: readonly Partition[],
   indexOf: (partition: Partition) => number,
-): Answer[] {
-  return partitions.filter(({ errorCode }) => errorCode === kafkaError.notLeaderOrFollower)
-    .map((outcome) => ({ name, topicId, index: indexOf(outcome), outcome }));
+): void {
+  for (const outcome of partitions) {
+    if (outcome.errorCode !== kafkaError.notLeaderOrFollower) continue;
+    refused.push({ name, topicId, index: indexOf(outcome), outcome });
+  }
 }
+
+const byIndex = (one: Outcome & { readonly index: number }) => one.index;
+const byPartition = (one: Outcome & { readonly partition: number }) => one.partition;
+const byPartitionIndex = (one: Outcome & { readonly partitionIndex: number }) => one.partitionIndex;
 
 /** Wraps the handlers that serve partitions from their local replicas. */
 export function withUnknownPartitions(
@@ -48,48 +55,36 @@ export function withUnknownPartitions(
 ): Handlers {
   const wrap = <Name extends Exclude<ApiName, "ApiVersions">>(
     name: Name,
-    refusedIn: (response: KafkaResponse<Name>) => Answer[],
+    collect: (response: KafkaResponse<Name>, refused: Answer[]) => void,
   ): Handler<Name> => {
     const handler = handlers[name] as Handler<Name>;
     return async (request, context) => {
       const response = await handler(request, context);
-      const refused = response === null ? [] : refusedIn(response);
+      const refused: Answer[] = [];
+      if (response !== null) collect(response, refused);
       if (refused.length > 0) await correct(host, view, context.peer, refused);
       return response;
     };
   };
   type Topics = KafkaResponse<"ListOffsets" | "DeleteRecords" | "DescribeProducers">;
-  const inTopics = ({ topics }: Topics) =>
-    topics.flatMap((topic) =>
-      refusedOf<Outcome & { partitionIndex: number }>(
-        topic,
-        topic.partitions,
-        (one) => one.partitionIndex,
-      )
-    );
+  const inTopics = ({ topics }: Topics, refused: Answer[]) => {
+    for (const topic of topics) addRefused(refused, topic, topic.partitions, byPartitionIndex);
+  };
   return {
     ...handlers,
-    Produce: wrap(
-      "Produce",
-      ({ responses }) =>
-        responses.flatMap((topic) =>
-          refusedOf(topic, topic.partitionResponses, (one) => one.index)
-        ),
-    ),
-    Fetch: wrap(
-      "Fetch",
-      ({ responses }) =>
-        responses.flatMap(({ topic: name, topicId, partitions }) =>
-          refusedOf({ name, topicId }, partitions, (one) => one.partitionIndex)
-        ),
-    ),
-    OffsetForLeaderEpoch: wrap(
-      "OffsetForLeaderEpoch",
-      ({ topics }) =>
-        topics.flatMap(({ topic: name, partitions }) =>
-          refusedOf({ name }, partitions, (one) => one.partition)
-        ),
-    ),
+    Produce: wrap("Produce", ({ responses }, refused) => {
+      for (const topic of responses) addRefused(refused, topic, topic.partitionResponses, byIndex);
+    }),
+    Fetch: wrap("Fetch", ({ responses }, refused) => {
+      for (const { topic: name, topicId, partitions } of responses) {
+        addRefused(refused, { name, topicId }, partitions, byPartitionIndex);
+      }
+    }),
+    OffsetForLeaderEpoch: wrap("OffsetForLeaderEpoch", ({ topics }, refused) => {
+      for (const { topic: name, partitions } of topics) {
+        addRefused(refused, { name }, partitions, byPartition);
+      }
+    }),
     ListOffsets: wrap("ListOffsets", inTopics),
     DeleteRecords: wrap("DeleteRecords", inTopics),
     DescribeProducers: wrap("DescribeProducers", inTopics),

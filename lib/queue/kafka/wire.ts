@@ -5,9 +5,25 @@
  * before it allocates memory.
  */
 
-import { acquireBytes } from "../../base/buffer_pool.ts";
-import { concatBytes, EMPTY_BYTES, textOf, viewOf } from "../../base/bytes.ts";
+import {
+  charactersOf,
+  concatBytes,
+  EMPTY_BYTES,
+  int16At,
+  int32At,
+  int64At,
+  setInt32At,
+  setInt64At,
+  textOf,
+  viewOf,
+} from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
+import {
+  acquireFrameBytes,
+  MAX_SMALL_FRAME_BYTES,
+  MIN_FRAME_BUFFER_BYTES,
+  releaseFrameBytes,
+} from "./frame_buffers.ts";
 
 /** The size of the length prefix of a frame. */
 export const FRAME_LENGTH_BYTES = 4;
@@ -16,7 +32,8 @@ export const FRAME_LENGTH_BYTES = 4;
  * 100 bytes of memory.
  */
 const MAX_ELEMENTS = 256 * 1024;
-const INITIAL_BUFFER_BYTES = 512;
+/** Up to this length, ASCII text is converted faster by a loop than by a call into the runtime. */
+const SHORT_TEXT_BYTES = 64;
 
 /**
  * Returns a `malformed` error, which is the only kind of error that reading a message may throw.
@@ -26,7 +43,6 @@ export function malformedMessage(reason: string, cause?: unknown): TrilogError {
 }
 
 export class WireReader {
-  private readonly view: DataView;
   private position = 0;
   private elements = 0;
 
@@ -34,38 +50,35 @@ export class WireReader {
   constructor(
     private readonly bytes: Uint8Array,
     private readonly maxElements: number = MAX_ELEMENTS,
-  ) {
-    this.view = viewOf(bytes);
-  }
+  ) {}
 
   get remaining(): number {
     return this.bytes.length - this.position;
   }
 
   int8(): number {
-    return this.view.getInt8(this.skip(1));
+    return this.bytes[this.skip(1)] << 24 >> 24;
   }
 
   int16(): number {
-    return this.view.getInt16(this.skip(2));
+    return int16At(this.bytes, this.skip(2));
   }
 
   int32(): number {
-    return this.view.getInt32(this.skip(4));
+    return int32At(this.bytes, this.skip(4));
   }
 
   uint16(): number {
-    return this.view.getUint16(this.skip(2));
+    return this.int16() & 0xffff;
   }
 
   float64(): number {
-    return this.view.getFloat64(this.skip(8));
+    return viewOf(this.bytes).getFloat64(this.skip(8));
   }
 
   /** Reads an int64 and clamps it to the range of safe integers. */
   int64(): number {
-    const position = this.skip(8);
-    const value = this.view.getInt32(position) * 2 ** 32 + this.view.getUint32(position + 4);
+    const value = int64At(this.bytes, this.skip(8));
     return Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
   }
 
@@ -74,9 +87,9 @@ export class WireReader {
    */
   varint(): number {
     let value = 0;
-    for (let shift = 0; shift < 35; shift += 7) {
-      const byte = this.view.getUint8(this.skip(1));
-      value += (byte & 0x7f) * 2 ** shift;
+    for (let weight = 1; weight < 2 ** 35; weight *= 0x80) {
+      const byte = this.bytes[this.skip(1)];
+      value += (byte & 0x7f) * weight;
       if (byte < 0x80) {
         if (value >= 2 ** 32) break;
         return value;
@@ -93,10 +106,15 @@ export class WireReader {
   }
 
   text(length: number): string {
+    const { bytes } = this;
+    const from = this.skip(length);
+    const to = from + length;
+    if (length <= SHORT_TEXT_BYTES && isAscii(bytes, from, to)) {
+      return charactersOf(bytes, from, to);
+    }
     try {
-      return textOf(this.take(length));
+      return textOf(bytes.subarray(from, to));
     } catch (error) {
-      if (error instanceof TrilogError) throw error;
       throw malformedMessage("a string is not valid UTF-8", error);
     }
   }
@@ -119,9 +137,19 @@ export class WireReader {
   }
 }
 
+function isAscii(bytes: Uint8Array, from: number, to: number): boolean {
+  for (let at = from; at < to; at += 1) if (bytes[at] >= 0x80) return false;
+  return true;
+}
+
+/** Returns the value of a hexadecimal digit, given its character code. */
+function digitOf(code: number): number {
+  return (code & 0x0f) + (code >> 6) * 9;
+}
+
+/** A writer can be used for one frame. */
 export class WireWriter {
-  private bytes = new Uint8Array(INITIAL_BUFFER_BYTES);
-  private view = viewOf(this.bytes);
+  private bytes = acquireFrameBytes(MIN_FRAME_BUFFER_BYTES);
   /** The write position. The first bytes are reserved for the length of the frame. */
   private length = FRAME_LENGTH_BYTES;
   /**
@@ -133,33 +161,32 @@ export class WireWriter {
 
   int8(value: number): void {
     const position = this.grow(1);
-    this.view.setInt8(position, value);
+    this.bytes[position] = value;
   }
 
   int16(value: number): void {
     const position = this.grow(2);
-    this.view.setInt16(position, value);
+    this.bytes[position] = value >> 8;
+    this.bytes[position + 1] = value;
   }
 
   int32(value: number): void {
     const position = this.grow(4);
-    this.view.setInt32(position, value);
+    setInt32At(this.bytes, position, value);
   }
 
   uint16(value: number): void {
-    const position = this.grow(2);
-    this.view.setUint16(position, value);
+    this.int16(value);
   }
 
   float64(value: number): void {
     const position = this.grow(8);
-    this.view.setFloat64(position, value);
+    viewOf(this.bytes).setFloat64(position, value);
   }
 
   int64(value: number): void {
     const position = this.grow(8);
-    this.view.setInt32(position, Math.floor(value / 2 ** 32));
-    this.view.setUint32(position + 4, value >>> 0);
+    setInt64At(this.bytes, position, value);
   }
 
   varint(value: number): void {
@@ -175,11 +202,22 @@ export class WireWriter {
     this.bytes.set(bytes, position);
   }
 
+  /** Appends the bytes that a string of hexadecimal digits represents. */
+  hex(digits: string): void {
+    const position = this.grow(digits.length >> 1);
+    for (let at = 0; at < digits.length; at += 2) {
+      const byte = digitOf(digits.charCodeAt(at)) << 4 | digitOf(digits.charCodeAt(at + 1));
+      this.bytes[position + (at >> 1)] = byte;
+    }
+  }
+
   /**
-   * Appends a large buffer by reference. It is copied only once, when the frame is finished, and
-   * must not change before then.
+   * Appends a buffer that may be large. A large one is copied only once, when the frame is
+   * finished, and must not change before then.
    */
   rawByReference(bytes: Uint8Array): void {
+    const isSmall = this.parts.length === 0 && this.length + bytes.length <= MAX_SMALL_FRAME_BYTES;
+    if (isSmall) return this.raw(bytes);
     if (this.length > this.tailStart) {
       this.parts.push(this.bytes.subarray(this.tailStart, this.length));
     }
@@ -187,28 +225,33 @@ export class WireWriter {
     this.tailStart = this.length;
   }
 
-  /** Returns everything that was written as a length-prefixed frame. */
+  /**
+   * Returns everything that was written as a length-prefixed frame. Its last user may pass it to
+   * `releaseFrameBytes`.
+   */
   finishFrame(): Uint8Array {
-    const remainder = this.bytes.subarray(this.tailStart, this.length);
-    const frame = this.parts.length === 0
-      ? remainder
-      : concatBytes([...this.parts, remainder], acquireBytes);
-    viewOf(frame).setInt32(0, frame.length - FRAME_LENGTH_BYTES);
+    let frame = this.bytes.subarray(this.tailStart, this.length);
+    if (this.parts.length > 0) {
+      frame = concatBytes([...this.parts, frame], acquireFrameBytes);
+      releaseFrameBytes(this.bytes);
+    }
+    setInt32At(frame, 0, frame.length - FRAME_LENGTH_BYTES);
     return frame;
   }
 
   /**
-   * Reserves `length` bytes and returns their position. It may replace `bytes` and `view`, so call
-   * it before using them.
+   * Reserves `length` bytes and returns their position. It may replace `bytes`, so call it before
+   * using that.
    */
   private grow(length: number): number {
     const from = this.length;
     this.length += length;
     if (this.length > this.bytes.length) {
-      const larger = new Uint8Array(Math.max(this.length, 2 * this.bytes.length));
-      larger.set(this.bytes.subarray(0, from));
+      const larger = acquireFrameBytes(Math.max(this.length, 2 * this.bytes.length));
+      larger.set(this.bytes);
+      // The parts are views of the old buffer.
+      if (this.parts.length === 0) releaseFrameBytes(this.bytes);
       this.bytes = larger;
-      this.view = viewOf(larger);
     }
     return from;
   }

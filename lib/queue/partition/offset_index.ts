@@ -73,7 +73,13 @@ export class OffsetIndex {
     this.endOffset += count;
     const openRun = this.openRun;
     if (openRun !== null && endIndexOf(openRun) === index && openRun.messagesPerEntry === count) {
-      this.openRun = { ...openRun, entries: openRun.entries + 1 };
+      const { firstIndex, entries, baseOffset: runOffset } = openRun;
+      this.openRun = {
+        firstIndex,
+        entries: entries + 1,
+        baseOffset: runOffset,
+        messagesPerEntry: count,
+      };
       return baseOffset;
     }
     this.seal();
@@ -203,6 +209,10 @@ export class OffsetIndex {
   }
 
   offsetFrom(index: number): number {
+    // Every request asks for the start of the log. Decoding the first block for that would evict
+    // the last block, which consumers read.
+    const first = this.blocks.at(0);
+    if (first !== undefined && index <= first.firstIndex) return first.firstOffset;
     const run = this.runAtIndex(index);
     if (run === null) return this.endOffset;
     return run.baseOffset + Math.max(0, index - run.firstIndex) * run.messagesPerEntry;
@@ -268,10 +278,11 @@ export class OffsetIndex {
 
   /** Returns the first run that ends after `offset`. */
   private runAtOffset(offset: number): Run | null {
-    const block = firstWhere(this.blocks, (one) => one.endOffset > offset);
-    if (block === undefined) {
+    const last = this.blocks.at(-1);
+    if (last === undefined || last.endOffset <= offset) {
       return this.openRun !== null && endOffsetOf(this.openRun) > offset ? this.openRun : null;
     }
+    const block = firstWhere(this.blocks, (one) => one.endOffset > offset) ?? last;
     return firstWhere(this.runsOf(block), (run) => endOffsetOf(run) > offset) ?? null;
   }
 

@@ -16,6 +16,7 @@
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
+import { RecencyMap } from "../../base/lru.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { type BatchHeader, FIRST_KAFKA_PRODUCER_ID } from "../batch/batch_header.ts";
 
@@ -41,6 +42,8 @@ const storedProducer = t.record({
 export const storedProducers = t.list(storedProducer);
 const storedTables = t.list(storedProducers);
 export type Producer = Omit<t.Decoded<typeof storedProducer>, "id">;
+/** Producers by id, ordered by their last activity. */
+export type Producers = RecencyMap<number, Producer>;
 
 /** The state of a producer, for display. */
 export interface ActiveProducer {
@@ -60,7 +63,7 @@ export const MAX_PRODUCERS = Math.floor(limits.partitionProducersBytes / PRODUCE
 
 export class ProducerTable {
   /** The producers that have an open transaction. */
-  private transactional = new Map<number, Producer>();
+  private transactional = new RecencyMap<number, Producer>();
 
   /**
    * `single` holds the producers that have sent one batch, and `continuing` holds those that have
@@ -68,8 +71,8 @@ export class ProducerTable {
    * transaction.
    */
   constructor(
-    protected readonly single = new Map<number, Producer>(),
-    private readonly continuing = new Map<number, Producer>(),
+    protected readonly single = new RecencyMap<number, Producer>(),
+    private readonly continuing = new RecencyMap<number, Producer>(),
   ) {}
 
   get size(): number {
@@ -122,9 +125,9 @@ export class ProducerTable {
   }
 
   forgetProducer(producerId: number): void {
-    for (const table of [this.single, this.continuing, this.transactional]) {
-      table.delete(producerId);
-    }
+    this.single.delete(producerId);
+    this.continuing.delete(producerId);
+    this.transactional.delete(producerId);
   }
 
   /** Records a batch that `check` has accepted, and removes expired producers. */
@@ -132,11 +135,13 @@ export class ProducerTable {
     const { producerId, producerEpoch: epoch, baseSequence, count, isTransactional } = header;
     const batch: RememberedBatch = { baseSequence, count, baseOffset, timeMs };
     const existing = this.producerOf(producerId);
-    const inTransaction = isTransactional || this.transactional.has(producerId);
-    this.forgetProducer(producerId);
-    const earlier = existing?.epoch === epoch ? existing.batches : [];
-    const batches = [...earlier, batch].slice(-limits.producerInflight);
+    const inTransaction = isTransactional || this.transactional.get(producerId) !== undefined;
+    const batches = existing?.epoch === epoch
+      ? existing.batches.slice(1 - limits.producerInflight)
+      : [];
+    batches.push(batch);
     const table = inTransaction ? this.transactional : this.tableFor(existing === undefined);
+    if (table.get(producerId) === undefined) this.forgetProducer(producerId);
     table.set(producerId, { epoch, batches });
     this.removeExpired(timeMs);
   }
@@ -147,13 +152,14 @@ export class ProducerTable {
   }
 
   /** Returns the map for a producer that has no open transaction. */
-  protected tableFor(isNew: boolean): Map<number, Producer> {
+  protected tableFor(isNew: boolean): Producers {
     return isNew ? this.single : this.continuing;
   }
 
   protected removeExpired(timeMs: number): void {
-    this.evict(this.single, (age) => age > limits.producerMemoryMs, timeMs);
-    this.evict(this.continuing, (age) => age > limits.producerMemoryMs, timeMs);
+    this.evict(this.single, isExpired, timeMs);
+    this.evict(this.continuing, isExpired, timeMs);
+    if (this.size <= MAX_PRODUCERS) return;
     const shouldEvict = (age: number) => this.size > MAX_PRODUCERS && isOldEnough(age);
     this.evict(this.single, shouldEvict, timeMs);
     this.evict(this.continuing, shouldEvict, timeMs);
@@ -194,7 +200,7 @@ export class ProducerTable {
   }
 
   private producerOf(id: number): Producer | undefined {
-    return this.single.get(id) ?? this.continuing.get(id) ?? this.transactional.get(id);
+    return this.continuing.get(id) ?? this.single.get(id) ?? this.transactional.get(id);
   }
 
   /** Throws `overloaded` if the producer is new and the table has no capacity for it. */
@@ -206,30 +212,34 @@ export class ProducerTable {
 
   private hasCapacity(timeMs: number): boolean {
     return this.size < MAX_PRODUCERS || [this.single, this.continuing].some((table) => {
-      const oldest = table.values().next().value;
+      const oldest = table.oldest?.value;
       return oldest !== undefined && isOldEnough(timeMs - lastBatchOf(oldest).timeMs);
     });
   }
 
   /** Removes producers, oldest first, for as long as `shouldEvict` returns true for their age. */
   protected evict(
-    table: Map<number, Producer>,
+    table: Producers,
     shouldEvict: (ageMs: number) => boolean,
     timeMs: number,
   ): void {
-    for (const [id, producer] of table) {
-      if (!shouldEvict(timeMs - lastBatchOf(producer).timeMs)) return;
-      table.delete(id);
+    for (let { oldest } = table; oldest !== null; { oldest } = table) {
+      if (!shouldEvict(timeMs - lastBatchOf(oldest.value).timeMs)) return;
+      table.delete(oldest.key);
     }
   }
 }
 
-export function encodeTable(table: ReadonlyMap<number, Producer>): Packable {
+export function encodeTable(table: Producers): Packable {
   return storedProducers.encode([...table].map(([id, producer]) => ({ id, ...producer })));
 }
 
 function lastBatchOf({ batches }: Producer): RememberedBatch {
   return batches[batches.length - 1];
+}
+
+function isExpired(ageMs: number): boolean {
+  return ageMs > limits.producerMemoryMs;
 }
 
 function isOldEnough(ageMs: number): boolean {

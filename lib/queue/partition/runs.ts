@@ -71,7 +71,7 @@ export class RunBlock {
   endIndex: number;
   /** The offset after the last message. */
   endOffset: number;
-  private decoded: readonly Run[] | null = null;
+  private decoded: Run[] | null = null;
 
   constructor(readonly firstIndex: number, readonly firstOffset: number) {
     this.endIndex = firstIndex;
@@ -119,7 +119,7 @@ export class RunBlock {
     this.runs += 1;
     this.endIndex = endIndexOf(run);
     this.endOffset = endOffsetOf(run);
-    this.decoded = null;
+    this.decoded?.push(run);
     return true;
   }
 
@@ -134,7 +134,7 @@ export class RunBlock {
     this.decoded = null;
   }
 
-  private decode(): readonly Run[] {
+  private decode(): Run[] {
     const reader = new VarintReader(this.bytes, 0, this.usedBytes);
     const runs: Run[] = [];
     let index = this.firstIndex;

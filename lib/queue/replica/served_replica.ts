@@ -23,7 +23,8 @@ export abstract class ServedReplica implements PartitionIdentity {
   readonly partition: number;
   /** Whether a membership change that this broker has proposed is in flight. */
   changingMembers = false;
-  private readonly changes: ChangeNotifier;
+  /** Notifies waiting requests whenever entries have been applied. */
+  readonly changes: ChangeNotifier;
   private closed = false;
 
   constructor(identity: PartitionIdentity, readonly replica: Replica, clock: Clock) {
@@ -71,14 +72,6 @@ export abstract class ServedReplica implements PartitionIdentity {
     return missing === null
       ? `${this.label} has no leader just now`
       : `${this.label} has no majority: ${missing}`;
-  }
-
-  /**
-   * Resolves when an applied entry has made `condition` true, when {@link wakeAll} is called, or
-   * after `timeoutMs`.
-   */
-  waitUntil(condition: () => boolean, timeoutMs: number, signal: AbortSignal): Promise<void> {
-    return this.changes.wait(condition, timeoutMs, signal);
   }
 
   /** Refuses clients from now on, because the replica is closed or about to be deleted. */

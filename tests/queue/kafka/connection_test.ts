@@ -102,10 +102,10 @@ Deno.test("no more is read while the batches of a request are waiting to start",
   const { begun, heldBytes } = connect(10, { order });
   await sleep(5);
   const length = PRODUCE.length - 4;
-  assertEquals([begun(), turns.length, heldBytes()], [0, 1, length], "it counts as held");
+  assertEquals([begun(), turns.length, heldBytes()], [1, 1, length], "it counts as held");
   turns[0]();
   await sleep(5);
-  assertEquals([begun(), turns.length, heldBytes()], [1, 2, length], "then comes the next one");
+  assertEquals([begun(), turns.length, heldBytes()], [2, 2, length], "then comes the next one");
 });
 
 Deno.test("batches are not delayed by the work of earlier event-loop turns", async () => {

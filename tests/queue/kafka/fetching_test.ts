@@ -10,7 +10,10 @@ import {
 } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { crc32c } from "../../../lib/base/crc32c.ts";
+import { TrilogError } from "../../../lib/base/errors.ts";
+import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetching.ts";
+import { sleep } from "../../e2e/waiting.ts";
 import { batchWith } from "../batch/support.ts";
 import { PartitionWorld } from "../broker/partition_world.ts";
 import { fetchRequest } from "./client.ts";
@@ -88,4 +91,27 @@ Deno.test("only the first batch of a response exceeds its size limit", async () 
   assertEquals(await batchCounts(0, length), [1, 0, 0]);
   assertEquals(await batchCounts(10 * length, 1), [1, 0, 0]);
   assertEquals(await batchCounts(4.5 * length, 10 * length), [3, 1, 0]);
+});
+
+Deno.test("a failed read barrier and a duplicate affect only their partitions, in a request of any size", async () => {
+  const [healthy, deposed] = [new PartitionWorld(), new PartitionWorld()];
+  healthy.append(1_000);
+  deposed.replica.readBarrier = async () => {
+    await sleep(1);
+    throw new TrilogError("not_leader", "Cannot read");
+  };
+  const served = (_: string, index: number) => [healthy, deposed][index]?.partition;
+  const handler = fetchHandler({ ...HOST, served }, new UnreadResponses());
+  const { none, notLeaderOrFollower, invalidRequest } = kafkaError;
+  for (const duplicates of [1, 1_000]) {
+    const request = fetchRequest(0, { maxBytes: 1 });
+    const [topic] = request.topics;
+    const first = { ...topic.partitions[0], currentLeaderEpoch: -1 };
+    const second = { ...first, partition: 1, fetchOffset: 5 };
+    const partitions = [first, second, ...Array.from({ length: duplicates }, () => first)];
+    const listed = { ...request, sessionEpoch: -1, topics: [{ ...topic, partitions }] };
+    const response = await handler(listed as never, { version: 11, clientId: null, peer: PEER });
+    const codes = response!.responses[0].partitions.map(({ errorCode }) => errorCode);
+    assertEquals(codes, [none, notLeaderOrFollower, ...Array(duplicates).fill(invalidRequest)]);
+  }
 });

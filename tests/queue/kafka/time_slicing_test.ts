@@ -100,6 +100,6 @@ Deno.test("a client's remaining batches are not started after its connection clo
   const left = order.run([work, () => assert(false, "the connection is closed")]);
   const { allStarted } = order;
   connection.abort();
-  await assertRejects(() => left, TrilogError, "the client disconnected");
+  await assertRejects(() => left!, TrilogError, "the client disconnected");
   await allStarted;
 });

@@ -1,8 +1,13 @@
 /** These tests check how topic ids are derived. */
 
-import { assertEquals, assertNotEquals } from "@std/assert";
+import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { NO_UUID } from "../../../lib/queue/kafka/schema.ts";
-import { raftGroupOf, topicIdOf } from "../../../lib/queue/kafka/topic_ids.ts";
+import {
+  cachedGroupCount,
+  MAX_CACHED_GROUPS,
+  raftGroupOf,
+  topicIdOf,
+} from "../../../lib/queue/kafka/topic_ids.ts";
 
 const CLUSTER = "f00000000000000c";
 
@@ -21,4 +26,13 @@ Deno.test("no id begins with a dash in base64, so tools accept every id as an ar
     const id = topicIdOf(`${first}bcdef0123456789`, "p/1/0");
     assertNotEquals(Uint8Array.fromHex(id).toBase64({ alphabet: "base64url" })[0], "-");
   }
+});
+
+Deno.test("the cache of Raft group ids is bounded, and never confuses a topic with its successor", () => {
+  const [deleted, recreated] = ["p/12/0", "p/13/0"].map((group) => topicIdOf(CLUSTER, group));
+  for (let partition = 0; partition < MAX_CACHED_GROUPS; partition += 1) {
+    assert(raftGroupOf(CLUSTER, deleted, partition) === `p/12/${partition}`);
+    assert(raftGroupOf(CLUSTER, recreated, partition) === `p/13/${partition}`);
+  }
+  assert(cachedGroupCount() <= MAX_CACHED_GROUPS);
 });

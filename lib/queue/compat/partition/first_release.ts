@@ -4,6 +4,7 @@
  * those rules, because otherwise messages would get different offsets after an upgrade.
  */
 
+import { RecencyMap } from "../../../base/lru.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
 import {
@@ -50,7 +51,7 @@ class FirstReleaseProducers extends ProducerTable {
     return false;
   }
 
-  protected override tableFor(): Map<number, Producer> {
+  protected override tableFor(): RecencyMap<number, Producer> {
     return this.single;
   }
 
@@ -60,8 +61,8 @@ class FirstReleaseProducers extends ProducerTable {
 
   /** Converts this table into a producer table that follows the current rules. */
   toProducerTable(): ProducerTable {
-    const withOneBatch = new Map<number, Producer>();
-    const withSeveralBatches = new Map<number, Producer>();
+    const withOneBatch = new RecencyMap<number, Producer>();
+    const withSeveralBatches = new RecencyMap<number, Producer>();
     for (const [id, producer] of this.single) {
       (producer.batches.length === 1 ? withOneBatch : withSeveralBatches).set(id, producer);
     }
