@@ -35,6 +35,7 @@ import { storeMutants } from "./store.ts";
 import { storeHttpMutants } from "./store_http.ts";
 import { ticketMutants } from "./tickets.ts";
 import { transactionMutants } from "./transactions.ts";
+import { upgradeMutants } from "./upgrades.ts";
 import { workerMutants } from "./workers.ts";
 import { writeBufferMutants } from "./write_buffers.ts";
 
@@ -59,6 +60,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...sqsDeliveryMutants,
   ...transactionMutants,
   ...addressMutants,
+  ...upgradeMutants,
   ...kafkaAdministrationMutants,
   ...operationsMutants,
   ...dashboardMutants,

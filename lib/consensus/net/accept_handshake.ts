@@ -197,7 +197,9 @@ export class AcceptHandshake {
     }
     const { keys, anonymous, users } = this.admission;
     const hasToken = token !== "" && equalInConstantTime(clusterKeys(token).client, keys.client);
-    const isOpen = anonymous && users.ready && !users.required;
+    // The client retries this refusal, but it would give up after `unauthorized`.
+    if (!hasToken && anonymous && !users.ready) throw usersNotLoaded();
+    const isOpen = anonymous && !users.required;
     if (!hasToken && !isOpen) throw unauthorized("its token does not match the cluster's token");
     const unvalidated = { clusterId, replicaId, name, startCounter, level: 1 };
     const client = readIdentity(unvalidated, "client", { kind: hasToken ? "client" : "anonymous" });

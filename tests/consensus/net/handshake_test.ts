@@ -431,6 +431,13 @@ Deno.test("a first-release client is refused in its own format, without revealin
   assertEquals([moved, (answer as Packable[])[4]], ["wrong_replica", "r1"]);
 });
 
+Deno.test("a first-release client is told to retry while a restarted server loads the users", async () => {
+  const users = { ready: false, required: false, find: () => null };
+  assertEquals((await firstHello({ token: "" }, { anonymous: true, users }))[0], "unavailable");
+  assertEquals((await firstHello({ token: "" }, { anonymous: false, users }))[0], "unauthorized");
+  assertEquals((await firstHello({}, { anonymous: true, users }))[0], "client");
+});
+
 Deno.test("servers of the first release are refused", async () => {
   assertEquals((await firstHello({ role: 0 }))[0], "unsupported_version");
 });
