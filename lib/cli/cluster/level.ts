@@ -2,7 +2,7 @@
  * This module implements `trilog cluster level`, which shows or raises a cluster's feature level.
  */
 
-import { describeBlockingServer, type LevelState } from "../../consensus/node/level_service.ts";
+import { describeBlockingServers, type LevelState } from "../../consensus/node/level_service.ts";
 import { levelMethod } from "../../queue/manager/cluster_level.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { printResult } from "../../terminal/terminal.ts";
@@ -32,12 +32,12 @@ function levelText(
   if (next === null) return `level ${level}; no server supports a higher one`;
   if (obstacle !== null) {
     const blocked = `level ${level}; level ${next} is blocked: ${obstacle}`;
-    return [blocked, ...missing.map(describeBlockingServer)].join("\n");
+    return [blocked, ...describeBlockingServers(missing)].join("\n");
   }
   if (inMs !== null) {
     return `level ${level}; all servers support level ${next}: it is raised in ` +
       `${roundedDuration(inMs)}, or now with --raise`;
   }
-  return [`level ${level}; level ${next} is waiting for:`, ...missing.map(describeBlockingServer)]
+  return [`level ${level}; level ${next} is waiting for:`, ...describeBlockingServers(missing)]
     .join("\n");
 }

@@ -164,7 +164,7 @@ export class LevelService {
       );
     }
     if (missing.length === 0) return await this.raiseTo(replica, this.commonLevel(replica));
-    const state = missing.map(describeBlockingServer).join(", ");
+    const state = describeBlockingServers(missing).join(", ");
     const code = missing.every((participant) => participant.connected)
       ? "unsupported_version"
       : "unavailable";
@@ -217,11 +217,15 @@ export class LevelService {
   }
 }
 
-/** Describes why a server prevents a raise, such as `b3 supports only feature level 1`. */
-export function describeBlockingServer(
-  { name, level, connected }: LevelState["missing"][number],
-): string {
-  return connected ? `${name} supports only feature level ${level}` : `${name} is not connected`;
+/**
+ * Describes why servers prevent a raise, such as `b3 supports only feature level 1`. The manager and
+ * the broker of a `trilog server` are two participants with one name, and share a line.
+ */
+export function describeBlockingServers(missing: LevelState["missing"]): string[] {
+  const lines = missing.map(({ name, level, connected }) =>
+    connected ? `${name} supports only feature level ${level}` : `${name} is not connected`
+  );
+  return [...new Set(lines)].sort();
 }
 
 function unavailable(state: string): TrilogError {
