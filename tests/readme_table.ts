@@ -33,13 +33,6 @@ export function readReadmeTable(mark: string, path: string = README): string[][]
   return lines.slice(2).map((line) => line.split("|").slice(1, -1).map((cell) => cell.trim()));
 }
 
-/** Records the result of a command's last complete run in tests/README.md. */
-export async function recordResult(command: string, result: string): Promise<void> {
-  const results = new Map(readReadmeTable("last results") as [string, string][]);
-  const rows = [...results.set(`\`${command}\``, result)];
-  await writeReadmeTable("last results", markdownTable(["command", "last result"], rows));
-}
-
 /** Returns a Markdown table whose columns are not aligned. */
 export function markdownTable(
   titles: readonly string[],

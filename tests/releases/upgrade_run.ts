@@ -1,72 +1,136 @@
 /**
- * This script (`deno task upgrade`) replaces the servers of a cluster of the last release one by
- * one and then raises the feature level, while `trilog bench` of both builds runs against the
- * cluster. It exits with status 1 if a client saw an error, and records the result in
- * tests/README.md. It needs a clone with full history.
+ * This script (`deno task upgrade`) upgrades a cluster of each earlier release to this working tree,
+ * and then raises the feature level. Meanwhile, the release's own `produce` and `consume` exchange
+ * numbered lines, and `trilog bench` runs. It exits with status 1 if a client saw an error, or if a
+ * line was lost, repeated or reordered. It needs a clone with full history.
+ *
+ *     deno task upgrade [--from COMMIT]...
  */
 
+import { assertEquals } from "@std/assert";
+import { parseArgs } from "@std/cli/parse-args";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { temporaryDirectory } from "../surroundings.ts";
-import { nowMs, withHarness } from "../e2e/harness.ts";
-import { QueueCluster } from "../e2e/queue_cluster.ts";
-import { recordResult } from "../readme_table.ts";
-import { buildCurrent, buildReleased, hasSources, LEVEL_2_RELEASE } from "./builds.ts";
-import { replace, settled } from "./upgrading.ts";
+import { eventually, type Harness, nowMs, withHarness } from "../e2e/harness.ts";
+import { asText, QueueCluster } from "../e2e/queue_cluster.ts";
+import { buildCurrent, buildReleased, hasSources, RELEASES } from "./builds.ts";
+import { Load } from "./load.ts";
+import { replace } from "./upgrading.ts";
 
-const MESSAGES = 5_000;
+/** The servers of the first release cannot be in one cluster with later ones. */
+const [FIRST_RELEASE] = RELEASES;
+const BENCH = ["bench", "produce", "--json", "--messages", "5000"];
 /** The time limit for one run of `trilog bench`, which allows for a busy machine. */
 const TIMEOUT_MS = 600_000;
 
-interface Figures {
-  readonly messages: number;
-  readonly maxMs: number;
+/** Runs `trilog bench` of some builds again and again, and collects the results. */
+class Benchmarks {
+  private readonly runs: { readonly messages: number; readonly maxMs: number }[] = [];
+  private readonly errors: string[] = [];
+  private readonly loops: Promise<void>[] = [];
+  private isStopped = false;
+
+  constructor(private readonly harness: Harness, private readonly bootstrap: string) {}
+
+  start(...builds: string[]): void {
+    this.loops.push(...builds.map((build) => this.repeat(build)));
+  }
+
+  private async repeat(build: string): Promise<void> {
+    while (!this.isStopped) {
+      const bench = this.harness.startCommand(build, ...BENCH, "--bootstrap", this.bootstrap);
+      if (await bench.status(TIMEOUT_MS) === 0) this.runs.push(JSON.parse(bench.text("stdout")));
+      else this.errors.push(bench.text("stderr").trim());
+    }
+  }
+
+  /** Waits for the current runs, and starts no others. */
+  async stop(): Promise<void> {
+    this.isStopped = true;
+    await Promise.all(this.loops);
+  }
+
+  /** Asserts that no run failed, and describes the results. */
+  summary(): string {
+    assertEquals(this.errors, []);
+    const messages = this.runs.reduce((sum, run) => sum + run.messages, 0);
+    const longestMs = Math.max(...this.runs.map(({ maxMs }) => maxMs));
+    return `${messages} messages acknowledged, the slowest after ${secondsOf(longestMs)} s`;
+  }
 }
 
-if (!hasSources(LEVEL_2_RELEASE)) {
-  console.error(
-    `Cannot upgrade: this clone lacks commit ${LEVEL_2_RELEASE}; git fetch --unshallow`,
-  );
-  Deno.exit(2);
+function secondsOf(ms: number): string {
+  return (ms / 1_000).toFixed(1);
 }
-const directory = temporaryDirectory();
-const old = await buildReleased(directory, LEVEL_2_RELEASE);
-const present = await buildCurrent(directory, "present");
 
-const errors: string[] = [];
-
-await withHarness(async (harness) => {
-  const cluster = new QueueCluster(harness);
-  await settled(cluster);
+async function upgrade(harness: Harness, release: string, present: string): Promise<void> {
   const startMs = nowMs();
   const say = (text: string) =>
-    console.log(`${((nowMs() - startMs) / 1_000).toFixed(1).padStart(5)} s  ${text}`);
-  const runs: Figures[] = [];
-  let isOver = false;
-  const work = async (build: string) => {
-    while (!isOver) {
-      const words = ["bench", "produce", "--json", "--messages", String(MESSAGES)];
-      const bench = harness.startCommand(build, ...words, "--bootstrap", cluster.bootstrap);
-      if (await bench.status(TIMEOUT_MS) === 0) runs.push(JSON.parse(bench.text("stdout")));
-      else errors.push(bench.text("stderr").trim());
+    console.log(`${secondsOf(nowMs() - startMs).padStart(5)} s  ${text}`);
+  const isRolling = release !== FIRST_RELEASE;
+  const cluster = new QueueCluster(harness);
+  const runPresent = (...words: string[]) =>
+    harness.runWith(present, [...words, "--bootstrap", cluster.bootstrap]);
+  // The first release lacks the flags with which `cluster.ready` watches the status.
+  await eventually("all brokers to register", async () => {
+    const { brokers } = await cluster.json("cluster", "status");
+    return brokers.length === cluster.brokers.length;
+  });
+  await cluster.createTopic("lines");
+  const load = new Load(cluster, "lines");
+  const benchmarks = new Benchmarks(harness, cluster.bootstrap);
+  try {
+    // `bench` creates and deletes topics, whose outcome is unknown if all managers are killed at once.
+    if (isRolling) benchmarks.start(harness.binary, present);
+    await eventually("the first line", () => load.expected.length > 0);
+    await load.waitUntilConsumed();
+    say(`six servers of ${release} run under load`);
+    const rounds = isRolling ? cluster.servers.map((server) => [server]) : [cluster.servers];
+    for (const servers of rounds) {
+      await cluster.kill(...servers);
+      await Promise.all(servers.map((server) => replace(harness, server, present, true)));
+      const { code, stderr } = await runPresent("cluster", "status", "--wait", "--timeout", "2m");
+      assertEquals(code, 0, stderr);
+      await load.waitUntilConsumed();
+      say(`killed and upgraded ${servers.map(({ id }) => id).join(", ")}`);
     }
-  };
-  const working = Promise.all([old, present].map(work));
-  say(`six servers of ${LEVEL_2_RELEASE} run, and \`trilog bench\` of both releases`);
-  for (const server of cluster.servers) {
-    await replace(harness, server, present, true);
-    await settled(cluster);
-    say(`${server.id} was killed, and is of this release now`);
+    if (!isRolling) benchmarks.start(harness.binary, present);
+    // A server that was just replaced may not be connected to the leading manager yet.
+    await eventually(`feature level ${HIGHEST_LEVEL}`, async () => {
+      const { stdout } = await runPresent("cluster", "level", "--raise");
+      return stdout.startsWith(`level ${HIGHEST_LEVEL};`);
+    });
+    say(`raised the feature level to ${HIGHEST_LEVEL}`);
+    await load.waitUntilConsumed();
+  } finally {
+    await benchmarks.stop();
   }
-  const words = ["cluster", "level", "--raise", "--bootstrap", cluster.bootstrap];
-  const { stdout, stderr } = await harness.runWith(present, words);
-  say((stdout || stderr).trim());
-  isOver = true;
-  await working;
-  const messages = runs.reduce((sum, run) => sum + run.messages, 0);
-  const longestMs = Math.max(...runs.map(({ maxMs }) => maxMs));
-  const result = `${messages} messages acknowledged, the longest after ` +
-    `${(longestMs / 1_000).toFixed(1)} s; errors: ${errors.length}`;
-  say(result);
-  for (const error of errors) console.error(error);
-  if (errors.length === 0) await recordResult("deno task upgrade", `${LEVEL_2_RELEASE}: ${result}`);
-}, old);
-Deno.exit(errors.length === 0 ? 0 : 1);
+  await load.end();
+  assertEquals((await runPresent("consume", "lines")).stdout, asText(load.expected));
+  say(`${release}: ${load.expected.length} lines arrived once and in order`);
+  say(`${release}: ${benchmarks.summary()}, and no client saw an error`);
+}
+
+function refuse(reason: string): never {
+  console.error(`Cannot upgrade: ${reason}`);
+  Deno.exit(2);
+}
+
+const { from } = parseArgs(Deno.args, {
+  string: ["from"],
+  collect: ["from"],
+  unknown: (word) => refuse(`${word} is unknown; the only flag is --from COMMIT`),
+});
+const known: readonly string[] = RELEASES;
+const releases = Deno.args.length > 0 ? from as string[] : known;
+for (const release of releases) {
+  if (!known.includes(release)) refuse(`the releases are ${known.join(", ")}, not ${release}`);
+  if (!hasSources(release)) refuse(`this clone lacks ${release}. Run git fetch --unshallow`);
+}
+const directory = temporaryDirectory();
+const present = await buildCurrent(directory, "present");
+for (const release of releases) {
+  const old = await buildReleased(directory, release);
+  await withHarness((harness) => upgrade(harness, release, present), old);
+}
+Deno.exit(0);

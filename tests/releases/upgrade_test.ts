@@ -3,7 +3,7 @@
  * and under load.
  */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { temporaryDirectory } from "../surroundings.ts";
 import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
@@ -15,12 +15,12 @@ import {
   freePort,
   type Harness,
   type ProcessResult,
-  type RunningProcess,
   withHarness,
 } from "../e2e/harness.ts";
 import { type HttpResponse, sendRequest } from "../e2e/http_client.ts";
 import { QueueCluster, type Server } from "../e2e/queue_cluster.ts";
 import { buildCurrent, buildReleased, hasSources, LEVEL_1_RELEASE } from "./builds.ts";
+import { Load } from "./load.ts";
 import { nextRelease } from "./next_build.ts";
 import { replace, settled } from "./upgrading.ts";
 
@@ -71,54 +71,6 @@ async function waitForLevelOutput(
     assertMatch(stdout, expected, stdout + stderr);
     return true;
   });
-}
-
-/** A continuous flow of lines through a topic, driven by clients of the old release. */
-class Load {
-  private readonly producer: RunningProcess;
-  private readonly consumer: RunningProcess;
-  private sent = 0;
-  private readonly timer: ReturnType<typeof setInterval>;
-
-  constructor(cluster: QueueCluster, readonly topic: string, ...consumerFlags: string[]) {
-    this.producer = cluster.start("produce", topic);
-    this.consumer = cluster.start("consume", topic, "--follow", ...consumerFlags);
-    this.timer = setInterval(() => this.send(), 20);
-  }
-
-  /** Sends one line. If the producer has exited, {@link end} reports that. */
-  private send(): void {
-    this.producer.write(`${this.sent++}\n`).catch(() => clearInterval(this.timer));
-  }
-
-  /** Waits until all lines that were sent so far have been consumed. */
-  async waitUntilConsumed(): Promise<void> {
-    const { sent, producer } = this;
-    const lines = this.consumer.lines("stdout");
-    await eventually(`message ${sent}`, () => {
-      return lines.length >= sent || producer.exited;
-    }, 120_000);
-    assert(!producer.exited || lines.length >= sent, producer.text("stderr"));
-  }
-
-  /** The lines that were sent. */
-  get expected(): string[] {
-    return Array.from({ length: this.sent }, (_, at) => String(at));
-  }
-
-  /**
-   * Stops the load, and asserts that every line arrived once and in order and that no client saw an
-   * error.
-   */
-  async end(): Promise<void> {
-    clearInterval(this.timer);
-    await this.producer.endInput().catch(() => {});
-    assertEquals(await this.producer.status(), 0, this.producer.text("stderr"));
-    const lines = this.consumer.lines("stdout");
-    await eventually("the last message", () => lines.length >= this.sent, 120_000);
-    assertEquals(this.consumer.lines("stdout"), this.expected);
-    assert(!this.consumer.exited, this.consumer.text("stderr"));
-  }
 }
 
 /** The committed offsets of every kind of group and consumer, which an upgrade must preserve. */
