@@ -217,6 +217,14 @@ The documentation is in \`client.d.ts\`.
 `;
 }
 
+/** Removes the archives of other versions, so that `dist/trilog-*.tgz` names one file. */
+function removeOtherArchives(archive: string): void {
+  for (const { name } of Deno.readDirSync(DIST)) {
+    const path = `${DIST}/${name}`;
+    if (/^trilog-.*\.tgz$/.test(name) && path !== archive) Deno.removeSync(path);
+  }
+}
+
 async function main(): Promise<void> {
   const configuration: Configuration = JSON.parse(Deno.readTextFileSync(`${ROOT}/deno.json`));
   const { version } = configuration;
@@ -239,6 +247,7 @@ async function main(): Promise<void> {
     await run(workDirectory, "tar", "-czf", `${workDirectory}/archive.tgz`, "package");
     const archive = `${DIST}/trilog-${version}.tgz`;
     Deno.renameSync(`${workDirectory}/archive.tgz`, archive);
+    removeOtherArchives(archive);
     if (existsSync(`${DIST}/package`)) Deno.removeSync(`${DIST}/package`, { recursive: true });
     Deno.renameSync(`${workDirectory}/package`, `${DIST}/package`);
     console.log(`${archive}\n${DIST}/package`);

@@ -1,9 +1,10 @@
 /** This module defines the version that the program reports. */
 
+import configuration from "../../deno.json" with { type: "json" };
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "./levels.ts";
 
-/** The version of the program. A test checks that it matches `deno.json`. */
-export const VERSION = "0.1.0";
+/** The version of the program. It is only reported: feature levels decide what is compatible. */
+export const VERSION: string = configuration.version;
 
 /** The commit of the build. `compile.sh` replaces this placeholder. */
 const BUILD = "@TRILOG_BUILD@";

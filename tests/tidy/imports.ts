@@ -233,6 +233,7 @@ export function importDirection(files: readonly SourceFile[]): string[] {
 }
 
 function mayImport(from: string, target: string): boolean {
+  if (from === "lib/base/version.ts" && target === "deno.json") return true;
   if (from.startsWith("lib/")) {
     const folder = libFolder(from);
     const allowed = LAYERS[folder] ?? [];

@@ -1,0 +1,74 @@
+# This workflow builds the binaries and their checksums, and tries each on its own platform. For a
+# tag such as v1.2.3 it also drafts a release, which a maintainer publishes. deploy/release.ts does
+# the work.
+name: release
+
+on:
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
+  build:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # `trilog --version` shows what `git describe` prints.
+          fetch-depth: 0
+          persist-credentials: false
+      - run: npx -y deno@2.9.6 task release build ${TAG:+--tag "$TAG"}
+        env:
+          TAG: ${{ github.ref_type == 'tag' && github.ref_name || '' }}
+      - uses: actions/upload-artifact@v5
+        with:
+          name: release
+          path: dist/release
+          if-no-files-found: error
+
+  try:
+    needs: build
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15-intel, macos-15, windows-2025]
+    runs-on: ${{ matrix.runner }}
+    # Only Linux x86-64 is known to work, so a failure elsewhere is reported but blocks no release.
+    continue-on-error: ${{ matrix.runner != 'ubuntu-24.04' }}
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v5
+        with:
+          name: release
+          path: dist/release
+      - run: npx -y deno@2.9.6 task release try
+
+  draft:
+    if: github.ref_type == 'tag'
+    needs: [test, try]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: release
+          path: release
+      - run: |
+          notes="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/docs/upgrade-notes.md"
+          gh release create "$GITHUB_REF_NAME" release/* --repo "$GITHUB_REPOSITORY" --draft \
+            --verify-tag --title "trilog ${GITHUB_REF_NAME#v}" \
+            --notes "Read the [upgrade notes]($notes) before you upgrade."
+        env:
+          GH_TOKEN: ${{ github.token }}

@@ -1,0 +1,27 @@
+/** These tests check the few places that cannot read the version from deno.json. */
+
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { VERSION } from "../lib/base/version.ts";
+import { allPages, readPage } from "./clients/docs/page.ts";
+
+const NOTES = "docs/upgrade-notes.md";
+/** The pages that name earlier versions on purpose. A figure names the version that was measured. */
+const PAGES_WITH_HISTORY = [NOTES, "docs/figures.md"];
+
+// `npm pack` refuses a package.json without a version.
+Deno.test("package.json has the version of deno.json", () => {
+  assertEquals(JSON.parse(readPage("package.json")).version, VERSION);
+});
+
+Deno.test("the upgrade notes describe this version", () => {
+  assertStringIncludes(readPage(NOTES), `trilog ${VERSION}`);
+});
+
+Deno.test("no page shows another version of trilog", () => {
+  const pages = allPages().filter((page) => !PAGES_WITH_HISTORY.includes(page));
+  const outdated = pages.flatMap((page) =>
+    [...readPage(page).matchAll(/\btrilog[ @-](\d+\.\d+\.\d+)/g)]
+      .filter(([, version]) => version !== VERSION).map(([text]) => `${page}: ${text}`)
+  );
+  assertEquals(outdated, []);
+});
