@@ -1,6 +1,6 @@
 /**
- * This test runs the procedure in docs/operations.md that migrates a cluster from `trilog up` to
- * `trilog server`.
+ * This test runs the procedure in docs/operations/move-to-server.md that migrates a cluster from
+ * `trilog up` to `trilog server`, with a pause and a repeated step.
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
@@ -8,10 +8,10 @@ import { dirname, join } from "@std/path";
 import { assertFails, binary, portBlock, processes, ROOT } from "./harness.ts";
 import { asText, numberedLines } from "./queue_cluster.ts";
 
-/** Returns the shell blocks of that section, with the test's ports instead of 9001 to 9013. */
+/** Returns the shell blocks of the steps, with the test's ports instead of 9001 to 9013. */
 function documentedBlocks(basePort: number): string[] {
-  const text = Deno.readTextFileSync(join(ROOT, "docs", "operations.md"));
-  const [section] = text.split("## Move to trilog server")[1].split("\n## ");
+  const text = Deno.readTextFileSync(join(ROOT, "docs", "operations", "move-to-server.md"));
+  const [, section] = text.split("\n## ");
   return [...section.matchAll(/```sh\n(.*?)```/gs)].map(([, block]) =>
     block.replaceAll(/:90(\d\d)/g, (_, offset) => `:${basePort + Number(offset)}`)
   );
@@ -37,7 +37,7 @@ processes.test("the documented move from up to servers keeps messages and commit
   ]);
   assertFails(mistake, 1, "Move to trilog server");
 
-  const [starts, steps] = documentedBlocks(base);
+  const [starts, ...steps] = documentedBlocks(base);
   const prelude = `set -e; cd '${directory}'; PATH='${dirname(await binary())}':$PATH\n`;
   for (const line of starts.trim().split("\n")) {
     harness.startCommand("bash", "-c", `${prelude}exec ${line}`);
@@ -46,7 +46,7 @@ processes.test("the documented move from up to servers keeps messages and commit
   // the last replacement, as it does for a person who types the commands.
   const pause =
     "for _ in 1 2 3 4 5; do trilog cluster status | grep 's3 .*learner' || sleep 1; done";
-  const paced = steps.replace(
+  const paced = steps.join("").replace(
     /^.* replace-manager m3 .*$/m,
     (last) => `${pause}\n${last}\n${last}`,
   );

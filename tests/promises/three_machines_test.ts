@@ -1,10 +1,9 @@
 /** This test runs the commands for three machines in docs/security.md exactly as written. */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, onLinux } from "../e2e/harness.ts";
-
-const PAGE = new URL("../../docs/security.md", import.meta.url);
+import { partsOf, readPage } from "../clients/docs/page.ts";
+import { onLinux } from "../e2e/harness.ts";
 
 /** A replacement for `ssh HOST COMMAND` in which each machine is a local directory. */
 const SSH = `#!/bin/sh
@@ -18,9 +17,9 @@ exec cp -p "\${@:2:$#-2}" "$MACHINES/\${target%%:*}/\${target#*:}"
 
 /** Returns the shell commands of that section, with the addresses replaced by local ones. */
 function commandBlocks(network: string): string[] {
-  const [, section] = Deno.readTextFileSync(PAGE).split("## Three machines\n");
-  const blocks = [...section.split("\n## ")[0].matchAll(/^```\n(.*?)^```$/gms)];
-  return blocks.map(([, commands]) => commands.replaceAll("10.0.0.", network));
+  return partsOf(readPage("docs/security.md"))
+    .filter((part) => part.kind === "block" && "tested by" in part.annotations)
+    .map(({ text }) => text.replaceAll("10.0.0.", network));
 }
 
 // Only Linux routes every address in 127.0.0.0/8 to the local machine.
@@ -43,7 +42,7 @@ onLinux.test("the commands for three machines make a cluster with TLS, as they a
   assertEquals(await shell("desk", `set -e\n${secrets}${copy}`).status(), 0);
   const machines = hosts.map((host, at) => {
     const own = start.replace(`N=1 H=${network}1\n`, `N=${at + 1} H=${host}\n`);
-    return shell(host, `${own}trap 'kill $(jobs -p)' TERM; wait; wait`);
+    return shell(host, own.replace("trilog server", "exec $&"));
   });
   try {
     const expected = [
@@ -51,20 +50,13 @@ onLinux.test("the commands for three machines make a cluster with TLS, as they a
       "HEALTHY: 3 brokers alive",
       '{"status":"success","topics":["logs"]}',
     ];
-    // Wait for the servers first. While they start, a topic may be created although its request
-    // fails.
-    const readOnlyCommands = use.replace(/^(trilog topic create|curl) .*\n/gm, "");
-    await eventually(
-      "the servers",
-      async () => await shell("desk", readOnlyCommands).status() === 0,
+    const client = shell(
+      "desk",
+      `set -e
+${use}`,
     );
-    let shown = "";
-    await eventually("the cluster to serve its clients", async () => {
-      const client = shell("desk", use);
-      await client.status();
-      shown += client.text("stdout");
-      return expected.every((part) => shown.includes(part));
-    });
+    assertEquals(await client.status(), 0, client.text("stderr"));
+    for (const part of expected) assertStringIncludes(client.text("stdout"), part);
   } finally {
     await Promise.all(machines.map((machine) => machine.terminate()));
   }

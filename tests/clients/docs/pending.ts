@@ -1,8 +1,6 @@
 /** This module lists the pages that do not follow the notation of README.md in this folder. */
 
 export const PENDING: readonly string[] = [
-  "deploy/README.md",
-
   "docs/chaos.md",
 
   "docs/client-library.md",
@@ -21,13 +19,9 @@ export const PENDING: readonly string[] = [
 
   "docs/moving-from-kafka.md",
 
-  "docs/operations.md",
-
   "docs/permissions.md",
 
   "docs/queue.md",
-
-  "docs/security.md",
 
   "docs/sqs-frameworks.md",
 
