@@ -3,6 +3,7 @@
  * this process.
  */
 
+import { COMMAND_PURPOSES } from "./cmd/shared/purposes.ts";
 import { VERSION_TEXT } from "./lib/base/version.ts";
 import { DenoSignals } from "./lib/terminal/deno_signals.ts";
 import { denoTerminal } from "./lib/terminal/deno_terminal.ts";
@@ -56,6 +57,7 @@ if (import.meta.main) {
   const status = await runProgram(Deno.args, {
     version: VERSION_TEXT,
     commands,
+    purposes: COMMAND_PURPOSES,
     terminal: denoTerminal(),
     onStart: (interruption) => watchSignals(interruption, signals),
   });

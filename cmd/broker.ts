@@ -5,7 +5,7 @@ import { brokerCommandFlags, runBroker } from "../lib/cli/server/broker.ts";
 
 export const command = defineCommand({
   name: "broker",
-  summary: "run a broker of a queue cluster",
+  summary: "run only a broker, which stores and serves the messages of a cluster",
   details: "A broker stores and serves the partitions that the managers assign to it. It may\n" +
     "be started before the managers, and it keeps serving while they are unavailable.",
   examples: [

@@ -316,7 +316,7 @@ const level = managersCommand({
 
 export const command = defineCommand({
   name: "cluster",
-  summary: "inspect and operate a queue cluster",
+  summary: "show the state of a cluster, change its servers, back it up and restore it",
   examples: ["trilog cluster status", "trilog cluster move logs/0 --to b1,b2,b4"],
   subcommands: [
     status,

@@ -29,7 +29,7 @@ const positionals = {
 
 export const command = defineCommand({
   name: "inspect",
-  summary: "show segments, records, hard state and snapshots of a data directory",
+  summary: "show the logs, Raft state and snapshots in a data directory",
   details: [
     "This command changes nothing and takes no lock, so it is safe on a directory that is " +
     "in use.",

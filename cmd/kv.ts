@@ -16,7 +16,7 @@ import { defineCommand } from "../lib/terminal/command.ts";
 
 export const command = defineCommand({
   name: "kv",
-  summary: "run a node of the replicated key-value store, or a client for it",
+  summary: "read and write the key-value store, or run a store with its own nodes",
   details: [
     "With --bootstrap, it is a client of the store that `trilog server` and every cluster have.",
     "With --connect, it is a client of a store with nodes of its own. A client executes the",

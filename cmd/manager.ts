@@ -5,7 +5,7 @@ import { managerCommandFlags, runManager } from "../lib/cli/server/manager.ts";
 
 export const command = defineCommand({
   name: "manager",
-  summary: "run a manager of a queue cluster",
+  summary: "run only a manager, which stores a cluster's list of brokers and topics",
   details: "Managers store the cluster's metadata: its brokers, its topics, and the\n" +
     "assignment of replicas to brokers. They replicate it with Raft, so a majority of\n" +
     "them must be running.",

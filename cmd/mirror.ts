@@ -5,7 +5,7 @@ import { mirror, mirrorFlags } from "../lib/cli/mirror/mirror.ts";
 
 export const command = defineCommand({
   name: "mirror",
-  summary: "copy topics to a Kafka cluster",
+  summary: "copy topics to a Kafka cluster or another trilog cluster",
   details: "Copies messages and preserves their keys, headers, timestamps, partitions and\n" +
     "compression. Topics that do not exist in the target cluster are created. It\n" +
     "stops after the last message that existed when it started, unless --follow is\n" +

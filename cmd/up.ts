@@ -8,7 +8,7 @@ import { runCluster, upFlags } from "../lib/cli/up/up.ts";
 
 export const command = defineCommand({
   name: "up",
-  summary: "run a whole cluster on this machine",
+  summary: "run a whole cluster on this machine, for experiments",
   details: "Each manager and broker runs as a separate process, so you can kill it to test\n" +
     "failures. With --restart, a server that dies is restarted automatically.\n" +
     "Otherwise, the command to restart it is printed.\n" +

@@ -12,7 +12,7 @@ export const command = defineCommand({
   details: "Each message is a separate job. Any number of workers can share the jobs of a\n" +
     "group, regardless of the number of partitions. The command receives the message\n" +
     "on standard input, and TRILOG_JOB, TRILOG_JOB_ID, TRILOG_KEY, TRILOG_OFFSET,\n" +
-    "TRILOG_ATTEMPT and TRILOG_HEADER_... in its environment.\n" +
+    "TRILOG_ATTEMPT and TRILOG_HEADER_NAME in its environment.\n" +
     "\n" +
     "The command's exit status decides what happens to the job:\n" +
     "  0      the job is done\n" +

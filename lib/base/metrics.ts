@@ -1,7 +1,7 @@
 /**
  * This module provides the counters, gauges and histograms of a process. A counter on a hot path is
  * a plain number that its owner increments. Names and labels are added only when the metrics are
- * read (`families`).
+ * read. `metric_catalog.ts` declares them.
  */
 
 /** The upper bounds of the histogram buckets, in seconds, from 50 microseconds to 10 seconds. */
@@ -52,17 +52,6 @@ export interface MetricFamily {
   readonly type: MetricType;
   readonly help: string;
   readonly samples: readonly Sample[];
-}
-
-/** Returns a metric family with one sample. */
-export function singleSampleFamily(
-  type: "counter" | "gauge",
-  name: string,
-  help: string,
-  value: number,
-  labels: readonly string[] = [],
-): MetricFamily {
-  return { name, type, help, samples: [{ suffix: "", labels, value }] };
 }
 
 /** Returns the samples of a histogram, which are the cumulative buckets, the sum and the count. */

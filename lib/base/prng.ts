@@ -4,6 +4,7 @@
  * gives the same sequence on every machine, which the simulator requires.
  */
 
+/** A source of random numbers. */
 export interface Random {
   /** Returns a number in [0, 1). */
   next(): number;
@@ -11,6 +12,7 @@ export interface Random {
   below(bound: number): number;
 }
 
+/** A generator of pseudorandom numbers. The same seed gives the same sequence on every machine. */
 export class Prng implements Random {
   private readonly state = new Uint32Array(4);
 

@@ -1,6 +1,7 @@
 /** This module starts a manager and registers everything that its port serves. */
 
-import { type MetricFamily, singleSampleFamily } from "../base/metrics.ts";
+import { labelledMetric, metric } from "../base/metric_catalog.ts";
+import type { MetricFamily } from "../base/metrics.ts";
 import { processMetricFamilies } from "../consensus/multiraft/process_metrics.ts";
 import { Node, type NodeOptions } from "../consensus/node/node.ts";
 import { serveRaftView } from "../consensus/node/raft_view.ts";
@@ -103,7 +104,7 @@ export function startManager(
   serve(rpc, metricsMethod, () => ({
     families: [
       ...managerFamilies(machine.state, leadership),
-      ...locationFamilies(settings),
+      ...nodeFamilies(node, settings),
       ...processMetricFamilies(node.process),
     ],
   }));
@@ -124,9 +125,9 @@ export function startManager(
   };
 }
 
-function locationFamilies({ location }: ManagerSettings): MetricFamily[] {
-  if (location === undefined) return [];
-  const labels = ["directory", location.directory, "http", location.http];
-  const help = "Always 1; the labels give the manager's data directory and dashboard address.";
-  return [singleSampleFamily("gauge", "trilog_manager_info", help, 1, labels)];
+function nodeFamilies(node: Node, { location }: ManagerSettings): MetricFamily[] {
+  const hasLeader = metric("trilog_manager_has_leader", Number(node.status().leader !== null));
+  if (location === undefined) return [hasLeader];
+  const { directory, http } = location;
+  return [hasLeader, labelledMetric("trilog_manager_info", [[[directory, http], 1]])];
 }

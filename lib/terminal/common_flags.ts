@@ -12,7 +12,7 @@ export const bootstrapFlags = {
     type: "addresses",
     default: "127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003",
     env: "TRILOG_BOOTSTRAP",
-    help: "managers to connect to first; the other servers are discovered from them",
+    help: "servers or managers to connect to first; the other servers are discovered from them",
   },
 } as const;
 
@@ -33,7 +33,7 @@ const sharedSecurityFlags = {
 
 /** The flags with which a client logs in as a user. */
 export const loginFlags = {
-  user: { type: "string", env: "TRILOG_USER", help: "user to log in as" },
+  user: { type: "string", placeholder: "NAME", env: "TRILOG_USER", help: "user to log in as" },
   passwordFile: {
     type: "path",
     env: "TRILOG_PASSWORD_FILE",
@@ -53,8 +53,8 @@ export const memberFlags = {
   takeoverAfter: {
     type: "duration",
     default: "60s",
-    help: "how long a member must be unreachable before a server with the same name, an " +
-      "empty data directory and another address may replace it",
+    help: "how long a server must be unreachable before another one with the same name, an " +
+      "empty data directory and a different address may replace it",
   },
 } as const;
 
@@ -62,8 +62,8 @@ export const memberFlags = {
 export const nodeFlags = {
   advertise: {
     type: "address",
-    help: "address that others use to connect to this server (default: its address in --peers, " +
-      "or the listen address)",
+    help: "address that others use to connect to this server (default: the listen address, or " +
+      "its address in --peers if the command has that flag)",
   },
   raftHeartbeat: {
     type: "duration",

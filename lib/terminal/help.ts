@@ -21,19 +21,36 @@ const PLACEHOLDERS: Readonly<Record<Flag["type"], string>> = {
   choice: "",
 };
 
-/** Returns the top-level help page. */
-export function programHelp(version: string, commands: readonly Command[]): string {
+/** Maps each purpose to the names of its commands, both in the order in which they are listed. */
+export type CommandPurposes = Readonly<Record<string, readonly string[]>>;
+
+/** Returns the top-level help page. Commands without a purpose are listed last. */
+export function programHelp(
+  version: string,
+  commands: readonly Command[],
+  purposes: CommandPurposes = {},
+): string {
+  const rows = aligned(commands.map(({ name, summary }) => [name, summary]));
+  const rowByName = new Map(commands.map(({ name }, at) => [name, rows[at]]));
+  const grouped = Object.values(purposes).flat();
+  const others = [...rowByName.keys()].filter((name) => !grouped.includes(name));
+  const groups = Object.entries({ ...purposes, ...others.length > 0 && { Commands: others } });
   return [
     `trilog ${version}: a replicated queue for jobs and event streams, built on Raft`,
     "",
     "Usage: trilog COMMAND [FLAGS] [ARGUMENTS]",
     "",
-    "Commands:",
-    ...aligned(commands.map(({ name, summary }) => [name, summary])),
-    "",
+    ...groups.flatMap(([purpose, names]) => [
+      `${purpose}:`,
+      ...names.map((name) => rowByName.get(name)),
+      "",
+    ]),
     "Examples:",
-    "  trilog COMMAND --help",
-    "  trilog completions bash",
+    "  trilog server                     # run a server; use another terminal for the rest",
+    "  trilog topic create logs",
+    "  echo hello | trilog produce logs",
+    "  trilog consume logs",
+    "  trilog COMMAND --help             # show the flags and examples of a command",
     "",
     "Exit status: 0 success, 1 refused or failed, 2 invalid usage, 3 no server responded " +
     "in time,",
@@ -68,7 +85,7 @@ export function commandHelp(command: Command, path: readonly string[]): string {
 }
 
 /** Returns a usage line such as `trilog topic create [FLAGS] NAME`. */
-function usageLine(command: Command, path: readonly string[]): string {
+export function usageLine(command: Command, path: readonly string[]): string {
   const words = ["trilog", ...path];
   if (command.subcommands !== undefined) words.push("COMMAND");
   words.push("[FLAGS]");
@@ -80,7 +97,8 @@ function usageLine(command: Command, path: readonly string[]): string {
   return words.join(" ");
 }
 
-function flagTerm(name: string, flag: Flag): string {
+/** Returns a flag with the placeholder of its value, such as `--partitions N`. */
+export function flagTerm(name: string, flag: Flag): string {
   const value = flag.placeholder ??
     (flag.type === "choice" ? flag.choices.join("|") : PLACEHOLDERS[flag.type]);
   return `--${flagName(name)}${value === "" ? "" : ` ${value}`}`;

@@ -5,7 +5,7 @@
 
 import { type ErrorCode, toTrilogError, TrilogError } from "../base/errors.ts";
 import type { Command, Context, Interruption } from "./command.ts";
-import { commandHelp, programHelp } from "./help.ts";
+import { commandHelp, type CommandPurposes, programHelp } from "./help.ts";
 import { hasFlag, parseCommand, resolveCommand, usageError } from "./parse.ts";
 import { suggestion } from "../base/suggest.ts";
 import { systemFailure } from "./system_errors.ts";
@@ -17,6 +17,8 @@ export type CommandTable = Readonly<Record<string, () => Promise<{ readonly comm
 export interface ProgramOptions {
   readonly version: string;
   readonly commands: CommandTable;
+  /** The groups in which `--help` lists the commands. */
+  readonly purposes?: CommandPurposes;
   readonly terminal: Terminal;
   /** Called once before the command runs. The signal that it returns is passed to the command. */
   readonly onStart: (interruption: Interruption) => AbortSignal;
@@ -88,7 +90,7 @@ async function dispatch(words: readonly string[], options: ProgramOptions): Prom
     if (first === "help" && remainingWords.length > 0) {
       return await showHelpOf(remainingWords, options);
     }
-    const text = programHelp(options.version, await loadAll(options.commands));
+    const text = programHelp(options.version, await loadAll(options.commands), options.purposes);
     if (first !== undefined) return print(options.terminal, text);
     printError(options.terminal, text);
     return exitStatus.usage;

@@ -7,9 +7,9 @@ import {
   LATENCY_BOUNDS_SECONDS,
   mergeFamilies,
   prometheusText,
-  singleSampleFamily,
   withLabel,
 } from "../../lib/base/metrics.ts";
+import { singleSampleFamily } from "./metric_family.ts";
 
 Deno.test("a histogram's buckets are cumulative and include their bound", () => {
   const histogram = new Histogram();

@@ -22,6 +22,7 @@ import { permissionMutants } from "./permissions.ts";
 import { queueMutants } from "./queue.ts";
 import { raftMutants } from "./raft.ts";
 import { replicaMutants } from "./replica.ts";
+import { referenceMutants } from "./reference.ts";
 import { restMutants } from "./rest.ts";
 import { sqsActionMutants } from "./sqs_actions.ts";
 import { sqsDeliveryMutants } from "./sqs_delivery.ts";
@@ -53,6 +54,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...jobIdMutants,
   ...sqsQueueMutants,
   ...permissionMutants,
+  ...referenceMutants,
   ...restMutants,
   ...storeMutants,
   ...storeHttpMutants,

@@ -30,7 +30,7 @@ const FRAME_BYTES = 64 * 1024;
 /** The approximate size of an account in a snapshot, excluding its name and history. */
 const PACKED_ACCOUNT_BYTES = 64;
 /** The approximate memory overhead of an account, for its objects and its first history records. */
-const ACCOUNT_OVERHEAD_BYTES = 1_000;
+export const ACCOUNT_OVERHEAD_BYTES = 1_000;
 
 /**
  * Totals in cents that are tracked independently of each other. Money is conserved if `total`

@@ -17,7 +17,7 @@ import { OrderedMap } from "./ordered_map.ts";
 /** The target size of one snapshot frame of keys and values. */
 const FRAME_BYTES = 64 * 1024;
 /** The overhead that is counted for each key in addition to the bytes of the key and value. */
-const KEY_OVERHEAD_BYTES = 64;
+export const KEY_OVERHEAD_BYTES = 64;
 /** The length of a snapshot's head in a cluster's store, including the number of requests. */
 const CLUSTER_HEAD_VALUES = 5;
 

@@ -14,8 +14,11 @@ import type { Peer } from "./types.ts";
 /** Handles one request. If it throws `shutting_down`, the server is treated as unreachable. */
 export type Handler = (request: Uint8Array) => Uint8Array | Promise<Uint8Array>;
 
+/** The options of a {@link Network}. */
 export interface NetworkOptions {
+  /** The clock that times the delays. The default is the system clock. */
   readonly clock?: Clock;
+  /** Decides the delays and losses. The default is the system's random source. */
   readonly random?: Random;
 }
 
@@ -34,6 +37,7 @@ interface Service {
   calls: number;
 }
 
+/** A network within one process, for tests. It can delay, lose and reorder requests and responses. */
 export class Network {
   /** If false, requests are delayed, and requests and responses may be lost. */
   reliable = true;
@@ -53,6 +57,7 @@ export class Network {
   private readonly services = new Map<string, Service>();
   private readonly disabledLinks = new Set<string>();
 
+  /** Creates a reliable network without servers. */
   constructor({ clock = systemClock, random = systemRandom }: NetworkOptions = {}) {
     this.clock = clock;
     this.random = random;

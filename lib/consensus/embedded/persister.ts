@@ -21,10 +21,13 @@ export interface Persister {
   readState(): Uint8Array;
   /** Returns the latest snapshot, or an empty array if there is none. */
   readSnapshot(): Uint8Array;
+  /** Adds bytes to the end of the state. */
   append(state: Uint8Array): void;
   /** Atomically replaces the state and, if one is given, the snapshot. */
   replace(state: Uint8Array, snapshot?: Uint8Array): void;
+  /** The size of the state. A service can use it to decide when to take a snapshot. */
   readonly stateBytes: number;
+  /** The size of the latest snapshot. */
   readonly snapshotBytes: number;
 }
 

@@ -60,7 +60,7 @@ const RESPONSE_KINDS: readonly string[] = [
  * `snapshot`.
  *
  * A server that starts with a snapshot applies it first. Throws `malformed` if the persister does
- * not contain a server's state. README.md in this folder has a complete program.
+ * not contain a server's state. lib/consensus/embedded/README.md has a complete program.
  */
 export function make(
   peers: readonly Peer[],
@@ -72,6 +72,7 @@ export function make(
   return new RaftServer(peers, me, persister, apply, options);
 }
 
+/** One server of a Raft cluster. Use {@link make} to create it. */
 export class RaftServer {
   private readonly id: ReplicaId;
   private readonly clock: Clock;
@@ -111,6 +112,7 @@ export class RaftServer {
   /** A snapshot that the service submitted from within `apply`. */
   private pendingSnapshot: { readonly index: number; readonly bytes: Uint8Array } | null = null;
 
+  /** @internal */
   constructor(
     private readonly peers: readonly Peer[],
     me: number,
@@ -175,6 +177,7 @@ export class RaftServer {
     return { index, term, isLeader };
   }
 
+  /** Returns the current term, and whether this server believes that it is the leader. */
   getState(): ServerState {
     return { term: this.raft.term, isLeader: !this.killed && this.raft.role === "leader" };
   }
@@ -193,7 +196,7 @@ export class RaftServer {
    * Stores the service's state after the applied command `index` and discards the log up to that
    * command. A snapshot that is older than the current one is ignored. Throws `invalid_argument` if
    * the command has not been applied. Throws `storage_full` if the state exceeds
-   * `limits.wholeSnapshotBytes`, because it is sent to other servers as one message.
+   * 256 MiB, because it is sent to other servers as one message.
    */
   snapshot(index: number, bytes: Uint8Array): void {
     if (index > this.applied) {

@@ -20,7 +20,9 @@ export interface Peer {
 
 /**
  * A message from the server to its service. Messages are delivered in order, exactly once per
- * server start.
+ * server start. A `command` has been committed, and the service executes it. Commands are numbered
+ * consecutively from 1. A `snapshot` replaces the state of the service, and includes all commands up
+ * to `index`.
  */
 export type ApplyMessage =
   | {
@@ -42,22 +44,28 @@ export type ApplyMessage =
     readonly snapshot: Uint8Array;
   };
 
+/** The result of {@link RaftServer.start}. */
 export interface StartResult {
   /**
    * The number that the command will have if it is committed, or 0 if this server is not the
    * leader.
    */
   readonly index: number;
+  /** The current term of the server. */
   readonly term: number;
   /** If false, the command was not accepted. Even if true, a newer leader may already exist. */
   readonly isLeader: boolean;
 }
 
+/** The result of {@link RaftServer.getState}. */
 export interface ServerState {
+  /** The current term of the server. */
   readonly term: number;
+  /** Whether the server believes that it is the leader. A newer leader may already exist. */
   readonly isLeader: boolean;
 }
 
+/** The options of {@link make}. All are optional. */
 export interface ServerOptions {
   /** The default is the system clock. */
   readonly clock?: Clock;

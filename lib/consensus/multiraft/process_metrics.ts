@@ -3,12 +3,8 @@
  * its Raft groups.
  */
 
-import {
-  histogramSamples,
-  type MetricFamily,
-  type Sample,
-  singleSampleFamily,
-} from "../../base/metrics.ts";
+import { labelledMetric, metric, type Series } from "../../base/metric_catalog.ts";
+import type { MetricFamily } from "../../base/metrics.ts";
 import { VERSION } from "../../base/version.ts";
 import type { ServerProcess } from "./process.ts";
 
@@ -19,15 +15,14 @@ import type { ServerProcess } from "./process.ts";
 const MIN_REPORTED_LAG = 100;
 
 export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
-  const { host, options } = process;
+  const { host, options, rpc, counters } = process;
   const totals = { groups: 0, led: 0, uncommitted: 0, unapplied: 0 };
-  const lagSamples: Sample[] = [];
+  const lags: Series<[string, string]>[] = [];
   for (const replica of host.replicas()) {
     const { commit, last, applied, progress } = replica.status();
     for (const { id, match } of progress) {
       const value = last.index - match;
-      const labels = ["group", replica.group, "replica", id];
-      if (value > MIN_REPORTED_LAG) lagSamples.push({ suffix: "", labels, value });
+      if (value > MIN_REPORTED_LAG) lags.push([[replica.group, id], value]);
     }
     totals.groups += 1;
     totals.led += Number(replica.isLeader);
@@ -35,97 +30,21 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
     totals.unapplied += commit - applied;
   }
   const freeBytes = options.disk.freeBytes();
+  const { syncTimes } = options;
   return [
-    {
-      name: "trilog_build_info",
-      type: "gauge",
-      help: "Always 1; the version of the program is a label.",
-      samples: [{ suffix: "", labels: ["version", VERSION], value: 1 }],
-    },
-    ...(freeBytes === null ? [] : [
-      singleSampleFamily(
-        "gauge",
-        "trilog_disk_free_bytes",
-        "Free space on the data directory's disk.",
-        freeBytes,
-      ),
-    ]),
-    {
-      name: "trilog_replica_behind_entries",
-      type: "gauge",
-      help: "Log entries by which a follower lags, for groups that this server leads. Small lags " +
-        "are omitted.",
-      samples: lagSamples,
-    },
-    ...(options.syncTimes === undefined ? [] : [{
-      name: "trilog_disk_sync_seconds",
-      type: "histogram" as const,
-      help: "Duration of one file sync.",
-      samples: histogramSamples(options.syncTimes),
-    }]),
-    ...groupFamilies(totals),
-    ...networkFamilies(process),
-  ];
-}
-
-function groupFamilies(
-  totals: Record<"groups" | "led" | "uncommitted" | "unapplied", number>,
-): MetricFamily[] {
-  return [
-    singleSampleFamily(
-      "gauge",
-      "trilog_groups",
-      "Raft groups with a replica on this server.",
-      totals.groups,
-    ),
-    singleSampleFamily(
-      "gauge",
-      "trilog_groups_led",
-      "Raft groups that this server leads.",
-      totals.led,
-    ),
-    singleSampleFamily(
-      "gauge",
-      "trilog_uncommitted_entries",
-      "Log entries that are not committed yet.",
-      totals.uncommitted,
-    ),
-    singleSampleFamily(
-      "gauge",
-      "trilog_unapplied_entries",
-      "Committed entries that are not applied yet.",
-      totals.unapplied,
-    ),
-  ];
-}
-
-function networkFamilies({ rpc, counters }: ServerProcess): MetricFamily[] {
-  return [
-    singleSampleFamily("gauge", "trilog_running_calls", "Remote calls in progress.", rpc.running),
-    singleSampleFamily("gauge", "trilog_connections", "Open connections.", counters.connections),
-    singleSampleFamily(
-      "counter",
-      "trilog_received_bytes_total",
-      "Bytes received from the network.",
-      counters.bytesIn,
-    ),
-    singleSampleFamily(
-      "counter",
-      "trilog_sent_bytes_total",
-      "Bytes sent to the network.",
-      counters.bytesOut,
-    ),
-    singleSampleFamily(
-      "counter",
-      "trilog_dropped_frames_total",
-      "Frames dropped because there was no connection or its send queue was full.",
-      counters.dropped,
-    ),
-    singleSampleFamily(
-      "counter",
-      "trilog_refused_connections_total",
-      "Connections that were refused, or closed because of malformed data.",
-      counters.refused + counters.malformed,
-    ),
+    labelledMetric("trilog_build_info", [[[VERSION], 1]]),
+    ...freeBytes === null ? [] : [metric("trilog_disk_free_bytes", freeBytes)],
+    labelledMetric("trilog_replica_behind_entries", lags),
+    ...syncTimes === undefined ? [] : [metric("trilog_disk_sync_seconds", syncTimes)],
+    metric("trilog_groups", totals.groups),
+    metric("trilog_groups_led", totals.led),
+    metric("trilog_uncommitted_entries", totals.uncommitted),
+    metric("trilog_unapplied_entries", totals.unapplied),
+    metric("trilog_running_calls", rpc.running),
+    metric("trilog_connections", counters.connections),
+    metric("trilog_received_bytes_total", counters.bytesIn),
+    metric("trilog_sent_bytes_total", counters.bytesOut),
+    metric("trilog_dropped_frames_total", counters.dropped),
+    metric("trilog_refused_connections_total", counters.refused + counters.malformed),
   ];
 }

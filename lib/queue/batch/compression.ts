@@ -10,9 +10,9 @@ import { decodeLz4, encodeLz4, encodeLz4InSteps } from "./lz4.ts";
 import { decodeSnappy, encodeSnappy, encodeSnappyInSteps } from "./snappy.ts";
 import { invalidBatch, tooLarge, UNPACKED_TOO_LARGE } from "./varint.ts";
 
-/** The codec numbers are stored in the attributes of batches, so never change one. */
+/** Maps each compression codec to the number that stands for it in stored batches. */
 export const compressionCodes = { none: 0, gzip: 1, snappy: 2, lz4: 3, zstd: 4 } as const;
-/** The compression codecs for the messages of a batch. */
+/** The compression codec of a batch: `none`, `gzip`, `snappy`, `lz4` or `zstd`. */
 export type Compression = keyof typeof compressionCodes;
 
 const BYTES_FOLLOW = "other bytes follow its compressed data";

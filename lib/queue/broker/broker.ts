@@ -11,7 +11,8 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { deferred } from "../../base/deferred.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import { type MetricFamily, singleSampleFamily } from "../../base/metrics.ts";
+import { labelledMetric } from "../../base/metric_catalog.ts";
+import type { MetricFamily } from "../../base/metrics.ts";
 import { every } from "../../base/periodic.ts";
 import type { PartitionRequest } from "../client/access.ts";
 import { Client } from "../client/client.ts";
@@ -526,9 +527,7 @@ export class Broker {
     const committedOffsets = await this.committedOffsets.forMetrics(ledPartitions);
     const counts = { waiting, leaderships: electionsWon, ...compaction.totals };
     const brokerFamilies = this.metrics.families(ledPartitions, committedOffsets, counts);
-    const help = "Always 1. The label contains the broker's data directory.";
-    const labels = ["directory", this.options.logDirectory ?? ""];
-    const dataInfo = singleSampleFamily("gauge", "trilog_data_info", help, 1, labels);
+    const dataInfo = labelledMetric("trilog_data_info", [[[this.options.logDirectory ?? ""], 1]]);
     const store = this.servedReplica(COORDINATOR_TOPIC, STORE_PARTITION);
     return [
       ...brokerFamilies,

@@ -5,14 +5,8 @@
 
 import { int32At } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
-import {
-  Histogram,
-  histogramSamples,
-  type MetricFamily,
-  type MetricType,
-  type Sample,
-  singleSampleFamily,
-} from "../../base/metrics.ts";
+import { metric, MetricCollector } from "../../base/metric_catalog.ts";
+import { Histogram, type MetricFamily } from "../../base/metrics.ts";
 import { field, readBatchHeader } from "../batch/batch_header.ts";
 import {
   beyondEnd,
@@ -26,13 +20,13 @@ import type { DequeueResponse } from "../registrations/broker_methods.ts";
 import type { OffsetMetrics } from "./committed_offsets.ts";
 import type { ServedPartition } from "./served_partition.ts";
 import { batchAt } from "./fetching.ts";
-import { type AddGauge, addRetentionGauges, addUnclaimedGauges } from "./job_gauges.ts";
+import { addRetentionGauges, addUnclaimedGauges } from "./job_gauges.ts";
 
 /**
  * The maximum number of group lag series that one broker reports, because there may be very many
  * groups.
  */
-const MAX_GROUP_SERIES = 1_000;
+export const MAX_GROUP_SERIES = 1_000;
 
 export class BrokerMetrics {
   private readonly commitTimes = new Histogram();
@@ -113,46 +107,25 @@ export class BrokerMetrics {
   ): MetricFamily[] {
     const { produced, fetched } = this;
     this.messageAges.begin();
-    const count = (name: string, help: string, value: number) =>
-      singleSampleFamily("counter", `trilog_${name}_total`, help, value);
     return [
-      {
-        name: "trilog_commit_seconds",
-        type: "histogram",
-        help: "Time from a request's arrival to its durable commit.",
-        samples: histogramSamples(this.commitTimes),
-      },
-      count("produced_messages", "Messages acknowledged.", produced.messages),
-      count("produced_batches", "Batches acknowledged.", produced.batches),
-      count("produced_bytes", "Bytes of acknowledged batches, as stored.", produced.bytes),
-      count("duplicate_batches", "Batches that were already in the log.", produced.duplicates),
-      count("refused_batches", "Batches refused or not committed.", produced.refused),
-      count("fetch_requests", "Fetch requests answered.", fetched.requests),
-      count("fetched_batches", "Batches delivered to consumers.", fetched.batches),
-      count("fetched_bytes", "Bytes of batches delivered to consumers.", fetched.bytes),
-      count("dequeued_messages", "Messages delivered to consumers of the HTTP API.", this.dequeued),
-      count("leader_changes", "Elections won by replicas on this broker.", current.leaderships),
-      count("compaction_rounds", "Completed rounds of log compaction.", current.rounds),
-      count("compacted_messages", "Messages removed by log compaction.", current.messages),
-      singleSampleFamily(
-        "gauge",
-        "trilog_waiting_fetches",
-        "Fetch requests that are waiting for messages.",
-        current.waiting,
-      ),
+      metric("trilog_commit_seconds", this.commitTimes),
+      metric("trilog_produced_messages_total", produced.messages),
+      metric("trilog_produced_batches_total", produced.batches),
+      metric("trilog_produced_bytes_total", produced.bytes),
+      metric("trilog_duplicate_batches_total", produced.duplicates),
+      metric("trilog_refused_batches_total", produced.refused),
+      metric("trilog_fetch_requests_total", fetched.requests),
+      metric("trilog_fetched_batches_total", fetched.batches),
+      metric("trilog_fetched_bytes_total", fetched.bytes),
+      metric("trilog_dequeued_messages_total", this.dequeued),
+      metric("trilog_leader_changes_total", current.leaderships),
+      metric("trilog_compaction_rounds_total", current.rounds),
+      metric("trilog_compacted_messages_total", current.messages),
+      metric("trilog_waiting_fetches", current.waiting),
       ...partitionFamilies(partitions, offsets, this.messageAges),
     ];
   }
 }
-
-const LAG_SECONDS_HELP = "Age of the oldest message that the group has not consumed, in seconds.";
-const OLDEST_JOB_HELP = "Age of the oldest open job, in seconds.";
-/** `group_beyond_end` and `group_losses` are reported only for groups that will miss messages. */
-const BEYOND_END_HELP =
-  "New messages that the group will skip because its offset is beyond the end of the " +
-  "partition.";
-const COMPACTED_HELP = "Time at which the last compaction ended, in seconds since 1970.";
-const LOSSES_HELP = "Offset ranges lost in unclean recoveries that the group has not passed yet.";
 
 const NO_OFFSETS: OffsetMetrics = { groups: [], consumers: [], work: [] };
 
@@ -165,89 +138,63 @@ function partitionFamilies(
   offsets: ReadonlyMap<string, OffsetMetrics>,
   messageAges: MessageAges,
 ): MetricFamily[] {
-  const families = new Map<string, { type: MetricType; help: string; samples: Sample[] }>();
-  const add: AddGauge = (name, help, labels, value) => {
-    const family = families.get(name) ?? { type: "gauge", help, samples: [] };
-    families.set(name, family);
-    family.samples.push({ suffix: "", labels, value });
-  };
+  const gauges = new MetricCollector();
   let seriesLeft = MAX_GROUP_SERIES;
   for (const partition of partitions) {
     const { replica, machine, topic } = partition;
     if (!replica.isLeader) continue;
-    const labels = ["topic", topic, "partition", String(partition.partition)];
+    const labels = [topic, String(partition.partition)] as const;
     const { startOffset, endOffset } = machine;
     const progress = offsets.get(partition.raftGroupId) ?? NO_OFFSETS;
     const { groups, consumers, work } = progress;
-    addLogGauges(add, partition, labels);
-    addUnclaimedGauges(add, partition, progress, labels, (at) => messageAges.ageMs(partition, at));
+    addLogGauges(gauges, partition, labels);
+    const ageMsAt = (offset: number) => messageAges.ageMs(partition, offset);
+    addUnclaimedGauges(gauges, partition, progress, labels, ageMsAt);
     const lags = consumers.map((offset) => machine.messagesFrom(offset));
-    const lag = lags.reduce((sum, consumerLag) => sum + consumerLag, 0);
-    add(
-      "http_consumers",
-      "Consumers of the HTTP API that read this partition.",
-      labels,
-      lags.length,
-    );
-    add(
-      "http_consumers_lag",
-      "Total lag of the consumers of the HTTP API, in messages.",
-      labels,
-      lag,
-    );
+    gauges.add("trilog_http_consumers", labels, lags.length);
+    gauges.add("trilog_http_consumers_lag", labels, lags.reduce((sum, lag) => sum + lag, 0));
     for (const { group, offset } of groups.slice(0, seriesLeft)) {
       seriesLeft -= 1;
       const lag = machine.messagesFrom(offset ?? startOffset);
-      const groupLabels = ["group", group, ...labels];
-      add("group_lag", "Messages after the group's committed offset.", groupLabels, lag);
-      const lagMs = lag === 0 ? 0 : messageAges.ageMs(partition, offset ?? startOffset);
-      if (lagMs !== null) add("group_lag_seconds", LAG_SECONDS_HELP, groupLabels, lagMs / 1_000);
+      const groupLabels = [group, ...labels] as const;
+      gauges.add("trilog_group_lag", groupLabels, lag);
+      const lagMs = lag === 0 ? 0 : ageMsAt(offset ?? startOffset);
+      if (lagMs !== null) gauges.add("trilog_group_lag_seconds", groupLabels, lagMs / 1_000);
       const beyond = beyondEnd(offset ?? 0, endOffset);
-      if (beyond > 0) add("group_beyond_end", BEYOND_END_HELP, groupLabels, beyond);
+      if (beyond > 0) gauges.add("trilog_group_beyond_end", groupLabels, beyond);
       const losses = lossesAhead(partition.lostRanges, offset ?? startOffset);
-      if (losses.length > 0) add("group_losses", LOSSES_HELP, groupLabels, losses.length);
+      if (losses.length > 0) gauges.add("trilog_group_losses", groupLabels, losses.length);
     }
     for (const { group, next, oldestOpen, open } of work.slice(0, seriesLeft)) {
       seriesLeft -= 1;
       const jobs = open + machine.messagesFrom(next);
-      const groupLabels = ["group", group, ...labels];
-      add("work_open_jobs", "Jobs that are neither finished nor dead.", groupLabels, jobs);
+      const groupLabels = [group, ...labels] as const;
+      gauges.add("trilog_work_open_jobs", groupLabels, jobs);
       const offset = jobs === 0 ? endOffset : Math.max(oldestOpen, startOffset);
-      const ageMs = jobs === 0 ? 0 : messageAges.ageMs(partition, offset);
-      addRetentionGauges(add, partition, offset, groupLabels);
-      if (ageMs !== null) add("work_oldest_seconds", OLDEST_JOB_HELP, groupLabels, ageMs / 1_000);
+      const ageMs = jobs === 0 ? 0 : ageMsAt(offset);
+      addRetentionGauges(gauges, partition, offset, groupLabels);
+      if (ageMs !== null) gauges.add("trilog_work_oldest_seconds", groupLabels, ageMs / 1_000);
     }
   }
-  return [...families].map(([name, family]) => ({ name: `trilog_${name}`, ...family }));
+  return gauges.families();
 }
 
 /** Adds the gauges that describe a partition's log. */
 function addLogGauges(
-  add: AddGauge,
+  gauges: MetricCollector,
   { machine, replica }: ServedPartition,
-  labels: readonly string[],
+  labels: readonly [topic: string, partition: string],
 ): void {
-  const { startOffset, endOffset } = machine;
-  add("partition_start_offset", "First retained offset.", labels, startOffset);
-  add("partition_end_offset", "Offset after the last message.", labels, endOffset);
-  add("partition_bytes", "Bytes on the leader's disk.", labels, replica.store.bytes());
+  gauges.add("trilog_partition_start_offset", labels, machine.startOffset);
+  gauges.add("trilog_partition_end_offset", labels, machine.endOffset);
+  gauges.add("trilog_partition_bytes", labels, replica.store.bytes());
   const { last } = machine.compactedBatches;
   if (last !== null) {
-    add(
-      "partition_compacted_offset",
-      "Offset up to which the partition is compacted.",
-      labels,
-      last.to,
-    );
-    add(
-      "partition_compacted_messages",
-      "Messages removed by the last compaction.",
-      labels,
-      last.dropped,
-    );
-    add("partition_compacted_seconds", COMPACTED_HELP, labels, last.timeMs / 1_000);
+    gauges.add("trilog_partition_compacted_offset", labels, last.to);
+    gauges.add("trilog_partition_compacted_messages", labels, last.dropped);
+    gauges.add("trilog_partition_compacted_seconds", labels, last.timeMs / 1_000);
   }
-  add("partition_term", "Raft term of the leader.", labels, replica.raft.term);
+  gauges.add("trilog_partition_term", labels, replica.raft.term);
 }
 
 /**

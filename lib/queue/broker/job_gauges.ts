@@ -5,37 +5,29 @@
  * `../coordinator/work_groups/job_metrics.ts`).
  */
 
+import type { MetricCollector } from "../../base/metric_catalog.ts";
 import type { OffsetMetrics } from "./committed_offsets.ts";
 import { segmentsOf } from "./retention.ts";
 import type { ServedPartition } from "./served_partition.ts";
-
-export type AddGauge = (
-  name: string,
-  help: string,
-  labels: readonly string[],
-  value: number,
-) => void;
 
 /**
  * Adds the gauges of an `--until-done` partition whose messages no group consumes. `ageMs` returns
  * the age of the message at an offset, or null if it is unknown.
  */
 export function addUnclaimedGauges(
-  add: AddGauge,
+  gauges: MetricCollector,
   { machine, isUntilDone }: ServedPartition,
   { groups, consumers, work, isComplete = false }: OffsetMetrics,
-  labels: readonly string[],
+  labels: readonly [topic: string, partition: string],
   ageMs: (offset: number) => number | null,
 ): void {
   if (!isUntilDone() || !isComplete || groups.length + consumers.length + work.length > 0) return;
   const messages = machine.messagesFrom(machine.startOffset);
   if (messages === 0) return;
-  const help = "Messages of an --until-done topic on which no group has started.";
-  add("jobs_without_group", help, labels, messages);
+  gauges.add("trilog_jobs_without_group", labels, messages);
   const oldestMs = ageMs(machine.startOffset);
   if (oldestMs === null) return;
-  const ageHelp = "Age of the oldest message on which no group has started, in seconds.";
-  add("jobs_without_group_seconds", ageHelp, labels, oldestMs / 1_000);
+  gauges.add("trilog_jobs_without_group_seconds", labels, oldestMs / 1_000);
 }
 
 /**
@@ -43,15 +35,14 @@ export function addUnclaimedGauges(
  * that of the job, or the end offset if there is none.
  */
 export function addRetentionGauges(
-  add: AddGauge,
+  gauges: MetricCollector,
   partition: ServedPartition,
   offset: number,
-  labels: readonly string[],
+  labels: readonly [group: string, topic: string, partition: string],
 ): void {
   const { retentionMs, retentionBytes } = partition.retention();
-  const help = "Share of a retention limit that the oldest open job has used up. At 1 it is lost.";
   const addRatio = (limit: string, ratio: number) =>
-    add("jobs_retention_used_ratio", help, [...labels, "limit", limit], ratio);
+    gauges.add("trilog_jobs_retention_used_ratio", [...labels, limit], ratio);
   if (retentionMs > 0) addRatio("time", retainedMs(partition, offset) / retentionMs);
   if (retentionBytes > 0) addRatio("bytes", bytesFrom(partition, offset) / retentionBytes);
 }

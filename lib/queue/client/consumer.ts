@@ -99,7 +99,7 @@ export class Consumer implements AsyncIterable<Message> {
   /** The time at which the consumer last delivered a message, or started. */
   private idleSinceMs = 0;
 
-  /** Use `client.consumer` to create a consumer. */
+  /** @internal */
   constructor(
     private readonly access: ConsumerAccess,
     readonly group: string,

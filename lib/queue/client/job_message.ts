@@ -10,7 +10,7 @@ import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../protocol/
 import type { BytesOrText, OutgoingHeader } from "./outgoing.ts";
 
 /** The maximum size of a job id in UTF-8. */
-const MAX_ID_BYTES = 512;
+export const MAX_ID_BYTES = 512;
 
 /** The properties of a job that its headers hold. An undefined property has no header. */
 export interface JobProperties {

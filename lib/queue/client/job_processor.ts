@@ -44,7 +44,7 @@ const OPTION_NAMES: readonly (keyof ProcessOptions)[] = [
   "prefetch",
   "name",
 ];
-const MAX_CONCURRENCY = 10_000;
+export const MAX_CONCURRENCY = 10_000;
 const DEFAULT_GRACE_MS = 30_000;
 /**
  * After a timeout, a handler has this long to react to its signal. After this time the worker

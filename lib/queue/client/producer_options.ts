@@ -49,7 +49,7 @@ export interface ProducerOptions {
 export interface Delivered {
   /** The partition number, starting at 0. */
   readonly partition: number;
-  /** The offset of the message, or -1 (`UNKNOWN_OFFSET`) if `acks` is `leader`. */
+  /** The offset of the message, or -1 if `acks` is `leader`. */
   readonly offset: number;
 }
 

@@ -9,13 +9,8 @@
  */
 
 import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
-import {
-  mergeFamilies,
-  type MetricFamily,
-  prometheusText,
-  singleSampleFamily,
-  withLabel,
-} from "../../base/metrics.ts";
+import { metric } from "../../base/metric_catalog.ts";
+import { mergeFamilies, type MetricFamily, prometheusText, withLabel } from "../../base/metrics.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { metadataMethod } from "../protocol/mod.ts";
 import type { Exchange, Queue } from "./exchange.ts";
@@ -125,8 +120,7 @@ async function scrapeCluster(
   const scrape = async (role: string, { id, address }: { id: string; address: string }) => {
     const families = await observation.metrics(address, Math.min(SCRAPE_MS, remainingMs()))
       .catch(() => null);
-    const help = "Whether the server answered in time.";
-    const up = singleSampleFamily("gauge", "trilog_up", help, families === null ? 0 : 1);
+    const up = metric("trilog_up", families === null ? 0 : 1);
     return { role, server: id, families: [up, ...families ?? []] };
   };
   // A manager and a broker at the same address are one server, which reports the metrics of both.

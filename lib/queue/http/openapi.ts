@@ -19,14 +19,14 @@ const DESCRIPTION = "The HTTP API of trilog, a replicated queue for jobs and eve
   "A cluster without a token and without users needs no login.";
 
 /** The statuses of failures that every route may return. */
-const COMMON_FAILURES = {
+export const COMMON_FAILURES = {
   400: "The request is invalid.",
   403: "The caller lacks a permission, or the request comes from a page of another site.",
   500: "The server has an internal error.",
   503: "The cluster is unavailable, and the request may have taken effect. Send it again.",
 };
 /** The further statuses of routes that need a login. */
-const OTHER_FAILURES = {
+export const OTHER_FAILURES = {
   401: "The login is missing or wrong.",
   404: "Something that the request names does not exist.",
   409: "The topic already exists, or the group still has workers.",

@@ -1,7 +1,7 @@
 /**
  * PURE. This module collects the declarations of all routes, which drive the validation of
- * requests, `/openapi.json` and the short reference. `GET /` serves that reference, and a test
- * compares it with the table in docs/http-api.md.
+ * requests, `/openapi.json` and the short reference. `GET /` serves that reference, and
+ * `deno task docs` generates docs/reference/http.md from the same declarations.
  */
 
 import type { Declaration } from "./declaration.ts";

@@ -27,7 +27,8 @@ import {
 import { Parameters } from "./parameters.ts";
 import { matchesRoute, parametersInPath } from "./route_paths.ts";
 import { Sessions } from "./sessions.ts";
-import { Histogram, histogramSamples, type MetricFamily } from "../../base/metrics.ts";
+import { labelledMetric } from "../../base/metric_catalog.ts";
+import { Histogram, type MetricFamily } from "../../base/metrics.ts";
 
 export interface HttpRouterOptions {
   /** The name of the server. */
@@ -247,27 +248,13 @@ class RequestCounts {
 
   families(): MetricFamily[] {
     const all = [...this.routes];
+    const requests = all.flatMap(([route, { byStatus }]) =>
+      [...byStatus].map(([status, count]) => [[route, String(status)], count] as const)
+    );
+    const durations = all.map(([route, counts]) => [[route], counts.durations] as const);
     return [
-      {
-        name: "trilog_http_requests_total",
-        type: "counter",
-        help: "HTTP requests answered, by route and status.",
-        samples: all.flatMap(([route, { byStatus }]) =>
-          [...byStatus].map(([status, value]) => ({
-            suffix: "",
-            labels: ["route", route, "status", String(status)],
-            value,
-          }))
-        ),
-      },
-      {
-        name: "trilog_http_request_seconds",
-        type: "histogram",
-        help: "Time to answer an HTTP request, by route.",
-        samples: all.flatMap(([route, { durations }]) =>
-          histogramSamples(durations, ["route", route])
-        ),
-      },
+      labelledMetric("trilog_http_requests_total", requests),
+      labelledMetric("trilog_http_request_seconds", durations),
     ];
   }
 }

@@ -179,7 +179,7 @@ export const base64: Schema<Uint8Array> = {
 };
 
 /** The nesting depth of a JSON value. Serializing a much deeper one would overflow the stack. */
-const MAX_JSON_DEPTH = 100;
+export const MAX_JSON_DEPTH = 100;
 
 /** Any JSON value. It is read as its JSON text, in which large integers stay exact. */
 export const json: Schema<string> = {

@@ -36,7 +36,7 @@ const LISTENER_CHECK_MS = 2_000;
  * The maximum number of chunks in one body. Each chunk costs time, and `CHUNK_OVERHEAD_BYTES` of memory in
  * addition to its content.
  */
-const MAX_BODY_CHUNKS = 32 * 1024;
+export const MAX_BODY_CHUNKS = 32 * 1024;
 const CHUNK_OVERHEAD_BYTES = 200;
 
 /** The maximum number of concurrent TLS handshakes, which count as connections. */

@@ -4,7 +4,8 @@
  * partitions and is counted separately.
  */
 
-import { histogramSamples, type MetricFamily, singleSampleFamily } from "../../base/metrics.ts";
+import { labelledMetric, metric } from "../../base/metric_catalog.ts";
+import type { MetricFamily } from "../../base/metrics.ts";
 import { kindOf, type MetadataView, type Topic } from "../metadata/state.ts";
 import { COORDINATOR_LEVEL, COORDINATOR_PARTITIONS } from "../protocol/mod.ts";
 import type { Leadership } from "./leadership.ts";
@@ -18,60 +19,37 @@ export function managerFamilies(state: MetadataView, leadership: Leadership): Me
     brokers.filter(({ alive }) => alive).map(({ replicaId }) => replicaId),
   );
   const isAlive = (replicaId: string) => liveBrokers.has(replicaId);
-  const gauge = (name: string, help: string, value: number) =>
-    singleSampleFamily("gauge", `trilog_${name}`, help, value);
-  const partitionGauges = (name: string, help: string, topics: readonly Topic[]) => {
+  const partitionGauges = (
+    name: "trilog_partitions" | "trilog_internal_partitions",
+    topics: readonly Topic[],
+  ) => {
     const partitions = topics.flatMap((topic) => topic.partitions);
     const leaderless = partitions.filter(({ leader }) => leader === null || !isAlive(leader));
     const underReplicated = partitions.filter(({ replicas }) => !replicas.every(isAlive));
     return [
-      gauge(name, help, partitions.length),
-      gauge(`${name}_leaderless`, "Partitions without a live leader.", leaderless.length),
-      gauge(
-        `${name}_underreplicated`,
-        "Partitions with a replica on a dead broker.",
-        underReplicated.length,
-      ),
+      metric(name, partitions.length),
+      metric(`${name}_leaderless`, leaderless.length),
+      metric(`${name}_underreplicated`, underReplicated.length),
     ];
   };
   return [
-    {
-      name: "trilog_commit_seconds",
-      type: "histogram",
-      help: "Time from a request's arrival to its durable commit.",
-      samples: histogramSamples(leadership.commitTimes),
-    },
-    singleSampleFamily(
-      "counter",
-      "trilog_leader_changes_total",
-      "Elections won by replicas on this server.",
-      leadership.electionsWon,
-    ),
-    {
-      name: "trilog_brokers",
-      type: "gauge",
-      help: "Registered brokers.",
-      samples: [
-        { suffix: "", labels: ["alive", "true"], value: liveBrokers.size },
-        { suffix: "", labels: ["alive", "false"], value: brokers.length - liveBrokers.size },
-      ],
-    },
-    gauge("topics", "Topics, excluding the internal topic.", userTopics.length),
+    metric("trilog_commit_seconds", leadership.commitTimes),
+    metric("trilog_leader_changes_total", leadership.electionsWon),
+    labelledMetric("trilog_brokers", [
+      [["true"], liveBrokers.size],
+      [["false"], brokers.length - liveBrokers.size],
+    ]),
+    metric("trilog_topics", userTopics.length),
+    ...partitionGauges("trilog_partitions", userTopics),
     ...partitionGauges(
-      "partitions",
-      "Partitions of all topics, excluding the internal topic.",
-      userTopics,
-    ),
-    ...partitionGauges(
-      "internal_partitions",
-      "Internal partitions that store the state of groups and transactions.",
+      "trilog_internal_partitions",
       [...state.topics.values()].filter(isInternal).map((topic) => ({
         ...topic,
         partitions: topic.partitions.slice(0, COORDINATOR_PARTITIONS),
       })),
     ),
-    gauge("registered_producers", "Producers of the HTTP API.", state.producers.size),
-    gauge("registered_consumers", "Consumers of the HTTP API.", state.consumers.size),
-    gauge("tombstones", "Replicas that brokers still have to delete.", state.tombstones.size),
+    metric("trilog_registered_producers", state.producers.size),
+    metric("trilog_registered_consumers", state.consumers.size),
+    metric("trilog_tombstones", state.tombstones.size),
   ];
 }

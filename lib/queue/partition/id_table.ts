@@ -27,7 +27,7 @@ export interface IdLimits {
   readonly schedules: number;
 }
 
-const ID_LIMITS: IdLimits = { ids: 500_000, schedules: 10_000 };
+export const ID_LIMITS: IdLimits = { ids: 500_000, schedules: 10_000 };
 
 export interface RememberedId {
   /** The hash, with one character per byte. */

@@ -9,8 +9,6 @@ export const PENDING: readonly string[] = [
 
   "docs/dashboard.md",
 
-  "docs/guarantees.md",
-
   "docs/http-api.md",
 
   "docs/kafka.md",
@@ -18,8 +16,6 @@ export const PENDING: readonly string[] = [
   "docs/lab.md",
 
   "docs/moving-from-kafka.md",
-
-  "docs/permissions.md",
 
   "docs/queue.md",
 

@@ -82,16 +82,6 @@ Deno.test("the reference lists every route, and each route takes what it says", 
   }
 });
 
-Deno.test("docs/http-api.md has the reference of every route", () => {
-  const page = Deno.readTextFileSync(new URL("../../../docs/http-api.md", import.meta.url));
-  const rows = page.split("\n").map((row) => row.replaceAll(/ +/g, " "));
-  for (const [line, { does, takes }] of Object.entries(REFERENCE)) {
-    const names = takes.map((name) => `\`${name}\``).join(", ");
-    const row = `| \`${line}\` | ${names === "" ? "" : `${names} `}| ${does} |`;
-    assert(rows.includes(row.replaceAll(/ +/g, " ")), `docs/http-api.md lacks: ${row}`);
-  }
-});
-
 Deno.test("with a token every route but /health needs it, and none without", async () => {
   const api = new Api({ token: "s3cret" });
   const wrong = ["", "Bearer", "Bearer wrong", "Bearer s3cre", "Basic s3cret", "s3cret"];

@@ -2,9 +2,9 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { singleSampleFamily } from "../../../lib/base/metrics.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { metadataMethod } from "../../../lib/queue/protocol/mod.ts";
+import { singleSampleFamily } from "../../base/metric_family.ts";
 import { Api } from "./api_fixture.ts";
 
 /** Parses Prometheus text into samples by name and labels. Throws on an invalid line. */

@@ -26,7 +26,7 @@ import { ScheduleClock } from "./schedule_clock.ts";
 import { type ScheduleCommand, scheduleResponse, type StoredSchedule } from "./schedule_table.ts";
 
 /** The maximum number of missed ticks that a schedule with `missed: "all"` sends. */
-const MAX_MISSED_TICKS = 1_000;
+export const MAX_MISSED_TICKS = 1_000;
 /** The maximum number of schedules that start sending in one step. The others follow in later ones. */
 const MAX_STARTS_PER_STEP = 100;
 /**

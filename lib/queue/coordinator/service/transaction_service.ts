@@ -63,7 +63,7 @@ export interface TransactionOptions {
   ) => Promise<void>;
 }
 
-const MAX_ID_LENGTH = 1_000;
+export const MAX_ID_LENGTH = 1_000;
 
 export function serveTransactions(options: TransactionOptions): void {
   const owners = new TransactionOwners(options.access, options.queue);

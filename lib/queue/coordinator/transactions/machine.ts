@@ -59,7 +59,7 @@ export type Transaction = t.Decoded<typeof stored>;
  */
 export const LAST_EPOCH = 2 ** 15 - 2;
 /** An id that is unused for this long expires, as in Kafka. */
-const ID_EXPIRY_MS = 7 * 24 * 3_600_000;
+export const ID_EXPIRY_MS = 7 * 24 * 3_600_000;
 /**
  * When a coordinator partition has this many ids, the least recently used idle ones are evicted
  * early.

@@ -7,7 +7,7 @@ import type { ConfigureRequest } from "../../protocol/jobs.ts";
 import type { WorkSettings } from "../../protocol/work.ts";
 import { mergeSettings } from "./work_rules.ts";
 
-const MIN_LEASE_MS = 1_000;
+export const MIN_LEASE_MS = 1_000;
 
 /**
  * Returns the settings after a request. `topics` are all topics that the group will consume. Throws

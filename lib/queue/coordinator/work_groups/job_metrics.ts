@@ -9,14 +9,15 @@
  */
 
 import type { Clock } from "../../../base/clock.ts";
-import type { MetricFamily, MetricType } from "../../../base/metrics.ts";
+import { MetricCollector, type MetricWith } from "../../../base/metric_catalog.ts";
+import type { MetricFamily } from "../../../base/metrics.ts";
 import type { GroupJobCounts, JobCounts } from "../../protocol/work.ts";
 import type { WorkGroup } from "../machine.ts";
 import { classesOf } from "./job_states.ts";
 import type { WorkTable } from "./work_table.ts";
 
 /** The maximum number of queues for which one broker exports metrics. */
-const MAX_QUEUES = 1_000;
+export const MAX_QUEUES = 1_000;
 /** If there are more queues, those that have had a problem for this long are exported first. */
 const NOTABLE_SECONDS = 60;
 /** A queue is also exported first if one of its jobs has died or was lost within this time. */
@@ -35,9 +36,11 @@ export interface CoordinatedGroup {
   readonly counts: GroupJobCounts;
 }
 
+type QueueLabels = readonly [group: string, topic: string];
+
 /** The values of one queue. Durations are in seconds, and null means that there is no sample. */
 interface Queue {
-  readonly labels: readonly string[];
+  readonly labels: QueueLabels;
   readonly workers: number;
   readonly isPaused: boolean;
   /** Returns a count, summed over the partitions. */
@@ -49,31 +52,20 @@ interface Queue {
   readonly sinceLoss: number | null;
 }
 
-const FAMILIES: readonly (readonly [string, string, (queue: Queue) => number | null])[] = [
-  [
-    "oldest_ready_seconds",
-    "Time for which the oldest ready job has been ready.",
-    (queue) => queue.oldest,
-  ],
-  ["completed_total", "Jobs that workers have completed.", (queue) => queue.sum("completed")],
-  ["failed_attempts_total", "Attempts that have failed.", (queue) => queue.sum("failedAttempts")],
-  ["cancelled_total", "Jobs that were cancelled.", (queue) => queue.sum("cancelled")],
-  ["expired_total", "Jobs that expired before they ran.", (queue) => queue.sum("expired")],
-  [
-    "lost_total",
-    "Jobs whose messages were deleted before they finished.",
-    (queue) => queue.sum("lost"),
-  ],
-  ["since_death_seconds", "Time since the newest dead job died.", (queue) => queue.sinceDeath],
-  ["since_loss_seconds", "Time since a job was last lost.", (queue) => queue.sinceLoss],
-  [
-    "stuck_key_seconds",
-    "Time for which the same job has been the blocked job with the lowest offset.",
-    (queue) => queue.stuck,
-  ],
-  ["full_partitions", "Partitions whose table of jobs is full.", (queue) => queue.fullPartitions],
-  ["workers", "Workers of the whole group.", (queue) => queue.workers],
-  ["paused", "Whether the group is paused.", (queue) => Number(queue.isPaused)],
+/** The value of each metric of a queue, apart from the number of jobs in each state. */
+const VALUES: readonly (readonly [MetricWith<QueueLabels>, (queue: Queue) => number | null])[] = [
+  ["trilog_jobs_oldest_ready_seconds", (queue) => queue.oldest],
+  ["trilog_jobs_completed_total", (queue) => queue.sum("completed")],
+  ["trilog_jobs_failed_attempts_total", (queue) => queue.sum("failedAttempts")],
+  ["trilog_jobs_cancelled_total", (queue) => queue.sum("cancelled")],
+  ["trilog_jobs_expired_total", (queue) => queue.sum("expired")],
+  ["trilog_jobs_lost_total", (queue) => queue.sum("lost")],
+  ["trilog_jobs_since_death_seconds", (queue) => queue.sinceDeath],
+  ["trilog_jobs_since_loss_seconds", (queue) => queue.sinceLoss],
+  ["trilog_jobs_stuck_key_seconds", (queue) => queue.stuck],
+  ["trilog_jobs_full_partitions", (queue) => queue.fullPartitions],
+  ["trilog_jobs_workers", (queue) => queue.workers],
+  ["trilog_jobs_paused", (queue) => Number(queue.isPaused)],
 ];
 
 export class JobMetrics {
@@ -106,27 +98,17 @@ export class JobMetrics {
       queues.sort((left, right) => Number(isNotable(right)) - Number(isNotable(left)));
       queues.length = maxQueues;
     }
-    const byState: MetricFamily = {
-      name: "trilog_jobs",
-      type: "gauge",
-      help: "Unfinished jobs, by state.",
-      samples: queues.flatMap(({ labels, sum }) =>
-        STATES.map((state) => ({
-          suffix: "",
-          labels: [...labels, "state", state],
-          value: sum(state),
-        }))
-      ),
-    };
-    const others = FAMILIES.map(([name, help, valueOf]) => {
-      const type: MetricType = name.endsWith("_total") ? "counter" : "gauge";
-      const samples = queues.flatMap((queue) => {
+    const collector = new MetricCollector();
+    for (const queue of queues) {
+      for (const state of STATES) {
+        collector.add("trilog_jobs", [...queue.labels, state], queue.sum(state));
+      }
+      for (const [name, valueOf] of VALUES) {
         const value = valueOf(queue);
-        return value === null ? [] : [{ suffix: "", labels: queue.labels, value }];
-      });
-      return { name: `trilog_jobs_${name}`, type, help, samples };
-    });
-    return [byState, ...others].filter(({ samples }) => samples.length > 0);
+        if (value !== null) collector.add(name, queue.labels, value);
+      }
+    }
+    return collector.families();
   }
 
   private queueOf(
@@ -139,7 +121,7 @@ export class JobMetrics {
     const secondsSince = (timeMs: number) =>
       timeMs === 0 ? null : Math.max(0, logTimeMs - timeMs) / 1_000;
     return {
-      labels: ["group", group.name, "topic", topic],
+      labels: [group.name, topic],
       workers,
       isPaused: group.settings.concurrency === 0,
       sum: (name) => partitions.reduce((sum, { counts }) => sum + counts[name], 0),

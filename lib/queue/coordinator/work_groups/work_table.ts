@@ -57,7 +57,7 @@ export { type JobRange, type JobState, STATES } from "./job_states.ts";
  * The maximum number of spans, which are ranges of adjacent jobs with the same state. This many
  * spans take 24 to 48 MB on each replica.
  */
-const MAX_SPANS = 1_000_000;
+export const MAX_SPANS = 1_000_000;
 
 const OPEN = classesOf("waiting", "taken", "blocked", "lent");
 const NEW_TAGS = {

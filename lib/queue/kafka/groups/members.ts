@@ -43,8 +43,8 @@ import {
  */
 const MAX_LONG_POLL_MS = 2_000;
 /** The range of session timeouts that Kafka allows by default. */
-const MIN_SESSION_TIMEOUT_MS = 6_000;
-const MAX_SESSION_TIMEOUT_MS = 30 * 60_000;
+export const MIN_SESSION_TIMEOUT_MS = 6_000;
+export const MAX_SESSION_TIMEOUT_MS = 30 * 60_000;
 /** The maximum number of member ids that have been issued but not yet used. */
 const MAX_ISSUED_MEMBER_IDS = 10_000;
 /**

@@ -14,7 +14,7 @@ export interface Attribute {
 type GivenAttributes = Readonly<Record<string, AttributeValue>>;
 
 export const TRACE_ATTRIBUTE = "AWSTraceHeader";
-const MAX_ATTRIBUTES = 10;
+export const MAX_ATTRIBUTES = 10;
 const MAX_NAME_CHARACTERS = 256;
 const NAME = /^[\p{L}\p{N}_-]+(\.[\p{L}\p{N}_-]+)*$/u;
 const RESERVED_NAME = /^(aws|amazon)\./i;

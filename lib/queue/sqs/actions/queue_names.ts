@@ -3,7 +3,7 @@
 import type { ActionContext } from "../action.ts";
 import { parameterError } from "./parameters.ts";
 
-const MAX_NAME_CHARACTERS = 80;
+export const MAX_NAME_CHARACTERS = 80;
 const ARN = /^arn:[\w-]+:sqs:[\w-]*:\w*:([\w.-]{1,249})$/;
 
 export function isFifoName(name: string): boolean {

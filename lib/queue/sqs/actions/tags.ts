@@ -8,7 +8,7 @@ import { changeQueue, currentQueue } from "./queue_access.ts";
 
 type Tags = Readonly<Record<string, string>>;
 
-const MAX_TAGS = 50;
+export const MAX_TAGS = 50;
 const MAX_KEY_CHARACTERS = 128;
 const MAX_VALUE_CHARACTERS = 256;
 

@@ -1,8 +1,7 @@
 /**
  * This module lists every operation of every protocol with the permission that it needs.
- * `../permissions_test.ts` tests the list, and docs/permissions.md shows it. To write that page, run:
- *
- *     deno run -A --no-check tests/queue/access/table/mod.ts
+ * `../permissions_test.ts` tests the list, and docs/permissions.md shows it. `deno task docs`
+ * writes that page.
  */
 
 import { join } from "@std/path";
@@ -24,7 +23,7 @@ export type Protocol = keyof typeof TABLE;
 export const PROTOCOLS = Object.keys(TABLE) as Protocol[];
 
 export const PAGE = join(import.meta.dirname!, "../../../../docs/permissions.md");
-export const WRITE_PAGE = "deno run -A --no-check tests/queue/access/table/mod.ts";
+export const WRITE_PAGE = "deno task docs";
 
 function permissionOf({ needs, alternative, isFiltered }: Row): string {
   const grant = grantIn(needs);
@@ -44,7 +43,7 @@ export function documentedRows(protocol: Protocol): string[][] {
     .map((row) => [`\`${row.name}\``, permissionOf(row), row.note]);
 }
 
-if (import.meta.main) {
+export async function writePage(): Promise<void> {
   for (const protocol of PROTOCOLS) {
     const table = markdownTable(["operation", "needs", "notes"], documentedRows(protocol));
     await writeReadmeTable(protocol, table, PAGE);

@@ -1,0 +1,321 @@
+/**
+ * PURE. This module declares every metric that a server exports, and builds metric families from
+ * these declarations. `deno task docs` generates docs/reference/metrics.md from them.
+ */
+
+import {
+  Histogram,
+  histogramSamples,
+  type MetricFamily,
+  type MetricType,
+  type Sample,
+} from "./metrics.ts";
+
+export interface MetricDeclaration<
+  Type extends MetricType = MetricType,
+  Labels extends readonly string[] = readonly string[],
+> {
+  readonly type: Type;
+  /** The description, which is also the HELP line of `/metrics`. */
+  readonly help: string;
+  /** The names of the labels, without `server` and `role`, which `/metrics` adds to all series. */
+  readonly labels: Labels;
+}
+
+function declarer<Type extends MetricType>(type: Type) {
+  return <Labels extends readonly string[]>(
+    help: string,
+    ...labels: Labels
+  ): MetricDeclaration<Type, Labels> => ({ type, help, labels });
+}
+
+const gauge = declarer("gauge");
+const counter = declarer("counter");
+const histogram = declarer("histogram");
+
+const PARTITION = ["topic", "partition"] as const;
+const GROUP_PARTITION = ["group", "topic", "partition"] as const;
+const QUEUE = ["group", "topic"] as const;
+
+const SERVER_METRICS = {
+  trilog_up: gauge("Whether the server answered in time."),
+  trilog_build_info: gauge("Always 1. The label is the version of trilog.", "version"),
+  trilog_data_info: gauge("Always 1. The label is the broker's data directory.", "directory"),
+  trilog_manager_info: gauge(
+    "Always 1. The labels are the manager's data directory and HTTP address.",
+    "directory",
+    "http",
+  ),
+  trilog_disk_free_bytes: gauge("Free space on the disk of the data directory."),
+  trilog_disk_sync_seconds: histogram("Duration of one file sync."),
+  trilog_connections: gauge("Open connections."),
+  trilog_running_calls: gauge("Requests of trilog's own protocol that are in progress."),
+  trilog_received_bytes_total: counter("Bytes received from the network."),
+  trilog_sent_bytes_total: counter("Bytes sent to the network."),
+  trilog_dropped_frames_total: counter(
+    "Frames dropped because there was no connection or its send queue was full.",
+  ),
+  trilog_refused_connections_total: counter(
+    "Connections that were refused, or closed because of malformed data.",
+  ),
+};
+
+const CLUSTER_METRICS = {
+  trilog_manager_has_leader: gauge("1 if this manager knows the leader of the managers, else 0."),
+  trilog_brokers: gauge("Registered brokers. The label is true or false.", "alive"),
+  trilog_topics: gauge("Topics, excluding the internal topic."),
+  trilog_partitions: gauge("Partitions of all topics, excluding the internal topic."),
+  trilog_partitions_leaderless: gauge("Partitions without a live leader."),
+  trilog_partitions_underreplicated: gauge("Partitions with a replica on a dead broker."),
+  trilog_internal_partitions: gauge(
+    "Internal partitions that store the state of groups and transactions.",
+  ),
+  trilog_internal_partitions_leaderless: gauge("Internal partitions without a live leader."),
+  trilog_internal_partitions_underreplicated: gauge(
+    "Internal partitions with a replica on a dead broker.",
+  ),
+  trilog_tombstones: gauge("Replicas that brokers still have to delete."),
+};
+
+const RAFT_METRICS = {
+  trilog_groups: gauge("Raft groups with a replica on this server."),
+  trilog_groups_led: gauge("Raft groups that this server leads."),
+  trilog_leader_changes_total: counter("Elections won by replicas on this server."),
+  trilog_commit_seconds: histogram("Time from a write's arrival to its durable commit."),
+  trilog_uncommitted_entries: gauge("Log entries that are not committed yet."),
+  trilog_unapplied_entries: gauge("Committed log entries that are not applied yet."),
+  trilog_replica_behind_entries: gauge(
+    "Log entries that a follower lacks, as reported by its leader. Small lags are omitted.",
+    "group",
+    "replica",
+  ),
+};
+
+const TRAFFIC_METRICS = {
+  trilog_produced_messages_total: counter("Messages acknowledged."),
+  trilog_produced_batches_total: counter("Batches acknowledged."),
+  trilog_produced_bytes_total: counter("Bytes of acknowledged batches, as stored."),
+  trilog_duplicate_batches_total: counter("Retried batches that were already in the log."),
+  trilog_refused_batches_total: counter("Batches refused or not committed."),
+  trilog_fetch_requests_total: counter("Fetch requests answered."),
+  trilog_fetched_batches_total: counter("Batches delivered to consumers."),
+  trilog_fetched_bytes_total: counter("Bytes of batches delivered to consumers."),
+  trilog_waiting_fetches: gauge("Fetch requests that are waiting for messages."),
+  trilog_compaction_rounds_total: counter("Completed rounds of log compaction."),
+  trilog_compacted_messages_total: counter("Messages removed by log compaction."),
+};
+
+const PARTITION_METRICS = {
+  trilog_partition_start_offset: gauge("First retained offset.", ...PARTITION),
+  trilog_partition_end_offset: gauge("Offset after the last message.", ...PARTITION),
+  trilog_partition_bytes: gauge("Size of the partition on the leader's disk.", ...PARTITION),
+  trilog_partition_term: gauge("Raft term of the leader.", ...PARTITION),
+  trilog_partition_compacted_offset: gauge(
+    "Offset up to which the partition is compacted.",
+    ...PARTITION,
+  ),
+  trilog_partition_compacted_messages: gauge(
+    "Messages removed by the last compaction.",
+    ...PARTITION,
+  ),
+  trilog_partition_compacted_seconds: gauge(
+    "Time at which the last compaction ended, in seconds since 1970.",
+    ...PARTITION,
+  ),
+};
+
+const CONSUMER_GROUP_METRICS = {
+  trilog_group_lag: gauge("Messages after the group's committed offset.", ...GROUP_PARTITION),
+  trilog_group_lag_seconds: gauge(
+    "Age of the oldest message that the group has not consumed.",
+    ...GROUP_PARTITION,
+  ),
+  trilog_group_beyond_end: gauge(
+    "New messages that the group will skip because its offset is beyond the end of the partition.",
+    ...GROUP_PARTITION,
+  ),
+  trilog_group_losses: gauge(
+    "Offset ranges lost in unclean recoveries that the group has not passed yet.",
+    ...GROUP_PARTITION,
+  ),
+};
+
+const JOB_METRICS = {
+  trilog_jobs: gauge("Unfinished jobs, by state.", ...QUEUE, "state"),
+  trilog_jobs_oldest_ready_seconds: gauge(
+    "Time for which the oldest ready job has been ready, or 0. A delay does not count.",
+    ...QUEUE,
+  ),
+  trilog_jobs_completed_total: counter("Jobs that workers have completed.", ...QUEUE),
+  trilog_jobs_failed_attempts_total: counter(
+    "Attempts that have failed, timed out or lost their lease.",
+    ...QUEUE,
+  ),
+  trilog_jobs_cancelled_total: counter("Jobs that were cancelled.", ...QUEUE),
+  trilog_jobs_expired_total: counter("Jobs that expired before they ran.", ...QUEUE),
+  trilog_jobs_lost_total: counter(
+    "Jobs whose messages were deleted before they finished.",
+    ...QUEUE,
+  ),
+  trilog_jobs_since_death_seconds: gauge(
+    "Time since the newest dead job died. It is absent if no job is dead.",
+    ...QUEUE,
+  ),
+  trilog_jobs_since_loss_seconds: gauge(
+    "Time since a job was last lost. It is absent if none was.",
+    ...QUEUE,
+  ),
+  trilog_jobs_stuck_key_seconds: gauge(
+    "Time for which the same job has been the oldest blocked job, or 0. A failover resets it.",
+    ...QUEUE,
+  ),
+  trilog_jobs_full_partitions: gauge(
+    "Partitions from which the group accepts no new jobs, because its table of jobs is full.",
+    ...QUEUE,
+  ),
+  trilog_jobs_workers: gauge("Workers of the whole group.", ...QUEUE),
+  trilog_jobs_paused: gauge("1 if the group is paused, else 0.", ...QUEUE),
+  trilog_jobs_retention_used_ratio: gauge(
+    "Share of a retention limit that the oldest unfinished job has used up. At 1 it is lost.",
+    ...GROUP_PARTITION,
+    "limit",
+  ),
+  trilog_jobs_without_group: gauge(
+    "Messages of an --until-done topic on which no group has started.",
+    ...PARTITION,
+  ),
+  trilog_jobs_without_group_seconds: gauge(
+    "Age of the oldest message on which no group has started.",
+    ...PARTITION,
+  ),
+};
+
+const WORK_GROUP_METRICS = {
+  trilog_work_jobs: gauge(
+    "Unfinished jobs that have been delivered or delayed, by state.",
+    "group",
+    "state",
+  ),
+  trilog_work_finished_jobs_total: counter("Finished jobs.", "group"),
+  trilog_work_lost_jobs_total: counter(
+    "Jobs that retention deleted before they were finished.",
+    "group",
+  ),
+  trilog_work_workers: gauge("Workers that are in contact with the group's coordinator.", "group"),
+  trilog_work_open_jobs: gauge("Jobs that are neither finished nor dead.", ...GROUP_PARTITION),
+  trilog_work_oldest_seconds: gauge(
+    "Age of the oldest job that is neither finished nor dead, including its delay.",
+    ...GROUP_PARTITION,
+  ),
+};
+
+const STORE_METRICS = {
+  trilog_store_keys: gauge("Keys in the key-value store."),
+  trilog_store_bytes: gauge("Size of the store's keys and values, with their overhead."),
+  trilog_store_limit_bytes: gauge("Size above which the store refuses writes."),
+  trilog_store_revision: gauge("Revision of the store's latest change."),
+  trilog_store_requests_total: counter(
+    "Write requests that the key-value store has applied or refused.",
+  ),
+};
+
+const HTTP_METRICS = {
+  trilog_http_requests_total: counter("HTTP requests answered.", "route", "status"),
+  trilog_http_request_seconds: histogram("Time to answer an HTTP request.", "route"),
+  trilog_registered_producers: gauge("Producers that are registered through the HTTP API."),
+  trilog_registered_consumers: gauge("Consumers that are registered through the HTTP API."),
+  trilog_dequeued_messages_total: counter("Messages delivered to registered consumers."),
+  trilog_http_consumers: gauge("Registered consumers that read this partition.", ...PARTITION),
+  trilog_http_consumers_lag: gauge(
+    "Total lag of the registered consumers, in messages.",
+    ...PARTITION,
+  ),
+};
+
+/** The metrics by subject. Each subject is a section of the reference. */
+export const METRIC_SUBJECTS = {
+  servers: SERVER_METRICS,
+  cluster: CLUSTER_METRICS,
+  raft: RAFT_METRICS,
+  traffic: TRAFFIC_METRICS,
+  partitions: PARTITION_METRICS,
+  consumerGroups: CONSUMER_GROUP_METRICS,
+  jobs: JOB_METRICS,
+  workGroups: WORK_GROUP_METRICS,
+  store: STORE_METRICS,
+  http: HTTP_METRICS,
+};
+
+export const METRICS = {
+  ...SERVER_METRICS,
+  ...CLUSTER_METRICS,
+  ...RAFT_METRICS,
+  ...TRAFFIC_METRICS,
+  ...PARTITION_METRICS,
+  ...CONSUMER_GROUP_METRICS,
+  ...JOB_METRICS,
+  ...WORK_GROUP_METRICS,
+  ...STORE_METRICS,
+  ...HTTP_METRICS,
+};
+
+export type MetricName = keyof typeof METRICS;
+
+type Texts<Names extends readonly string[]> = { readonly [At in keyof Names]: string };
+
+/** The values of a metric's labels, in the order of its declaration. */
+export type LabelValues<Name extends MetricName> = Texts<typeof METRICS[Name]["labels"]>;
+
+/** The names of the metrics whose labels are `Labels`. */
+export type MetricWith<Labels extends readonly string[]> = {
+  [Name in MetricName]: typeof METRICS[Name]["labels"] extends Labels ? Name : never;
+}[MetricName];
+
+/** One time series of a metric. */
+export type Series<Values = readonly string[]> = readonly [
+  labelValues: Values,
+  value: number | Histogram,
+];
+
+/** Returns the family of a metric that has no labels. */
+export function metric(name: MetricWith<readonly []>, value: number | Histogram): MetricFamily {
+  return familyOf(name, [[[], value]]);
+}
+
+/** Returns the family of a metric that has labels. */
+export function labelledMetric<Name extends MetricName>(
+  name: Name,
+  series: readonly Series<LabelValues<NoInfer<Name>>>[],
+): MetricFamily {
+  return familyOf(name, series as readonly Series[]);
+}
+
+/** Collects the series of several metrics. A metric without a series is omitted. */
+export class MetricCollector {
+  private readonly series = new Map<MetricName, Series[]>();
+
+  add<Name extends MetricName>(
+    name: Name,
+    labelValues: LabelValues<NoInfer<Name>>,
+    value: number,
+  ): void {
+    if (!this.series.has(name)) this.series.set(name, []);
+    this.series.get(name)!.push([labelValues as readonly string[], value]);
+  }
+
+  families(): MetricFamily[] {
+    return [...this.series].map(([name, series]) => familyOf(name, series));
+  }
+}
+
+function familyOf(name: MetricName, series: readonly Series[]): MetricFamily {
+  const { type, help, labels: labelNames }: MetricDeclaration = METRICS[name];
+  const samples: Sample[] = [];
+  for (const [labelValues, value] of series) {
+    const labels: string[] = [];
+    labelNames.forEach((label, at) => labels.push(label, labelValues[at]));
+    if (value instanceof Histogram) samples.push(...histogramSamples(value, labels));
+    else samples.push({ suffix: "", labels, value });
+  }
+  return { name, type, help, samples };
+}

@@ -1,0 +1,140 @@
+/** This module lists, for each alert rule, a situation in which it fires and some in which not. */
+
+/**
+ * Maps a series to its values for every minute, in promtool's notation: `5x20` stays at 5 for 20
+ * minutes, and `0+60x20` grows by 60 a minute. Labels that a series omits get default values.
+ */
+export type Situation = Readonly<Record<string, string>>;
+
+export interface AlertCase {
+  readonly fires: Situation;
+  /** The labels of the one alert that fires, other than its name, its severity and `job`. */
+  readonly labels: string;
+  readonly silent: readonly Situation[];
+}
+
+/** The alerts are evaluated after this many minutes. */
+export const MINUTES = 20;
+
+const QUEUE = 'group="g",topic="t"';
+const SERVER = 'server="s1"';
+
+const always = (value: number) => `${value}x${MINUTES}`;
+/** Returns values that change only at the end, so that an alert with a duration is still pending. */
+const justNow = (before: number, value: number) => `${before}x${MINUTES - 1} ${value}`;
+const perMinute = (count: number) => `0+${count}x${MINUTES}`;
+
+/** Returns the case of a rule that compares one metric with a threshold. */
+function threshold(metric: string, bad: number, good: number, labels: string): AlertCase {
+  return { fires: { [metric]: always(bad) }, labels, silent: [{ [metric]: always(good) }] };
+}
+
+/** Like `threshold`, for a rule that ignores a short problem. */
+function lasting(metric: string, bad: number, good: number, labels: string): AlertCase {
+  const { fires, silent } = threshold(metric, bad, good, labels);
+  return { fires, labels, silent: [...silent, { [metric]: justNow(good, bad) }] };
+}
+
+function unlessPaused({ fires, labels, silent }: AlertCase): AlertCase {
+  return {
+    fires: { ...fires, trilog_jobs_paused: always(0) },
+    labels,
+    silent: [...silent, { ...fires, trilog_jobs_paused: always(1) }],
+  };
+}
+
+function partitions(state: string): AlertCase {
+  const counts = (own: string, internal: string) => ({
+    [`trilog_partitions_${state}`]: own,
+    [`trilog_internal_partitions_${state}`]: internal,
+  });
+  const silent = [counts(always(0), always(0)), counts(justNow(0, 1), always(0))];
+  return { fires: counts(always(0), always(1)), labels: "", silent };
+}
+
+/** Returns a histogram of 1,000 commits a minute, of which `slow` take more than a second. */
+function commits(slow: number): Situation {
+  return {
+    'trilog_commit_seconds_bucket{le="1"}': perMinute(1_000 - slow),
+    'trilog_commit_seconds_bucket{le="2.5"}': perMinute(1_000),
+    'trilog_commit_seconds_bucket{le="+Inf"}': perMinute(1_000),
+  };
+}
+
+function lags(first: number, second: number): Situation {
+  return {
+    'trilog_group_lag{partition="0"}': always(first),
+    'trilog_group_lag{partition="1",server="s2"}': always(second),
+  };
+}
+
+function attempts(failed: number, completed: number): Situation {
+  return {
+    trilog_jobs_failed_attempts_total: perMinute(failed),
+    trilog_jobs_completed_total: perMinute(completed),
+  };
+}
+
+function store(bytes: number): Situation {
+  return { trilog_store_bytes: always(bytes), trilog_store_limit_bytes: always(100) };
+}
+
+function waiting(seconds: number, workers: number): Situation {
+  return {
+    trilog_jobs_oldest_ready_seconds: always(seconds),
+    trilog_jobs_workers: always(workers),
+  };
+}
+
+export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
+  TrilogUnreachable: {
+    fires: { up: always(0) },
+    labels: "",
+    silent: [
+      { 'up{instance="a"}': always(0), 'up{instance="b"}': always(1) },
+      { 'up{job="other"}': always(0) },
+    ],
+  },
+  TrilogServerDown: {
+    fires: { trilog_up: always(0), 'trilog_up{server="s2"}': always(1) },
+    labels: `${SERVER},role="server"`,
+    silent: [
+      { trilog_up: justNow(1, 0) },
+      // One manager is cut off from the server, but the other reaches it.
+      { 'trilog_up{instance="a"}': always(0), 'trilog_up{instance="b"}': always(1) },
+    ],
+  },
+  TrilogManagersHaveNoLeader: {
+    fires: { trilog_manager_has_leader: always(0) },
+    labels: "",
+    silent: [
+      { trilog_manager_has_leader: justNow(1, 0) },
+      { trilog_manager_has_leader: always(0), 'trilog_manager_has_leader{server="s2"}': always(1) },
+    ],
+  },
+  TrilogPartitionsHaveNoLeader: partitions("leaderless"),
+  TrilogPartitionsUnderReplicated: partitions("underreplicated"),
+  TrilogDiskIsLow: lasting("trilog_disk_free_bytes", 2 ** 29, 2 ** 30, SERVER),
+  TrilogCommitsAreSlow: { fires: commits(20), labels: SERVER, silent: [commits(5)] },
+  TrilogStoreIsNearlyFull: { fires: store(90), labels: "", silent: [store(89)] },
+  TrilogConsumersLag: { fires: lags(600, 401), labels: 'group="g"', silent: [lags(600, 400)] },
+  TrilogConsumersSkipMessages: threshold("trilog_group_beyond_end", 1, 0, QUEUE),
+  TrilogConsumersMissLostMessages: threshold("trilog_group_losses", 1, 0, QUEUE),
+  TrilogJobsWait: unlessPaused(lasting("trilog_jobs_oldest_ready_seconds", 301, 300, QUEUE)),
+  TrilogJobsHaveNoWorker: unlessPaused({
+    fires: waiting(61, 0),
+    labels: QUEUE,
+    silent: [waiting(60, 0), waiting(61, 1)],
+  }),
+  TrilogJobsHaveNoGroup: lasting("trilog_jobs_without_group_seconds", 61, 60, 'topic="t"'),
+  TrilogJobsFail: {
+    fires: attempts(9, 8),
+    labels: QUEUE,
+    silent: [attempts(8, 9), attempts(0, 0)],
+  },
+  TrilogJobsDied: threshold("trilog_jobs_since_death_seconds", 3_599, 3_600, QUEUE),
+  TrilogJobsWereLost: threshold("trilog_jobs_since_loss_seconds", 3_599, 3_600, QUEUE),
+  TrilogJobsNearRetention: lasting("trilog_jobs_retention_used_ratio", 0.5, 0.49, QUEUE),
+  TrilogJobKeyIsStuck: unlessPaused(threshold("trilog_jobs_stuck_key_seconds", 301, 300, QUEUE)),
+  TrilogJobTableIsFull: lasting("trilog_jobs_full_partitions", 1, 0, QUEUE),
+};

@@ -1,0 +1,44 @@
+/** This module assigns each export of the libraries to a section of their reference. */
+
+export interface Library {
+  /** The name under which programs import the library, which is also its key in deno.json. */
+  readonly name: string;
+  /** Maps the title of each section to the names of its exports, separated by spaces. */
+  readonly sections: Readonly<Record<string, string>>;
+}
+
+export const LIBRARIES: readonly Library[] = [
+  {
+    name: "trilog/client",
+    sections: {
+      "Connecting": "Client ClientOptions",
+      "Topics": "CreateTopicOptions AlterTopicOptions TopicDetails",
+      "Adding jobs": "EnqueueOptions Enqueued Schedules ScheduleOptions Schedule",
+      "Running jobs": "Job JobHandler JobProcessor ProcessOptions WorkOptions Worker " +
+        "PermanentError PauseOptions FailureOptions StopProcessingOptions",
+      "Managing jobs": "JobGroup JobGroupOptions JobGroupSettings JobRate JobGroupSummary " +
+        "JobGroupDescription JobWorker JobCounts JobState JobReference JobFilter JobListOptions " +
+        "JobPage JobDetails JobAttempt JobAddress parseJobAddress formatJobAddress",
+      "Producing messages": "Producer ProducerOptions OutgoingMessage OutgoingHeader " +
+        "BytesOrText Delivered DeliveryCallback Acks Compression compressionCodes",
+      "Consuming messages": "Consumer ConsumerOptions StopOptions Message MessageBatch " +
+        "BatchRecord RecordHeader TopicPartition PartitionListener AssignmentStrategy Loss " +
+        "PartitionReader ReaderOptions Fetched",
+      "Transactions": "Transaction TransactionOptions",
+      "The key-value store": "KeyValueStore KvEntry KvRequestOptions KvWriteOptions " +
+        "KvSetOptions KvRenewOptions KvFence KvListOptions KvPage KvWatchOptions KvChange " +
+        "KvChangesOptions KvChanges StoreClient StoreClientOptions",
+      "Locks": "Lock LockOptions LockReleaseOptions LockHolder WatchLockOptions",
+      "Errors": "TrilogError ErrorCode ErrorDetails errorCodes",
+      "Clocks and randomness": "Clock Timer Random",
+    },
+  },
+  {
+    name: "trilog/raft",
+    sections: {
+      "Raft servers": "make RaftServer ServerOptions ServerState StartResult ApplyMessage Peer " +
+        "Persister",
+      "Testing Raft services": "Network NetworkOptions Handler MemoryPersister Prng",
+    },
+  },
+];

@@ -1,0 +1,541 @@
+/**
+ * This module describes the limits that users can reach. Every value is imported from the code that
+ * enforces it.
+ */
+
+import { ACCOUNT_OVERHEAD_BYTES } from "../../lib/apps/bank/bank.ts";
+import { RECORD_BYTES } from "../../lib/apps/bank/history.ts";
+import { CLUSTER_STORE_BYTES } from "../../lib/apps/kv/partition_machine.ts";
+import { KEY_OVERHEAD_BYTES } from "../../lib/apps/kv/store.ts";
+import { REQUEST_WINDOW } from "../../lib/apps/replicated_app/request_memory.ts";
+import { limits } from "../../lib/base/limits.ts";
+import { groupedNumber as count } from "../../lib/base/units.ts";
+import { MAX_ID_BYTES } from "../../lib/queue/client/job_message.ts";
+import { MAX_CONCURRENCY } from "../../lib/queue/client/job_processor.ts";
+import { MIN_LOCK_TTL_MS } from "../../lib/queue/client/lock_options.ts";
+import { MAX_MISSED_TICKS } from "../../lib/queue/coordinator/schedules/scheduler.ts";
+import { MAX_ID_LENGTH } from "../../lib/queue/coordinator/service/transaction_service.ts";
+import {
+  ID_EXPIRY_MS,
+  MAX_TRANSACTIONAL_IDS,
+} from "../../lib/queue/coordinator/transactions/machine.ts";
+import { MAX_COPIED_JOBS } from "../../lib/queue/coordinator/work_groups/copied_jobs.ts";
+import { MAX_ERROR_BYTES } from "../../lib/queue/coordinator/work_groups/failure_batch.ts";
+import {
+  MAX_ATTEMPTS_PER_JOB,
+  MAX_FAILURE_BYTES,
+} from "../../lib/queue/coordinator/work_groups/failure_log.ts";
+import { MIN_LEASE_MS } from "../../lib/queue/coordinator/work_groups/group_settings.ts";
+import { MAX_BLOCKED_JOBS } from "../../lib/queue/coordinator/work_groups/ordered_jobs.ts";
+import { MAX_SPANS } from "../../lib/queue/coordinator/work_groups/work_table.ts";
+import { MAX_BATCH } from "../../lib/queue/http/declaration.ts";
+import { MAX_WAIT_SECONDS } from "../../lib/queue/http/declarations/workers.ts";
+import { MAX_JSON_DEPTH } from "../../lib/queue/http/schema.ts";
+import { MAX_BODY_CHUNKS } from "../../lib/queue/http/system_server.ts";
+import {
+  MAX_SESSION_TIMEOUT_MS,
+  MIN_SESSION_TIMEOUT_MS,
+} from "../../lib/queue/kafka/groups/members.ts";
+import { ID_LIMITS } from "../../lib/queue/partition/id_table.ts";
+import { MAX_PRODUCERS } from "../../lib/queue/partition/producers.ts";
+import { MAX_REQUESTS } from "../../lib/queue/partition/requests.ts";
+import { MAX_COMMIT_DELAY_MS } from "../../lib/queue/protocol/backups.ts";
+import { MAX_DELAY_MS } from "../../lib/queue/protocol/delays.ts";
+import { MAX_LISTED_JOBS } from "../../lib/queue/protocol/jobs.ts";
+import { COORDINATOR_PARTITIONS, MAX_TRANSACTION_MS } from "../../lib/queue/protocol/mod.ts";
+import { MAX_SCHEDULE_BYTES, MAX_SCHEDULES } from "../../lib/queue/protocol/schedules.ts";
+import { MAX_BATCH as MAX_SQS_BATCH } from "../../lib/queue/sqs/actions/batches.ts";
+import { MAX_ATTRIBUTES } from "../../lib/queue/sqs/actions/message_attributes.ts";
+import { MAX_NAME_CHARACTERS } from "../../lib/queue/sqs/actions/queue_names.ts";
+import { MAX_TAGS } from "../../lib/queue/sqs/actions/tags.ts";
+import * as sqs from "../../lib/queue/sqs/actions/queue_attributes.ts";
+import { size, time } from "./quantities.ts";
+
+export interface LimitSection {
+  readonly title: string;
+  readonly introduction?: string;
+  readonly rows: readonly (readonly [subject: string, limit: string, beyond: string])[];
+}
+
+export const LIMIT_SECTIONS: readonly LimitSection[] = [{
+  title: "Messages",
+  rows: [
+    [
+      "Value of a message",
+      `${size(limits.messageBytes)}, unless its topic has a higher limit`,
+      "The message is refused with `message_too_large`.",
+    ],
+    [
+      "Highest `--max-message-bytes` of a topic",
+      `${size(limits.largeMessageBytes)}, which fits a value of 16 MiB in a Kafka client's ` +
+      "batch",
+      "The setting is refused. Any limit above the default needs feature level 3.",
+    ],
+    [
+      "Key, value and headers together",
+      `${size(limits.recordBytes - limits.messageBytes)} more than the limit of the value`,
+      "The message is refused with `message_too_large`.",
+    ],
+    [
+      "Batch of messages",
+      `${size(limits.batchBytes - limits.messageBytes)} more than the limit of the value`,
+      "trilog's producers start another batch. A larger batch of another client is refused.",
+    ],
+    [
+      "Timestamp of a message",
+      `The year ${new Date(limits.timestampMs).getUTCFullYear()}`,
+      "The message is refused.",
+    ],
+  ],
+}, {
+  title: "Topics and partitions",
+  rows: [
+    [
+      "Name of a topic, group or server",
+      `${count(limits.nameCharacters)} letters, digits, dots, dashes or underscores`,
+      "The name is refused, for a topic with `invalid_topic`.",
+    ],
+    [
+      "Partitions of one topic",
+      count(limits.topicPartitions),
+      "The request is refused with `invalid_argument`.",
+    ],
+    [
+      "Partitions of a cluster",
+      `${count(limits.defaultPartitions)}, or up to ${count(limits.partitions)} with ` +
+      "`--max-partitions`",
+      "The request is refused with `too_many_partitions`.",
+    ],
+    [
+      "Replicas of a partition",
+      count(limits.partitionReplicas),
+      "Further brokers hold other partitions. A cluster of one or two servers keeps one " +
+      "replica on each.",
+    ],
+    [
+      "Stored settings of a topic, other than retention",
+      `${count(limits.topicOptions)}, of ${count(limits.optionCharacters)} characters each`,
+      "The setting is refused.",
+    ],
+  ],
+}, {
+  title: "Producers",
+  introduction:
+    "A partition remembers its recent producers and requests, so that it can recognise a " +
+    "retry and store the message only once.",
+  rows: [
+    [
+      "Time for which an idle producer is remembered",
+      time(limits.producerMemoryMs),
+      "The producer continues under a new id.",
+    ],
+    [
+      "Producers of one partition",
+      `${count(MAX_PRODUCERS)} (${size(limits.partitionProducersBytes)})`,
+      `Producers that have been idle for ${time(limits.minProducerMemoryMs)} are forgotten ` +
+      "early. If there is none, a new producer gets `overloaded` and retries.",
+    ],
+    [
+      "Unacknowledged batches of a producer in one partition",
+      count(limits.producerInflight),
+      "trilog's producers wait. Do not configure a Kafka producer to send more.",
+    ],
+    [
+      "Time for which the `request_id` of an HTTP message is remembered",
+      time(limits.requestMemoryMs),
+      "A later retry is stored as a new message.",
+    ],
+    [
+      "Remembered `request_id`s of one partition",
+      `${count(MAX_REQUESTS)} (${size(limits.partitionRequestsBytes)})`,
+      `Ids are forgotten after only ${time(limits.minRequestMemoryMs)}. If the table is ` +
+      "still full, new requests get status 503 with `Retry-After`.",
+    ],
+  ],
+}, {
+  title: "Consumer groups",
+  introduction:
+    `The state of groups is spread over ${COORDINATOR_PARTITIONS} internal partitions by ` +
+    "the hash of their names. Each has an equal share of the limits of the cluster, so a " +
+    "new group can be refused slightly before the total is reached.",
+  rows: [
+    [
+      "Consumer groups of a cluster",
+      count(limits.groups),
+      "The new group is refused with `too_many_groups`.",
+    ],
+    [
+      "Partitions that all groups consume together",
+      count(limits.groupsPartitions),
+      "The member is refused with `too_many_groups`.",
+    ],
+    [
+      "Members of one group",
+      count(limits.groupMembers),
+      "The member is refused with `invalid_argument`.",
+    ],
+    [
+      "Partitions of one group",
+      `${count(limits.largeGroupPartitions)}, or ${count(limits.groupPartitions)} below ` +
+      "feature level 3",
+      "The member is refused with `invalid_argument`.",
+    ],
+    [
+      "Topics of one member",
+      `${count(limits.largeGroupPartitions)}, or ${count(limits.topicsPerCoordinator)} at ` +
+      `feature level 2 and ${count(limits.memberTopics)} at level 1; their names may take ` +
+      `${size(limits.subscriptionBytes)}`,
+      "The member is refused with `invalid_argument`.",
+    ],
+    [
+      "Session timeout",
+      `${time(limits.shortestSessionMs)} to ${time(limits.longestSessionMs)}`,
+      "The member is refused with `invalid_argument`.",
+    ],
+    ["Metadata of a committed offset", size(limits.offsetMetadataBytes), "The commit is refused."],
+  ],
+}, {
+  title: "Jobs and schedules",
+  rows: [
+    ["Id of a job", size(MAX_ID_BYTES), "The job is refused with `invalid_argument`."],
+    [
+      "Remembered job ids of one partition",
+      count(ID_LIMITS.ids),
+      "A job with a new id is refused with `storage_full`. No id is forgotten early.",
+    ],
+    [
+      "Delay, backoff, timeout or lifetime of a job",
+      time(MAX_DELAY_MS),
+      "The value is refused with `invalid_argument`.",
+    ],
+    ["Shortest lease", time(MIN_LEASE_MS), "The setting is refused with `invalid_argument`."],
+    [
+      "`concurrency` of one worker",
+      count(MAX_CONCURRENCY),
+      "The option is refused with `invalid_argument`. Start more workers instead.",
+    ],
+    [
+      "Ranges of jobs that a group tracks in one partition",
+      `${count(MAX_SPANS)}; neighbouring jobs in the same state share a range`,
+      "New jobs wait in the topic until older ones finish, and `trilog explain` reports it.",
+    ],
+    [
+      "Jobs of one partition that wait for an earlier job with their key",
+      count(MAX_BLOCKED_JOBS),
+      "Later jobs wait, even if their keys are free.",
+    ],
+    ["Stored error of an attempt", size(MAX_ERROR_BYTES), "The text is shortened."],
+    [
+      "Stored errors of one job",
+      count(MAX_ATTEMPTS_PER_JOB),
+      "The first error and the latest ones are kept.",
+    ],
+    [
+      `Stored errors of all groups in one of the ${COORDINATOR_PARTITIONS} internal ` +
+      "partitions",
+      size(MAX_FAILURE_BYTES),
+      "The group with the most errors loses its oldest. Its jobs stay as they are.",
+    ],
+    [
+      "Listed jobs that were copied to a dead-letter topic",
+      `${count(MAX_COPIED_JOBS)} per group and partition`,
+      "The oldest leave the list. Their copies stay in the dead-letter topic.",
+    ],
+    ["Jobs in one page of a list", count(MAX_LISTED_JOBS), "Ask for the next page with `after`."],
+    [
+      "Definition of a schedule",
+      size(MAX_SCHEDULE_BYTES),
+      "The schedule is refused with `invalid_argument`.",
+    ],
+    [
+      "Schedules",
+      `${count(MAX_SCHEDULES)} in each of the ${COORDINATOR_PARTITIONS} internal partitions; ` +
+      "the schedules of one topic are all in the same one",
+      "The schedule is refused with `storage_full`.",
+    ],
+    [
+      "Missed runs that `--missed all` sends after an outage",
+      count(MAX_MISSED_TICKS),
+      "Older runs are skipped.",
+    ],
+  ],
+}, {
+  title: "Transactions",
+  rows: [
+    [
+      "Timeout of a transaction",
+      time(MAX_TRANSACTION_MS),
+      "A longer timeout is refused. A transaction that exceeds its own timeout is aborted.",
+    ],
+    [
+      "Length of a transactional id",
+      `${count(MAX_ID_LENGTH)} characters`,
+      "The id is refused with `invalid_argument`.",
+    ],
+    [
+      "Time for which an unused transactional id is remembered",
+      time(ID_EXPIRY_MS),
+      "The id may be forgotten, and its producer must then start again.",
+    ],
+    [
+      "Transactional ids",
+      `${count(MAX_TRANSACTIONAL_IDS * COORDINATOR_PARTITIONS)}, or ` +
+      `${count(MAX_TRANSACTIONAL_IDS)} in each internal partition`,
+      "The least recently used idle ids are forgotten early. If all have open transactions, " +
+      "a new id gets `overloaded`.",
+    ],
+  ],
+}, {
+  title: "The key-value store",
+  rows: [
+    ["Key", size(limits.keyBytes), "The request is refused with `key_too_large`."],
+    [
+      "Value; for `cas`, the old and the new value together",
+      size(limits.valueBytes),
+      "The write is refused with `value_too_large`.",
+    ],
+    [
+      "Size of a cluster's store",
+      `${size(CLUSTER_STORE_BYTES)}, counting keys, values and ${size(KEY_OVERHEAD_BYTES)} ` +
+      "per key",
+      "Writes are refused with `storage_full`, except for deletions and shorter values.",
+    ],
+    [
+      "Size of a store with its own nodes (`trilog kv --id`)",
+      `${size(limits.stateBytes)}, counted in the same way`,
+      "Writes are refused with `storage_full`, except for deletions and shorter values.",
+    ],
+    ["Time to live of a key", time(limits.timeToLiveMs), "The write is refused."],
+    ["Shortest time to live of a lock", time(MIN_LOCK_TTL_MS), "The option is refused."],
+    [
+      "Changes from which a watch can resume",
+      `The last ${count(limits.watchedChanges)}, up to ${size(limits.watchedBytes)}`,
+      "The watch fails with `changes_forgotten`.",
+    ],
+    [
+      "Writes whose request ids are remembered",
+      `The last ${count(REQUEST_WINDOW)}`,
+      "A later repeat is executed again. If the id came from `newRequestId`, it fails with " +
+      "`outcome_unknown` instead.",
+    ],
+  ],
+}, {
+  title: "The HTTP API",
+  rows: [
+    [
+      "Body of a request",
+      `${size(limits.httpBodyBytes)}, or ${size(limits.httpMessagesBodyBytes)} if it sends ` +
+      "messages",
+      "The request is refused with `message_too_large` and status 413.",
+    ],
+    ["Chunks of a body", count(MAX_BODY_CHUNKS), "The request is refused with `malformed`."],
+    ["Request line and headers", size(limits.httpHeaderBytes), "The response has status 431."],
+    [
+      "Nesting of a JSON message",
+      `${count(MAX_JSON_DEPTH)} levels`,
+      "The request is refused with `invalid_argument`.",
+    ],
+    [
+      "Messages or job outcomes in one request",
+      count(MAX_BATCH),
+      "The request is refused with `invalid_argument`.",
+    ],
+    [
+      "Time for which `take` waits for a job",
+      time(MAX_WAIT_SECONDS * 1_000),
+      "The response has no jobs. Ask again.",
+    ],
+    ["Time for a request to arrive", time(limits.httpArrivalMs), "The response has status 408."],
+    ["Time for a client to read a response", time(limits.httpReadMs), "The connection is closed."],
+    [
+      "Time for which a connection may be idle",
+      time(limits.httpIdleMs),
+      "The connection is closed.",
+    ],
+    [
+      "Pipelined requests on one connection",
+      count(limits.httpPipelined),
+      "The connection is closed.",
+    ],
+    [
+      "Connections to one server",
+      `${count(limits.httpConnections)}, of which one IP address must leave ` +
+      `${count(limits.httpConnectionsOfOthers)} to others; fewer if \`ulimit -n\` is low`,
+      "An idle connection is closed. If none is idle, the new one is closed.",
+    ],
+    [
+      "Registered producers and consumers",
+      `${count(limits.registeredProducers)} producers and ` +
+      `${count(limits.registeredConsumers)} consumers`,
+      `Registrations that have been unused for ${time(limits.registrationMemoryMs)} are ` +
+      "deleted. If there is none, the request is refused with `overloaded`.",
+    ],
+  ],
+}, {
+  title: "Kafka clients",
+  introduction: "The limits of messages, producers, groups and transactions apply to [Kafka " +
+    "clients](../kafka.md) too, which get Kafka's error codes.",
+  rows: [
+    ["Produce request", size(limits.kafkaProduceBytes), "The connection is closed."],
+    [
+      "Any other request",
+      `${size(limits.kafkaRequestBytes)}, or ${size(limits.kafkaLoginBytes)} before the login`,
+      "The connection is closed.",
+    ],
+    [
+      "Session timeout in the classic group protocol",
+      `${time(MIN_SESSION_TIMEOUT_MS)} to ${time(MAX_SESSION_TIMEOUT_MS)}`,
+      "The member gets `INVALID_SESSION_TIMEOUT`.",
+    ],
+    [
+      "Metadata and assignments of the members of one group",
+      `${size(limits.kafkaGroupBytes)}, and ${size(limits.groupsBytes)} for all groups`,
+      "The member gets `GROUP_MAX_SIZE_REACHED`.",
+    ],
+  ],
+}, {
+  title: "SQS clients",
+  introduction: "[SQS clients](../sqs.md) get SQS's error codes.",
+  rows: [
+    ["Body of a request", size(limits.sqsBodyBytes), "The request is refused."],
+    ["Name of a queue", `${count(MAX_NAME_CHARACTERS)} characters`, "The queue is refused."],
+    ["Entries of a batch", count(MAX_SQS_BATCH), "The whole batch is refused."],
+    ["Attributes of a message", count(MAX_ATTRIBUTES), "The message is refused."],
+    ["Delay of a message", time(sqs.MAX_DELAY_SECONDS * 1_000), "The value is refused."],
+    ["Visibility timeout", time(sqs.MAX_VISIBILITY_SECONDS * 1_000), "The value is refused."],
+    ["Wait of a long poll", time(sqs.MAX_WAIT_SECONDS * 1_000), "The value is refused."],
+    ["Tags of a queue", count(MAX_TAGS), "The request is refused."],
+  ],
+}, {
+  title: "Users",
+  rows: [
+    ["Users", count(limits.users), "The user is refused with `invalid_argument`."],
+    [
+      "Grants of one user",
+      count(limits.userGrants),
+      "The grant is refused with `invalid_argument`. Use a prefix such as `orders-*` instead.",
+    ],
+    [
+      "Consecutive wrong passwords for one user from one IP address",
+      count(limits.loginAttempts),
+      `That address gets one attempt every ${time(limits.loginAttemptMs)} for that user, and ` +
+      "`too_many_attempts` otherwise.",
+    ],
+    [
+      "Entries of the audit log",
+      `${count(limits.auditEntries)}, of ${count(limits.auditCharacters)} characters each`,
+      "Old entries are dropped, and long ones are shortened.",
+    ],
+  ],
+}, {
+  title: "Servers and backups",
+  rows: [
+    [
+      "Connections of trilog's and Kafka's protocols to one process",
+      `${count(limits.connections)}, of which ${count(limits.reservedConnections)} are ` +
+      "reserved for servers; fewer if `ulimit -n` is low",
+      "Another client is disconnected to make room, or the new one is refused with " +
+      "`overloaded`.",
+    ],
+    [
+      "Concurrent requests on one connection",
+      count(limits.connectionCalls),
+      "Further requests are refused with `overloaded`.",
+    ],
+    [
+      "Uncommitted writes of one partition",
+      size(limits.uncommittedBytes),
+      "Further writes get `overloaded`, and producers retry them.",
+    ],
+    [
+      "Log segment (`--segment-bytes`)",
+      `${size(limits.minSegmentBytes)} to ${size(limits.segmentBytes)}`,
+      "The server refuses the flag.",
+    ],
+    [
+      "Journal of a broker (`--journal-bytes`)",
+      `${size(limits.journalBytes)}, and at most an eighth of the free space`,
+      "The broker syncs the logs of its partitions and reuses the journal's space.",
+    ],
+    [
+      "History that the dashboard shows",
+      `${time(limits.historyMs)}, or ${size(limits.historyCharacters)}`,
+      "The oldest entries are dropped.",
+    ],
+    [
+      "Time for which a backup delays commits",
+      `${time(MAX_COMMIT_DELAY_MS)} at a time`,
+      "Commits continue. A backup succeeds only if it can read all committed offsets and end " +
+      "offsets within this time.",
+    ],
+    [
+      "Snapshot of the Raft module (`trilog/raft`)",
+      size(limits.wholeSnapshotBytes),
+      "`snapshot` throws `storage_full`.",
+    ],
+  ],
+}, {
+  title: "The bank",
+  rows: [
+    [
+      "Amount or balance",
+      `${count(limits.balanceCents / 100)}.00`,
+      "The command is refused with `invalid_amount` or `balance_limit`.",
+    ],
+    [
+      "History of an account",
+      `${count(limits.historyEntries)} entries`,
+      "The oldest entry is dropped.",
+    ],
+    [
+      "Size of the bank",
+      `${size(limits.stateBytes)}, counting ${size(ACCOUNT_OVERHEAD_BYTES)} per account and ` +
+      `${size(RECORD_BYTES)} per history entry`,
+      "New accounts and longer histories are refused with `storage_full`.",
+    ],
+  ],
+}];
+
+/** The limits of buffers, frames and timers, which the servers and clients handle by themselves. */
+export const INTERNAL_LIMITS: readonly (keyof typeof limits)[] = [
+  "handshakeFrameBytes",
+  "clientFrameBytes",
+  "peerFrameBytes",
+  "largeFrameBytes",
+  "clientFrameValues",
+  "nestingDepth",
+  "peerFrameValues",
+  "clientsBufferBytes",
+  "handshakeMs",
+  "strangerMs",
+  "loginRefusalMs",
+  "connectionQueueBytes",
+  "largeRecordBytes",
+  "largeBatchBytes",
+  "dividedBytes",
+  "entryBytes",
+  "appendBytes",
+  "inflightBytes",
+  "inflightMessages",
+  "entryCacheBytes",
+  "termsAhead",
+  "snapshotChunkBytes",
+  "checkpointSliceBytes",
+  "sessions",
+  "responsesPerSession",
+  "responsesOfAllSessions",
+  "batchedCommands",
+  "batchedCommandsBytes",
+  "partitionGroups",
+  "partitionConsumers",
+  "deletedTopics",
+  "rememberedRequests",
+  "momentCharacters",
+  "httpBodiesBytes",
+  "httpUnreadBytes",
+  "httpConsumerWaiting",
+  "responseMs",
+  "callMs",
+  "takeoverMs",
+  "levelMs",
+];

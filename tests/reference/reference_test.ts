@@ -1,0 +1,136 @@
+/** These tests check that the generated references are current, complete and well linked. */
+
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { existsSync, walkSync } from "@std/fs";
+import { dirname, join, relative } from "@std/path";
+import { COMMAND_PURPOSES } from "../../cmd/shared/purposes.ts";
+import { METRICS } from "../../lib/base/metric_catalog.ts";
+import { programHelp } from "../../lib/terminal/help.ts";
+import { commandsPage, flagVariables } from "./commands.ts";
+import { INTERNAL_VARIABLES, READ_VARIABLES, SET_VARIABLES } from "./environment.ts";
+import { ERROR_SECTIONS } from "./error_descriptions.ts";
+import { errorsPage } from "./errors.ts";
+import { allCommands, GENERATED_FILES, ROOT } from "./files.ts";
+import { libraryPage, readExports } from "./library.ts";
+import { limitsPage } from "./limits.ts";
+import { anchorOf, escaped, TASK } from "./markdown.ts";
+
+const read = (path: string) => Deno.readTextFileSync(join(ROOT, path));
+
+/** Returns the paths of the files in a folder, from the root of the repository. */
+function pathsIn(folder: string, ...exts: string[]): string[] {
+  return [...walkSync(join(ROOT, folder), { exts })].map(({ path }) => relative(ROOT, path));
+}
+
+const sources = [...pathsIn("lib", ".ts"), ...pathsIn("cmd", ".ts")]
+  .map((path) => ({ path, text: read(path) }));
+
+for (const [path, generate] of Object.entries(GENERATED_FILES)) {
+  Deno.test(`${path} shows the current declarations`, async () => {
+    const [stored, current] = [read(path), await generate()].map((text) => text.split("\n"));
+    const at = current.findIndex((line, at) => line !== stored[at]);
+    const difference = at < 0 ? "" : ` Line ${at + 1} should be: ${current[at]}`;
+    assert(
+      at < 0 && stored.length === current.length,
+      `${path} is out of date. Run ${TASK}.${difference}`,
+    );
+  });
+}
+
+Deno.test("a command without a purpose, or a flag without help, cannot be documented", async () => {
+  const [first, ...others] = await allCommands();
+  const added = { ...first, name: "new" };
+  assertThrows(() => commandsPage([added, first, ...others]), Error, "trilog new: describe it");
+  const flags = { maxAge: { type: "duration", help: " " } } as const;
+  assertThrows(() => commandsPage([{ ...first, flags }, ...others]), Error, "--max-age");
+});
+
+Deno.test("an error code or a limit without a description cannot be documented", () => {
+  assertThrows(() => errorsPage(ERROR_SECTIONS.slice(1)), Error, "error code not_leader");
+  assertThrows(() => limitsPage(["newBytes"]), Error, TASK);
+});
+
+Deno.test("an export without a section or a doc comment cannot be documented", async () => {
+  const exports = await readExports();
+  const timer = exports.get("Timer")!;
+  const withExport = (name: string, declaration: typeof timer) => () =>
+    libraryPage(new Map([...exports, [name, declaration]]));
+  assertThrows(withExport("Alarm", timer), Error, "the export Alarm");
+  const def = { methods: [{ name: "reset", kind: "method" }] };
+  assertThrows(withExport("Timer", { ...timer, def }), Error, "Timer.reset");
+});
+
+Deno.test("--help lists each command once, under its purpose", async () => {
+  const commands = await allCommands();
+  const names = commands.map(({ name }) => name);
+  assertEquals(Object.values(COMMAND_PURPOSES).flat().toSorted(), names.toSorted());
+  const groups = programHelp("1", commands, COMMAND_PURPOSES).split("\n\n").slice(2, -2)
+    .map((group) => group.split("\n"))
+    .map(([title, ...rows]) => [title.slice(0, -1), rows.map((row) => row.trim().split(" ")[0])]);
+  assertEquals<unknown>(groups, Object.entries(COMMAND_PURPOSES));
+});
+
+Deno.test("the reference lists exactly the environment variables of the code", async () => {
+  const documented = new Set([
+    ...flagVariables(await allCommands()).keys(),
+    ...[READ_VARIABLES, ...Object.values(SET_VARIABLES)].flatMap(Object.keys),
+  ]);
+  const used = sources.flatMap(({ text }) =>
+    text.match(/\b(TRILOG_|XDG_|KAFKA_BOOT)[A-Z_]+/g) ?? []
+  )
+    .filter((name) => !INTERNAL_VARIABLES.test(name))
+    .map((name) => name.replace(/_$/, "_NAME"));
+  const message = `Update tests/reference/environment.ts, and run ${TASK}`;
+  assertEquals([...documented.symmetricDifference(new Set(used))], [], message);
+});
+
+Deno.test("servers export every declared metric, and build none outside the catalog", () => {
+  const others = sources.filter(({ path }) => !/^lib\/base\/metric(s|_catalog)\.ts$/.test(path));
+  const undeclared = others.filter(({ text }) => /\btype: "(counter|gauge|histogram)"/.test(text));
+  assertEquals(undeclared.map(({ path }) => path), []);
+  const exporters = others.filter(({ text }) => text.includes("/metric_catalog.ts"));
+  const named = new Set(exporters.flatMap(({ text }) => text.match(/(?<=")trilog_\w+/g) ?? []));
+  // The managers append these suffixes to the names of two other metrics.
+  const unused = Object.keys(METRICS)
+    .filter((name) => !named.has(name.replace(/_(leaderless|underreplicated)$/, "")));
+  assertEquals(unused, []);
+});
+
+Deno.test("the manual names only metrics that exist", () => {
+  const names = Object.keys(METRICS);
+  const exists = (mention: string) =>
+    mention.endsWith("*")
+      ? names.some((name) => name.startsWith(mention.slice(0, -1)))
+      : names.includes(mention.replace(/_(bucket|sum|count)$/, ""));
+  const unknown = ["README.md", ...pathsIn("docs", ".md")].flatMap((path) =>
+    (read(path).match(/(?<=`)trilog_\w+\*?(?=[`{])/g) ?? []).filter((mention) => !exists(mention))
+      .map((mention) => `${path} names ${mention}`)
+  );
+  assertEquals(unknown, []);
+});
+
+Deno.test("every link to a heading of the reference finds exactly one heading", () => {
+  const anchors = new Map(
+    pathsIn("docs/reference", ".md").map((path) => [
+      path,
+      read(path).match(/(?<=^#+ ).*/gm)!.map(anchorOf),
+    ]),
+  );
+  const broken = ["README.md", ...pathsIn("docs", ".md")].flatMap((path) =>
+    [...read(path).matchAll(/\]\(([^)#\s]*)#([^)\s]+)\)/g)].filter(([, file, anchor]) => {
+      const headings = anchors.get(file === "" ? path : join(dirname(path), file));
+      return headings !== undefined && headings.filter((one) => one === anchor).length !== 1;
+    }).map(([link]) => `${path}: ${link.slice(2, -1)}`)
+  );
+  assertEquals(broken, []);
+});
+
+Deno.test("the index of the reference links to every generated file", () => {
+  const links = read("docs/reference/README.md").match(/(?<=\]\()[^)#]+/g)!
+    .map((link) => join("docs/reference", link)).filter((path) => existsSync(join(ROOT, path)));
+  assertEquals(Object.keys(GENERATED_FILES).filter((path) => !links.includes(path)), []);
+});
+
+Deno.test("plain text stays text in Markdown", () => {
+  assertEquals(escaped("a* <b> $X _c_ d_e `f*`"), "a\\* \\<b> \\$X \\_c\\_ d_e `f*`");
+});
