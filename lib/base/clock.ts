@@ -29,6 +29,13 @@ export interface Clock {
    */
   nextTurn(run: () => void, withInput?: boolean): void;
   /**
+   * Calls `run` when the promises of the current event have settled, which is cheaper and sooner
+   * than the next turn of the event loop. Calls that keep causing each other wait for the next turn,
+   * so that they cannot starve input and timers. If a clock lacks this method, callers use
+   * `nextTurn`.
+   */
+  afterMicrotasks?(run: () => void): void;
+  /**
    * Returns a delay close to `delayMs` that aligns periodic tasks with each other, because waking
    * the process costs more than most of these tasks. If a clock lacks this method, callers use
    * `delayMs` unchanged.

@@ -3,6 +3,7 @@
  * that may use them directly.
  */
 
+import process from "node:process";
 import type { Clock, Timer } from "./clock.ts";
 
 /**
@@ -41,7 +42,36 @@ export const systemClock: Clock = {
     if (withInput) afterNetworkPoll(run);
     else setImmediate(run);
   },
+  afterMicrotasks(run) {
+    if (chainLength >= MAX_CHAIN_LENGTH) return void setImmediate(run);
+    if (chainLength === 0 && chained.length === 0) queueMicrotask(scheduleChained);
+    chained.push(run);
+  },
 };
+
+/**
+ * The number of `afterMicrotasks` calls that may cause each other within one event. A leader needs
+ * three: it sends its entries, syncs them, and handles the result of the sync.
+ */
+const MAX_CHAIN_LENGTH = 3;
+/** The number of times that waiting calls have run since the current event began. */
+let chainLength = 0;
+let chained: (() => void)[] = [];
+
+/** Called in a microtask, `process.nextTick` runs its callback once no microtask is left. */
+function scheduleChained(): void {
+  process.nextTick(runChained);
+}
+
+/** Runs the waiting calls. The chain ends when the previous calls have caused no further ones. */
+function runChained(): void {
+  if (chained.length === 0) return void (chainLength = 0);
+  const calls = chained;
+  chained = [];
+  chainLength += 1;
+  queueMicrotask(scheduleChained);
+  for (const run of calls) run();
+}
 
 function timeout(delayMs: number, run: () => void): Timer {
   const id = setTimeout(run, Math.min(delayMs, MAX_TIMER_MS));

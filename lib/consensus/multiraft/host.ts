@@ -460,14 +460,24 @@ export class Host implements PeerHandler {
   private scheduleTurn(): void {
     if (this.turnScheduled || this.stopped) return;
     this.turnScheduled = true;
-    this.options.clock.nextTurn(() => {
-      // Work that arises during the turn is handled within it. Only leftover work needs another
-      // turn.
-      this.runOrExit(() => this.runTurn());
-      this.turnScheduled = false;
-      if (this.dirty.size > 0 || this.unsynced.size > 0) this.scheduleTurn();
-    });
+    this.afterMicrotasks(this.onTurn);
   }
+
+  private afterMicrotasks(run: () => void): void {
+    const { clock } = this.options;
+    if (clock.afterMicrotasks === undefined) clock.nextTurn(run);
+    else clock.afterMicrotasks(run);
+  }
+
+  /**
+   * Work that arises during a turn is handled within it. Work that is left over after a time slice
+   * waits for the event loop, so that input and timers come first.
+   */
+  private readonly onTurn = (): void => {
+    this.runOrExit(() => this.runTurn());
+    this.turnScheduled = !this.stopped && (this.dirty.size > 0 || this.unsynced.size > 0);
+    if (this.turnScheduled) this.options.clock.nextTurn(this.onTurn);
+  };
 
   /**
    * Processes the output of the Raft cores and starts one sync for each group that wrote. After a
@@ -513,12 +523,13 @@ export class Host implements PeerHandler {
 
   /** Starts the pending syncs. `isOnlyReplica` is true if this turn processed only one replica. */
   private startSyncs(isOnlyReplica: boolean): void {
+    if (this.unsynced.size === 0) return;
     const waiting = [...this.unsynced].filter((replica) => replica.wantsSync);
     this.unsynced.clear();
     const [first] = waiting;
     if (waiting.length === 1 && this.syncPacer.maySyncNow()) {
       if (isOnlyReplica && !first.isLeader) this.syncNow(first);
-      else this.options.clock.nextTurn(() => this.syncNow(first));
+      else this.afterMicrotasks(() => this.syncNow(first));
     } else for (const replica of waiting) this.syncPacer.track(replica.syncInBackground());
   }
 

@@ -10,6 +10,9 @@ import type { SimProcess } from "./process.ts";
 /** The date at which wall clocks start, 2024-01-01T00:00:00Z. */
 const WALL_START_MS = 1_704_067_200_000;
 
+/** The longest turn of a machine that simulates `Clock.afterMicrotasks`. */
+const SHORT_TURN_MS = 0.01;
+
 export interface SimClockOptions {
   /**
    * The milliseconds that this clock advances per millisecond of true virtual time, for example
@@ -34,6 +37,8 @@ export class SimClock implements Clock {
   private stoppedAtMs: number | null = null;
   /** The total time that the clock missed while it was stopped. */
   private missedMs = 0;
+  /** Whether the last call of `afterMicrotasks` ran without waiting for a turn. */
+  private skipsTurn = false;
 
   constructor(
     private readonly process: SimProcess,
@@ -57,6 +62,17 @@ export class SimClock implements Clock {
 
   nextTurn(run: () => void): void {
     this.process.after(this.options.turnMs, "turn", run);
+  }
+
+  /**
+   * Runs every other call at once if turns are short. The remaining calls wait for a turn, as the
+   * end of a chain does on the system clock. Machines with longer turns always wait, so that their
+   * runs cover turns with many inputs.
+   */
+  afterMicrotasks(run: () => void): void {
+    const { turnMs } = this.options;
+    this.skipsTurn = !this.skipsTurn && turnMs <= SHORT_TURN_MS;
+    this.process.after(this.skipsTurn ? 0 : turnMs, "turn", run);
   }
 
   /**
