@@ -11,6 +11,7 @@ import { sqsQueueMutants } from "./sqs_queues.ts";
 import { jobSupplyMutants } from "./job_supply.ts";
 import { dashboardMutants } from "./dashboard.ts";
 import { joinMutants } from "./joins.ts";
+import { eventLoopMutants } from "./event_loop.ts";
 import { followerBatchingMutants } from "./follower_batching.ts";
 import { journalMutants } from "./journal.ts";
 import { lockMutants } from "./locks.ts";
@@ -49,6 +50,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...pacingMutants,
   ...replicaMutants,
   ...followerBatchingMutants,
+  ...eventLoopMutants,
   ...joinMutants,
   ...sqsActionMutants,
   ...jobIdMutants,

@@ -119,9 +119,9 @@ export class PromiseTracker {
   }
 
   private promisesOf(peer: ReplicaId): Promises {
-    const previous = this.received.get(peer) ?? new Promises();
-    this.received.set(peer, previous);
-    return previous;
+    let promises = this.received.get(peer);
+    if (promises === undefined) this.received.set(peer, promises = new Promises());
+    return promises;
   }
 
   /** Returns the highest promise that a peer made to this replica in each recent term. */

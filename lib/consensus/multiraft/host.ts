@@ -489,10 +489,10 @@ export class Host implements PeerHandler {
     const endMs = clock.monotonicMs() + TIME_SLICE_MS;
     const isOnlyReplica = this.dirty.size === 1;
     do {
-      for (const replica of [...this.dirty]) {
+      for (const replica of this.dirty) {
         this.dirty.delete(replica);
         this.process(replica);
-        if (clock.monotonicMs() < endMs || this.dirty.size === 0) continue;
+        if (this.dirty.size === 0 || clock.monotonicMs() < endMs) continue;
         return this.startSyncs(isOnlyReplica);
       }
       if (this.dirty.size === 0) this.startSyncs(isOnlyReplica);
@@ -524,7 +524,8 @@ export class Host implements PeerHandler {
   /** Starts the pending syncs. `isOnlyReplica` is true if this turn processed only one replica. */
   private startSyncs(isOnlyReplica: boolean): void {
     if (this.unsynced.size === 0) return;
-    const waiting = [...this.unsynced].filter((replica) => replica.wantsSync);
+    const waiting: Replica[] = [];
+    for (const replica of this.unsynced) if (replica.wantsSync) waiting.push(replica);
     this.unsynced.clear();
     const [first] = waiting;
     if (waiting.length === 1 && this.syncPacer.maySyncNow()) {

@@ -366,26 +366,30 @@ export class Replica {
     if (this.closed || (this.quiescent && isLateHeartbeatResponse(input, this.raft))) return;
     if (isFencedInput(this.rejoinFence, input, this.raft.last)) return;
     const nowMs = this.context.clock.monotonicMs();
-    if (input.kind === "tick") {
+    // Inputs have many shapes, which makes each read of their kind a slow lookup.
+    const { kind } = input;
+    if (kind === "tick") {
       this.rollbackCheck.tick(nowMs);
       this.divergence.tick(nowMs);
       this.tick(input.held === true, nowMs);
     } else {
-      if (input.kind === "message") {
-        this.context.recordLevel(levelIn(input.message));
-        this.rollbackCheck.recordReceived(input.message);
+      const message = kind === "message" ? input.message : null;
+      if (message !== null) {
+        this.context.recordLevel(levelIn(message));
+        this.rollbackCheck.recordReceived(message);
       }
-      if (isActivity(input)) this.lastActiveMs = nowMs;
+      if (isActivity(message?.kind ?? kind)) this.lastActiveMs = nowMs;
       if (this.quiescent) this.context.wake(this, input);
       // While the replica was quiescent, coalesced heartbeats replaced the core's timers.
-      if (input.kind === "resume") {
+      if (kind === "resume") {
         this.totalPausedMs = this.context.starvationMonitor.totalPausedMs;
       } else if (
-        this.totalPausedMs < this.context.starvationMonitor.totalPausedMs || isVoteRequest(input)
+        this.totalPausedMs < this.context.starvationMonitor.totalPausedMs ||
+        message?.kind === "vote_request"
       ) {
         this.tick(true, nowMs);
       }
-      if (input.kind === "propose" && this.batchesFollower) {
+      if (kind === "propose" && this.batchesFollower) {
         this.context.beforeProposal(this, nowMs);
       }
       this.stepCore(input, nowMs);
@@ -663,22 +667,9 @@ const RETRY_MS = 200;
  * Whether an input is a request from a client or an operator. Elections, heartbeats and replication
  * do not count as activity, because the core itself reports when it is idle.
  */
-function isActivity(input: Input): boolean {
-  return input.kind === "message"
-    ? input.message.kind === "read_index_request"
-    : ACTIVITY_KINDS.has(input.kind);
-}
-
-const ACTIVITY_KINDS: ReadonlySet<Input["kind"]> = new Set([
-  "propose",
-  "read",
-  "change_members",
-  "transfer_leadership",
-]);
-
-/** Whether an input is a vote request. */
-function isVoteRequest(input: Input): boolean {
-  return input.kind === "message" && input.message.kind === "vote_request";
+function isActivity(kind: Input["kind"] | Message["kind"]): boolean {
+  return kind === "propose" || kind === "read" || kind === "read_index_request" ||
+    kind === "change_members" || kind === "transfer_leadership";
 }
 
 /**

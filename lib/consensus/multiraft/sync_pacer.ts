@@ -56,8 +56,11 @@ export class SyncPacer {
   /** Counts a background sync as in flight until it finishes. */
   track(sync: Promise<void>): void {
     this.inFlight += 1;
-    sync.finally(() => {
-      this.inFlight -= 1;
-    });
+    // A sync rejects only if an invariant is broken, and that must end the process.
+    void sync.then(this.onFinished);
   }
+
+  private readonly onFinished = (): void => {
+    this.inFlight -= 1;
+  };
 }

@@ -61,8 +61,9 @@ export function messageToWire(message: Message): Packable {
     }
     case "append_response": {
       const { round, prevIndex, match, hint } = message;
-      const body = [Kind.appendResponse, term, round, prevIndex, match];
-      return hint === null ? [...body, null, null] : [...body, hint.index, hint.term];
+      const hintIndex = hint?.index ?? null;
+      const hintTerm = hint?.term ?? null;
+      return [Kind.appendResponse, term, round, prevIndex, match, hintIndex, hintTerm];
     }
     case "heartbeat_request": {
       const { commit, round, leaseMs, synced } = message;
