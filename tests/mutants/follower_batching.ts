@@ -70,4 +70,12 @@ export const followerBatchingMutants: readonly Mutant[] = [
     breaks: "Failover takes up to a tick longer whenever one follower lags.",
     killers: [BATCHING],
   },
+  {
+    name: "first-write-waits-for-a-heartbeat",
+    file: "lib/consensus/multiraft/replica.ts",
+    find: "hasAppliedNoop && lastIndex > noopIndex",
+    put: "hasAppliedNoop && lastIndex < noopIndex",
+    breaks: "Failover takes a heartbeat interval longer if a client finds the new leader quickly.",
+    killers: [BATCHING],
+  },
 ];

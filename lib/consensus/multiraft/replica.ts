@@ -613,7 +613,20 @@ export class Replica {
     }
     this.step({ kind: "applied", index: this.appliedIndex });
     this.pending.resolveReadsUpTo(this.appliedIndex);
+    this.announceNoopIfAwaited(entries[0].index);
     this.notify();
+  }
+
+  /**
+   * A new leader holds its responses until a follower has applied its no-op entry (divergence.ts).
+   * Commands that were sent before that entry was committed could not report its commit, so their
+   * responses would wait for the next heartbeat. `firstApplied` is the first entry of this batch.
+   */
+  private announceNoopIfAwaited(firstApplied: Index): void {
+    if (!this.divergence.isUnconfirmed) return;
+    const { noopIndex, lastIndex } = this.raft;
+    const hasAppliedNoop = firstApplied <= noopIndex && noopIndex <= this.appliedIndex;
+    if (hasAppliedNoop && lastIndex > noopIndex) this.step({ kind: "announce_commit" });
   }
 
   /** Starts a checkpoint if the next entry is the first of a segment and a checkpoint is due. */

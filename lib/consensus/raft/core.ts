@@ -84,8 +84,8 @@ export class Leadership {
   /** Whether a leadership transfer has released the lease for the rest of the term. */
   leaseReleased = false;
   /**
-   * Whether a new heartbeat round (see rounds.ts) must be opened because a member was added. The
-   * leader counts a new member's responses only from the next round on.
+   * Whether a new heartbeat round (see rounds.ts) must be opened, because the host asked for it or
+   * a member was added. The leader counts a new member's responses only from the next round on.
    */
   needsNewRound = false;
   /** Whether there may be something to send to followers. */

@@ -115,6 +115,9 @@ export class Raft {
         return onPeerUnreachable(core, input.peer);
       case "defer_follower":
         return deferFollower(core, input.follower);
+      case "announce_commit":
+        if (core.leadership !== null) core.leadership.needsNewRound = true;
+        return;
       case "campaign":
         if (core.leader === null && core.leadership === null) scheduleEarlyElection(core);
         return;

@@ -348,6 +348,8 @@ export type Input =
    * the next such input. Null defers none. See deferral.ts.
    */
   | { readonly kind: "defer_follower"; readonly follower: ReplicaId | null }
+  /** The leader sends its commit index at once, instead of with its next entries or heartbeat. */
+  | { readonly kind: "announce_commit" }
   /** The host wants this node to lead. The node campaigns at once if there is no leader. */
   | { readonly kind: "campaign" }
   /**

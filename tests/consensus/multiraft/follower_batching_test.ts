@@ -2,13 +2,21 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
-import { type Node, TestCluster } from "./cluster.ts";
+import { type Node, Register, TestCluster } from "./cluster.ts";
+
+/** A register with a checksum, so that a new leader waits until a follower confirms its state. */
+class CheckedRegister extends Register {
+  checksum(): number {
+    return this.applied;
+  }
+}
 
 /** Starts three nodes, and counts the AppendEntries requests with entries that each one is sent. */
 async function batchingCluster(batchesFollower = true, seed = 1) {
   const appends = new Map<string, number>();
   const cluster = new TestCluster(3, ["g"], seed, {
     batchesFollower,
+    newMachine: () => new CheckedRegister(),
     observer: () => ({
       stepped() {},
       ready({ messages }) {
@@ -163,3 +171,13 @@ for (const fault of ["dies", "hangs"] as const) {
     assert(startedByDeferred > 0);
   });
 }
+
+Deno.test("a write that reaches a new leader at once does not wait for a heartbeat", async () => {
+  const { cluster, leader, immediate, deferred, write } = await batchingCluster();
+  await cluster.run(100);
+  await write(3);
+  assert(cluster.replica(deferred).raft.lastIndex < cluster.replica(immediate).raft.lastIndex);
+  cluster.kill(leader);
+  assertEquals(await cluster.successor(leader), immediate);
+  await cluster.settle(cluster.replica(immediate).propose(utf8("x")), 10);
+});
