@@ -106,6 +106,15 @@ export const storeMutants: readonly Mutant[] = [
     filter: "first calls",
   },
   {
+    name: "new-cluster-reports-first-level",
+    file: "lib/queue/manager/cluster_level.ts",
+    find: '    requireClusterId(machine.state, "read the feature level");\n',
+    put: "",
+    breaks: "A restore into a server that has just started is refused because of its level.",
+    killers: [CLUSTER],
+    filter: "first calls",
+  },
+  {
     name: "kafka-lists-internal-moves",
     file: "lib/queue/kafka/operations.ts",
     find: "topic !== COORDINATOR_TOPIC",

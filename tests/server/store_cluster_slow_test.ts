@@ -3,7 +3,8 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { utf8 } from "../../lib/base/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { SECOND_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SECOND_LEVEL } from "../../lib/base/levels.ts";
+import { clusterLevel } from "../../lib/cli/shared/managers_client.ts";
 import type { Replica } from "../../lib/consensus/multiraft/replica.ts";
 import { MIN_ITERATIONS } from "../../lib/consensus/net/credentials.ts";
 import { verifiersOf } from "../../lib/consensus/net/scram.ts";
@@ -39,10 +40,11 @@ for (
           client.kv.set("a", "1").then(({ revision }) => revision > 0),
           client.kv.get("b"),
           client.lock("first", { waitMs: 0 }).then((lock) => lock.release()),
+          clusterLevel(client.managers),
         ]);
         calls.catch(() => {});
       });
-      assertEquals(await cluster.settle(calls), [true, null, true]);
+      assertEquals(await cluster.settle(calls), [true, null, true, HIGHEST_LEVEL]);
     }
   });
 }

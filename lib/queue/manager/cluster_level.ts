@@ -10,6 +10,7 @@ import {
   type LevelService,
   levelStateCodec,
 } from "../../consensus/node/level_service.ts";
+import { requireClusterId } from "../metadata/brokers.ts";
 import { serve } from "../protocol/calls.ts";
 import { method } from "../protocol/method.ts";
 import { COORDINATOR_LEVEL, COORDINATOR_TOPIC } from "../protocol/mod.ts";
@@ -38,6 +39,8 @@ export function serveLevel(context: GatedContext, levels: LevelService): void {
   serve(rpc, levelMethod, async (request, call) => {
     await leadership.awaitCurrentUsers(call);
     if (request.raise) await gate.cluster(request, call);
+    // A new cluster has its final feature level only once it has an id.
+    requireClusterId(machine.state, "read the feature level");
     return await levels.answer(request);
   });
 }
