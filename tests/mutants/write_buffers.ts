@@ -12,7 +12,7 @@ export const writeBufferMutants: readonly Mutant[] = [
     find: "    this.flushBuffer();\n    this.file.syncNow();",
     put: "    this.file.syncNow();",
     breaks: "A segment is closed and released from the journal without its buffered entries.",
-    killers: ["tests/consensus/storage/journal_crash_test.ts"],
+    killers: [BUFFERS],
   },
   {
     name: "write-buffer-without-reserved-space",

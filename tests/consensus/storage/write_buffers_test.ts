@@ -197,6 +197,27 @@ Deno.test("the journal keeps entries whose buffer cannot be written, however muc
   assertEquals(unwrittenBytes(disk, log), 0);
 });
 
+Deno.test("a crash anywhere while buffers fill, the journal wraps around and a log rolls", async () => {
+  const { disk, clock, logs } = await buffering(2);
+  const first = disk.count;
+  const batchEnds = new Set<number>();
+  for (let index = 11; index <= 70; index += 1) {
+    await appendTo(logs, ENTRY_BYTES);
+    batchEnds.add(disk.count);
+    if (index % 20 === 0) logs[0].roll();
+    await clock.run(1);
+  }
+  // The crashes after the journal's own writes and syncs are in journal_crash_test.ts.
+  for (let count = first; count <= disk.count; count += 1) {
+    if (batchEnds.has(count) || batchEnds.has(count + 1)) continue;
+    const last = 10 + [...batchEnds].filter((end) => end <= count).length;
+    const next = start(new JournalDisk(disk.imageAfter(count, { kind: "lost" })));
+    for (const log of [openAt(next, 1), openAt(next, 2)]) {
+      assert(allEntries(log).length >= last, `entries are lost after change ${count}`);
+    }
+  }
+});
+
 Deno.test("a clean shutdown leaves complete segments, which need no journal", async () => {
   const { disk, journaled, log } = await buffering();
   log.close();
