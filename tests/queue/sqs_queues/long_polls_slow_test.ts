@@ -86,10 +86,10 @@ Deno.test("SQS polls: one fetch follows an idle queue, and wakes its poll at onc
   const { cluster } = queue.world;
   const { served } = leaderOf(queue);
   let waits = 0;
-  const waitUntil = served.waitUntil.bind(served);
-  served.waitUntil = (...given) => (waits += 1, waitUntil(...given));
+  const add = served.changes.add.bind(served.changes);
+  served.changes.add = (waiter) => (waits += 1, add(waiter));
   for (let round = 0; round < 3; round += 1) await queue.receive(LONG);
-  assert(waits <= 3, `${waits} fetches in a minute`);
+  assert(waits > 0 && waits <= 3, `${waits} fetches in a minute`);
   const poll = queue.poll(LONG);
   await cluster.run(5_000);
   assert(await deliveryMs(queue, poll) < 30);
