@@ -46,3 +46,14 @@ export function printable(text: string, allowedControl = ""): string {
     (control) => control === allowedControl ? control : unicodeEscape(control),
   );
 }
+
+/**
+ * Returns a value as JSON without control characters. `JSON.stringify` alone escapes only those
+ * below U+0020.
+ */
+export function printableJson(value: unknown): string {
+  return JSON.stringify(value).replace(
+    CONTROLS,
+    (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
+}

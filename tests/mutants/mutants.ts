@@ -10,6 +10,7 @@ import { jobIdMutants } from "./job_ids.ts";
 import { sqsQueueMutants } from "./sqs_queues.ts";
 import { jobSupplyMutants } from "./job_supply.ts";
 import { dashboardMutants } from "./dashboard.ts";
+import { gradingMutants } from "./grading.ts";
 import { joinMutants } from "./joins.ts";
 import { eventLoopMutants } from "./event_loop.ts";
 import { followerBatchingMutants } from "./follower_batching.ts";
@@ -78,6 +79,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...largeBatchMutants,
   ...requestPathMutants,
   ...workerMutants,
+  ...gradingMutants,
   ...lockMutants,
   ...storeBackupMutants,
   ...queueMutants,

@@ -10,18 +10,21 @@ import { isDeepStrictEqual } from "node:util";
  */
 const isEqual = isDeepStrictEqual;
 
+/** A failed check of a scenario, as opposed to an exception of the submission. */
+export class AssertionError extends Error {}
+
 export function assert(condition: unknown, message = "an assertion failed"): asserts condition {
-  if (!condition) throw new Error(message);
+  if (!condition) throw new AssertionError(message);
 }
 
 export function assertEquals(actual: unknown, expected: unknown, message?: string): void {
   if (isEqual(actual, expected)) return;
   const mismatch = `expected ${formatValue(expected)}, but got ${formatValue(actual)}`;
-  throw new Error(message === undefined ? mismatch : `${message}: ${mismatch}`);
+  throw new AssertionError(message === undefined ? mismatch : `${message}: ${mismatch}`);
 }
 
 export function fail(message = "the scenario failed"): never {
-  throw new Error(message);
+  throw new AssertionError(message);
 }
 
 function formatValue(value: unknown): string {

@@ -9,6 +9,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { suggestion } from "../../base/suggest.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
+import { printableJson } from "../../base/visible.ts";
 import { attempt } from "../../terminal/system_errors.ts";
 import { failureOf } from "../../verify/failure/failure.ts";
 import { pageParts } from "../lab/deno_page.ts";
@@ -33,8 +34,10 @@ import {
   type Submission,
   submissionsIn,
 } from "./submissions.ts";
+import { summaryOf } from "./summary.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
+import { printLines } from "../../terminal/terminal.ts";
 
 /** The flags of `trilog grade`. */
 export interface GradeOptions {
@@ -222,14 +225,7 @@ export async function gradeFolder(
     return exitStatus.done;
   }
   const graded = await grade(folder, flags, async (entry) => {
-    const first = entry.marks.find(({ passed }) => !passed);
-    const failureSuffix = first === undefined
-      ? ""
-      : `; ${first.name}: ${first.message}${first.where === null ? "" : ` (${first.where})`}`;
-    const line = `${entry.name}: ${
-      passedCount(entry)
-    } of ${entry.marks.length} scenarios passed${failureSuffix}`;
-    await terminal.print(json ? JSON.stringify(entry) : line);
+    await printLines(terminal, json ? [printableJson(entry)] : summaryOf(entry));
   });
   const { out } = flags;
   if (!json) await terminal.print(`the grades are in ${out}: open ${out}/index.html`);

@@ -6,7 +6,12 @@
 import { SHARED_FILES } from "../../monitor/web/files.ts";
 import { counted } from "../../base/units.ts";
 import { escaped } from "../../verify/failure/view.ts";
-import { type GradedSubmission, passedCount, type ScenarioGrade } from "./results.ts";
+import {
+  exceptionText,
+  type GradedSubmission,
+  passedCount,
+  type ScenarioGrade,
+} from "./results.ts";
 
 export function gradesPage(graded: readonly GradedSubmission[]): string {
   const marks = graded[0]?.marks ?? [];
@@ -47,12 +52,14 @@ function rowOf(submission: GradedSubmission): string {
     `<td class="reason small">${escaped(first)}</td></tr>`;
 }
 
-function cellOf({ name, passed, message, where, page, failed, seeds }: ScenarioGrade): string {
+function cellOf(mark: ScenarioGrade): string {
+  const { name, passed, message, where, exception, page, failed, seeds } = mark;
   if (passed) return `<td class="passed" title="${escaped(name)}: passed">✓</td>`;
   const reason = [
     `${name}: ${message ?? "the scenario did not finish"}`,
     where === null ? "" : `at ${where}`,
     failed.length === 0 ? "" : `${failed.length} of ${seeds} seeds failed`,
+    exception === null ? "" : exceptionText(exception),
   ].filter((part) => part !== "").join("\n");
   const link = page?.split("/").map(encodeURIComponent).join("/") ?? "";
   const cross = page === null

@@ -11,7 +11,13 @@ import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { readTail } from "../../terminal/lines.ts";
 import { roundedDuration } from "../../base/units.ts";
-import { type PlayRequest, type ScenarioResult, unfinishedScenario } from "./results.ts";
+import {
+  type PlayerReport,
+  type PlayRequest,
+  type ScenarioResult,
+  type SubmissionException,
+  unfinishedScenario,
+} from "./results.ts";
 
 export interface PlayerOptions {
   /** The directory that contains `player.js` and the copy of the submission. */
@@ -51,7 +57,7 @@ export async function playScenarios(
         ...remaining.map((item) => unfinishedScenario(item, totalTimeoutMessage(options))),
       ];
     }
-    const { results, startedScenario, reason } = await runPlayer(
+    const { results, startedScenario, reason, uncaught } = await runPlayer(
       options,
       files,
       remaining,
@@ -63,7 +69,7 @@ export async function playScenarios(
     const unfinished = startedScenario === null
       ? requested.slice(allResults.length)
       : [requested[allResults.length]];
-    allResults.push(...unfinished.map((item) => unfinishedScenario(item, reason)));
+    allResults.push(...unfinished.map((item) => unfinishedScenario(item, reason, uncaught)));
   }
   return allResults;
 }
@@ -110,9 +116,12 @@ async function runPlayer(options: PlayerOptions, files: Files, scenarios: Scenar
   await writer.close().catch(() => {});
   const results: ScenarioResult[] = [];
   let startedScenario: string | null = null;
+  let uncaught: SubmissionException | null = null;
   for await (const report of readReports(process.stdout, `${token} `)) {
     timer.cancel();
     timer = startWatchdog();
+    uncaught = "uncaught" in report ? report.uncaught : null;
+    if ("uncaught" in report) continue;
     if ("begin" in report) startedScenario = report.begin;
     else if (report.name === scenarios[results.length]?.name) results.push(report);
   }
@@ -121,7 +130,7 @@ async function runPlayer(options: PlayerOptions, files: Files, scenarios: Scenar
   const [{ code }, errorText] = await Promise.all([process.status, errors]);
   const exitMessage = errorSummary(errorText) ||
     `the submission ended the process with status ${code}`;
-  return { results, startedScenario, reason: timeoutMessage ?? exitMessage };
+  return { results, startedScenario, reason: timeoutMessage ?? exitMessage, uncaught };
 }
 
 function startDeno(options: Deno.CommandOptions): Deno.ChildProcess {
@@ -162,7 +171,7 @@ function errorSummary(errors: string): string {
 async function* readReports(
   stream: ReadableStream<Uint8Array>,
   token: string,
-): AsyncGenerator<ScenarioResult | { readonly begin: string }, void, void> {
+): AsyncGenerator<PlayerReport, void, void> {
   const parts: string[] = [];
   let characters = 0;
   for await (const part of stream.pipeThrough(new TextDecoderStream())) {

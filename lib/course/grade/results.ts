@@ -13,6 +13,26 @@ export interface PlayRequest {
   readonly scenarios: readonly { readonly name: string; readonly seeds: number }[];
 }
 
+/** An exception that a submission threw, or with which it rejected a promise. */
+export interface SubmissionException {
+  /** The kind of error, such as `TypeError`. */
+  readonly name: string;
+  readonly message: string;
+  /** The submission's lines in the stack trace, innermost first, such as `raft.ts:88`. */
+  readonly stack: readonly string[];
+  /** The seed of the run. It is null if the exception occurred while the files were loaded. */
+  readonly seed: number | null;
+}
+
+/**
+ * A line of the player's output. It announces a run, reports an exception that may end the process,
+ * or gives the result of a scenario.
+ */
+export type PlayerReport =
+  | { readonly begin: string }
+  | { readonly uncaught: SubmissionException }
+  | ScenarioResult;
+
 export interface ScenarioResult {
   readonly name: string;
   readonly seeds: number;
@@ -22,14 +42,25 @@ export interface ScenarioResult {
   readonly message: string | null;
   readonly where: string | null;
   readonly recording: Recording | null;
+  /**
+   * The first exception in a failed run. `message` may describe only its consequence, such as a
+   * missing leader.
+   */
+  readonly exception: SubmissionException | null;
 }
 
 /** Returns the result for a scenario that did not finish. `message` gives the reason. */
 export function unfinishedScenario(
   { name, seeds }: PlayRequest["scenarios"][number],
   message: string,
+  exception: SubmissionException | null = null,
 ): ScenarioResult {
-  return { name, seeds, failed: [], message, where: null, recording: null };
+  return { name, seeds, failed: [], message, where: null, recording: null, exception };
+}
+
+/** Returns an exception in the usual form of a stack trace. */
+export function exceptionText({ name, message, stack }: SubmissionException): string {
+  return [`${name}: ${message}`, ...stack.map((location) => `  at ${location}`)].join("\n");
 }
 
 /** The grade of one submission for one scenario. */
@@ -86,7 +117,7 @@ function csvCell(value: string | number): string {
 /** Returns the contents of the `results.json` file that Gradescope's autograder reads. */
 export function gradescopeOf({ marks }: GradedSubmission): object {
   return {
-    tests: marks.map(({ assignment, name, seeds, failed, message, where, passed }) => ({
+    tests: marks.map(({ assignment, name, seeds, failed, message, where, exception, passed }) => ({
       name: `${assignment}: ${name}`,
       score: passed ? 1 : 0,
       max_score: 1,
@@ -95,6 +126,7 @@ export function gradescopeOf({ marks }: GradedSubmission): object {
         message,
         where && `at ${where}`,
         failed.length > 0 && `failed seeds: ${failed.join(", ")}`,
+        exception && exceptionText(exception),
       ]
         .filter(Boolean).join("\n"),
     })),

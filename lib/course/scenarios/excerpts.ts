@@ -7,6 +7,17 @@ const MAX_EXCERPTS = 3;
 const LINES_BEFORE = 4;
 const LINES_AFTER = 1;
 const MAX_LINE_CHARACTERS = 160;
+/** Matches a frame of the submission in a stack trace, and captures its URL and line number. */
+const FRAME_PATTERN = /(file:\S*?\/submission\/[^\s():]+):(\d+)/g;
+
+/** Returns the submission's frames in a stack trace, innermost first, such as `raft.ts:88`. */
+export function locationsIn(stack: string): string[] {
+  return [...stack.matchAll(FRAME_PATTERN)].map(([, url, line]) => `${fileNameOf(url)}:${line}`);
+}
+
+function fileNameOf(url: string): string {
+  return url.replace(/^.*?\/submission\//, "");
+}
 
 /**
  * Returns excerpts for the submission's frames in a stack trace, innermost first. The result starts
@@ -14,7 +25,7 @@ const MAX_LINE_CHARACTERS = 160;
  * persist state or set a timer.
  */
 export function excerptsOf(stack: string, relevant: RegExp = /./): Excerpt[] {
-  const frames = stack.matchAll(/(file:\S*?\/submission\/[^\s():]+):(\d+)/g);
+  const frames = stack.matchAll(FRAME_PATTERN);
   const all = [...frames].flatMap(([, url, line]) => excerptAt(url, () => Number(line)));
   const first = Math.max(0, all.findIndex(({ lines }) => relevant.test(lines.join())));
   return all.slice(first, first + MAX_EXCERPTS);
@@ -42,5 +53,5 @@ function excerptAt(url: string, lineIn: (lines: readonly string[]) => number): E
   const first = Math.max(1, line - LINES_BEFORE);
   const lines = all.slice(first - 1, line + LINES_AFTER)
     .map((text) => text.slice(0, MAX_LINE_CHARACTERS));
-  return [{ file: url.replace(/^.*?\/submission\//, ""), line, first, lines }];
+  return [{ file: fileNameOf(url), line, first, lines }];
 }

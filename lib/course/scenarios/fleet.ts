@@ -84,7 +84,7 @@ export class Fleet {
     this.machines[id].raft = raft;
     this.network.serve(`${id}`, (request) => {
       recorder?.recordRequest(id, request);
-      return raft.handle(request);
+      return this.world.callHandler(() => raft.handle(request));
     });
     return raft;
   }

@@ -8,19 +8,26 @@
  * submission cannot forge results.
  */
 
+import { fail } from "@std/assert";
 import { basename } from "@std/path";
 import { pathToFileURL } from "node:url";
 import { format } from "node:util";
 import { failureOf } from "../../verify/failure/failure.ts";
 import type { Excerpt, Recording } from "../../verify/failure/recording.ts";
 import { Rejections } from "../../verify/sim/rejections.ts";
-import type { PlayRequest, ScenarioResult } from "../grade/results.ts";
+import type {
+  PlayerReport,
+  PlayRequest,
+  ScenarioResult,
+  SubmissionException,
+} from "../grade/results.ts";
 import { assignments } from "./assignments.ts";
+import { exceptionOf } from "./exceptions.ts";
 import { excerptsOf, handlerIn } from "./excerpts.ts";
 import { type Implementation, referenceImplementation } from "./implementation.ts";
 import { lockDown } from "./lockdown.ts";
 import type { Recorder } from "./recorder.ts";
-import { play, record, type Scenario } from "./world.ts";
+import { errorOf, play, record, type Scenario } from "./world.ts";
 
 const write = Deno.stdout.writeSync.bind(Deno.stdout);
 const encode = TextEncoder.prototype.encode.bind(new TextEncoder());
@@ -30,7 +37,7 @@ const { token, raft, keyValue, scenarios }: PlayRequest = JSON.parse(
   await new Response(Deno.stdin.readable).text(),
 );
 
-function report(message: ScenarioResult | { readonly begin: string }): void {
+function report(message: PlayerReport): void {
   const bytes = encode(`\n${token} ${stringify(message)}\n`);
   for (let at = 0; at < bytes.length;) at += write(bytes.subarray(at));
 }
@@ -42,21 +49,52 @@ for (const level of ["log", "info", "debug", "warn", "error"] as const) {
 }
 lockDown();
 
+/** The seed of the current run, which is null before the first one, and its uncaught exception. */
+let current: { readonly seed: number | null; uncaught: SubmissionException | null } = {
+  seed: null,
+  uncaught: null,
+};
+
+function beginRun({ name }: Scenario, seed: number): void {
+  current = { seed, uncaught: null };
+  report({ begin: name });
+}
+
+/** Reports the first uncaught exception of a run at once, because it may end the process. */
+function reportUncaught(thrown: unknown): void {
+  if (current.uncaught !== null) return;
+  current.uncaught = exceptionOf(thrown, current.seed);
+  if (current.uncaught !== null) report({ uncaught: current.uncaught });
+}
+
+globalThis.addEventListener("error", ({ error }) => reportUncaught(error));
+globalThis.addEventListener("unhandledrejection", ({ reason }) => reportUncaught(reason));
+
 /**
  * Imports `name` from a submitted file. A missing export is an error, and is never replaced by the
  * reference implementation.
  */
 async function exported<Name extends keyof Implementation>(file: string | null, name: Name) {
   if (file === null) return referenceImplementation[name];
-  const found = (await import(pathToFileURL(file).href))[name];
+  const { [name]: found } = await import(pathToFileURL(file).href).catch((thrown) => {
+    reportUncaught(thrown);
+    throw thrown;
+  });
   if (typeof found === "function") return found as Implementation[Name];
-  throw new Error(`${basename(file)} does not export ${name}`);
+  return fail(`${basename(file)} does not export ${name}`);
 }
 
-/** Runs one seed. Returns the error message and the thrown value, or null if the run passed. */
+/**
+ * Runs one seed. Returns the error message, the thrown value and the submission's exception, or
+ * null if the run passed.
+ */
 async function runSeed(scenario: Scenario, seed: number, submission: Implementation) {
+  beginRun(scenario, seed);
   const rejections = new Rejections();
-  const run = play(scenario, seed, false, submission);
+  const handlerErrors: unknown[] = [];
+  const run = play(scenario, seed, false, submission, (thrown) => {
+    if (handlerErrors.length === 0) handlerErrors.push(thrown);
+  });
   const failed = await run.then(() => null, (thrown: Error) => thrown);
   const rejected = await rejections.end();
   if (failed === null && rejected === undefined) return null;
@@ -66,7 +104,10 @@ async function runSeed(scenario: Scenario, seed: number, submission: Implementat
   const message = [...rejectionMessages, ...failed === null ? [] : [textOf(failed.cause)]].join(
     "; then ",
   );
-  return { message, cause: rejected ?? failed?.cause };
+  const caught = [...failed === null ? [] : [failed.cause], ...handlerErrors]
+    .flatMap((thrown) => exceptionOf(thrown, seed) ?? []);
+  const exception = current.uncaught ?? caught.at(0) ?? null;
+  return { message, cause: rejected ?? failed?.cause, exception };
 }
 
 async function playSeeds(
@@ -77,16 +118,17 @@ async function playSeeds(
   const { name } = scenario;
   const failed: number[] = [];
   let firstFailure: Awaited<ReturnType<typeof runSeed>> = null;
+  let exception: SubmissionException | null = null;
   for (let seed = 1; seed <= seeds; seed += 1) {
-    report({ begin: name });
     const failure = await runSeed(scenario, seed, submission);
     if (failure !== null) failed.push(seed);
     firstFailure ??= failure;
+    exception ??= failure?.exception ?? null;
   }
   if (firstFailure === null) {
-    return { name, seeds, failed, message: null, where: null, recording: null };
+    return { name, seeds, failed, message: null, where: null, recording: null, exception };
   }
-  report({ begin: name });
+  beginRun(scenario, failed[0]);
   const { message, cause } = firstFailure;
   const recorded = await record(
     scenario,
@@ -100,7 +142,8 @@ async function playSeeds(
   const excerpts = violationExcerpts.length > 0 ? violationExcerpts : stackExcerpts;
   const where = excerpts.length === 0 ? null : `${excerpts[0].file}:${excerpts[0].line}`;
   recorder = null;
-  return { name, seeds, failed, message, where, recording: run && { ...run, where, excerpts } };
+  const recording = run && { ...run, where, excerpts };
+  return { name, seeds, failed, message, where, recording, exception };
 }
 
 function linesOfBrokenRule(run: Recording): Excerpt[] {
@@ -112,7 +155,7 @@ function linesOfBrokenRule(run: Recording): Excerpt[] {
 }
 
 function textOf(thrown: unknown): string {
-  return thrown instanceof Error ? thrown.message : String(thrown);
+  return typeof thrown === "object" ? errorOf(thrown).message : String(thrown);
 }
 
 const submission = {

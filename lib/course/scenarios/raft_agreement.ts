@@ -3,7 +3,7 @@
  * order, with a limited number of messages.
  */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, fail } from "@std/assert";
 import { utf8 } from "../../base/bytes.ts";
 import { TIME_UNIT_MS } from "./fleet.ts";
 import { RaftCluster } from "./raft_cluster.ts";
@@ -104,7 +104,7 @@ async function withinOneTerm(attempt: () => Promise<boolean>): Promise<void> {
   for (let attempts = 0; attempts < 5; attempts += 1) {
     if (await attempt()) return;
   }
-  throw new Error("the term changes too often");
+  fail("the term changes too often");
 }
 
 async function concurrentStarts(world: World): Promise<void> {

@@ -5,6 +5,7 @@
  */
 
 import { assert } from "@std/assert";
+import { inspect } from "node:util";
 import { type Clock, sleep } from "../../base/clock.ts";
 import { Prng } from "../../base/prng.ts";
 import { systemClock } from "../../base/system_clock.ts";
@@ -30,8 +31,9 @@ const CHECK_INTERVAL_MS = 5;
  * Converts a thrown value to an `Error`. A program can throw anything, including null, which must
  * not look like success.
  */
-function errorOf(thrown: unknown): Error {
-  return thrown instanceof Error ? thrown : new Error(`${String(thrown)} was thrown`);
+export function errorOf(thrown: unknown): Error {
+  if (thrown instanceof Error) return thrown;
+  return new Error(`${typeof thrown === "object" ? inspect(thrown) : String(thrown)} was thrown`);
 }
 
 export abstract class World {
@@ -39,6 +41,8 @@ export abstract class World {
   /** Whether measured durations depend only on the servers, and not on the speed of the machine. */
   abstract readonly isExact: boolean;
   readonly random: Prng;
+  /** Receives what a handler of a server throws. */
+  onHandlerError: (thrown: unknown) => void = () => {};
   private readonly closers: (() => void)[] = [];
   private failure: Error | null = null;
 
@@ -72,6 +76,21 @@ export abstract class World {
       run();
     } catch (thrown) {
       this.failure ??= errorOf(thrown);
+    }
+  }
+
+  /**
+   * Calls a handler of a server, and passes on its result or its error. The error is also reported
+   * to `onHandlerError`, because it reaches another part of the implementation, which may hide it.
+   */
+  callHandler<T>(handler: () => T): T {
+    try {
+      const result = handler();
+      if (result instanceof Promise) result.catch(this.onHandlerError);
+      return result;
+    } catch (thrown) {
+      this.onHandlerError(thrown);
+      throw thrown;
     }
   }
 
@@ -173,10 +192,12 @@ export async function play(
   seed: number,
   real: boolean,
   implementation: Implementation = referenceImplementation,
+  onHandlerError: World["onHandlerError"] = () => {},
 ): Promise<number> {
   const world = real
     ? new RealWorld(seed, implementation, null)
     : new VirtualWorld(seed, implementation, false);
+  world.onHandlerError = onHandlerError;
   try {
     return await world.run(scenario.run);
   } catch (thrown) {

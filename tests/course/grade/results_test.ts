@@ -4,7 +4,15 @@ import { assertEquals } from "@std/assert";
 import { csvOf, type GradedSubmission, gradescopeOf } from "../../../lib/course/grade/results.ts";
 
 Deno.test("results are written in formats that spreadsheets and Gradescope can read", () => {
-  const mark = { assignment: "log", seeds: 5, failed: [], message: null, where: null, page: null };
+  const mark = {
+    assignment: "log",
+    seeds: 5,
+    failed: [],
+    message: null,
+    where: null,
+    exception: null,
+    page: null,
+  };
   const graded: GradedSubmission[] = [
     { name: '=Ada "A", L.', marks: [{ ...mark, name: "agreement", passed: true }] },
     {

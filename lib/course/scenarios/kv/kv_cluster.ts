@@ -33,12 +33,12 @@ export class KvCluster extends Fleet {
 
   start(id: number): void {
     this.crash(id);
-    const { clock } = this.world;
-    const { KvServer } = this.world.implementation;
-    const server = new KvServer(clock, this.persister(id), this.snapshotAtBytes);
-    const raft = this.launch(id, (message) => server.apply(message));
+    const { world } = this;
+    const { KvServer } = world.implementation;
+    const server = new KvServer(world.clock, this.persister(id), this.snapshotAtBytes);
+    const raft = this.launch(id, (message) => world.callHandler(() => void server.apply(message)));
     server.serve(raft);
-    this.network.serve(serviceOf(id), (request) => server.handle(request));
+    this.network.serve(serviceOf(id), (request) => world.callHandler(() => server.handle(request)));
   }
 
   override crash(id: number): void {

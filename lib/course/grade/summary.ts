@@ -1,0 +1,43 @@
+/** This module formats the grades of one submission for a terminal. */
+
+import { counted } from "../../base/units.ts";
+import { printable } from "../../base/visible.ts";
+import { exceptionText, type GradedSubmission, passedCount } from "./results.ts";
+
+const MAX_EXCEPTIONS = 3;
+const MAX_FAILURE_CHARACTERS = 500;
+
+/**
+ * Returns a line with the score and the first failure, followed by the submission's exceptions. A
+ * student chooses these texts and a teacher reads them, so control characters are escaped, and only
+ * the first line starts at the margin.
+ */
+export function summaryOf(graded: GradedSubmission): string[] {
+  const { name, marks } = graded;
+  const score = `${name}: ${passedCount(graded)} of ${marks.length} scenarios passed`;
+  const first = marks.find(({ passed }) => !passed);
+  if (first === undefined) return [printable(score)];
+  const failure = `${first.name}: ${first.message}`.slice(0, MAX_FAILURE_CHARACTERS);
+  const location = first.where === null ? "" : ` (${first.where})`;
+  return [`${score}; ${failure}${location}`, ...exceptionLines(graded)]
+    .map((line) => printable(line));
+}
+
+/** Lists each exception once, because one mistake usually fails many scenarios. */
+function exceptionLines({ marks }: GradedSubmission): string[] {
+  const linesByCause = new Map<string, string[]>();
+  for (const { name, exception } of marks) {
+    if (exception === null) continue;
+    const cause = `${exception.name} ${exception.stack[0] ?? exception.message}`;
+    if (linesByCause.has(cause)) continue;
+    const occasion = exception.seed === null
+      ? "while the files were loaded"
+      : `in "${name}" with seed ${exception.seed}`;
+    const trace = exceptionText(exception).split("\n").map((line) => `    ${line}`.trimEnd());
+    linesByCause.set(cause, [`  exception ${occasion}:`, ...trace]);
+  }
+  const lines = [...linesByCause.values()].slice(0, MAX_EXCEPTIONS).flat();
+  const omitted = linesByCause.size - MAX_EXCEPTIONS;
+  if (omitted <= 0) return lines;
+  return [...lines, `  and ${counted(omitted, "other exception")}, which --json shows`];
+}

@@ -1,0 +1,92 @@
+/** These tests check that the grader reports an exception wherever a submission throws it. */
+
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { dirname, join } from "@std/path";
+import { grade } from "../../../lib/course/grade/grading.ts";
+import type { ScenarioGrade } from "../../../lib/course/grade/results.ts";
+import { temporaryDirectory } from "../../surroundings.ts";
+
+const THROW = `throw new RangeError("oops")`;
+const CALL = "peers[(me + 1) % peers.length].call(new Uint8Array(1))";
+
+/** Returns a Raft that never elects a leader. Its constructor is line 2, and its handler line 3. */
+function server(constructor: string, handler = "handle(request) { return request; }"): string {
+  return `export const make = (peers, me, persister, apply, { clock }) => new class {
+    constructor() { ${constructor}; }
+    ${handler}
+    start() { return { index: 0, term: 0, isLeader: false }; }
+    getState() { return { term: 0, isLeader: false }; }
+    kill() {}
+  };`;
+}
+
+/** Grades submissions that are given by the paths of their files, and returns the first marks. */
+async function firstMarks(assignment: string, files: Readonly<Record<string, string>>) {
+  const folder = temporaryDirectory();
+  for (const [path, text] of Object.entries(files)) {
+    Deno.mkdirSync(dirname(join(folder, path)), { recursive: true });
+    Deno.writeTextFileSync(join(folder, path), text);
+  }
+  const out = join(folder, "grades");
+  const options = { seeds: 1, limit: 300_000, total: 900_000, out, pseudonyms: false };
+  const graded = await grade(folder, { ...options, assignment: [assignment] }, async () => {});
+  const marks = Object.fromEntries(graded.map(({ name, marks }) => [name, marks[0]]));
+  return { marks, out };
+}
+
+function rowsOf(marks: Readonly<Record<string, ScenarioGrade>>): Record<string, unknown> {
+  return Object.fromEntries(
+    Object.entries(marks).map(([name, { exception }]) => [
+      name,
+      exception && [`${exception.name}: ${exception.message}`, exception.stack[0], exception.seed],
+    ]),
+  );
+}
+
+Deno.test("an exception of a Raft server is reported with its line, wherever it is thrown", async () => {
+  const callAndIgnore = `clock.after(5, () => ${CALL}.catch(() => null))`;
+  const { marks: { syntax, ...marks }, out } = await firstMarks("leases", {
+    "syntax.ts": "\nexport const make = ( => 1;",
+    "imported/raft.ts": `export { make } from "./parts/server.ts";`,
+    "imported/parts/server.ts": `export function make() {}\n${THROW};`,
+    "constructed.ts": server(THROW),
+    "timer.ts": server(`clock.after(5, () => { ${THROW}; })`),
+    "microtask.ts": server(`queueMicrotask(() => { ${THROW}; })`),
+    "rejection.ts": server(`(async () => { await null; ${THROW}; })()`),
+    "handler.ts": server(`clock.after(5, () => ${CALL})`, `handle() { ${THROW}; }`),
+    "ignored.ts": server(callAndIgnore, `handle() { ${THROW}; }`),
+    "ignoredAsync.ts": server(callAndIgnore, `async handle() { await null; ${THROW}; }`),
+    "object.ts": server("throw { code: 7 }"),
+    "idle.ts": server(""),
+  });
+  const oops = "RangeError: oops";
+  assertEquals(rowsOf(marks), {
+    imported: [oops, "parts/server.ts:2", null],
+    constructed: [oops, "raft.ts:2", 1],
+    timer: [oops, "raft.ts:2", 1],
+    microtask: [oops, "raft.ts:2", 1],
+    rejection: [oops, "raft.ts:2", 1],
+    handler: [oops, "raft.ts:3", 1],
+    ignored: [oops, "raft.ts:3", 1],
+    ignoredAsync: [oops, "raft.ts:3", 1],
+    object: ["Error: { code: 7 } was thrown", undefined, 1],
+    idle: null,
+  });
+  assertMatch(syntax.exception!.message, /^(?![^]*trilog-grade-)[^]*Expression expected/);
+  assertEquals(syntax.exception!.stack, ["raft.ts:2"]);
+  assertEquals(marks.ignored.message, marks.idle.message, "the message is still the consequence");
+  for (const file of ["gradescope/ignored.json", "index.html"]) {
+    assertStringIncludes(Deno.readTextFileSync(join(out, file)), oops);
+  }
+});
+
+Deno.test("an exception of a key-value service is reported with its line", async () => {
+  const { marks } = await firstMarks("key-value", {
+    "apply/kv.ts": `export class KvServer {
+      apply() { ${THROW}; }
+      serve(raft) { this.raft = raft; }
+      async handle(bytes) { this.raft.start(bytes); return new TextEncoder().encode("{}"); }
+    }`,
+  });
+  assertEquals(rowsOf(marks), { apply: ["RangeError: oops", "kv.ts:2", 1] });
+});
