@@ -1,7 +1,7 @@
 /**
  * This file is the skeleton of your Raft implementation. Fill it in, then run the first scenarios
- * with `trilog grade . --assignment election`. All assignments are described in trilog's
- * docs/course/README.md.
+ * with `trilog grade . --assignment election`. The grader ignores types, so also run `deno check`.
+ * All assignments are described in trilog's docs/course/README.md.
  *
  * Get time only from `options.clock` and randomness only from `options.random`. A simulated minute
  * then takes milliseconds, and a seed that fails once fails every time.
@@ -42,7 +42,10 @@ class Server {
     /** Call this function exactly once for every committed command, in order. */
     protected readonly apply: (message: ApplyMessage) => void,
     protected readonly options: ServerOptions,
-  ) {}
+  ) {
+    // Read the persisted state and start the election timer here. The initialiser of a field runs
+    // too early for that, because the parameters above are not yet assigned.
+  }
 
   /** Proposes a command from the service. Returns immediately, without waiting for the commit. */
   start(_command: Uint8Array): StartResult {

@@ -1,6 +1,6 @@
 /**
- * This file declares the types that your Raft implementation receives and returns. They are
- * explained in trilog's `lib/consensus/embedded`.
+ * This file declares the types that your Raft implementation receives and returns. Import
+ * them with `import type`, because this file contains no code.
  */
 
 /** A scheduled callback. Calling `cancel` after it has run does nothing. */
@@ -28,7 +28,8 @@ export interface Random {
 export interface Peer {
   /**
    * Sends a request to the other server's `handle` method. Resolves with its response, or with null
-   * if none arrives. It never rejects, and it may deliver requests out of order or more than once.
+   * if none arrives, which can take seconds. It may deliver requests out of order or more than
+   * once. It rejects only if the other server's `handle` throws.
    */
   call(request: Uint8Array): Promise<Uint8Array | null>;
 }
@@ -65,23 +66,16 @@ export interface ServerState {
   readonly isLeader: boolean;
 }
 
+/** What every scenario gives your server. Choose the election timeout and heartbeats yourself. */
 export interface ServerOptions {
-  readonly clock?: Clock;
+  readonly clock: Clock;
   /** The source of randomness for election timeouts. */
-  readonly random?: Random;
+  readonly random: Random;
   /**
-   * A follower starts an election after one to two times this interval without a message from the
-   * leader.
+   * How long a leader may answer reads locally, counted from when it sent a request that a majority
+   * has responded to. It is 0, which disables leases, in all assignments except that on leases.
    */
-  readonly electionTimeoutMs?: number;
-  readonly heartbeatMs?: number;
-  /**
-   * How long a leader may answer reads locally after a majority has responded to it. The default,
-   * 0, disables leases.
-   */
-  readonly leaseMs?: number;
-  /** The maximum relative difference between the clock rates of two servers. */
-  readonly clockErrorRatio?: number;
+  readonly leaseMs: number;
 }
 
 /** The durable storage of one server. Each call returns only when its effect is durable. */

@@ -20,12 +20,13 @@ export type Server =
   & Pick<RaftServer, "start" | "getState" | "snapshot" | "handle" | "kill">
   & Partial<Pick<RaftServer, "mayRead">>;
 
+/** Starts a server. `docs/course/trilog.d.ts` promises students exactly these options. */
 export type Make = (
   peers: readonly Peer[],
   me: number,
   persister: Persister,
   apply: (message: ApplyMessage) => void,
-  options: ServerOptions,
+  options: Required<Pick<ServerOptions, "clock" | "random" | "leaseMs">>,
 ) => Server;
 
 /**

@@ -123,9 +123,14 @@ Deno.test("a submission with an infinite loop is killed and graded", async () =>
   }
 });
 
-Deno.test("the starter files type-check in any folder, and existing files are not overwritten", async () => {
+Deno.test("the starter files type-check in any folder when every option is used, and existing files are not overwritten", async () => {
   const folder = temporaryDirectory();
   assertEquals(await handOut(folder), ["raft.ts", "kv.ts", "trilog.d.ts"]);
+  await Deno.writeTextFile(
+    join(folder, "raft.ts"),
+    `export const use = (options: ServerOptions): Required<ServerOptions> => options;\n`,
+    { append: true },
+  );
   const args = ["check", "--quiet", "--no-config", "raft.ts", "kv.ts"];
   const { success } = await new Deno.Command(Deno.execPath(), { args, cwd: folder }).output();
   assert(success);
