@@ -1,19 +1,13 @@
 /** This module lists the pages that do not follow the notation of README.md in this folder. */
 
 export const PENDING: readonly string[] = [
-  "docs/chaos.md",
-
   "docs/client-library.md",
-
-  "docs/course/README.md",
 
   "docs/dashboard.md",
 
   "docs/http-api.md",
 
   "docs/kafka.md",
-
-  "docs/lab.md",
 
   "docs/moving-from-kafka.md",
 
