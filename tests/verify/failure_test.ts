@@ -121,7 +121,7 @@ Deno.test("a failure that only the simulator can observe is also shown in three 
 Deno.test("the starter code, whose methods only throw, produces a run that can be shown", async () => {
   const scenario = scenarios.find((one) => one.name === "many elections")!;
   const recording =
-    (await record(scenario, 1, { ...referenceImplementation, make: handOut }))!;
+    (await record(scenario, 1, { ...referenceImplementation, make: handOut as Make }))!;
   assertEquals(failureOf(recording).sentence, "getState is not written yet");
   assertEquals(recordedNodes(recording, recording.endMs, 9).length, 7);
 });

@@ -1,6 +1,6 @@
 /** These tests check what `trilog grade` prints about one submission. */
 
-import { assertEquals, assertNotMatch } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { printableJson } from "../../../lib/base/visible.ts";
 import type { ScenarioGrade } from "../../../lib/course/grade/results.ts";
 import { summaryOf } from "../../../lib/course/grade/summary.ts";
@@ -41,7 +41,7 @@ Deno.test("a submission's text cannot control the terminal or look like another 
   const marks = [{ ...failed("a", text, [text]), message: text, where: text }];
   const graded = { name: text, marks };
   const [lines, json] = [summaryOf(graded), printableJson(graded)];
-  for (const line of [...lines, json]) assertNotMatch(line, /\p{C}/u);
+  for (const line of [...lines, json]) assertEquals(line.match(/\p{C}/u), null);
   assertEquals(lines.slice(1).filter((line) => !line.startsWith("  ")), []);
   assertEquals(JSON.parse(json), graded);
 });
