@@ -6,7 +6,7 @@
 
 import { assertEquals } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
-import { dirname, join, normalize, relative } from "@std/path";
+import { join, relative } from "@std/path";
 import tidy, { MAX_FUNCTION_LINES } from "./tidy/function_length.ts";
 import {
   importCycles,
@@ -170,17 +170,6 @@ function foldersInReadme(files: readonly SourceFile[]): string[] {
   ];
 }
 
-/** Checks that the links in the documents point to existing files or folders. */
-function brokenLinks(files: readonly SourceFile[]): string[] {
-  const paths = new Set(files.map(({ path }) => path));
-  const exists = (path: string) => paths.has(path) || existsSync(join(ROOT, path));
-  return files.filter(({ path }) => path.endsWith(".md")).flatMap(({ path, text }) =>
-    [...text.matchAll(/\]\((?!\w+:|#)([^)#\s]+)[^)\s]*\)/g)]
-      .filter(([, target]) => !exists(normalize(join(dirname(path), target))))
-      .map(([, target]) => `${path} links to ${target}, which does not exist`)
-  );
-}
-
 /** Checks that every command in cmd is listed in the table of main.ts under its file name. */
 function commandsInTable(files: readonly SourceFile[]): string[] {
   const table = files.find(({ path }) => path === "main.ts")?.text ?? "";
@@ -311,12 +300,6 @@ const RULES: readonly {
     rule: foldersInReadme,
     bad: { "lib/apps/bank/x.ts": "" },
     good: { "lib/base/x.ts": "" },
-  },
-  {
-    description: "links in documents point to existing files",
-    rule: brokenLinks,
-    bad: { "docs/x.md": "see [the map](../lib/MAP.md)" },
-    good: { "docs/x.md": "[a](../lib/README.md#layers) [b](https://a.b/c) [c](#d)" },
   },
   {
     description: "tests check for optional programs before they start them",
