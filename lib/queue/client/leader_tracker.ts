@@ -20,9 +20,10 @@ export type RetryDecision =
 
 /**
  * The number and maximum length of the first retry delays. They are short because an election takes
- * only tens of milliseconds, or twice that after a split vote.
+ * only tens of milliseconds, or twice that after a split vote. The first `shortestRetries` delays do
+ * not grow, because the delay during which an election ends is added to the failover time.
  */
-const ELECTION = { retries: 12, longestMs: 40 };
+const ELECTION = { retries: 18, shortestRetries: 7, longestMs: 40 };
 
 /**
  * The number of consecutive leader hints that are followed without delay. More hints mean that the
@@ -113,6 +114,7 @@ export class LeaderTracker {
     if (SAME_SERVER_CODES.has(code) || this.electionRetries === ELECTION.retries) {
       return this.backoff.next();
     }
+    if (this.electionRetries < ELECTION.shortestRetries) this.electionBackoff.reset();
     this.electionRetries += 1;
     return this.electionBackoff.next();
   }

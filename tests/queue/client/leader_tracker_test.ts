@@ -76,7 +76,8 @@ Deno.test("delays double up to the maximum and reset after a success", () => {
 
 Deno.test("delays stay short while a new leader may appear at any moment, and grow later", () => {
   const leader = tracker();
-  assertDelays(leader, "unavailable", [10, 20, ...Array(10).fill(40), 10, 20, 40, 80, 80]);
+  assertDelays(leader, "unavailable", [...Array(7).fill(10), 20, ...Array(10).fill(40)]);
+  assertDelays(leader, "unavailable", [10, 20, 40, 80, 80]);
 });
 
 Deno.test("an overloaded server is retried after a delay, without new metadata", () => {
