@@ -58,6 +58,7 @@ export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
       clusterId: () => directory.cluster,
       topicOf: (raftGroupId) => broker.topicOf(raftGroupId),
       assignments: broker.assignments,
+      metrics: broker.metrics,
       served: (topic, partition) => broker.servedReplica(topic, partition),
       upgradeFromLevel1: (partition) => broker.leaveFirstLevel(partition),
       hasConnection: (replicaId) => peers.hasConnection(replicaId),

@@ -123,7 +123,7 @@ export class Broker {
   private readonly reports: ReplicaReports;
   private readonly managerLink: ManagerLink;
   private readonly fetching: FetchService;
-  private readonly metrics: BrokerMetrics;
+  readonly metrics: BrokerMetrics;
   private readonly retention: Retention;
   private readonly finishedMessages: FinishedMessages;
   private readonly offsetCleaner: OffsetCleaner;
@@ -345,15 +345,15 @@ export class Broker {
   /** Registers the handlers that produce, fetch and trace messages. */
   private serveMessages(): void {
     this.handle(produceMethod, "produce", (partition, request, call) => {
-      return this.metrics.recordProduce(request, produce(partition, request, call));
+      return this.metrics.recordProduce(request.batch, produce(partition, request, call));
     });
     this.handle(traceMethod, "consume", async ({ trace }, { offset, producerId }) => {
       return await trace.describe(offset, producerId);
     });
     this.handle(fetchMethod, "consume", async (partition, request, call) => {
-      const response = await this.metrics.recordFetch(
-        fetchForClient(call, this.fetching, partition, request, responsePathOf(call, this.clock)),
-      );
+      const path = responsePathOf(call, this.clock);
+      const response = await fetchForClient(call, this.fetching, partition, request, path);
+      this.metrics.recordFetch(response.batches);
       recordFetch(partition.trace, request, response, call);
       return response;
     });

@@ -8,14 +8,7 @@ import type { Clock } from "../../base/clock.ts";
 import { metric, MetricCollector } from "../../base/metric_catalog.ts";
 import { Histogram, type MetricFamily } from "../../base/metrics.ts";
 import { field, readBatchHeader } from "../batch/batch_header.ts";
-import {
-  beyondEnd,
-  type FetchResponse,
-  lossesAhead,
-  type produceMethod,
-  type ProduceResponse,
-  type RequestOf,
-} from "../protocol/mod.ts";
+import { beyondEnd, lossesAhead, type ProduceResponse } from "../protocol/mod.ts";
 import type { DequeueResponse } from "../registrations/broker_methods.ts";
 import type { OffsetMetrics } from "./committed_offsets.ts";
 import type { ServedPartition } from "./served_partition.ts";
@@ -45,28 +38,35 @@ export class BrokerMetrics {
     this.messageAges = new MessageAges(clock);
   }
 
-  /** Waits for the result of a produce request and records its metrics. */
-  async recordProduce(
-    { batch }: RequestOf<typeof produceMethod>,
-    response: Promise<ProduceResponse>,
-  ): Promise<ProduceResponse> {
-    const startMs = this.clock.monotonicMs();
-    const batchInFlight = { sinceMs: startMs };
+  /**
+   * Records the metrics of a batch when it is committed or refused. `response` is returned as it is,
+   * so that its caller does not wait any longer.
+   */
+  recordProduce<Response extends Pick<ProduceResponse, "duplicate">>(
+    batch: Uint8Array,
+    response: Promise<Response>,
+  ): Promise<Response> {
+    const batchInFlight = { sinceMs: this.clock.monotonicMs() };
     this.inFlight.add(batchInFlight);
-    const stored = await response.catch(() => null);
-    const latencyMs = this.clock.monotonicMs() - startMs;
+    response.then(({ duplicate }) => {
+      this.commitTimes.observeMs(this.finish(batchInFlight));
+      this.produced.batches += 1;
+      this.produced.messages += int32At(batch, field.count);
+      this.produced.bytes += batch.length;
+      this.produced.duplicates += Number(duplicate);
+    }, () => {
+      this.finish(batchInFlight);
+      this.produced.refused += 1;
+    });
+    return response;
+  }
+
+  /** Records that a batch is no longer in flight, and returns its latency. */
+  private finish(batchInFlight: { readonly sinceMs: number }): number {
+    const latencyMs = this.clock.monotonicMs() - batchInFlight.sinceMs;
     this.inFlight.delete(batchInFlight);
     this.slowestMs = Math.max(this.slowestMs ?? 0, latencyMs);
-    if (stored === null) {
-      this.produced.refused += 1;
-      return response;
-    }
-    this.commitTimes.observeMs(latencyMs);
-    this.produced.batches += 1;
-    this.produced.messages += int32At(batch, field.count);
-    this.produced.bytes += batch.length;
-    this.produced.duplicates += Number(stored.duplicate);
-    return stored;
+    return latencyMs;
   }
 
   /**
@@ -82,12 +82,11 @@ export class BrokerMetrics {
     return Math.round(Math.max(slowestMs ?? 0, waitingMs));
   }
 
-  async recordFetch(response: Promise<FetchResponse>): Promise<FetchResponse> {
-    const { batches } = await response;
+  /** Records an answered fetch request, with the batches of all its partitions. */
+  recordFetch(batches: readonly Uint8Array[]): void {
     this.fetched.requests += 1;
     this.fetched.batches += batches.length;
     for (const batch of batches) this.fetched.bytes += batch.length;
-    return response;
   }
 
   async recordDequeue(response: Promise<DequeueResponse>): Promise<DequeueResponse> {

@@ -94,6 +94,7 @@ export function fetchHandler(host: KafkaHost, unreadResponses: UnreadResponses):
     }
     const fetchLimits = { minBytes, maxBytes, maxWaitMs, signal: () => signal, path };
     await fetchService.readUntilEnough(readers, fetchLimits);
+    host.metrics?.recordFetch(readers.flatMap(({ batches }) => batches));
     return { responses: topics.map((topic) => topicResponse(host, topic, context)) };
   };
 }

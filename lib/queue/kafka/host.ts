@@ -5,6 +5,7 @@ import type { Logger } from "../../base/logger.ts";
 import type { Random } from "../../base/prng.ts";
 import type { ServerAddresses } from "../../consensus/net/client_origin.ts";
 import type { Principal } from "../../consensus/net/credentials.ts";
+import type { BrokerMetrics } from "../broker/broker_metrics.ts";
 import type { LatestAssignments } from "../broker/latest_assignments.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import type { Client } from "../client/client.ts";
@@ -72,6 +73,8 @@ export interface KafkaHost {
   topicOf(raftGroupId: string): string | undefined;
   /** The replicas that the managers have assigned to this broker. */
   readonly assignments?: Pick<LatestAssignments, "version" | "replicaOf">;
+  /** The broker's traffic metrics, which count Kafka's clients together with trilog's own. */
+  readonly metrics?: Pick<BrokerMetrics, "recordProduce" | "recordFetch">;
   /** Returns the local replica of a partition, or undefined if this broker has none. */
   served(topic: string, partition: number): ServedReplica | undefined;
   /**

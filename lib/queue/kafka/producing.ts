@@ -138,6 +138,7 @@ async function append(
     // A client that expects no response may disconnect immediately. Its batches are still stored.
     const signal = acks === 0 ? null : context.peer.signal;
     const stored = batches.produce(context.peer, partition, batch, signal, ticket, rule);
+    host.metrics?.recordProduce(batch, stored);
     partition.trace.recordSender(producerOf(batch), context.clientId ?? "", context.peer.host);
     const { baseOffset, duplicate } = await stored;
     const isStampedRetry = duplicate && baseOffset !== null && logAppendTimeMs !== NO_TIMESTAMP;

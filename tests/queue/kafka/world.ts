@@ -92,6 +92,7 @@ export class KafkaWorld {
       clock: this.brokers.clock,
       managers: { request: (method, request) => this.response(method, request) },
       clusterId: () => CLUSTER,
+      metrics: broker.metrics,
       topicOf: (raftGroupId) => broker.topicOf(raftGroupId),
       served: (topic, partition) => broker.servedReplica(topic, partition),
       hasConnection: (replicaId) =>
