@@ -91,13 +91,13 @@ var topicDifferences = []Accepted{{
 var settingDifferences = []Accepted{{
 	API: "CreateTopics, DescribeConfigs", Field: "Topics.Configs.Value, Resources.Configs.Value, Resources.Configs.ConfigSynonyms.Value",
 	When:   "The defaults or effective values of retention, sizes, timestamps and durability differ.",
-	Reason: "trilog reports the value that [takes effect](#settings).",
+	Reason: "trilog reports the value that [takes effect](kafka/settings.md).",
 	Applies: ofSettings("retention.ms", "flush.ms", "flush.messages", "log.flush.interval.messages", "unclean.leader.election.enable",
 		"segment.bytes", "log.segment.bytes", "max.message.bytes", "message.max.bytes", "max.decompressed.message.bytes",
 		"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms"),
 }, {
 	API: "CreateTopics", Field: "Topics.Configs.Value",
-	When: "One server reports `min.insync.replicas` as 1 for a topic that sets it to 2.", Reason: "trilog reports the value that [takes effect](#settings).",
+	When: "One server reports `min.insync.replicas` as 1 for a topic that sets it to 2.", Reason: "trilog reports the value that [takes effect](kafka/settings.md).",
 	Applies: func(d Difference) bool { return settingOf(d) == "min.insync.replicas" && d.Is(2, 1) },
 }, {
 	API: "CreateTopics", Field: "Topics.Configs.Value",
