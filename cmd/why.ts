@@ -16,8 +16,10 @@ export const command = defineCommand({
     "The times shown for an old message are less precise than those for a recent one.",
     "A reader may have fetched a message that it never processed.",
   ].join("\n"),
-  examples: ["trilog why orders/0@9998", "trilog why orders/0@9998 --json"],
-  positionals: { message: { help: "the message, as TOPIC/PARTITION@OFFSET" } },
+  examples: ["trilog why orders/0/9998", "trilog why orders/0/9998 --json"],
+  positionals: {
+    message: { help: "the message, as TOPIC/PARTITION/OFFSET or TOPIC/PARTITION@OFFSET" },
+  },
   flags: queueFlags,
   run: why,
 });

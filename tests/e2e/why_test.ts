@@ -8,11 +8,13 @@ processes.test("why shows who sent a message, when each replica stored it, and h
   const cluster = await QueueCluster.withTopic(harness, 1);
   const sentMs = Date.now();
   await cluster.runOk(["produce", "t", "--key-separator", ":"], "a:one\nb:two\nc:three\n");
+  const explainOffset = (offset: number) => cluster.json("why", `t/0@${offset}`);
+  // The command fetches the message itself, which must not count as a reader.
+  assertEquals((await explainOffset(1)).readers, []);
   await cluster.runOk(["consume", "t", "--group", "readers", "--max", "2"]);
   // The first job fails and is dead-lettered.
   const words = ["--group", "workers", "--retries", "0", "--bootstrap", cluster.bootstrap];
   const work = harness.start("work", "t", ...words, "--", "false");
-  const explainOffset = (offset: number) => cluster.json("why", `t/0@${offset}`);
   const history = await eventually("the job to be dead", async () => {
     const history = await explainOffset(1);
     const dead = history.groups.find(({ state }: { state: string }) => state === "dead");
@@ -36,7 +38,7 @@ processes.test("why shows who sent a message, when each replica stored it, and h
     await cluster.runOk(["consume", "t", "--max", "1"]);
     return (await explainOffset(0)).readers.length > history.readers.length;
   });
-  const last = await cluster.runOk(["why", "t/0@2"]);
+  const last = await cluster.runOk(["why", "t/0/2"]);
   assertMatch(last, /readers +not yet: its committed offset is 2/);
 
   const beyond = await cluster.run(["why", "t/0@3"]);

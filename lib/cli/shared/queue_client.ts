@@ -25,8 +25,10 @@ export function clockOf({ runtime }: ClientFlags): Clock {
   return runtime?.clock ?? systemClock;
 }
 
-/** The options for waiting for a cluster that is not available yet. */
+/** The options for connecting to a cluster, which may not be available yet. */
 export interface ConnectOptions {
+  /** The name under which the servers record the client. The default is `trilog`. */
+  readonly name?: string;
   /** The maximum time to wait for the first response. The default is 5 s. */
   readonly connectMs?: number;
   /** The terminal on which to report the wait, or null to report nothing. */
@@ -42,10 +44,10 @@ export interface ConnectOptions {
 export async function withClient<T>(
   flags: ClientFlags,
   run: (client: Client) => Promise<T>,
-  { connectMs, terminal = null, signal }: ConnectOptions = {},
+  { name = "trilog", connectMs, terminal = null, signal }: ConnectOptions = {},
 ): Promise<T> {
   const { bootstrap, runtime } = flags;
-  const options = { bootstrap, ...clientAccess(flags), name: "trilog", ...runtime };
+  const options = { bootstrap, ...clientAccess(flags), name, ...runtime };
   const noticeTimer = terminal && clockOf(flags).after(NOTICE_MS, () => {
     printError(terminal, `waiting for the managers at ${listed(flags.bootstrap)}`);
   });

@@ -27,6 +27,9 @@ import {
 /** The timeout for each broker, so that a failed broker does not delay the whole trace. */
 const BROKER_TIMEOUT_MS = 2_000;
 
+/** The name of the client that collects a trace. It fetches the message, but is not its reader. */
+export const TRACING_CLIENT = "trilog-why";
+
 export interface MessageLocation {
   readonly topic: string;
   readonly partition: number;
@@ -102,6 +105,7 @@ export async function traceMessage(
       return { broker, leads, committed, silent };
     }),
     readers: brokerTraces.flatMap(({ receivers }) => receivers)
+      .filter((receiver) => receiver.client !== TRACING_CLIENT)
       .sort((left, right) => left.fromMs - right.fromMs),
     groups: groups.flat(),
   };

@@ -10,7 +10,7 @@ import type { QueueFlags } from "../../terminal/common_flags.ts";
 import { tableLines } from "../../terminal/table.ts";
 import { printLines } from "../../terminal/terminal.ts";
 import { withClient } from "../shared/queue_client.ts";
-import { type MessageLocation, traceMessage } from "./trace.ts";
+import { type MessageLocation, traceMessage, TRACING_CLIENT } from "./trace.ts";
 import { traceRows } from "./trace_format.ts";
 
 export function why(
@@ -25,12 +25,12 @@ export function why(
       await terminal.print(JSON.stringify({ ...otherFields, message }));
     } else await printLines(terminal, tableLines(["", "", ""], traceRows(trace)).slice(1));
     return 0;
-  });
+  }, { name: TRACING_CLIENT });
 }
 
 function parseLocation(text: string): MessageLocation {
-  const [, topic, partition, offset] = /^(.+)\/(\d{1,9})@(\d{1,15})$/.exec(text) ?? [];
+  const [, topic, partition, offset] = /^(.+)\/(\d{1,9})[/@](\d{1,15})$/.exec(text) ?? [];
   if (topic !== undefined) return { topic, partition: Number(partition), offset: Number(offset) };
-  const reason = "expected TOPIC/PARTITION@OFFSET, such as orders/0@9998";
+  const reason = "expected TOPIC/PARTITION/OFFSET, such as orders/0/9998";
   throw new TrilogError("invalid_argument", `Cannot trace ${text}: ${reason}`);
 }
