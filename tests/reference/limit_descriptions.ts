@@ -401,7 +401,11 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     ["Name of a queue", `${count(MAX_NAME_CHARACTERS)} characters`, "The queue is refused."],
     ["Entries of a batch", count(MAX_SQS_BATCH), "The whole batch is refused."],
     ["Attributes of a message", count(MAX_ATTRIBUTES), "The message is refused."],
-    ["Delay of a message", time(sqs.MAX_DELAY_SECONDS * 1_000), "The value is refused."],
+    [
+      "Default delay of a queue",
+      time(sqs.MAX_DELAY_SECONDS * 1_000),
+      "The value is refused. A single message may have any delay below the retention period.",
+    ],
     ["Visibility timeout", time(sqs.MAX_VISIBILITY_SECONDS * 1_000), "The value is refused."],
     ["Wait of a long poll", time(sqs.MAX_WAIT_SECONDS * 1_000), "The value is refused."],
     ["Tags of a queue", count(MAX_TAGS), "The request is refused."],
