@@ -22,7 +22,6 @@ const PAGE_TIMEOUT_MS = 300_000;
 /** The optional programs that pages use, each with the arguments that test it. */
 const OPTIONAL_PROGRAMS = {
   aws: ["--version"],
-  aws: ["--version"],
   curl: ["--version"],
   jq: ["--version"],
   kcat: ["-V"],
