@@ -10,6 +10,8 @@ import { KEY_OVERHEAD_BYTES } from "../../lib/apps/kv/store.ts";
 import { REQUEST_WINDOW } from "../../lib/apps/replicated_app/request_memory.ts";
 import { limits } from "../../lib/base/limits.ts";
 import { groupedNumber as count } from "../../lib/base/units.ts";
+import { PAGE_BYTES } from "../../lib/consensus/storage/journal_batch.ts";
+import * as buffers from "../../lib/consensus/storage/write_buffers.ts";
 import { MAX_ID_BYTES } from "../../lib/queue/client/job_message.ts";
 import { MAX_CONCURRENCY } from "../../lib/queue/client/job_processor.ts";
 import { MIN_LOCK_TTL_MS } from "../../lib/queue/client/lock_options.ts";
@@ -460,6 +462,13 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "Journal of a broker (`--journal-bytes`)",
       `${size(limits.journalBytes)}, and at most an eighth of the free space`,
       "The broker syncs the logs of its partitions and reuses the journal's space.",
+    ],
+    [
+      "Write buffers of a broker",
+      `${count(buffers.MAX_BUFFERS)} of ${size(buffers.MAX_BUFFER_BYTES)} each; up to ` +
+      `${size(buffers.MAX_BUFFERS * (buffers.MAX_BUFFER_BYTES + PAGE_BYTES))} of disk, and at ` +
+      `most 1/${1 / buffers.SHARE_OF_DISK} of the free space, is reserved for them`,
+      "Further partitions write each batch to their logs at once.",
     ],
     [
       "History that the dashboard shows",

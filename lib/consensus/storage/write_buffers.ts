@@ -22,14 +22,14 @@ import { PAGE_BYTES } from "./journal_batch.ts";
 import { JOURNAL_DIRECTORY, JOURNAL_RESERVE_FILE } from "./layout.ts";
 import { filler } from "./reserve.ts";
 
-const MAX_BUFFER_BYTES = 32 * 1024;
+export const MAX_BUFFER_BYTES = 32 * 1024;
 /** The limit on the buffers of one process, which thus take at most 8 MiB of memory. */
-const MAX_BUFFERS = 256;
+export const MAX_BUFFERS = 256;
 /** A small journal gets smaller and fewer buffers, in these proportions to its size. */
 const BUFFER_SHARE_OF_JOURNAL = 1 / 64;
 const POOL_SHARE_OF_JOURNAL = 1 / 16;
 /** The largest fraction of the free disk space that the reserve file may take. */
-const SHARE_OF_DISK = 1 / 128;
+export const SHARE_OF_DISK = 1 / 128;
 /** The number of requests for a buffer after which a refused slot is tried again. */
 const REQUESTS_BETWEEN_ATTEMPTS = 256;
 /**
