@@ -8,7 +8,6 @@ import { existsSync, walkSync } from "@std/fs";
 import { basename, dirname, join, relative } from "@std/path";
 import { patternOfOutput } from "./clients/docs/expected_output.ts";
 import { allPages, isExempt, partsOf, proseOf, readPage, ROOT } from "./clients/docs/page.ts";
-import { PENDING } from "./clients/docs/pending.ts";
 import { PROGRAMS } from "./clients/docs/script.ts";
 
 const SHELL = ["sh", "console"];
@@ -58,8 +57,7 @@ function linksOf(page: string): { readonly path: string; readonly anchor?: strin
 }
 
 Deno.test("every code block of the manual is run by a test, or says why it is not", () => {
-  const pages = allPages().filter((page) => !PENDING.includes(page));
-  assertEquals(pages.flatMap((page) => untestedBlocksOf(page, readPage(page))), []);
+  assertEquals(allPages().flatMap((page) => untestedBlocksOf(page, readPage(page))), []);
 });
 
 Deno.test("a code block that no test would run is reported", () => {

@@ -1,11 +1,10 @@
 /** These tests run every command and program of the manual, page by page. */
 
 import { allPages, readPage } from "./page.ts";
-import { PENDING } from "./pending.ts";
 import { canRun, runScript } from "./run.ts";
 import { scriptOf } from "./script.ts";
 
-for (const page of allPages().filter((page) => !PENDING.includes(page))) {
+for (const page of allPages()) {
   const script = scriptOf(readPage(page));
   if (script === "") continue;
   Deno.test(`${page} works as it is written`, { ignore: !canRun(script) }, async () => {
