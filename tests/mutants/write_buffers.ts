@@ -79,6 +79,14 @@ export const writeBufferMutants: readonly Mutant[] = [
     killers: [BUFFERS],
   },
   {
+    name: "write-buffer-prevents-closing-a-replica",
+    file: "lib/consensus/multiraft/replica.ts",
+    find: "tryWrite(() => this.store.close());",
+    put: "this.store.close();",
+    breaks: "Deleting or quarantining a replica stops halfway on a full disk.",
+    killers: [BUFFERS],
+  },
+  {
     name: "journal-switches-to-a-growing-file",
     file: "lib/consensus/storage/journal_ring.ts",
     find: "this.isGrowing || !this.isIdleFileFree",

@@ -480,7 +480,8 @@ export class Replica {
     this.checkpoints.close();
     this.ageRolls.close();
     this.pending.rejectAll(this.closedError());
-    this.store.close();
+    // A full disk may refuse the last sync, whose writes were never acknowledged.
+    tryWrite(() => this.store.close());
   }
 
   private refusal(): TrilogError | null {

@@ -203,7 +203,10 @@ export interface LogStore {
    * is busy.
    */
   mark(): void;
-  /** Syncs the log and its sync mark, and closes it. The store must not be used afterwards. */
+  /**
+   * Syncs the log and its sync mark, and closes it. The store must not be used afterwards. If the
+   * sync must wait for space, this throws `disk_full`, and the store is closed nevertheless.
+   */
   close(): void;
 }
 

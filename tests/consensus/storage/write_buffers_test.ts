@@ -2,6 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
+import { raftOptions } from "../../../lib/consensus/multiraft/raft_options.ts";
 import { NoDescriptorError, tryWrite } from "../../../lib/consensus/storage/disk.ts";
 import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
 import { withJournal } from "../../../lib/consensus/storage/journal_view.ts";
@@ -10,6 +11,7 @@ import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import { BufferedFile, WriteBufferPool } from "../../../lib/consensus/storage/write_buffers.ts";
 import { throwsWith } from "../../refusals.ts";
 import { VirtualClock } from "../../virtual_time.ts";
+import { Register, TestCluster, TIMING } from "../multiraft/cluster.ts";
 import { allEntries, command, commands, storeSnapshot, trim } from "./fixtures.ts";
 import { before, onOpened } from "./hooks.ts";
 import { JournalDisk } from "./journal_disk.ts";
@@ -176,6 +178,24 @@ Deno.test("a log that is closed before its buffer can be written is not opened w
   await appendTo([again], ENTRY_BYTES);
   assertSurvives(disk, 11);
   assertEquals(disk.open(JOURNAL_RESERVE_FILE, "read").size(), 8192, "no space was given up");
+});
+
+Deno.test("a replica can be closed while its sync waits for disk space", async () => {
+  const { disk, clock, journaled, logs, log } = await buffering(2);
+  const [{ host }] = new TestCluster(1, []).nodes;
+  const raft = raftOptions(TIMING);
+  host.open({ group: "g", machine: new Register(), store: log, raft, compaction: "previous" });
+  const freeSpace = keepFull(disk);
+  while (logs[1].lastIndex() < 20) await appendTo([logs[1]], ENTRY_BYTES);
+  while (log.lastIndex() < 21) await appendTo([log], ENTRY_BYTES);
+  const synced = appendTo([log], ENTRY_BYTES);
+  await clock.run(1_000);
+  host.close("g");
+  assertSurvives(disk, 21);
+  freeSpace();
+  await clock.settle(synced);
+  await clock.run(1_000);
+  assertHolds(openAt(journaled, 1), 22);
 });
 
 Deno.test("the journal keeps entries whose buffer cannot be written, however much others write", async () => {
