@@ -110,6 +110,7 @@ Deno.test("without an answer the outcome of a change is unknown, and a read is u
   const work = world.managers.request(deleteTopicMethod, change, 1_000);
   const changed = assertRejects(() => work, TrilogError);
   const read = await assertRejects(() => world.metadata(1_000), TrilogError);
+  await world.clock.runTo(2_000);
   assertEquals([read.code, (await changed).code], ["unavailable", "outcome_unknown"]);
 });
 

@@ -93,6 +93,8 @@ for (const seed of [1, 2, 3]) {
     const COUNT = 40;
     /** For each group, the number of messages whose deletion has been requested or confirmed. */
     const requested = new Map<string, number>();
+    /** For each message, whether each of the deletions that were requested succeeds. */
+    const deletions = new Map<string, Promise<boolean>[]>();
     const deleted = new Set<string>();
     const consume = async () => {
       const options = { maxMessages: 1 + upTo(10), visibilityMs: 20 + upTo(300), waitMs: 500 };
@@ -108,8 +110,12 @@ for (const seed of [1, 2, 3]) {
         if (upTo(8) === 0) await sqs.changeVisibility([{ receipt, visibilityMs: upTo(2) * 200 }]);
         else if (upTo(8) > 0) {
           requested.set(group, Math.max(number + 1, requested.get(group) ?? 0));
-          if ((await sqs.delete([receipt]))[0] !== "done") continue;
-          assert(number === 0 || deleted.has(group + (number - 1)), `${body} overtook`);
+          // The response to the deletion of the previous message may be delayed by a failover.
+          const earlier = [...deletions.get(group + (number - 1)) ?? []];
+          const deletion = sqs.delete([receipt]).then(([outcome]) => outcome === "done");
+          deletions.set(body, [...deletions.get(body) ?? [], deletion]);
+          if (!await deletion) continue;
+          assert(number === 0 || (await Promise.all(earlier)).includes(true), `${body} overtook`);
           deleted.add(body);
           stopped.delete(group);
         }
