@@ -43,10 +43,14 @@ onLinux.test("a command gets its token and its input, and the exit status says w
 
 onLinux.test("signals reach the command, and its children end with it", async (harness) => {
   const { lock } = await startStore(harness);
-  const script = "trap 'exit 9' TERM; sleep 600 & echo $$ $!; wait";
+  const script =
+    "trap 'exit 9' TERM; trap 'echo forwarded' WINCH; sleep 600 & echo $$ $!; wait; wait";
   for (const [signal, status] of [["SIGTERM", 9], ["SIGKILL", 137]] as const) {
     const holder = harness.start(...lock("a --wait 0", script));
     const pids = (await holder.line("stdout", /^\d+ \d+$/)).text.split(" ");
+    // The watchdog learns of the command just after its start, and before any signal is forwarded.
+    holder.signal("SIGWINCH");
+    await holder.line("stdout", /^forwarded$/);
     assert(pids.every(isAlive));
     holder.signal(signal);
     assertEquals(await holder.status(), status);
