@@ -98,6 +98,8 @@ export class Reconciler {
   private running = false;
   /** Whether new replicas are being started. */
   private isStarting = false;
+  /** Whether a full disk has kept the last run from completing its plan. */
+  private foundDiskFull = false;
   private reconciledMs = -Infinity;
   /** The time of the next full reconciliation. */
   private fullPlanDueMs = -Infinity;
@@ -282,12 +284,16 @@ export class Reconciler {
       for (const action of plan.filter(isQuick)) this.attempt(action);
       finished = true;
       let sliceStartMs = clock.monotonicMs();
-      const slowActions = plan.filter((action) => !isQuick(action)).sort(removalsFirst)
+      const slowActions = plan.filter((action) => !isQuick(action))
+        .sort(this.foundDiskFull ? deletionsFirst : deletionsLast)
         .map((action) => ({ action, planned: hosting.get(action.raftGroupId) }));
       for (const { action, planned } of slowActions) {
         // The replica that the plan refers to may have been replaced during a pause.
         if (hosting.get(action.raftGroupId) !== planned) continue;
-        if (!this.attempt(action)) return await this.startPending();
+        if (!this.attempt(action)) {
+          this.foundDiskFull = true;
+          return await this.startPending();
+        }
         const busyMs = clock.monotonicMs() - sliceStartMs;
         if (busyMs < TIME_SLICE_MS) continue;
         // The start is not awaited, so that the files of the pending replicas are synced while the
@@ -302,6 +308,7 @@ export class Reconciler {
       }
       await this.startPending();
     }
+    this.foundDiskFull = false;
   }
 
   /**
@@ -552,12 +559,14 @@ function wakeForLearners(
   if (hasLaggingLearner && replica.quiescent) replica.readBarrier().catch(() => {});
 }
 
-/**
- * Sorts deletions first, because on a full disk nothing can be created until something has been
- * deleted.
- */
-function removalsFirst(left: Action, right: Action): number {
-  return Number(right.kind === "delete") - Number(left.kind === "delete");
+/** The usual order, because clients wait for new replicas, and each deletion takes several syncs. */
+function deletionsLast(left: Action, right: Action): number {
+  return Number(left.kind === "delete") - Number(right.kind === "delete");
+}
+
+/** The order for a full disk, on which nothing can be created until something has been deleted. */
+function deletionsFirst(left: Action, right: Action): number {
+  return deletionsLast(right, left);
 }
 
 function isQuick({ kind }: Action): boolean {

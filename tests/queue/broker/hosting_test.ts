@@ -456,3 +456,20 @@ Deno.test("a quarantined leader of an idle group is rebuilt", async () => {
   await cluster.level(5, "b1");
   await waitForVoters(cluster, "b1", "b2", "b3");
 });
+
+Deno.test("a new replica does not wait for the deletion of others", async () => {
+  await using cluster = await TestBrokers.hosting(1);
+  const { hosting } = cluster.get("b1").broker;
+  const create = hosting.create.bind(hosting);
+  let wasOldOneHosted = false;
+  hosting.create = (...given) => {
+    wasOldOneHosted = cluster.hosted("b1") !== undefined;
+    create(...given);
+  };
+  const replicas = cluster.ids("b1");
+  cluster.managers.addTombstone("g", cluster.id("b1"));
+  cluster.managers.assign("h", { topic: "other", replicas, initialMembers: replicas });
+  await cluster.waitForLeader("b1", "h");
+  await cluster.until("the old replica is deleted", () => cluster.hosted("b1") === undefined);
+  assert(wasOldOneHosted);
+});
