@@ -118,10 +118,10 @@ export class CommittedOffsets {
    * errors as `Replica.propose`.
    */
   async change(partition: ServedPartition, command: OffsetCommand): Promise<Packable> {
-    // Only coordinator partitions store a leader epoch. A commit has one only if the cluster's
-    // feature level is at least 2, so the partition can leave level 1.
+    // Only coordinator partitions store a leader epoch, so the partition leaves level 1 if it can.
     const hasEpoch = command.kind === "keep_offset" && command.leaderEpoch !== null;
-    if (hasEpoch && this.coordinators !== null && !usesCoordinators(partition)) {
+    const canLeaveFirstLevel = this.coordinators !== null && this.level() >= COORDINATOR_LEVEL;
+    if (hasEpoch && canLeaveFirstLevel && !usesCoordinators(partition)) {
       await requireLevel(partition, COORDINATOR_LEVEL, this, "commit an offset in");
     }
     const local = usesCoordinators(partition)

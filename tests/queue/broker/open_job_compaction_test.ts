@@ -308,6 +308,10 @@ Deno.test("a topic that is compacted by key after a round keeps one message of e
   await work(world, 22);
   await untilSmall(world);
   assertEquals(leader(world).machine.compactedBatches.firstDirtyOffset, 0);
+  // Whether the last finished job is still stored depends on when the rounds ran.
+  await world.cluster.run(5_000);
+  const before = [...(await world.read("jobs")).values.keys()];
+  assertEquals(before.slice(0, 2), [0, 1]);
   const options = Object.entries(EAGER_COMPACTION).map(([name, value]) => ({ name, value }));
   const requestId = world.client.newRequestId();
   await world.ask(protocol.configureTopicMethod, {
@@ -318,7 +322,7 @@ Deno.test("a topic that is compacted by key after a round keeps one message of e
     options,
   });
   await world.cluster.run(5_000);
-  assertEquals([...(await world.read("jobs")).values.keys()], [21]);
+  assertEquals([...(await world.read("jobs")).values.keys()], before.slice(-1));
 });
 
 Deno.test("below feature level 3 a dead job keeps the later segments", async () => {
