@@ -54,7 +54,7 @@ export const kafkaDataMutants: readonly Mutant[] = [
   {
     name: "leader-epoch-dropped-at-level-1",
     file: "lib/queue/broker/committed_offsets.ts",
-    find: "hasEpoch && this.coordinators !== null",
+    find: "hasEpoch && canLeaveFirstLevel",
     put: "false",
     breaks: "A commit in a new cluster loses its leader epoch if its coordinator is slow.",
     killers: ["tests/queue/kafka/committed_epoch_test.ts"],

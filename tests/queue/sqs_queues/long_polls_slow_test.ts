@@ -18,10 +18,11 @@ async function pollUntilLent(queue: TestQueue, waitMs: number) {
   const poll = queue.poll({ waitMs });
   const { brokers } = cluster.deployment;
   const { topic, partition } = queue.coordinator().served;
+  // The other follower may receive the entry much later, in a batch.
   const isReplicated = () =>
-    brokers.every(({ broker }) =>
+    brokers.filter(({ broker }) =>
       broker!.servedReplica(topic, partition)!.replica.store.lastIndex() >= lentIndex
-    );
+    ).length >= 2;
   while (!isReplicated()) await cluster.run(0.05);
   assert(replica.status().commit < lentIndex, "the coordinator has not responded");
   return { broker, poll };
