@@ -19,7 +19,8 @@ sqsTest("a shorter delay lets no message of a FIFO queue overtake another", asyn
   await send("second", "1");
   await send("third", "0");
   assertEquals((await sqs.attributes(QueueUrl)).ApproximateNumberOfMessagesDelayed, "3");
-  assertEquals(await sqs.bodies(QueueUrl, { WaitTimeSeconds: 10 }), ["first", "second", "third"]);
+  // The clocks of two simulated servers differ by up to ten seconds, which can add to the delay.
+  assertEquals(await sqs.bodies(QueueUrl, { WaitTimeSeconds: 20 }), ["first", "second", "third"]);
 });
 
 /** Sends a message, and waits until the coordinator has admitted it. */
