@@ -39,6 +39,7 @@ import {
   lookUpInPartition,
   offsetMetricsInPartitions,
   usesCoordinators,
+  withoutUnmigratedGroups,
 } from "../compat/broker/partition_offsets.ts";
 import { partitionRefOf } from "../replica/served_replica.ts";
 import { coordinatorPartitionOfOwner, type Owner, ownerFields } from "./offset_owners.ts";
@@ -262,6 +263,7 @@ export class CommittedOffsets {
     const { coordinators } = this;
     if (raftGroupIds.length === 0 || coordinators === null) return metrics;
     const [request, bounds] = [{ raftGroupIds }, { deadlineMs: REQUEST_MS }];
+    const byId = new Map(partitions.map((partition) => [partition.raftGroupId, partition]));
     const collectFrom = async (at: number) => {
       const response = await coordinators.partitionRequest(
         COORDINATOR_TOPIC,
@@ -273,7 +275,7 @@ export class CommittedOffsets {
       for (const { raftGroupId, groups, consumers, work } of response.partitions) {
         const collected = metrics.get(raftGroupId) ?? { groups: [], consumers: [], work: [] };
         metrics.set(raftGroupId, {
-          groups: [...collected.groups, ...groups],
+          groups: [...collected.groups, ...withoutUnmigratedGroups(byId.get(raftGroupId)!, groups)],
           consumers: [...collected.consumers, ...consumers],
           work: [...collected.work, ...work],
         });

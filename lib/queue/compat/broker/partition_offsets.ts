@@ -67,3 +67,17 @@ export function offsetMetricsInPartitions(
       ) => [raftGroupId, { ...offsetsForMetrics(machine.unmigratedOffsetTables), work: [] }]),
   );
 }
+
+/**
+ * Removes the groups for which a coordinator reports no offset only because the partition itself
+ * still stores it.
+ */
+export function withoutUnmigratedGroups(
+  { machine }: ServedPartition,
+  groups: PartitionProgress["groups"],
+): PartitionProgress["groups"] {
+  const unmigrated = new Set(
+    machine.unmigratedOffsetTables?.groups.list().map(({ group }) => group),
+  );
+  return groups.filter(({ group, offset }) => offset !== null || !unmigrated.has(group));
+}

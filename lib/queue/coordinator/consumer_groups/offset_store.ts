@@ -130,12 +130,14 @@ export class OffsetStore {
   }
 }
 
-/**
- * Returns a predicate that matches the partitions of the same topic. Their Raft group ids begin
- * with the topic's number.
- */
+/** Returns the start of a Raft group id, which all partitions of its topic have in common. */
+export function topicPrefixOf(raftGroupId: string): string {
+  return raftGroupId.slice(0, raftGroupId.lastIndexOf("/") + 1);
+}
+
+/** Returns a predicate that matches the partitions of the same topic. */
 export function isInSameTopic(raftGroupId: string): (other: string) => boolean {
-  const topic = raftGroupId.slice(0, raftGroupId.lastIndexOf("/") + 1);
+  const topic = topicPrefixOf(raftGroupId);
   return (other) => other.startsWith(topic);
 }
 

@@ -10,6 +10,8 @@ import { TrilogError } from "../../../base/errors.ts";
 import type { Client } from "../../client/client.ts";
 import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
 import type { GroupMachine, SharePartition } from "../machine.ts";
+import type { MembershipState } from "../consumer_groups/membership_state.ts";
+import { topicPrefixOf } from "../consumer_groups/offset_store.ts";
 import { offsetsForMetrics } from "../consumer_groups/state/offset_tables.ts";
 import type {
   PartitionProgress,
@@ -66,6 +68,7 @@ export function offsetsInPartitions(
   raftGroupIds: readonly string[],
 ): PartitionProgress[] {
   const workGroups = machine.list();
+  const subscribers = subscribersByTopic(machine.members);
   return raftGroupIds.flatMap((raftGroupId) => {
     const tables = machine.storedOffsets.get(raftGroupId);
     const work = workGroups.flatMap(({ name: group, sharePartitions }) => {
@@ -74,9 +77,32 @@ export function offsetsInPartitions(
       const { touchedTo: next, oldestOpen, touchedOpen: open } = table;
       return [{ group, next, oldestOpen, open }];
     });
-    if (tables === null && work.length === 0) return [];
-    return [{ raftGroupId, ...offsetsForMetrics(tables), work }];
+    const { groups, consumers } = offsetsForMetrics(tables);
+    const listed = new Set(groups.map(({ group }) => group));
+    for (const group of subscribers.get(topicPrefixOf(raftGroupId)) ?? []) {
+      if (!listed.has(group)) groups.push({ group, offset: null });
+    }
+    if (groups.length + consumers.length + work.length === 0) return [];
+    return [{ raftGroupId, groups, consumers, work }];
   });
+}
+
+/**
+ * Returns the groups that have a lag even where they have not committed an offset. Classic Kafka
+ * groups are left out, because their clients start at the end by default and may not commit that
+ * position, so they would seem to lag in every idle partition. The keys are topic prefixes, because
+ * the coordinator of an empty group does not learn about added partitions.
+ */
+function subscribersByTopic(members: MembershipState): Map<string, string[]> {
+  const subscribers = new Map<string, string[]>();
+  for (const { name, topics } of members.groups.values()) {
+    if (members.kafkaGroups.has(name)) continue;
+    for (const topic of topics) {
+      const first = members.topics.get(topic)?.partitions[0];
+      if (first) subscribers.getOrInsert(topicPrefixOf(first.raftGroupId), []).push(name);
+    }
+  }
+  return subscribers;
 }
 
 export function traceJob(

@@ -1,0 +1,58 @@
+/** These tests check the lag that brokers report where a group has not committed an offset. */
+
+import { assertEquals } from "@std/assert";
+import { lagsIn } from "../../../lib/monitor/explain/lagging.ts";
+import { metricsMethod } from "../../../lib/queue/protocol/mod.ts";
+import { GroupCluster } from "./group_cluster.ts";
+
+/** Starts a cluster whose three partitions each hold one message. */
+async function filledCluster(): Promise<GroupCluster> {
+  const cluster = await GroupCluster.start(3);
+  for (const partition of [0, 1, 2]) await cluster.produce(partition, "old");
+  return cluster;
+}
+
+async function lags({ time, client }: GroupCluster): Promise<string[]> {
+  const responses = await time.settle(Promise.all(
+    time.deployment.brokers.map(({ address }) =>
+      client.askServer(address, metricsMethod, { asker: "test" }, 10_000)
+    ),
+  ));
+  return responses.flatMap(({ families }) => lagsIn(families))
+    .map(({ topic, partition, messages }) => `${topic}/${partition}: ${messages}`).sort();
+}
+
+Deno.test("a consumer that hangs on its first message has a lag in every partition", async () => {
+  const cluster = await filledCluster();
+  const consumer = cluster.client.consumer("g", ["t"], { autoCommit: false });
+  await cluster.time.settle(consumer[Symbol.asyncIterator]().next());
+  assertEquals(await lags(cluster), ["t/0: 1", "t/1: 1", "t/2: 1"]);
+  await cluster.time.settle(consumer.stop());
+  assertEquals(await lags(cluster), ["t/0: 1", "t/1: 1", "t/2: 1"]);
+});
+
+Deno.test("a group that starts at the end has no lag, until an added partition gets a message", async () => {
+  const cluster = await filledCluster();
+  const consumer = cluster.client.consumer("g", ["t"], { from: "latest" });
+  const reading = consumer[Symbol.asyncIterator]().next();
+  await cluster.time.run(2_000);
+  await cluster.time.settle(Promise.all([consumer.stop(), reading]));
+  await cluster.growTopic(4);
+  await cluster.produce(3, "new");
+  await cluster.time.run(2_000);
+  assertEquals(await lags(cluster), ["t/0: 0", "t/1: 0", "t/2: 0", "t/3: 1"]);
+});
+
+Deno.test("a Kafka client that assigns itself one partition has no lag in the others", async () => {
+  const cluster = await filledCluster();
+  await cluster.kafka("OffsetCommit", 8, {
+    groupId: "g",
+    generationId: -1,
+    memberId: "",
+    topics: [{
+      name: "t",
+      partitions: [{ partitionIndex: 1, committedOffset: 1, committedMetadata: "" }],
+    }],
+  });
+  assertEquals(await lags(cluster), ["t/1: 0"]);
+});
