@@ -7,6 +7,7 @@
 import { assert, fail } from "@std/assert";
 import { type ApplyMessage, MemoryPersister, Network } from "../../consensus/embedded/mod.ts";
 import type { Server } from "./implementation.ts";
+import { checkedResponse } from "./responses.ts";
 import type { World } from "./world.ts";
 
 /**
@@ -84,7 +85,7 @@ export class Fleet {
     this.machines[id].raft = raft;
     this.network.serve(`${id}`, (request) => {
       recorder?.recordRequest(id, request);
-      return this.world.callHandler(() => raft.handle(request));
+      return this.world.callHandler(() => checkedResponse("raft", raft.handle(request)));
     });
     return raft;
   }

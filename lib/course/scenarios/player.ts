@@ -27,6 +27,7 @@ import { excerptsOf, handlerIn } from "./excerpts.ts";
 import { type Implementation, referenceImplementation } from "./implementation.ts";
 import { lockDown } from "./lockdown.ts";
 import type { Recorder } from "./recorder.ts";
+import { InvalidResponse } from "./responses.ts";
 import { errorOf, play, record, type Scenario } from "./world.ts";
 
 const write = Deno.stdout.writeSync.bind(Deno.stdout);
@@ -98,6 +99,10 @@ async function runSeed(scenario: Scenario, seed: number, submission: Implementat
   const failed = await run.then(() => null, (thrown: Error) => thrown);
   const rejected = await rejections.end();
   if (failed === null && rejected === undefined) return null;
+  const invalid = handlerErrors.find((thrown) => thrown instanceof InvalidResponse);
+  if (invalid !== undefined) {
+    return { message: invalid.message, cause: invalid, exception: exceptionOf(invalid, seed) };
+  }
   const rejectionMessages = rejected === undefined
     ? []
     : [`a promise was rejected: ${textOf(rejected)}`];
@@ -137,13 +142,20 @@ async function playSeeds(
     (activeRecorder) => recorder = activeRecorder,
   ).catch(() => null);
   const run = recorded && { ...recorded, failure: message };
-  const stackExcerpts = excerptsOf(cause instanceof Error ? cause.stack ?? "" : "");
   const violationExcerpts = run === null ? [] : linesOfBrokenRule(run);
-  const excerpts = violationExcerpts.length > 0 ? violationExcerpts : stackExcerpts;
+  const excerpts = violationExcerpts.length > 0 ? violationExcerpts : linesOfError(cause);
   const where = excerpts.length === 0 ? null : `${excerpts[0].file}:${excerpts[0].line}`;
   recorder = null;
   const recording = run && { ...run, where, excerpts };
   return { name, seeds, failed, message, where, recording, exception };
+}
+
+function linesOfError(thrown: unknown): Excerpt[] {
+  if (thrown instanceof InvalidResponse) {
+    const file = { raft, keyValue }[thrown.responder];
+    return file === null ? [] : handlerIn(file);
+  }
+  return excerptsOf(thrown instanceof Error ? thrown.stack ?? "" : "");
 }
 
 function linesOfBrokenRule(run: Recording): Excerpt[] {

@@ -90,3 +90,18 @@ Deno.test("an exception of a key-value service is reported with its line", async
   });
   assertEquals(rowsOf(marks), { apply: ["RangeError: oops", "kv.ts:2", 1] });
 });
+
+Deno.test("a response that is not a Uint8Array is attributed to handle, and not to its caller", async () => {
+  const call = `clock.after(5, async () => { await ${CALL}; })`;
+  const { marks } = await firstMarks("leases", {
+    "nothing.ts": server(call, "handle() {}"),
+    "object.ts": server(call, "async handle() { return { ok: true }; }"),
+  });
+  assertEquals(
+    Object.values(marks).map((mark) => [mark.message, mark.where, mark.exception?.stack]),
+    [
+      ["handle returned undefined, but must return a Uint8Array", "raft.ts:3", []],
+      ["handle returned { ok: true }, but must return a Uint8Array", "raft.ts:3", []],
+    ],
+  );
+});

@@ -4,6 +4,7 @@ import { textOf, utf8 } from "../../../base/bytes.ts";
 import { HistoryRecorder } from "../../../apps/history/recorder.ts";
 import type { Peer } from "../../../consensus/embedded/mod.ts";
 import { Fleet } from "../fleet.ts";
+import { checkedResponse } from "../responses.ts";
 import type { World } from "../world.ts";
 import type { KvAnswer, KvRequest } from "./kv_server.ts";
 
@@ -38,7 +39,10 @@ export class KvCluster extends Fleet {
     const server = new KvServer(world.clock, this.persister(id), this.snapshotAtBytes);
     const raft = this.launch(id, (message) => world.callHandler(() => void server.apply(message)));
     server.serve(raft);
-    this.network.serve(serviceOf(id), (request) => world.callHandler(() => server.handle(request)));
+    this.network.serve(
+      serviceOf(id),
+      (request) => world.callHandler(() => checkedResponse("keyValue", server.handle(request))),
+    );
   }
 
   override crash(id: number): void {
