@@ -208,7 +208,7 @@ export async function play(
 
 /**
  * Reruns a failing scenario in virtual time and returns its recording, or null if it does not fail.
- * `onBegin` receives the recorder before the servers start. Unhandled rejections are ignored.
+ * `onBegin` receives the recorder before the servers start. An unhandled rejection is a failure.
  */
 export async function record(
   { name, run }: Scenario,
@@ -219,12 +219,8 @@ export async function record(
   const world = new VirtualWorld(seed, implementation, true);
   onBegin(world.recorder!);
   const rejections = new Rejections();
-  try {
-    await world.run(run);
-    return null;
-  } catch (thrown) {
-    return world.recorder!.recording(`${name}, seed ${seed}`, errorOf(thrown).message);
-  } finally {
-    await rejections.end();
-  }
+  const thrown = await world.run(run).then(() => null, errorOf);
+  const rejected = await rejections.end();
+  if (thrown === null && rejected === undefined) return null;
+  return world.recorder!.recording(`${name}, seed ${seed}`, errorOf(thrown ?? rejected).message);
 }

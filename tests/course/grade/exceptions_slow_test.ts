@@ -5,6 +5,7 @@ import { dirname, join } from "@std/path";
 import { grade } from "../../../lib/course/grade/grading.ts";
 import type { ScenarioGrade } from "../../../lib/course/grade/results.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
+import { solution } from "./solution.ts";
 
 const THROW = `throw new RangeError("oops")`;
 const CALL = "peers[(me + 1) % peers.length].call(new Uint8Array(1))";
@@ -104,4 +105,14 @@ Deno.test("a response that is not a Uint8Array is attributed to handle, and not 
       ["handle returned { ok: true }, but must return a Uint8Array", "raft.ts:3", []],
     ],
   );
+});
+
+Deno.test("a run that fails only through a rejected promise has a replay with its output", async () => {
+  const vote = "this.vote = from;";
+  const mistake = `console.log("printed", 6 * 7); Promise.reject(new Error("oops"));`;
+  const { marks: { ann }, out } = await firstMarks("election", {
+    "ann.ts": solution([[vote, vote + mistake]]),
+  });
+  assertEquals(ann.message, "a promise was rejected: oops");
+  assertStringIncludes(Deno.readTextFileSync(join(out, ann.page!)), "printed 42");
 });
