@@ -60,7 +60,7 @@ export class Recorder {
       call: (request) => {
         const sentMs = this.nowMs();
         const answer = peer.call(request);
-        answer.then((bytes) => {
+        const recordCall = (bytes: Uint8Array | null) => {
           const call = {
             from,
             to,
@@ -74,9 +74,9 @@ export class Recorder {
           this.handlerCallsByRequest.delete(key);
           this.calls.push(call);
           if (this.calls.length > MAX_CALLS) this.calls.shift();
-        }, () => {
-          // The caller handles the rejection.
-        });
+        };
+        // A request whose handler throws was still sent, so it is recorded without a response.
+        answer.then(recordCall, () => recordCall(null));
         return answer;
       },
     };

@@ -75,7 +75,7 @@ Deno.test("an exception of a Raft server is reported with its line, wherever it 
   });
   assertMatch(syntax.exception!.message, /^(?![^]*trilog-grade-)[^]*Expression expected/);
   assertEquals(syntax.exception!.stack, ["raft.ts:2"]);
-  assertEquals(marks.ignored.message, marks.idle.message, "the message is still the consequence");
+  assertMatch(marks.ignored.message!, /^no agreement/, "the message is still the consequence");
   for (const file of ["gradescope/ignored.json", "index.html"]) {
     assertStringIncludes(Deno.readTextFileSync(join(out, file)), oops);
   }
@@ -115,4 +115,15 @@ Deno.test("a run that fails only through a rejected promise has a replay with it
   });
   assertEquals(ann.message, "a promise was rejected: oops");
   assertStringIncludes(Deno.readTextFileSync(join(out, ann.page!)), "printed 42");
+});
+
+Deno.test("a vote request counts even if its handler throws and the caller ignores that", async () => {
+  const call = CALL.replace(
+    "new Uint8Array(1)",
+    `new TextEncoder().encode('{"kind":"vote","term":1}')`,
+  );
+  const { marks: { ann } } = await firstMarks("leases", {
+    "ann.ts": server(`clock.after(5, () => ${call}.catch(() => null))`, `handle() { ${THROW}; }`),
+  });
+  assertEquals(ann.message, "a term had candidates, and none got a majority, section 5.2");
 });
