@@ -192,12 +192,13 @@ async function gradeScenario(
   out: string,
 ): Promise<ScenarioGrade> {
   const passed = result.failed.length === 0 && result.message === null;
-  if (recording === null) return { ...result, assignment, passed, page: null };
+  if (recording === null) return { ...result, assignment, passed, page: null, calledFrom: [] };
   const page = `runs/${submission.name}-${result.name.replace(/\W+/g, "-")}.html`;
   write(out, page, await pageHtml({ ...parts, recording }));
   const { rule, sentence } = failureOf(recording);
   const message = rule === null ? result.message : sentence;
-  return { ...result, message, assignment, passed, page };
+  const calledFrom = (recording.excerpts ?? []).slice(1).map(({ file, line }) => `${file}:${line}`);
+  return { ...result, message, assignment, passed, page, calledFrom };
 }
 
 /** Writes the starter files into a folder. Throws instead of overwriting an existing file. */

@@ -73,6 +73,8 @@ export interface ScenarioGrade extends Omit<ScenarioResult, "recording"> {
   readonly passed: boolean;
   /** The relative path of the page that replays the failed run, or null if there is none. */
   readonly page: string | null;
+  /** The submission's lines whose calls led to `where`, innermost first. */
+  readonly calledFrom: readonly string[];
 }
 
 export interface GradedSubmission {

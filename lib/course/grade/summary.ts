@@ -18,7 +18,11 @@ export function summaryOf(graded: GradedSubmission): string[] {
   const first = marks.find(({ passed }) => !passed);
   if (first === undefined) return [printable(score)];
   const failure = `${first.name}: ${first.message}`.slice(0, MAX_FAILURE_CHARACTERS);
-  const location = first.where === null ? "" : ` (${first.where})`;
+  // The stack trace of an exception already shows the callers.
+  const callers = first.exception?.stack[0] === first.where ? [] : first.calledFrom;
+  const location = first.where === null
+    ? ""
+    : ` (${[first.where, ...callers].join(", called from ")})`;
   return [`${score}; ${failure}${location}`, ...exceptionLines(graded)]
     .map((line) => printable(line));
 }

@@ -9,6 +9,9 @@ const LINES_AFTER = 1;
 const MAX_LINE_CHARACTERS = 160;
 /** Matches a frame of the submission in a stack trace, and captures its URL and line number. */
 const FRAME_PATTERN = /(file:\S*?\/submission\/[^\s():]+):(\d+)/g;
+/** Matches the first line of a method or function. */
+const DECLARATION_PATTERN =
+  /^\s*(?!(?:if|else|for|while|switch|catch)\b)(?:\w+ )*#?\w+\([^()]*\)\s*[:{]/;
 
 /** Returns the submission's frames in a stack trace, innermost first, such as `raft.ts:88`. */
 export function locationsIn(stack: string): string[] {
@@ -27,8 +30,15 @@ function fileNameOf(url: string): string {
 export function excerptsOf(stack: string, relevant: RegExp = /./): Excerpt[] {
   const frames = stack.matchAll(FRAME_PATTERN);
   const all = [...frames].flatMap(([, url, line]) => excerptAt(url, () => Number(line)));
-  const first = Math.max(0, all.findIndex(({ lines }) => relevant.test(lines.join())));
+  const first = Math.max(0, all.findIndex((excerpt) => relevant.test(ownTextOf(excerpt))));
   return all.slice(first, first + MAX_EXCERPTS);
+}
+
+/** Returns the text of an excerpt without the lines that belong to neighbouring functions. */
+function ownTextOf({ line, first, lines }: Excerpt): string {
+  const starts = lines.flatMap((text, at) => DECLARATION_PATTERN.test(text) ? [at] : []);
+  const own = line - first;
+  return lines.slice(starts.findLast((at) => at <= own), starts.find((at) => at > own)).join();
 }
 
 /**

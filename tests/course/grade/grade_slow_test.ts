@@ -93,10 +93,11 @@ Deno.test("a double vote is shown with its source line and output, and an unfini
   await Deno.writeTextFile(join(folder, "kv.ts"), "export class KvServer {");
   const out = join(folder, "grades");
   const [{ name, marks }] = await gradeIn(folder, out, { pseudonyms: true });
-  const { message, where, page } = marks.at(-1)!;
+  const { message, where, page, calledFrom } = marks.at(-1)!;
   assertMatch(message!, /^n\d voted for .* in term \d+, figure 2$/);
   const line = Number(where!.replace("raft.ts:", ""));
   assertMatch(program.split("\n").slice(line - 5, line).join(), /this.vote = from/);
+  assertMatch(calledFrom[0], /^raft.ts:\d+$/);
   const html = await Deno.readTextFile(join(out, page!));
   for (const shown of ["this.vote = from;", "n7 votes for"]) assertStringIncludes(html, shown);
   assertEquals([name, html.includes(basename(folder))], ["s001", false]);

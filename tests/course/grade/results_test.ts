@@ -12,6 +12,7 @@ Deno.test("results are written in formats that spreadsheets and Gradescope can r
     where: null,
     exception: null,
     page: null,
+    calledFrom: [],
   };
   const graded: GradedSubmission[] = [
     { name: '=Ada "A", L.', marks: [{ ...mark, name: "agreement", passed: true }] },

@@ -8,7 +8,7 @@ import { summaryOf } from "../../../lib/course/grade/summary.ts";
 function failed(name: string, message: string | null, stack: string[] = []): ScenarioGrade {
   return {
     ...{ name, assignment: "log", seeds: 5, failed: [2], passed: false, page: null },
-    ...{ message: "no agreement", where: null },
+    ...{ message: "no agreement", where: null, calledFrom: [] },
     exception: message === null ? null : { name: "TypeError", message, stack, seed: 2 },
   };
 }
@@ -44,4 +44,11 @@ Deno.test("a submission's text cannot control the terminal or look like another 
   for (const line of [...lines, json]) assertEquals(line.match(/\p{C}/u), null);
   assertEquals(lines.slice(1).filter((line) => !line.startsWith("  ")), []);
   assertEquals(JSON.parse(json), graded);
+});
+
+Deno.test("the summary shows the callers of the line that broke a rule", () => {
+  const marks = [{ ...failed("a", null), where: "raft.ts:14", calledFrom: ["raft.ts:57"] }];
+  assertEquals(summaryOf({ name: "ann", marks }), [
+    "ann: 0 of 1 scenarios passed; a: no agreement (raft.ts:14, called from raft.ts:57)",
+  ]);
 });
