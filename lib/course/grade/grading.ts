@@ -9,7 +9,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { suggestion } from "../../base/suggest.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
-import { printableJson } from "../../base/visible.ts";
+import { printable, printableJson } from "../../base/visible.ts";
 import { attempt } from "../../terminal/system_errors.ts";
 import { failureOf } from "../../verify/failure/failure.ts";
 import { pageParts } from "../lab/deno_page.ts";
@@ -69,6 +69,7 @@ export async function grade(
   folder: string,
   options: GradeOptions,
   report: (graded: GradedSubmission) => Promise<void>,
+  warn: (line: string) => void = () => {},
 ): Promise<GradedSubmission[]> {
   const submissions = submissionsIn(folder);
   const material = await course();
@@ -79,7 +80,7 @@ export async function grade(
   const graded: GradedSubmission[] = [];
   for (const [at, submission] of submissions.entries()) {
     const name = names[at] ?? submission.name;
-    const entry = await gradeOne({ ...submission, name }, selected, material, parts, options);
+    const entry = await gradeOne({ ...submission, name }, selected, material, parts, options, warn);
     graded.push(entry);
     write(options.out, `gradescope/${name}.json`, JSON.stringify(gradescopeOf(entry), null, 2));
     await report(entry);
@@ -146,6 +147,7 @@ async function gradeOne(
   { playerSource }: Course,
   parts: PageParts,
   { seeds, limit: limitMs, total: totalMs, out }: GradeOptions,
+  warn: (line: string) => void,
 ): Promise<GradedSubmission> {
   const directory = Deno.makeTempDirSync({ prefix: "trilog-grade-" });
   try {
@@ -154,7 +156,10 @@ async function gradeOne(
     const refusal = copySubmission(submission, submissionCopy);
     const file = (name: string) =>
       isFile(join(submissionCopy, name)) ? join(submissionCopy, name) : null;
-    const limits = { directory, limitMs, totalMs, untilMs: systemClock.monotonicMs() + totalMs };
+    const onTimeout = (scenario: string, message: string) =>
+      warn(`${submission.name}: stopped "${scenario}": ${message}`);
+    const untilMs = systemClock.monotonicMs() + totalMs;
+    const limits = { directory, limitMs, totalMs, untilMs, onTimeout };
     const marks: ScenarioGrade[] = [];
     for (const [assignment, names] of selected) {
       const requiredFile = fileOf(assignment);
@@ -227,7 +232,7 @@ export async function gradeFolder(
   }
   const graded = await grade(folder, flags, async (entry) => {
     await printLines(terminal, json ? [printableJson(entry)] : summaryOf(entry));
-  });
+  }, (line) => terminal.writeError(`${printable(line)}\n`));
   const { out } = flags;
   if (!json) await terminal.print(`the grades are in ${out}: open ${out}/index.html`);
   const allPassed = graded.every((entry) => passedCount(entry) === entry.marks.length);

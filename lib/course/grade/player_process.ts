@@ -30,6 +30,8 @@ export interface PlayerOptions {
    */
   readonly totalMs: number;
   readonly untilMs: number;
+  /** Is called as soon as a scenario exceeds a time limit. */
+  readonly onTimeout: (scenario: string, message: string) => void;
 }
 
 type Files = Pick<PlayRequest, "raft" | "keyValue">;
@@ -128,6 +130,10 @@ async function runPlayer(options: PlayerOptions, files: Files, scenarios: Scenar
   timer.cancel();
   kill(process);
   const [{ code }, errorText] = await Promise.all([process.status, errors]);
+  const interrupted = scenarios.at(results.length);
+  if (timeoutMessage !== null && interrupted !== undefined) {
+    options.onTimeout(interrupted.name, timeoutMessage);
+  }
   const exitMessage = errorSummary(errorText) ||
     `the submission ended the process with status ${code}`;
   return { results, startedScenario, reason: timeoutMessage ?? exitMessage, uncaught };

@@ -58,9 +58,14 @@ const SUBMISSIONS: Record<string, readonly [program: string, message: RegExp]> =
 };
 
 /** Grades one seed of the first assignment, with time limits that no run reaches. */
-function gradeIn(folder: string, out: string, overrides: Partial<GradeOptions> = {}) {
+function gradeIn(
+  folder: string,
+  out: string,
+  overrides: Partial<GradeOptions> = {},
+  warn?: (line: string) => void,
+) {
   const defaults = { assignment: ["election"], seeds: 1, limit: 300_000, total: 900_000 };
-  return grade(folder, { ...defaults, out, pseudonyms: false, ...overrides }, async () => {});
+  return grade(folder, { ...defaults, out, pseudonyms: false, ...overrides }, async () => {}, warn);
 }
 
 Deno.test("a correct Raft passes, and submissions that exit, hang, fake results or borrow code fail", async () => {
@@ -118,7 +123,10 @@ Deno.test("a submission with an infinite loop is killed and graded", async () =>
   const folder = temporaryDirectory();
   await Deno.writeTextFile(join(folder, "raft.ts"), "export function make() { for (;;); }");
   const options = { assignment: ["leases"], limit: 3_000 };
-  const [{ marks }] = await gradeIn(folder, join(folder, "grades"), options);
+  const warnings: string[] = [];
+  const warn = (line: string) => warnings.push(line);
+  const [{ name, marks }] = await gradeIn(folder, join(folder, "grades"), options, warn);
+  assertEquals(warnings[0], `${name}: stopped "${marks[0].name}": ${marks[0].message}`);
   for (const { passed, message } of marks) {
     assertEquals([passed, message], [false, "no progress within 3 s: check for an infinite loop"]);
   }
