@@ -201,9 +201,15 @@ async function gradeScenario(
   const page = `runs/${submission.name}-${result.name.replace(/\W+/g, "-")}.html`;
   write(out, page, await pageHtml({ ...parts, recording }));
   const { rule, sentence } = failureOf(recording);
-  const message = rule === null ? result.message : sentence;
+  const message = rule === null ? result.message : withHint(sentence);
   const calledFrom = (recording.excerpts ?? []).slice(1).map(({ file, line }) => `${file}:${line}`);
   return { ...result, message, assignment, passed, page, calledFrom };
+}
+
+/** Adds the usual remedy to the description of a run in which no election started. */
+function withHint(sentence: string): string {
+  if (!sentence.startsWith("no server asks for votes")) return sentence;
+  return `${sentence}; start the election timer with options.clock.after, not with setTimeout`;
 }
 
 /** Writes the starter files into a folder. Throws instead of overwriting an existing file. */

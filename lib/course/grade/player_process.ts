@@ -166,6 +166,7 @@ function errorSummary(errors: string): string {
   const line = lines.find((item) => /error|out of memory/i.test(item)) ?? lines[0];
   // Remove the temporary directory from paths, because that directory means nothing to the student.
   const errorText = line.replace(/^Uncaught (\(in promise\) )?/, "")
+    .replace(/^TypeError: (?=SyntaxError: )/, "")
     .replace(/[^\s"]*\/submission\//g, "")
     .replace(/, run again with the --allow-\w+ flag/, ", which a submission does not have");
   const location = /\/submission\/([^\s():]+:\d+)/.exec(errors)?.[1];

@@ -55,7 +55,11 @@ export function unfinishedScenario(
   message: string,
   exception: SubmissionException | null = null,
 ): ScenarioResult {
-  return { name, seeds, failed: [], message, where: null, recording: null, exception };
+  // Only an exception during loading is certain to be the reason why the scenario did not finish.
+  const where = exception?.seed === null ? exception.stack.at(0) ?? null : null;
+  // Every report shows `where` after the message, which therefore must not repeat it.
+  const reason = where === null ? message : message.replace(` (${where})`, "");
+  return { name, seeds, failed: [], message: reason, where, recording: null, exception };
 }
 
 /** Returns an exception in the usual form of a stack trace. */

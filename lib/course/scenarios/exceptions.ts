@@ -12,13 +12,20 @@ const MAX_LOCATIONS = 5;
 /** Describes a thrown value. Returns null if it is a failed check of the scenario itself. */
 export function exceptionOf(thrown: unknown, seed: number | null): SubmissionException | null {
   if (thrown instanceof AssertionError) return null;
-  const { name, message, stack } = errorOf(thrown);
+  const { name, message, stack } = unwrapped(errorOf(thrown));
   return {
     name: String(name).slice(0, MAX_NAME_CHARACTERS),
     message: withoutPaths(String(message).slice(0, MAX_MESSAGE_CHARACTERS)),
     stack: [...new Set(locationsIn(String(stack)))].slice(0, MAX_LOCATIONS),
     seed,
   };
+}
+
+/** Deno reports a syntax error in an imported module as a `TypeError` that quotes it. */
+function unwrapped(error: Error): Error {
+  const message = /^SyntaxError: (.*)/s.exec(error.message)?.[1];
+  if (error.name !== "TypeError" || message === undefined) return error;
+  return { name: "SyntaxError", message, stack: error.stack ?? "" };
 }
 
 /**

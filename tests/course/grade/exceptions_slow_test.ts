@@ -75,6 +75,11 @@ Deno.test("an exception of a Raft server is reported with its line, wherever it 
   });
   assertMatch(syntax.exception!.message, /^(?![^]*trilog-grade-)[^]*Expression expected/);
   assertEquals(syntax.exception!.stack, ["raft.ts:2"]);
+  assertEquals([syntax.exception!.name, syntax.message, syntax.where], [
+    "SyntaxError",
+    "SyntaxError: Expression expected",
+    "raft.ts:2",
+  ]);
   assertMatch(marks.ignored.message!, /^no agreement/, "the message is still the consequence");
   for (const file of ["gradescope/ignored.json", "index.html"]) {
     assertStringIncludes(Deno.readTextFileSync(join(out, file)), oops);

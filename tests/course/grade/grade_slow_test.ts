@@ -37,7 +37,10 @@ const SUBMISSIONS: Record<string, readonly [program: string, message: RegExp]> =
     /ended the process with status 0/,
   ],
   halved: [`export class KvServer {}`, /raft.ts does not export make/],
-  idle: [`export const make = () => new class {${SERVER} };`, /no server asks for votes/],
+  idle: [
+    `export const make = () => new class {${SERVER} };`,
+    /no server asks for votes.*options.clock.after/,
+  ],
   late: [
     `export const make = (peers, me, persister, apply, { clock }) => new class {
       constructor() { clock.after(1, () => void this.begin()); }
