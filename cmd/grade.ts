@@ -16,6 +16,7 @@ export const command = defineCommand({
     "process, and passes a scenario only if it passes with every seed.",
     "The results are an HTML table of submissions and scenarios that shows the failed runs, the\n" +
     "file grades.csv, and one Gradescope file per submission.",
+    "An assignment counts as attempted if any submission contains its file, raft.ts or kv.ts.",
     "Exceptions of a submission are printed with their file and line.",
     "",
     "--hand-out writes the starter files to FOLDER. Students can check their own work by " +
