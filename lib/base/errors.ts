@@ -201,12 +201,17 @@ export function isCausedByClosedClient(thrown: unknown): boolean {
 }
 
 /**
- * Converts an error to its wire form. An error caused by a closed client is marked retryable,
- * because a stopping server closes its own clients, and its callers should try another server.
+ * Whether a server should tell its caller to retry after this error. That includes the error of a
+ * closed client, because a stopping server closes its own clients, and its callers should try
+ * another server.
  */
+export function isTemporary(thrown: unknown): boolean {
+  return toTrilogError(thrown).retryable || isCausedByClosedClient(thrown);
+}
+
+/** Converts an error to its wire form. */
 export function errorToWire(error: TrilogError): WireError {
-  const retryable = error.retryable || isCausedByClosedClient(error);
-  return [error.code, error.message, retryable, error.leader ?? null];
+  return [error.code, error.message, isTemporary(error), error.leader ?? null];
 }
 
 /** Converts the wire form to an error. An unknown code from a newer peer becomes `internal`. */

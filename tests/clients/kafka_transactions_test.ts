@@ -5,6 +5,7 @@ import { walkSync } from "@std/fs";
 import { dirname, join } from "@std/path";
 import { eventually, type Harness, type RunningProcess, skippedIf, sleep } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
+import { Servers } from "../e2e/servers.ts";
 import { findPython } from "../programs.ts";
 import { findJavaPrograms, START_MS, waitForCount } from "./kafka/java.ts";
 
@@ -101,6 +102,39 @@ withPython.test("librdkafka moves messages exactly once while it and a broker ar
   const words = (servers: string) => ["move", JSON.stringify({ servers, login: null })];
   const start: Mover = (servers) => harness.startCommand(python!, program, ...words(servers));
   await moveAll(start, cluster);
+});
+
+withPython.test("no transaction of librdkafka fails during a rolling restart with SIGTERM", async (harness) => {
+  const servers = new Servers(harness);
+  const { cluster } = servers;
+  cluster.bootstrap = servers.addresses.join(",");
+  const start = (at: number) => servers.start(at + 1, "--join", cluster.bootstrap);
+  const running = [0, 1, 2].map(start);
+  await servers.waitForSize(3, 3);
+  await cluster.createTopic("to", 3);
+  const program = join(import.meta.dirname!, "kafka/confluent_client.py");
+  const connection = JSON.stringify({ servers: cluster.bootstrap, login: null });
+  const producers = harness.startCommand(python!, program, "commit", connection, "to", "8");
+  for (const [at, server] of running.entries()) {
+    const before = producers.lines("stdout").length;
+    await eventually(
+      "more commits",
+      () => producers.lines("stdout").length > before + 100,
+      START_MS,
+    );
+    assertEquals(await server.terminate(), 0);
+    await start(at).line("stderr", /registered/);
+    await cluster.runOk(["cluster", "status", "--wait"]);
+  }
+  await producers.endInput();
+  assertEquals(await producers.status(START_MS), 0, producers.text("stderr"));
+  const committed = linesOf(producers.text("stdout")).sort();
+  assertEquals(committed.filter((line) => line.startsWith("failed")), []);
+  const stored = await eventually("all commits", async () => {
+    const lines = linesOf(await cluster.runOk(["consume", "to"]));
+    return lines.length >= committed.length && lines;
+  });
+  assertEquals(stored.sort(), committed);
 });
 
 withFlink.test("Flink moves messages exactly once while a task fails, and it and a broker are killed", async (harness) => {

@@ -1,6 +1,6 @@
 /** PURE. This module builds the response to a request that carries one item or a batch of them. */
 
-import { TrilogError } from "../../base/errors.ts";
+import { isTemporary, TrilogError } from "../../base/errors.ts";
 import { failure, type HttpResponse, type JsonFields, success } from "./message.ts";
 
 /** The fields of an item that has succeeded, or the reason why it has failed. */
@@ -31,5 +31,5 @@ export function batchResponse(
   const errors = items.filter((item) => item instanceof TrilogError);
   if (errors.length === 0) return success({ ...common, results });
   // A temporary failure decides the status, because the client must then repeat the request.
-  return failure(errors.find(({ retryable }) => retryable) ?? errors[0], { ...common, results });
+  return failure(errors.find(isTemporary) ?? errors[0], { ...common, results });
 }

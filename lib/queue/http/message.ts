@@ -3,7 +3,7 @@
  * implementation.
  */
 
-import { type ErrorCode, TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, isTemporary, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 
 export interface HttpRequest {
@@ -116,7 +116,7 @@ export function failureEvent({ code, message }: TrilogError): string {
 /** Returns the response for an error. `fields` are added to its body. */
 export function failure(error: TrilogError, fields: JsonFields = {}): HttpResponse {
   const { code, message } = error;
-  const status = STATUSES[code] ?? (error.retryable ? 503 : 400);
+  const status = STATUSES[code] ?? (isTemporary(error) ? 503 : 400);
   return json(status, { status: "failure", message, code, ...fields }, headersFor(status));
 }
 

@@ -8,7 +8,7 @@
  */
 
 import { type Clock, sleep } from "../../base/clock.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { isTemporary, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { KeyValueStore } from "../client/kv_types.ts";
 import { quotedKey } from "../client/kv_values.ts";
@@ -64,7 +64,7 @@ export class StoreWatches {
       return { status: 200, headers: HEADERS, body: RETRY_FIELD + idField(after), parts };
     } catch (thrown) {
       const error = toTrilogError(thrown);
-      if (lastEventId === undefined || !error.retryable) throw error;
+      if (lastEventId === undefined || !isTemporary(error)) throw error;
       // A browser never reconnects after a status other than 200.
       return { status: 200, headers: HEADERS, body: RETRY_FIELD + failureEvent(error) };
     }

@@ -7,7 +7,7 @@
  */
 
 import { BackgroundTasks } from "../../base/background_tasks.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { isTemporary, TrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
 import { announcedAddress, type ClientOrigin } from "../../consensus/net/client_origin.ts";
@@ -83,7 +83,7 @@ export class ClusterView implements TopicIds {
       return await this.fetchMetadata(names);
     } catch (thrown) {
       const cached = this.cached(names);
-      if (cached === null || !toTrilogError(thrown).retryable) throw thrown;
+      if (cached === null || !isTemporary(thrown)) throw thrown;
       return cached;
     }
   }
@@ -106,7 +106,7 @@ export class ClusterView implements TopicIds {
       await this.fetchNodeIds(metadata.brokers);
       return metadata;
     } catch (thrown) {
-      if (toTrilogError(thrown).retryable) {
+      if (isTemporary(thrown)) {
         this.serveFromCacheUntilMs = clock.monotonicMs() + SERVE_FROM_CACHE_MS;
       }
       throw thrown;

@@ -2,7 +2,7 @@
  * PURE. This module lists the Kafka error codes that trilog uses, and maps trilog's errors to them.
  */
 
-import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, isTemporary, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { CorruptBatchError, NotInTransaction, TimestampOutOfRange } from "../batch/varint.ts";
 
 export const kafkaError = {
@@ -153,6 +153,5 @@ export function kafkaErrorOf(thrown: unknown): KafkaErrorCode {
  * clients retry.
  */
 export function readErrorCodeOf(thrown: unknown): KafkaErrorCode {
-  const isTemporary = toTrilogError(thrown).retryable && !(thrown instanceof KafkaRefusal);
-  return isTemporary ? kafkaError.notLeaderOrFollower : kafkaErrorOf(thrown);
+  return isTemporary(thrown) ? kafkaError.notLeaderOrFollower : kafkaErrorOf(thrown);
 }

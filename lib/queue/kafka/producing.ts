@@ -6,7 +6,7 @@
  */
 
 import { EMPTY_BYTES, viewOf } from "../../base/bytes.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { isTemporary, toTrilogError, TrilogError } from "../../base/errors.ts";
 import {
   BATCH_PREFIX_BYTES,
   type BatchHeader,
@@ -151,8 +151,8 @@ async function append(
       logStartOffset: partition.startOffset,
     };
   } catch (thrown) {
-    const { message: errorMessage, retryable } = toTrilogError(thrown);
-    if (retryable) firstBatches.recordRefusal(incoming);
+    const { message: errorMessage } = toTrilogError(thrown);
+    if (isTemporary(thrown)) firstBatches.recordRefusal(incoming);
     const recordErrors = recordErrorsOf(thrown);
     const code = kafkaErrorOf(thrown);
     const logStartOffset = reportsStartOffset(code, incoming.batch) ? partition?.startOffset : -1;

@@ -10,7 +10,7 @@
  */
 
 import { sleep } from "../../base/clock.ts";
-import { toTrilogError } from "../../base/errors.ts";
+import { isTemporary, toTrilogError } from "../../base/errors.ts";
 import { BatchBuilder, headersSize } from "../batch/batch_writer.ts";
 import { patchBaseOffset } from "../batch/batch_header.ts";
 import { callCoordinatorPartition, coordinatorPartitionOf } from "../client/coordinators.ts";
@@ -33,7 +33,6 @@ import { kafkaError, kafkaErrorOf } from "./error_codes.ts";
 import {
   coordinatorAccessFor,
   type GroupsHost,
-  isTemporary,
   mayConsume,
   REQUEST_TIMEOUT_MS,
   topicsIn,

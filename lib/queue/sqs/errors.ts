@@ -3,7 +3,7 @@
  * two wire formats ("dialects"), JSON and Query, which name errors differently.
  */
 
-import { type ErrorCode, isCausedByClosedClient, toTrilogError } from "../../base/errors.ts";
+import { type ErrorCode, isTemporary, toTrilogError } from "../../base/errors.ts";
 
 const LEGACY = "AWS.SimpleQueueService.";
 
@@ -113,8 +113,8 @@ export function toSqsError(thrown: unknown): SqsError {
   if (thrown instanceof SqsError) return thrown;
   const error = toTrilogError(thrown);
   if (error.code === "no_such_topic") return noSuchQueueError();
-  const isTemporary = error.retryable || isCausedByClosedClient(error) ||
+  const mayRetry = isTemporary(error) ||
     (error.outcomeUnknown && error.code !== "internal");
-  const name = TRANSLATIONS[error.code] ?? (isTemporary ? "ServiceUnavailable" : "InternalError");
+  const name = TRANSLATIONS[error.code] ?? (mayRetry ? "ServiceUnavailable" : "InternalError");
   return new SqsError(name, error.message);
 }

@@ -2,6 +2,7 @@
 
 import json
 import sys
+import threading
 import time
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -147,6 +148,32 @@ def move(connection):
             producer.abort_transaction()
             for place in first.items():
                 consumer.seek(TopicPartition("from", *place))
+
+
+def commit(connection, topic, producers):
+    """Commits transactions until the input ends. Prints each one's value, or the first error."""
+    ended = threading.Event()
+
+    def run(name):
+        producer = Producer({**settings(connection), "transactional.id": name, "linger.ms": 0})
+        number = 0
+        try:
+            producer.init_transactions(60)
+            while not ended.is_set():
+                number += 1
+                value = "%s-%d" % (name, number)
+                producer.begin_transaction()
+                producer.produce(topic, value=value, key=value)
+                producer.commit_transaction()
+                sys.stdout.write(value + "\n")
+                sys.stdout.flush()
+        except KafkaException as thrown:
+            sys.stdout.write("failed: %s\n" % thrown)
+
+    for at in range(int(producers)):
+        threading.Thread(target=run, args=("p%d" % at,)).start()
+    sys.stdin.read()
+    ended.set()
 
 
 globals()[sys.argv[1]](json.loads(sys.argv[2]), *sys.argv[3:])

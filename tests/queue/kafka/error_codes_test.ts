@@ -1,9 +1,10 @@
 /** These tests check the mapping from trilog's errors to Kafka's error codes. */
 
 import { assert, assertEquals } from "@std/assert";
-import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
+import { ClientClosedError, type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { CorruptBatchError, TimestampOutOfRange } from "../../../lib/queue/batch/varint.ts";
 import { kafkaErrorOf, readErrorCodeOf } from "../../../lib/queue/kafka/error_codes.ts";
+import { groupErrorOf, transactionErrorOf } from "../../../lib/queue/kafka/groups/host.ts";
 
 Deno.test("trilog's errors map to the codes that Kafka clients expect", () => {
   const expected: Partial<Record<ErrorCode, number>> = {
@@ -38,4 +39,19 @@ Deno.test("a temporary read error never gets a code that is fatal to the Java co
     assert(known.includes(codeOf(code)), code);
   }
   assertEquals([codeOf("offset_out_of_range"), codeOf("not_authorized")], [1, 29]);
+});
+
+Deno.test("a stopping server tells clients to retry, although its own client is closed for good", () => {
+  const closed = new ClientClosedError("b2:9001");
+  assertEquals(transactionErrorOf(closed, true), 51);
+  assertEquals(groupErrorOf(closed, 15), 15);
+  assertEquals(readErrorCodeOf(closed), 6);
+});
+
+Deno.test("a commit whose outcome is unknown is retried and not aborted", () => {
+  for (
+    const code of ["outcome_unknown", "connection_closed", "cancelled", "disk_failed"] as const
+  ) {
+    assertEquals(transactionErrorOf(new TrilogError(code, "Cannot commit"), true), 51, code);
+  }
 });

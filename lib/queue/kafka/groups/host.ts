@@ -25,7 +25,7 @@ import { kafkaError, type KafkaErrorCode, kafkaErrorOf } from "../error_codes.ts
 import type { KafkaHost } from "../host.ts";
 import type { KafkaResponse } from "../messages/mod.ts";
 import type { TopicIds } from "../topic_ids.ts";
-import { type ErrorCode, toTrilogError } from "../../../base/errors.ts";
+import { type ErrorCode, isTemporary, toTrilogError } from "../../../base/errors.ts";
 
 /** A broker as Kafka clients see it. */
 export interface CoordinatorNode {
@@ -136,11 +136,6 @@ export async function requestCoordinator<Request, Reply>(
   }
 }
 
-/** Returns whether a retry may succeed after this error. */
-export function isTemporary(thrown: unknown): boolean {
-  return toTrilogError(thrown).retryable;
-}
-
 /**
  * Returns the Kafka error code for a thrown value, like `kafkaErrorOf`. `specificCodes` contains the codes
  * that are specific to the API, and `temporaryCode` is the code for temporary errors.
@@ -150,8 +145,8 @@ export function groupErrorOf(
   temporaryCode: KafkaErrorCode,
   specificCodes: Partial<Record<ErrorCode, KafkaErrorCode>> = {},
 ): KafkaErrorCode {
-  const { code, retryable } = toTrilogError(thrown);
-  return specificCodes[code] ?? (retryable ? temporaryCode : kafkaErrorOf(thrown));
+  const { code } = toTrilogError(thrown);
+  return specificCodes[code] ?? (isTemporary(thrown) ? temporaryCode : kafkaErrorOf(thrown));
 }
 
 export async function readGroupView(
@@ -201,6 +196,8 @@ export function transactionErrorOf(
     producer_fenced: supportsProducerFenced
       ? kafkaError.producerFenced
       : kafkaError.invalidProducerEpoch,
+    // The request may have taken effect, so the client must repeat it rather than abort.
+    disk_failed: kafkaError.concurrentTransactions,
     no_such_producer: kafkaError.invalidProducerIdMapping,
     not_authorized: kafkaError.transactionalIdAuthorizationFailed,
   });

@@ -3,6 +3,7 @@
  * groups.
  */
 
+import { isTemporary } from "../../../base/errors.ts";
 import { utf8 } from "../../../base/bytes.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
 import { PartitionReads } from "../../client/partition_reads.ts";
@@ -25,7 +26,6 @@ import {
   type GroupsHost,
   isServerAssigned,
   isShareGroup,
-  isTemporary,
   mayConsume,
   readGroupView,
   REQUEST_TIMEOUT_MS,
