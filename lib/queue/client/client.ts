@@ -154,6 +154,10 @@ export class Client {
   private jobProducer: Producer | null = null;
 
   private constructor(options: ClientOptions) {
+    if (typeof options !== "object" || options === null) {
+      const reason = 'the options are missing. Pass { bootstrap: ["HOST:PORT"] }';
+      throw new TrilogError("invalid_argument", `Cannot create client: ${reason}`);
+    }
     this.clock = options.clock ?? systemClock;
     this.random = options.random ?? systemRandom;
     this.newRequestId = options.newRequestId ?? randomIdentity;

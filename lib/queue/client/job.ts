@@ -6,12 +6,15 @@ import { ID_HEADER } from "../protocol/job_ids.ts";
 import { formatJobAddress } from "./job_address.ts";
 import { PermanentError, type ReportedError, reportedErrorOf } from "./job_errors.ts";
 import type { Message } from "./message.ts";
+import { requireKnownOptions } from "./options.ts";
 import { validDelayMs } from "../protocol/delays.ts";
 
 /** Options that control when a job is delivered again. */
 export interface PauseOptions {
   /** The delay in milliseconds. If it is omitted, the group's settings apply. */
   readonly in?: number;
+  /** Another name for `in`, which matches the option of `enqueue`. */
+  readonly delayMs?: number;
 }
 
 /** Options that describe a failed attempt. */
@@ -144,20 +147,20 @@ export class Job {
 
   /** Marks this attempt as failed, so that the job is retried after a delay. */
   retry(options: PauseOptions & FailureOptions = {}): Promise<void> {
-    return this.end("retry", options);
+    return this.end("retry", outcomeOptions(options));
   }
 
   /** Returns the job to its group without counting this attempt. */
   release(options: PauseOptions = {}): Promise<void> {
-    return this.end("release", { ...options, error: undefined });
+    return this.end("release", { ...outcomeOptions(options), error: undefined });
   }
 
   /**
    * Rejects the job permanently. It becomes a dead job and is sent to the group's dead-letter
    * topic.
    */
-  reject({ error }: FailureOptions = {}): Promise<void> {
-    return this.end("reject", { error });
+  reject(options: FailureOptions = {}): Promise<void> {
+    return this.end("reject", { error: isReason(options) ? options : options.error });
   }
 
   /**
@@ -207,8 +210,29 @@ export class Job {
 
   /** Reports the outcome of the job, unless one was reported already. */
   private end(outcome: JobOutcome, options: PauseOptions & FailureOptions): Promise<void> {
-    const delayMs = options.in === undefined ? null : validDelayMs("option in", options.in);
+    const name = options.in === undefined ? "delayMs" : "in";
+    const delayMs = options[name] === undefined
+      ? null
+      : validDelayMs(`option ${name}`, options[name]);
     const error = options.error == null ? null : reportedErrorOf(options.error);
     return this.reported ??= this.report({ outcome, delayMs, error, isAbandoned: false });
   }
+}
+
+/** Returns whether a JavaScript caller has passed the reason itself instead of `{ error }`. */
+function isReason(given: unknown): boolean {
+  return typeof given === "string" || given instanceof Error;
+}
+
+/**
+ * Returns the options of a retry or a release. A number under an unknown name is refused, because
+ * it is probably a delay, and ignoring it would run the job again at once. Other unknown options
+ * must stay harmless, because released versions accept them.
+ */
+function outcomeOptions(given: PauseOptions & FailureOptions): PauseOptions & FailureOptions {
+  if (typeof given === "number") return { in: given };
+  if (isReason(given)) return { error: given };
+  const numbers = Object.entries(given ?? {}).filter(([, value]) => typeof value === "number");
+  requireKnownOptions(Object.fromEntries(numbers), ["in", "delayMs", "error"]);
+  return given ?? {};
 }

@@ -60,6 +60,11 @@ export function jobValue(value: unknown, owner: string = "the job"): BytesOrText
   if (value instanceof ArrayBuffer || ArrayBuffer.isView(value)) {
     throw refusal("binary data must be a Uint8Array");
   }
+  // JSON would turn these into `{}` too.
+  if (value instanceof Promise) throw refusal("it is a promise. Await it first");
+  if (value instanceof Map || value instanceof Set) {
+    throw refusal("JSON cannot represent a Map or a Set. Convert it to an object or an array");
+  }
   let json: string | undefined;
   try {
     json = JSON.stringify(value);

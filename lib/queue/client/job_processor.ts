@@ -53,6 +53,21 @@ const DEFAULT_GRACE_MS = 30_000;
  */
 const TIMEOUT_GRACE_MS = 1_000;
 
+/** Throws `invalid_argument` for unknown options, and explains the two most common mistakes. */
+function requireProcessOptions(options: ProcessOptions): void {
+  if (typeof options !== "object" || options === null) {
+    const reason = "the options are missing. Call process(topic, { group }, handler)";
+    throw new TrilogError("invalid_argument", `Cannot process jobs: ${reason}`);
+  }
+  const setting = ["timeoutMs", "rate", "keepDeadMs"].find((name) => name in options);
+  if (setting !== undefined) {
+    const reason =
+      `it is a setting of the group. Call client.jobs(group).configure({ ${setting} })`;
+    throw new TrilogError("invalid_argument", `Cannot use option ${setting}: ${reason}`);
+  }
+  requireKnownOptions(options, OPTION_NAMES);
+}
+
 /** A worker that runs a handler for each job. Use `client.process` to create it. */
 export class JobProcessor {
   /**
@@ -72,7 +87,7 @@ export class JobProcessor {
     options: ProcessOptions,
     private readonly handler: JobHandler,
   ) {
-    requireKnownOptions(options, OPTION_NAMES);
+    requireProcessOptions(options);
     const concurrency = integerOption("concurrency", options.concurrency ?? 1, 1);
     if (concurrency > MAX_CONCURRENCY) {
       const reason = `${concurrency} is more than ${MAX_CONCURRENCY}. Start more workers instead`;

@@ -93,7 +93,7 @@ function encodeHeaders(headers: readonly OutgoingHeader[] = NO_HEADERS): readonl
 
 function encodeHeader({ key, value }: OutgoingHeader): RecordHeader {
   if (typeof key !== "string") throw invalid("the key of a header is not text");
-  return { key, value: bytesOf(value, "value of a header") };
+  return { key, value: bytesOf(value, "header value") };
 }
 
 /**

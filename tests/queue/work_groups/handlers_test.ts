@@ -6,6 +6,7 @@ import { sleep } from "../../../lib/base/clock.ts";
 import { ClientClosedError, TrilogError } from "../../../lib/base/errors.ts";
 import type { Job } from "../../../lib/queue/client/job.ts";
 import { PermanentError, reportedErrorOf } from "../../../lib/queue/client/job_errors.ts";
+import { jobValue } from "../../../lib/queue/client/job_message.ts";
 import { HandlerWorld } from "./handler_world.ts";
 
 const DAY_MS = 24 * 3_600_000;
@@ -42,6 +43,45 @@ Deno.test("a handler finishes its job by returning, fails it by throwing, and re
   assertEquals(world.leader.workersOf("g"), []);
 });
 
+Deno.test("a delay or a reason that is passed in another form is used or refused, but not lost", async () => {
+  const world = new HandlerWorld(6);
+  const handlers: ((job: Job) => unknown)[] = [
+    (job) => job.release({ delayMs: 60_000 }),
+    (job) => job.retry(60_000 as never),
+    (job) => job.reject(new Error("no such user") as never),
+    (job) => job.reject("no such order" as never),
+    (job) => {
+      assertThrows(() => job.release({ delay: 60_000 } as never), TrilogError, '"delay"');
+    },
+    (job) => job.retry({ in: 60_000, note: "ignored" } as never),
+  ];
+  world.processor((job) => handlers[job.offset](job));
+  await world.run(30_000);
+  assertEquals(outcomesOf(world), [
+    "0 release -",
+    "1 retry -",
+    "2 reject no such user",
+    "3 reject no such order",
+    "4 done -",
+    "5 retry -",
+  ]);
+});
+
+Deno.test("a worker's backoff is not shortened by the group's default maximum", async () => {
+  const world = new HandlerWorld(1);
+  world.processor(() => Promise.reject(new Error("busy")), { backoffMs: 900_000 });
+  await world.run(800_000);
+  assertEquals(world.results.length, 1);
+  await world.run(200_000);
+  assertEquals(world.results.length, 2);
+});
+
+Deno.test("a value that JSON would turn into an empty object is refused", () => {
+  for (const value of [Promise.resolve({ to: "ann" }), new Map([["to", "ann"]]), new Set([1])]) {
+    assertThrows(() => jobValue(value), TrilogError, "Cannot encode the value of the job");
+  }
+});
+
 Deno.test("a worker runs as many handlers as its concurrency, and no more", async () => {
   const world = new HandlerWorld(40);
   let [running, most] = [0, 0];
@@ -59,6 +99,11 @@ Deno.test("invalid options of a handler are refused at once", () => {
   for (const options of [{ concurrency: 0 }, { concurrency: 1e9 }, { timeoutMs: 5 }]) {
     assertThrows(() => world.processor(never, options as object), TrilogError, "Cannot use option");
   }
+  assertThrows(
+    () => world.processor(never, { rate: 1 } as object),
+    TrilogError,
+    "configure({ rate })",
+  );
   assertThrows(() => world.processor(undefined as never), TrilogError, "handler");
 });
 

@@ -46,8 +46,6 @@ export function configuredSettings(
   }
   const settings = {
     ...merged,
-    // The maximum is raised if necessary, so that it does not shorten the requested backoff.
-    longestBackoffMs: Math.max(merged.longestBackoffMs, backoffMs ?? 0),
     timeoutMs: timeoutMs ?? current.timeoutMs,
     keepDeadMs: keepDeadMs ?? current.keepDeadMs,
     ...rate && { rateLimit: rate.limit, ratePeriodMs: rate.limit === 0 ? 0 : rate.periodMs },

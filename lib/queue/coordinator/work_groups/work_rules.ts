@@ -43,7 +43,9 @@ export function mergeSettings(current: WorkSettings, requested: SettingsUpdate):
     ...current,
     retries: requested.retries ?? current.retries,
     backoffMs: requested.backoffMs ?? current.backoffMs,
-    longestBackoffMs: requested.longestBackoffMs ?? current.longestBackoffMs,
+    // The maximum is raised if necessary, so that it does not shorten the requested backoff.
+    longestBackoffMs: requested.longestBackoffMs ??
+      Math.max(current.longestBackoffMs, requested.backoffMs ?? 0),
     leaseMs: requested.leaseMs ?? current.leaseMs,
     deadLetters: deadLetters === null ? current.deadLetters : deadLetters || null,
     ordered: requested.ordered ?? current.ordered,
