@@ -86,13 +86,16 @@ async function upgrade(harness: Harness, release: string, present: string): Prom
     await load.waitUntilConsumed();
     say(`six servers of ${release} run under load`);
     const rounds = isRolling ? cluster.servers.map((server) => [server]) : [cluster.servers];
-    for (const servers of rounds) {
-      await cluster.kill(...servers);
-      await Promise.all(servers.map((server) => replace(harness, server, present, true)));
+    for (const [round, servers] of rounds.entries()) {
+      const isKilled = round % 2 === 0;
+      if (isKilled) await cluster.kill(...servers);
+      await Promise.all(servers.map((server) => replace(harness, server, present, isKilled)));
       const { code, stderr } = await runPresent("cluster", "status", "--wait", "--timeout", "2m");
       assertEquals(code, 0, stderr);
       await load.waitUntilConsumed();
-      say(`killed and upgraded ${servers.map(({ id }) => id).join(", ")}`);
+      say(
+        `${isKilled ? "killed" : "stopped"} and upgraded ${servers.map(({ id }) => id).join(", ")}`,
+      );
     }
     if (!isRolling) benchmarks.start(harness.binary, present);
     // A server that was just replaced may not be connected to the leading manager yet.

@@ -9,6 +9,7 @@
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { levelTooLowError } from "../../base/levels.ts";
+import { Retry } from "../../base/retry.ts";
 import { type BatchHeader, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { recordsOf } from "../../queue/batch/batch_reader.ts";
 import type { Compression } from "../../queue/batch/compression.ts";
@@ -46,6 +47,12 @@ import type { BackupSummary } from "./restore_summary.ts";
 const REQUEST_MS = 10_000;
 /** The deadline of a request to a partition. */
 const REQUEST_OPTIONS = { deadlineMs: 30_000 };
+/**
+ * A new cluster of release e70965e8 refuses a compacted batch as `malformed` until its partitions
+ * can leave feature level 1, which takes some seconds. The restore retries for this long.
+ */
+const LEVEL_WAIT_MS = 60_000;
+const LEVEL_POLL_MS = 500;
 /**
  * The maximum number of job spans (ranges of consecutive jobs with the same state) that fit in one
  * request. A work group's state in one partition is sent in a single request.
@@ -170,9 +177,14 @@ export class DirectRestore {
     { topic, partition }: TopicPartition,
     batch: Uint8Array,
   ): Promise<void> {
-    const { endOffset } = await this.client
-      .partitionRequest(topic, partition, restoreMethod, { batch }, REQUEST_OPTIONS);
-    this.nextOffsets.set(partitionLabel({ topic, partition }), endOffset);
+    const { client } = this;
+    const retry = new Retry(client.clock, client.clock.monotonicMs() + LEVEL_WAIT_MS);
+    const result = await retry.run(
+      () => client.partitionRequest(topic, partition, restoreMethod, { batch }, REQUEST_OPTIONS),
+      ({ code }) => code === "malformed" ? LEVEL_POLL_MS : null,
+    );
+    if (result.kind !== "answered") throw result.error;
+    this.nextOffsets.set(partitionLabel({ topic, partition }), result.response.endOffset);
   }
 
   private async endPartition(topicPartition: TopicPartition, endOffset: number): Promise<void> {
