@@ -7,7 +7,8 @@ groups:
   - name: trilog-cluster
     rules:
       - alert: TrilogUnreachable
-        expr: max by (job) (up{job=~"trilog.*"}) == 0
+        # Service discovery may drop all targets, so the rule remembers the jobs of the last day.
+        expr: max by (job) (max_over_time(up{job=~"trilog.*"}[1d])) unless on (job) up == 1
         for: 1m
         labels:
           severity: critical
@@ -15,7 +16,8 @@ groups:
           summary: Prometheus reaches no server of {{ $labels.job }}
           description: >-
             No scrape of the cluster succeeds, so no other alert can fire. Check that the servers
-            run, and that the scrape job has the right addresses and login.
+            run, and that the scrape job has the right addresses and login. If the job has no
+            targets any more, the alert ends after a day.
 
       - alert: TrilogServerDown
         expr: max by (job, server, role) (trilog_up) == 0
@@ -36,7 +38,8 @@ groups:
           summary: The managers of {{ $labels.job }} have no leader
           description: >-
             A majority of the managers is down or cut off, so topics cannot change and failed
-            brokers are not replaced. Run `trilog explain`, and start the missing servers.
+            brokers are not replaced. Partitions may be unavailable too, without an alert of their
+            own. Run `trilog explain`, and start the missing servers.
 
       - alert: TrilogPartitionsHaveNoLeader
         expr: |

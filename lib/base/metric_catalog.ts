@@ -42,7 +42,8 @@ const SERVER_METRICS = {
   trilog_build_info: gauge("Always 1. The label is the version of trilog.", "version"),
   trilog_data_info: gauge("Always 1. The label is the broker's data directory.", "directory"),
   trilog_manager_info: gauge(
-    "Always 1. The labels are the manager's data directory and HTTP address.",
+    "Always 1. The labels are the manager's data directory and HTTP address. Only a separate " +
+      "manager reports it.",
     "directory",
     "http",
   ),

@@ -39,7 +39,8 @@ async function assertTestsPass(harness: Harness, ruleFiles: string[], tests: obj
 
 /**
  * Returns the input of a test, with all the labels that servers give each series. Prometheus scrapes
- * two managers, so a series arrives twice unless it names its `instance`.
+ * two managers, so a series arrives twice unless it names its `instance`. Each target also has a
+ * label `pod`, as in Kubernetes.
  */
 function inputOf(situation: Situation): object[] {
   return Object.entries(situation).flatMap(([series, values]) => {
@@ -51,7 +52,7 @@ function inputOf(situation: Situation): object[] {
       const valueOf = (label: string) =>
         label === "instance" ? instance : given.get(label) ?? DEFAULT_LABELS[label] ?? "0";
       const pairs = labels.map((label) => `${label}="${valueOf(label)}"`);
-      return { series: `${name}{${pairs.join(",")}}`, values };
+      return { series: `${name}{${pairs.join(",")},pod="${instance}"}`, values };
     });
   });
 }
@@ -70,17 +71,19 @@ test("promtool accepts the rules, and the configuration in docs/reference/metric
 
 test("each alert fires once for its problem, and otherwise stays silent", async (harness) => {
   const tests = readAlerts().flatMap(({ name, severity, summary }) => {
-    const { fires, labels, silent } = ALERT_CASES[name];
+    const { fires, alsoFires = [], labels, silent } = ALERT_CASES[name];
     for (const label of summary.match(/(?<=\$labels\.)\w+/g) ?? []) {
       assert(`job=,${labels}`.includes(`${label}=`), `the summary of ${name} needs ${label}`);
     }
     const firing = `alertname="${name}",alertstate="firing"`;
     const alert = `ALERTS{${firing},severity="${severity}",job="trilog",${labels}}`;
-    return [fires, ...silent].map((situation, at) => ({
-      name: `${name} ${at === 0 ? "fires" : `is silent in case ${at}`}`,
+    return [fires, ...alsoFires, ...silent].map((situation, at) => ({
+      name: `${name} ${silent.includes(situation) ? "is silent" : "fires"} in case ${at}`,
       interval: "1m",
       input_series: inputOf(situation),
-      promql_expr_test: [check(`ALERTS{${firing}}`, at === 0 ? [{ labels: alert, value: 1 }] : [])],
+      promql_expr_test: [
+        check(`ALERTS{${firing}}`, silent.includes(situation) ? [] : [{ labels: alert, value: 1 }]),
+      ],
     }));
   });
   await assertTestsPass(harness, [RULES], tests);

@@ -8,6 +8,7 @@ export type Situation = Readonly<Record<string, string>>;
 
 export interface AlertCase {
   readonly fires: Situation;
+  readonly alsoFires?: readonly Situation[];
   /** The labels of the one alert that fires, other than its name, its severity and `job`. */
   readonly labels: string;
   readonly silent: readonly Situation[];
@@ -89,6 +90,7 @@ function waiting(seconds: number, workers: number): Situation {
 export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
   TrilogUnreachable: {
     fires: { up: always(0) },
+    alsoFires: [{ up: "1x5 stale" }],
     labels: "",
     silent: [
       { 'up{instance="a"}': always(0), 'up{instance="b"}': always(1) },

@@ -1,9 +1,10 @@
 /**
  * This module generates the Grafana dashboard. Prometheus may scrape several managers, each of which
- * reports the whole cluster, so every query removes the label `instance` before it adds series up.
+ * reports the whole cluster, so every query keeps only trilog's own labels before it adds series up.
+ * Removing `instance` would not be enough, because a target may have other labels, such as `pod`.
  */
 
-import type { MetricName } from "../../lib/base/metric_catalog.ts";
+import { type MetricName, METRICS } from "../../lib/base/metric_catalog.ts";
 
 interface Panel {
   readonly title: string;
@@ -29,16 +30,24 @@ function selector(name: string, filter: string): string {
   return `${name}{job="$job"${filter === "" ? "" : `, ${filter}`}}`;
 }
 
-function gauge(name: MetricName, filter = ""): string {
-  return `max without (instance) (${selector(name, filter)})`;
+function withoutDuplicates(name: MetricName, query: string, ...extraLabels: string[]): string {
+  const labels = new Set(["server", "role", ...METRICS[name].labels, ...extraLabels]);
+  return `max by (${[...labels].join(", ")}) (${query})`;
 }
 
-function rate(name: MetricName | `${MetricName}_bucket`, filter = ""): string {
-  return `max without (instance) (rate(${selector(name, filter)}[$__rate_interval]))`;
+function gauge(name: MetricName, filter = ""): string {
+  return withoutDuplicates(name, selector(name, filter));
+}
+
+function rate(name: MetricName, filter = ""): string {
+  return withoutDuplicates(name, `rate(${selector(name, filter)}[$__rate_interval])`);
 }
 
 function p99(name: MetricName): string {
-  return `histogram_quantile(0.99, sum by (server, le) (${rate(`${name}_bucket`)}))`;
+  const buckets = `rate(${selector(`${name}_bucket`, "")}[$__rate_interval])`;
+  return `histogram_quantile(0.99, sum by (server, le) (${
+    withoutDuplicates(name, buckets, "le")
+  }))`;
 }
 
 function partitions(state: "leaderless" | "underreplicated"): string {

@@ -136,7 +136,7 @@ function scrapingBlocks(): string[] {
       "**Every target reports the whole cluster.** List several, so that monitoring continues " +
         "when one fails. Each series then arrives once from each target, so remove the " +
         "duplicates before you add series up, as in " +
-        "`sum(max without (instance) (trilog_partition_bytes))`. The dashboard and the rules do " +
+        "`sum(max by (topic, partition) (trilog_partition_bytes))`. The dashboard and the rules do " +
         "that, and also work with a single target.",
       "**Labels.** In addition to the labels below, every series has `server`, the name of the " +
         "server that it comes from, and `role`, which is `server`, `manager` or `broker`. The " +
