@@ -160,7 +160,7 @@ make_imports_lazy() {
 # Code that several commands share goes into separate files, so a command loads only what it needs.
 program=${modules:-$work/program}
 "$deno" bundle --quiet --platform deno --code-splitting --outdir "$program" main.ts
-build=$(git describe --always --dirty 2>/dev/null || echo "unknown build")
+build=$(git describe --always --dirty --exclude '*' 2>/dev/null || echo "unknown build")
 sed -i.old "s|@TRILOG_BUILD@|$build|" "$program"/*.js
 rm "$program"/*.old
 # The web page of `trilog lab` is a separate bundle, for browsers.
@@ -175,7 +175,8 @@ if compile_with_base; then
   kind="compiled with deno's runtime base"
 else
   build_self_extracting
-  kind="self-extracting (the runtime base of deno $version for $target is unavailable: $(cat "$failure_cache"))"
+  kind="self-extracting"
+  echo "The self-extracting form is built, because the runtime base of deno $version for $target is unavailable: $(cat "$failure_cache")"
 fi
 mv -f "$work/trilog$suffix" "$output"
-echo "$output: $target, $kind, $(size_of "$output") bytes"
+echo "Built $output: $target, $kind, $(size_of "$output") bytes"

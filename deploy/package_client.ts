@@ -7,7 +7,7 @@
  */
 
 import { existsSync } from "@std/fs";
-import { dirname } from "@std/path";
+import { dirname, join } from "@std/path";
 
 const ROOT = dirname(import.meta.dirname!);
 const DIST = `${ROOT}/dist`;
@@ -97,7 +97,7 @@ function joinDeclarations(folder: string): string {
     texts.set(path, "");
     for (const [, , names, file] of text.matchAll(IMPORT_PATTERN)) {
       if (names.includes(" as ")) throw new Error(`Cannot make package: ${path} renames ${names}`);
-      visit(new URL(file.replace(/js$/, "d.ts"), `file://${path}`).pathname);
+      visit(join(dirname(path), file.replace(/js$/, "d.ts")));
     }
     texts.delete(path);
     texts.set(path, text.replaceAll(IMPORT_PATTERN, ""));

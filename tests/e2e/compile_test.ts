@@ -30,9 +30,18 @@ const WINDOWS = "x86_64-pc-windows-msvc";
  * Copies the sources. The returned `compile` runs their compile.sh with `script` instead of deno.
  */
 function copiedSources(harness: Harness, script: string) {
-  const copy = harness.temporaryDirectory();
-  const files = ["main.ts", "deno.json", "deno.lock", "compile.sh", "LICENSE"];
-  for (const name of [...files, "lib", "cmd", "tests", "docs"]) {
+  const copy = join(harness.temporaryDirectory(), "my projects");
+  Deno.mkdirSync(copy);
+  const files = [
+    "main.ts",
+    "deno.json",
+    "deno.lock",
+    "compile.sh",
+    "LICENSE",
+    "package.json",
+    "README.md",
+  ];
+  for (const name of [...files, "lib", "cmd", "tests", "docs", "deploy"]) {
     copySync(join(ROOT, name), join(copy, name));
   }
   const deno = join(copy, "deno");
@@ -52,6 +61,16 @@ processes.test("a build for Windows ends in .exe", async (harness) => {
   assertEquals(made.code, 0, made.text);
   const program = join(copy, "dist", `trilog-${WINDOWS}.exe`);
   assertEquals(Deno.readTextFileSync(program), "a Windows program\n");
+});
+
+processes.test("the package is built in a folder with a space in its name, and names its types", async (harness) => {
+  const { copy } = copiedSources(harness, DENO);
+  const script = join(copy, "deploy/package_client.ts");
+  const made = harness.startCommand(Deno.execPath(), "run", "-A", "--no-check", script);
+  assertEquals(await made.status(COMPILE_MS), 0, made.text("stderr"));
+  const read = (name: string) => Deno.readTextFileSync(join(copy, "dist/package", name));
+  // TypeScript ignores `exports` in a project whose module setting is `commonjs`.
+  assertMatch(read(JSON.parse(read("package.json")).types), /declare class Client\b/);
 });
 
 processes.test("if deno compile fails, a self-extracting file is built instead", async (harness) => {

@@ -46,7 +46,7 @@ for (const [system, fault] of OTHERS) {
 const DETERMINISM_SEEDS = [2, 12];
 
 Deno.test("the same seed gives the same run, twice in one process and in another", async () => {
-  const main = new URL("../../../main.ts", import.meta.url).pathname;
+  const main = `${import.meta.dirname}/../../../main.ts`;
   for (const system of SYSTEMS) {
     for (const seed of DETERMINISM_SEEDS) {
       const once = await simulate(seed, { options: { system } });
