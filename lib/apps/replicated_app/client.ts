@@ -7,6 +7,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import type { ErrorCode } from "../../base/errors.ts";
+import { errorReason } from "../../base/failures.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { Attempts, firstAttemptMs } from "../../consensus/node/attempts.ts";
@@ -185,7 +186,9 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
       if (response !== null && !isExpired) return this.toOutcome(request, response);
       if (!certain) {
         const { name } = application.options;
-        const reason = isExpired ? `the ${name} no longer remembers that request` : attempts.reason;
+        const { error } = attempts;
+        const lastReason = error?.code === "outcome_unknown" ? errorReason(error) : attempts.reason;
+        const reason = isExpired ? `the ${name} no longer remembers that request` : lastReason;
         const message = `Cannot determine the outcome of ${this.textOf(request)}: ${reason}`;
         return failed({ op: request.op, code: "outcome_unknown", message, requestId });
       }

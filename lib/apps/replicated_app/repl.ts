@@ -84,6 +84,6 @@ function failureText({ code, message, requestId, leader }: Failure): string {
     : `; the leader is ${leader}`;
   const retryHint = requestId === undefined
     ? ""
-    : `; repeat it with --request-id ${requestId} to learn the outcome`;
+    : `; repeat it with --request-id ${requestId}, so that it takes effect only once`;
   return `error ${code}: ${message}${leaderHint}${retryHint}`;
 }

@@ -316,7 +316,7 @@ export class GroupService {
     const { leader: id } = replica.raft;
     const leader = id === null ? undefined : this.options.addressOf(id);
     if (leader === undefined) {
-      throw new TrilogError("unavailable", "Cannot reach the leader: none is known");
+      throw new TrilogError("unavailable", "Cannot reach the leader: no leader is known");
     }
     const deadlineMs = Math.min(ATTEMPT_MS, endMs - this.options.clock.monotonicMs());
     const params = proposeCodec.encode({ command });

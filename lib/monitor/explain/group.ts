@@ -122,7 +122,7 @@ function noMajorityFinding(
       "trouble",
       "cluster",
       `There is no majority: ${needed} of ${voters} nodes are needed. Writes are ` +
-        "impossible, and reads may be stale",
+        "impossible, and so are linearizable reads",
       describeAbsences(absent),
       `Restart ${names.join(" or ")} with its data directory. If a majority is permanently ` +
         "lost",

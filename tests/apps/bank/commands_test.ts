@@ -104,7 +104,7 @@ Deno.test("text results are readable, and explain how to retry after an unknown 
   const failure = { op: "deposit", code: "outcome_unknown", message: "Cannot say" } as const;
   assertEquals(
     format({ ok: false, failure: { ...failure, requestId: "t1.x" } }, "lines"),
-    "error outcome_unknown: Cannot say; repeat it with --request-id t1.x to learn the outcome",
+    "error outcome_unknown: Cannot say; repeat it with --request-id t1.x, so that it takes effect only once",
   );
 });
 

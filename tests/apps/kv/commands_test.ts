@@ -85,7 +85,7 @@ Deno.test("a failure shows the leader and the id for a retry", () => {
   const unknown = { op: "set", code: "outcome_unknown", message: "Hm", requestId: "t1.x" } as const;
   assertEquals(
     format({ ok: false, failure: unknown }, "line"),
-    "error outcome_unknown: Hm; repeat it with --request-id t1.x to learn the outcome",
+    "error outcome_unknown: Hm; repeat it with --request-id t1.x, so that it takes effect only once",
   );
 });
 
