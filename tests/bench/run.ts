@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench`) measures the compiled binary and prints the table "The
+ * This benchmark (`deno task bench`) measures the compiled binary and writes the table "The
  * client library" of docs/figures.md. Every result is the median of several rounds, and results
  * that are compared come from the same run.
  */
@@ -32,8 +32,13 @@ if (import.meta.main) {
     const results = await measureInterleaved(Number(rounds), loads, run);
     const rows = ROWS.map(([name, words, field]) => {
       const value = median(results[loads.indexOf(words)].map((result) => result[field]));
-      return [name, field === RATE ? `${formatInteger(value)}/s` : `${value} ms`];
+      return [name, field === RATE ? `${formatInteger(value)}/s` : `${value.toFixed(2)} ms`];
     });
-    await report(null, [`measured here, median of ${rounds} rounds`, ""], rows);
+    const { p50Ms, maxMs } = await runBench(harness, ["failover", "--runs", "10"]);
+    const gaps = `${formatInteger(p50Ms)} / ${formatInteger(maxMs)} ms`;
+    await report("client", ["what", "figure"], [...rows, [
+      "leader killed (-9): median / worst",
+      gaps,
+    ]]);
   });
 }
