@@ -16,7 +16,10 @@ export const FIRST_LEVEL = 1;
 /** This level added group coordinators, work groups, transactions and compaction. */
 export const SECOND_LEVEL = 2;
 
-/** This level is not released yet, so what it stores and sends may still change. */
+/**
+ * This level added job ids, priorities and limits, schedules, SQS queues, the cluster's key-value
+ * store and large messages. It is released, so a change to a state machine needs a fourth level.
+ */
 export const THIRD_LEVEL = 3;
 
 /** The highest feature level that this build supports. */
