@@ -9,7 +9,8 @@ import { join } from "@std/path";
 import { make, MemoryPersister, Network } from "trilog/raft";
 import * as present from "trilog/client";
 import { eventually, freeAddress, jsonLines, ROOT } from "../e2e/harness.ts";
-import { LEVEL_2_RELEASE, RELEASES } from "../releases/builds.ts";
+import { LEVEL_2_RELEASE, LEVEL_3_RELEASE, RELEASES } from "../releases/builds.ts";
+import { answersOfLevel3, assertLevel3Continues } from "../releases/level_3_data.ts";
 import { type Library, messagesOf } from "../releases/messages.ts";
 import { Program } from "../releases/program.ts";
 import { answersOfServer, SERVER_TOKEN, STORED_USER } from "../releases/server_data.ts";
@@ -24,11 +25,17 @@ interface Answers {
   readonly size: Json;
   /** This is absent for releases before feature level 2, which have no `trilog server`. */
   readonly server?: Json;
+  /** This is absent for releases before feature level 3. */
+  readonly level3?: Json;
   readonly bank: readonly Json[];
   readonly store: readonly Json[];
 }
 
 const program = await Program.load();
+
+function releasesFrom(first: typeof RELEASES[number]): readonly string[] {
+  return RELEASES.slice(RELEASES.indexOf(first));
+}
 
 /**
  * Returns only the parts of `actual` that `expected` also has, because later releases may add
@@ -154,7 +161,7 @@ for (const release of RELEASES) {
         await eventually("the level to rise", () => runOk(["cluster", "level", "--raise", ...at]));
         // A partition migrates its committed offsets when it is next written to.
         await eventually("a home to have the positions of a partition", async () => {
-          if (release === LEVEL_2_RELEASE) return true;
+          if (releasesFrom(LEVEL_2_RELEASE).includes(release)) return true;
           await program.run(["consume", "logs", "--group", "probe", "--max", "1", ...at]);
           const words = ["--group", "logs/0", "--records"];
           const records = await runOk(["inspect", join(folder, `queue-${end}`, "b1"), ...words]);
@@ -249,26 +256,59 @@ async function startServer(folder: string, data: string) {
   };
 }
 
-for (const data of ["server-clean", "server-hard"]) {
-  Deno.test(`the transactions, jobs, compacted topic and users in ${data} of ${LEVEL_2_RELEASE} open`, async () => {
-    await withStored(LEVEL_2_RELEASE, async (folder, { server }) => {
-      const { run, asUser } = await startServer(folder, data);
-      assertEquals<unknown>(await eventually("the server", () => answersOfServer(run)), server);
-      await eventually("the level to rise", () => run(["cluster", "level", "--raise"]));
+for (const release of releasesFrom(LEVEL_2_RELEASE)) {
+  for (const data of ["server-clean", "server-hard"]) {
+    Deno.test(`the transactions, jobs, compacted topic and users in ${data} of ${release} open`, async () => {
+      await withStored(release, async (folder, { server }) => {
+        const { run, asUser } = await startServer(folder, data);
+        assertEquals<unknown>(await eventually("the server", () => answersOfServer(run)), server);
+        await eventually("the level to rise", () => run(["cluster", "level", "--raise"]));
+        assertEquals<unknown>(await answersOfServer(run), server);
+        assertEquals(await asUser(["consume", "paid"]), "first\nsecond\n");
+      });
+    });
+  }
+
+  Deno.test(`the transactions, jobs, compacted topic and users in a backup of ${release} are restored`, async () => {
+    await withStored(release, async (folder, { server }) => {
+      const { run, asUser } = await startServer(folder, "new");
+      await eventually(
+        "the restore",
+        () => run(["cluster", "restore", join(folder, "server-backup")]),
+      );
       assertEquals<unknown>(await answersOfServer(run), server);
       assertEquals(await asUser(["consume", "paid"]), "first\nsecond\n");
     });
   });
 }
 
-Deno.test(`the transactions, jobs, compacted topic and users in a backup of ${LEVEL_2_RELEASE} are restored`, async () => {
-  await withStored(LEVEL_2_RELEASE, async (folder, { server }) => {
-    const { run, asUser } = await startServer(folder, "new");
-    await eventually(
-      "the restore",
-      () => run(["cluster", "restore", join(folder, "server-backup")]),
-    );
-    assertEquals<unknown>(await answersOfServer(run), server);
-    assertEquals(await asUser(["consume", "paid"]), "first\nsecond\n");
-  });
-});
+/** Removes the revisions of keys that expire, because a restore renews them to void lock tokens. */
+function withoutLockTokens(answers: Json): Json {
+  const { entries, ...rest } = answers as { readonly entries: Record<string, Json>[] };
+  return {
+    ...rest,
+    entries: entries.map(({ revision, ...entry }) =>
+      entry.expiresAt ? entry : { ...entry, revision }
+    ),
+  };
+}
+
+for (const release of releasesFrom(LEVEL_3_RELEASE)) {
+  for (const source of ["level-3-clean", "level-3-hard", "level-3-backup"]) {
+    Deno.test(`the job ids, schedules, keys, SQS queues and large message in ${source} of ${release} open`, async () => {
+      await withStored(release, async (folder, { level3 }) => {
+        const [address, isBackup] = [freeAddress(), source.endsWith("backup")];
+        const data = join(folder, isBackup ? "new" : source);
+        await program.serve(["server", "--listen", address, "--data", data]);
+        const run = (words: readonly string[], input?: string) =>
+          runOk([...words, "--bootstrap", address], input);
+        if (isBackup) {
+          await eventually("the restore", () => run(["cluster", "restore", join(folder, source)]));
+        }
+        const answers = await eventually("the server", () => answersOfLevel3(run, address));
+        assertSame(answers as Json, isBackup ? withoutLockTokens(level3!) : level3!);
+        await assertLevel3Continues(run, address);
+      });
+    });
+  }
+}

@@ -11,8 +11,9 @@ import { join } from "@std/path";
 import { eventually, Harness, type RunningProcess, sleep } from "../e2e/harness.ts";
 import { STORED_PORTS } from "../e2e/ports.ts";
 import { outputOf } from "../programs.ts";
+import { answersOfLevel3, fillLevel3 } from "./level_3_data.ts";
 import { messagesOf } from "./messages.ts";
-import { answersOfServer, fillServer, SERVER_TOKEN, STORED_USER } from "./server_data.ts";
+import { answersOfServer, fillServer, type Run, SERVER_TOKEN, STORED_USER } from "./server_data.ts";
 import { packFolder } from "./stored.ts";
 
 const PARTITIONS = ["logs/0", "orders/0", "orders/1", "orders/2", "kept/0", "web/0", "web/1"];
@@ -134,34 +135,47 @@ async function makeQueue(client: string): Promise<object> {
   return answers;
 }
 
-/** Records one `trilog server` that uses the features of level 2, and its backup. */
-async function makeServer(client: string): Promise<object> {
+/** Records one `trilog server` and its backup. `login` has flags for the server and its clients. */
+async function recordServer(
+  name: string,
+  login: readonly string[],
+  fill: (run: Run, address: string) => Promise<void>,
+  answersOf: (run: Run, address: string) => Promise<object>,
+): Promise<object> {
+  const listen = address(50);
+  const flags = ["--listen", listen, "--data", join(work, name), ...login];
+  const start = () => harness.start("server", ...flags, "--segment-bytes", "16KiB");
+  const run: Run = (words, input = "") => {
+    const at = words.includes("--") ? words.indexOf("--") : words.length;
+    return done(words.toSpliced(at, 0, "--bootstrap", listen, ...login), input);
+  };
+  const first = start();
+  await fill(run, listen);
+  await run(["cluster", "backup", join(work, "kept", `${name}-backup`), "--with-data"]);
+  const answers = await answersOf(run, listen);
+  await first.kill();
+  keep(name, `${name}-hard`);
+  const second = start();
+  await eventually("the server", () => answersOf(run, listen));
+  await second.terminate();
+  keep(name, `${name}-clean`);
+  return answers;
+}
+
+/** Records a server that uses the features of level 2. */
+function makeServer(client: string): Promise<object> {
   const secret = (name: string, text: string) => {
     Deno.writeTextFileSync(join(work, name), text, { mode: 0o600 });
     return join(work, name);
   };
   const token = ["--token-file", secret("token", SERVER_TOKEN)];
-  const flags = ["--listen", address(50), "--data", join(work, "server"), ...token];
-  const start = () => harness.start("server", ...flags, "--segment-bytes", "16KiB");
-  const run = (words: readonly string[], input = "") => {
-    const at = words.includes("--") ? words.indexOf("--") : words.length;
-    return done(words.toSpliced(at, 0, "--bootstrap", address(50), ...token), input);
-  };
-  const first = start();
-  await fillServer(run, client, address(50));
-  const password = ["--new-password-file", secret("password", STORED_USER.password)];
-  await run(["user", "add", "root", "--admin", ...password]);
-  await run(["user", "add", STORED_USER.name, ...password]);
-  await run(["grant", STORED_USER.name, "consume", "paid"]);
-  await run(["cluster", "backup", join(work, "kept", "server-backup"), "--with-data"]);
-  const answers = await answersOfServer(run);
-  await first.kill();
-  keep("server", "server-hard");
-  const second = start();
-  await eventually("the server", () => answersOfServer(run));
-  await second.terminate();
-  keep("server", "server-clean");
-  return answers;
+  return recordServer("server", token, async (run, listen) => {
+    await fillServer(run, client, listen);
+    const password = ["--new-password-file", secret("password", STORED_USER.password)];
+    await run(["user", "add", "root", "--admin", ...password]);
+    await run(["user", "add", STORED_USER.name, ...password]);
+    await run(["grant", STORED_USER.name, "consume", "paid"]);
+  }, answersOfServer);
 }
 
 /** Records three nodes of the bank or the store. `input` has one command per line. */
@@ -242,6 +256,7 @@ try {
   const answers = {
     ...await makeQueue(client),
     server: await makeServer(client),
+    level3: await recordServer("level-3", [], fillLevel3, answersOfLevel3),
     bank: await makeNodes("atm", 30, deposits, BANK),
     store: await makeNodes("kv", 40, entries, STORE),
   };

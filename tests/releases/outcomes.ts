@@ -12,6 +12,7 @@ import { join } from "@std/path";
 import { temporaryDirectory } from "../surroundings.ts";
 import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
 import { type Environment, Findings, type Runner } from "./findings.ts";
+import { recordJobCommands } from "./job_outcomes.ts";
 import {
   recordAdministration,
   recordProcessCommands,
@@ -35,6 +36,7 @@ export async function outcomesOf(surroundings: Environment): Promise<string[]> {
     ]);
     await recordAdministration(findings, surroundings);
     await recordProcessCommands(findings, surroundings);
+    await recordJobCommands(findings, surroundings);
     await recordSecrets(findings, surroundings);
     await recordNode(findings, surroundings, "kv");
     await recordNode(findings, surroundings, "atm");

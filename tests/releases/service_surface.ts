@@ -1,6 +1,7 @@
 /**
  * This module lists the interfaces that servers offer to programs, one item per line. The items are
- * HTTP routes with their parameters, versions of Kafka's protocol, and metrics with their labels.
+ * HTTP routes with their parameters, versions of Kafka's protocol, SQS actions, and metrics with
+ * their labels.
  */
 
 import { existsSync } from "@std/fs";
@@ -77,17 +78,34 @@ export async function httpLines(source: string): Promise<string[]> {
   return (await Promise.all(lines)).flat();
 }
 
+/** Imports a module of a checkout. A module that the checkout lacks has no exports. */
+async function exportsOf(source: string, file: string) {
+  const path = join(source, file);
+  return existsSync(path) ? await import(`${toFileUrl(path)}`) : {};
+}
+
 /**
  * Returns the supported Kafka requests, or an empty list if the checkout lacks Kafka's protocol.
  */
 export async function kafkaLines(source: string): Promise<string[]> {
-  const path = join(source, "lib/queue/kafka/messages/mod.ts");
-  if (!existsSync(path)) return [];
-  const { apis } = await import(`${toFileUrl(path)}`);
+  const { apis = {} } = await exportsOf(source, "lib/queue/kafka/messages/mod.ts");
   const ranges = Object.entries<{ versions: readonly [number, number] }>(apis);
   return ranges.flatMap(([name, { versions: [from, to] }]) =>
     Array.from({ length: to - from + 1 }, (_, at) => `kafka ${name} ${from + at}`)
   );
+}
+
+export async function sqsLines(source: string): Promise<string[]> {
+  const { ACTIONS = {} } = await exportsOf(source, "lib/queue/sqs/actions/mod.ts");
+  return Object.keys(ACTIONS).map((action) => `sqs ${action}`);
+}
+
+/** Returns all declared metrics, including those that only some states of a cluster show. */
+export async function declaredMetricLines(source: string): Promise<string[]> {
+  const { METRICS = {} } = await exportsOf(source, "lib/base/metric_catalog.ts");
+  return Object.entries<{ type: string; labels: string[] }>(METRICS).flatMap((
+    [name, { type, labels }],
+  ) => [`${type} ${name}`, ...labels.map((label) => `${type} ${name} ${label}`)]);
 }
 
 /** Returns the metrics of a running cluster. `http` is the HTTP address of a manager. */

@@ -9,7 +9,13 @@
 
 import { join, toFileUrl } from "@std/path";
 import { outputOf } from "../programs.ts";
-import { httpLines, kafkaLines, metricLines } from "./service_surface.ts";
+import {
+  declaredMetricLines,
+  httpLines,
+  kafkaLines,
+  metricLines,
+  sqsLines,
+} from "./service_surface.ts";
 
 interface Flag {
   readonly type: string;
@@ -121,7 +127,7 @@ function literalsOf(type: unknown): string[] {
   return kind === "union" ? (value as unknown[]).flatMap(literalsOf) : [];
 }
 
-/** Returns all lines except those for metrics. */
+/** Returns all lines except those for the metrics of a running cluster. */
 export async function surfaceOf(source: string): Promise<string[]> {
   const commands = await commandsOf(source);
   return [
@@ -130,6 +136,8 @@ export async function surfaceOf(source: string): Promise<string[]> {
     ...await exportLines(source),
     ...await httpLines(source),
     ...await kafkaLines(source),
+    ...await sqsLines(source),
+    ...await declaredMetricLines(source),
   ];
 }
 

@@ -1,0 +1,58 @@
+/** This module records the outcomes of the commands for jobs, schedules and locks. */
+
+import { join } from "@std/path";
+import type { Environment, Findings } from "./findings.ts";
+
+export async function recordJobCommands(
+  findings: Findings,
+  { runner, folder, freePort }: Environment,
+): Promise<void> {
+  if (!findings.has("job")) return;
+  const listen = `127.0.0.1:${freePort()}`;
+  const server = await runner.start(["server", "--listen", listen, "--data", join(folder, "jobs")]);
+  const cluster = ["--bootstrap", listen];
+  try {
+    await findings.eventually("topic create", ["mail", ...cluster]);
+    await findings.json("cluster level", cluster);
+    await recordJobs(findings, cluster);
+    await recordSchedules(findings, cluster);
+    await findings.exit("lock", "done", ["report", ...cluster, "--", "true"]);
+    await findings.exit("lock", "the command fails", ["report", ...cluster, "--", "false"]);
+  } finally {
+    findings.lines.add(`exit server, SIGTERM: ${await server.end("SIGTERM")}`);
+  }
+}
+
+async function recordJobs(findings: Findings, cluster: readonly string[]): Promise<void> {
+  const group = ["senders", ...cluster];
+  const job = [...group, "mail/0/0"];
+  await findings.json("produce", ["mail", "--id", "first", ...cluster], "a\n");
+  await findings.json("produce", ["mail", "--delay", "1h", ...cluster], "b\n");
+  await findings.json("group set", [
+    ...group,
+    "--topic",
+    "mail",
+    "--retries",
+    "0",
+    "--rate",
+    "9/1s",
+  ]);
+  await findings.exit("work", "--max", ["mail", "--group", ...group, "--max", "1", "--", "false"]);
+  await findings.exit("work", "idle", ["mail", "--group", ...group, "--idle", "1s", "--", "false"]);
+  for (
+    const command of ["group describe", "group dead", "job list", "group pause", "group resume"]
+  ) {
+    await findings.json(command, group);
+  }
+  for (const command of ["job show", "job retry", "job cancel"]) await findings.json(command, job);
+  await findings.exit("job list", "refused", ["none", ...cluster]);
+}
+
+async function recordSchedules(findings: Findings, cluster: readonly string[]): Promise<void> {
+  const schedule = ["mail", "yearly", ...cluster];
+  await findings.json("schedule set", [...schedule, "--cron", "@yearly", "--header", "a=b"]);
+  await findings.json("schedule list", ["mail", ...cluster]);
+  await findings.json("schedule show", schedule);
+  await findings.json("schedule delete", schedule);
+  await findings.exit("schedule show", "refused", schedule);
+}

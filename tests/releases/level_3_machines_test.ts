@@ -1,0 +1,54 @@
+/**
+ * At level 3 this build's state machines must behave exactly as those of the release of that level.
+ * A difference means that a change needs a new feature level. Once there is one, the runs of the job
+ * model and of `cleanRuns` must be limited to level 3, because they use the highest level.
+ */
+
+import { assert, assertEquals } from "@std/assert";
+import { StorePartitionMachine } from "../../lib/apps/kv/partition_machine.ts";
+import { THIRD_LEVEL } from "../../lib/base/levels.ts";
+import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
+import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
+import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
+import { runQueueSeed, runSeed } from "../queue/job_model/random_run.ts";
+import { runScenario, SCENARIOS } from "../queue/job_model/scenarios.ts";
+import { cleanRuns } from "../verify/sim/clean_run.ts";
+import { hasSources, LEVEL_3_RELEASE } from "./builds.ts";
+import { simulateCluster, Twins } from "./twins.ts";
+
+const MACHINES = [
+  [GroupMachine, "queue/coordinator/machine.ts"],
+  [MetadataMachine, "queue/metadata/machine.ts"],
+  [PartitionMachine, "queue/partition/machine.ts"],
+  [StorePartitionMachine, "apps/kv/partition_machine.ts"],
+] as const;
+
+const SCHEDULE = SCENARIOS["a schedule sends each tick once although its servers fail"];
+
+/** Each load names the state machine that it must exercise. */
+const LOADS = [
+  [
+    "a cluster under faults",
+    MetadataMachine,
+    () => simulateCluster(1, { isUpgraded: false, newLevel: THIRD_LEVEL, copiers: 2 }),
+  ],
+  ["transactions", PartitionMachine, () => cleanRuns([1], { system: "transactions" })],
+  ["jobs", GroupMachine, () => runSeed(2)],
+  ["schedules", GroupMachine, () => runScenario(SCHEDULE, SCHEDULE.drivers[0])],
+  ["a FIFO queue of SQS", GroupMachine, () => runQueueSeed(1)],
+  ["a standard queue of SQS", GroupMachine, () => runQueueSeed(2)],
+  ["keys and locks", StorePartitionMachine, () => cleanRuns([1, 2], { system: "locks" })],
+] as const;
+
+for (const [load, { name }, run] of LOADS) {
+  Deno.test(
+    `at feature level 3 the state machines behave as those of ${LEVEL_3_RELEASE}: ${load}`,
+    { ignore: !hasSources(LEVEL_3_RELEASE) },
+    async () => {
+      using twins = await Twins.start(LEVEL_3_RELEASE, MACHINES);
+      await run();
+      assertEquals(twins.differences.slice(0, 5), []);
+      assert(twins.compared.get(name)! > 100, `${twins.compared.get(name)} comparisons of ${name}`);
+    },
+  );
+}

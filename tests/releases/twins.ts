@@ -1,0 +1,119 @@
+/**
+ * This module compares this build's state machines with those of a release. Each state machine gets
+ * a twin from the release's sources, which receives the same entries and snapshots.
+ */
+
+import { join, toFileUrl } from "@std/path";
+import { pack } from "../../lib/base/msgpack.ts";
+import type { ApplyContext, StateMachine } from "../../lib/consensus/multiraft/state_machine.ts";
+import { deploymentScheduleOf } from "../../lib/verify/sim/deployment/faults.ts";
+import {
+  type DeploymentOptions,
+  deploymentOptionsOf,
+} from "../../lib/verify/sim/deployment/options.ts";
+import {
+  DeploymentSimulation,
+  MICROTASK_TURNS,
+} from "../../lib/verify/sim/deployment/simulation.ts";
+import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
+import { sourcesOf } from "./builds.ts";
+
+/** A class of this build, and the file below `lib` in which the release has it. */
+type MachineSource = readonly [{ readonly name: string; readonly prototype: StateMachine }, string];
+
+/** The release of level 2 calls `applyEmptied` by another name. */
+type ReleasedMachine = StateMachine & { passOver(context: ApplyContext): void };
+
+const SNAPSHOT_EVERY = 20;
+
+/** Pairs every state machine with a twin from the release, until this object is disposed. */
+export class Twins {
+  /** Differences are collected because a replica would catch an error of its state machine. */
+  readonly differences: string[] = [];
+  readonly compared = new Map<string, number>();
+  private readonly originals: (() => void)[] = [];
+
+  static async start(release: string, machines: readonly MachineSource[]): Promise<Twins> {
+    const twins = new Twins();
+    const lib = toFileUrl(join(await sourcesOf(release), "lib")).href;
+    for (const [{ name, prototype }, file] of machines) {
+      const { [name]: Released } = await import(`${lib}/${file}`);
+      twins.attachTwin(name, prototype, () => new Released());
+    }
+    return twins;
+  }
+
+  private attachTwin(name: string, prototype: StateMachine, newTwin: () => StateMachine): void {
+    const twins = new WeakMap<StateMachine, StateMachine>();
+    const twinOf = (machine: StateMachine) => twins.getOrInsertComputed(machine, newTwin);
+    const { apply, applyEmptied, restore, restoreParts, preload } = prototype;
+    const compare = this.compare.bind(this, name);
+    this.originals.push(() =>
+      Object.assign(prototype, { apply, applyEmptied, restore, restoreParts, preload })
+    );
+    prototype.apply = function (command, context) {
+      const answer = apply.call(this, command, context);
+      const twin = twinOf(this);
+      compare(context, "answer", pack(answer), pack(twin.apply(command, context)));
+      compare(context, "checksum", this.checksum!(context.level), twin.checksum!(context.level));
+      if (context.index % SNAPSHOT_EVERY === 0) {
+        compare(context, "snapshot", this.snapshot(context.level), twin.snapshot(context.level));
+      }
+      return answer;
+    };
+    prototype.restore = function (snapshot) {
+      restore.call(this, snapshot);
+      twinOf(this).restore(snapshot);
+    };
+    if (restoreParts !== undefined) {
+      prototype.restoreParts = function (parts) {
+        const copies = Array.from(parts, (part) => part.slice());
+        restoreParts.call(this, copies);
+        twinOf(this).restoreParts!(copies);
+      };
+    }
+    if (preload !== undefined) {
+      prototype.preload = function* (parts) {
+        const copies = Array.from(parts, (part) => part.slice());
+        const install = yield* preload.call(this, copies) as Generator<void, () => void>;
+        return () => {
+          install();
+          twinOf(this).restoreParts!(copies);
+        };
+      };
+    }
+    if (applyEmptied === undefined) return;
+    prototype.applyEmptied = function (context) {
+      applyEmptied.call(this, context);
+      const twin = twinOf(this) as ReleasedMachine;
+      (twin.applyEmptied ?? twin.passOver).call(twin, context);
+    };
+  }
+
+  private compare(
+    name: string,
+    at: ApplyContext,
+    what: string,
+    current: unknown,
+    old: unknown,
+  ): void {
+    this.compared.set(name, (this.compared.get(name) ?? 0) + 1);
+    if (String(current) !== String(old)) this.differences.push(`${name}: ${what} at ${at.index}`);
+  }
+
+  [Symbol.dispose](): void {
+    for (const putBack of this.originals) putBack();
+  }
+}
+
+/** Simulates a cluster with producers, consumers, workers and faults. */
+export async function simulateCluster(
+  seed: number,
+  overrides: Partial<DeploymentOptions>,
+): Promise<void> {
+  const drawn = deploymentOptionsOf(seed, { faultsMs: 10_000, hasOtherClients: true });
+  const kinds = [...new Set([...drawn.kinds, "worker" as const])];
+  const options = deploymentOptionsOf(seed, { ...drawn, kinds, ...overrides });
+  const faults = deploymentScheduleOf(seed, options);
+  await new DeploymentSimulation(seed, options, faults, new Scheduler(MICROTASK_TURNS)).run();
+}
