@@ -10,7 +10,11 @@ import { make, MemoryPersister, Network } from "trilog/raft";
 import * as present from "trilog/client";
 import { eventually, freeAddress, jsonLines, ROOT } from "../e2e/harness.ts";
 import { LEVEL_2_RELEASE, LEVEL_3_RELEASE, RELEASES } from "../releases/builds.ts";
-import { answersOfLevel3, assertLevel3Continues } from "../releases/level_3_data.ts";
+import {
+  answersOfLevel3,
+  assertJobIdIsKnown,
+  assertLevel3Continues,
+} from "../releases/level_3_data.ts";
 import { type Library, messagesOf } from "../releases/messages.ts";
 import { Program } from "../releases/program.ts";
 import { answersOfServer, SERVER_TOKEN, STORED_USER } from "../releases/server_data.ts";
@@ -295,7 +299,7 @@ function withoutLockTokens(answers: Json): Json {
 
 for (const release of releasesFrom(LEVEL_3_RELEASE)) {
   for (const source of ["level-3-clean", "level-3-hard", "level-3-backup"]) {
-    Deno.test(`the job ids, schedules, keys, SQS queues and large message in ${source} of ${release} open`, async () => {
+    Deno.test(`the jobs, schedules, keys, SQS queues and large message in ${source} of ${release} open`, async () => {
       await withStored(release, async (folder, { level3 }) => {
         const [address, isBackup] = [freeAddress(), source.endsWith("backup")];
         const data = join(folder, isBackup ? "new" : source);
@@ -308,6 +312,7 @@ for (const release of releasesFrom(LEVEL_3_RELEASE)) {
         const answers = await eventually("the server", () => answersOfLevel3(run, address));
         assertSame(answers as Json, isBackup ? withoutLockTokens(level3!) : level3!);
         await assertLevel3Continues(run, address);
+        if (!isBackup) await assertJobIdIsKnown(run);
       });
     });
   }

@@ -79,11 +79,15 @@ export async function answersOfLevel3(run: Run, address: string): Promise<object
   };
 }
 
-/** Asserts that the large message is whole, a job id is remembered, and the SQS queue works. */
-export async function assertLevel3Continues(run: Run, address: string): Promise<void> {
-  assertEquals(await run(["consume", "scans"]) === LARGE_MESSAGE, true, "the large message");
+/** Asserts that a job id is remembered. That holds for a data directory, but not for a backup. */
+export async function assertJobIdIsKnown(run: Run): Promise<void> {
   const again = JSON.parse(await run(["produce", "mail", "--id", "reminder", "--json"], "again\n"));
   assertEquals([again.duplicate, again.address], [true, "mail/0/0"]);
+}
+
+/** Asserts that the large message is whole, and that the SQS queue works. */
+export async function assertLevel3Continues(run: Run, address: string): Promise<void> {
+  assertEquals(await run(["consume", "scans"]) === LARGE_MESSAGE, true, "the large message");
   const queue = await sqs(address, "GetQueueUrl", { QueueName: QUEUE });
   await sqs(address, "SendMessage", { ...queue, MessageBody: "tea", MessageGroupId: "g" });
   const { Messages } = await sqs(address, "ReceiveMessage", { ...queue, WaitTimeSeconds: 20 });
