@@ -46,8 +46,8 @@ if (import.meta.main) {
     const consumer = startWithoutOutput(harness, ...words);
     const { written, tookMs, mostMiB: peakMiB } = await write(cluster, () => consumer.exited);
     if (await consumer.status() !== 0) throw new Error(consumer.text("stderr"));
-    rows.push(["all of that is read", written, perSecond(all, tookMs), peakMiB]);
-    const titles = ["backlog", "written/s", "read/s", "most MiB of a broker"];
+    rows.push(["while the backlog is read", written, perSecond(all, tookMs), peakMiB]);
+    const titles = ["backlog", "written/s", "read/s", "peak MiB of a broker"];
     await report("backlog", titles, rows);
   });
 }

@@ -10,7 +10,13 @@ import { QueueCluster } from "../e2e/queue_cluster.ts";
 import type { SenderOptions } from "./crowd_sender.ts";
 import { report } from "./figures.ts";
 
-const TITLES = ["members", "they join", "settled after the last", "longest produce", "elections"];
+const TITLES = [
+  "members",
+  "they join",
+  "stable after the last join",
+  "longest produce",
+  "elections",
+];
 const PARTITIONS = 500;
 const TOPIC = "crowd";
 const SETTLED_MS = 60_000;

@@ -88,7 +88,10 @@ async function queueRestarts(harness: Harness): Promise<string[][]> {
   await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
   cluster.brokers.forEach((broker) => cluster.restart(broker));
   const served = await secondsOf(send((sent) => sent >= 1));
-  rows.push(["three brokers with 1 GB each, all killed (-9): a message is acknowledged", served]);
+  rows.push([
+    "three brokers with 1 GB each, all killed (-9): until a message is acknowledged",
+    served,
+  ]);
 
   const leader = await cluster.leader("much");
   const follower = cluster.brokers.find((broker) => broker !== leader)!;
@@ -105,7 +108,7 @@ async function queueRestarts(harness: Harness): Promise<string[][]> {
   }, CATCH_UP_MS);
   const caughtUp = await secondsOf(level.finally(() => isLevel = true));
   await sending;
-  rows.push(["one of them has lost its disk: it has all again, under full load", caughtUp]);
+  rows.push(["one of them has lost its disk: until it has caught up, under full load", caughtUp]);
   return rows;
 }
 
@@ -119,7 +122,7 @@ async function writesDuringCheckpoints(cluster: KvCluster, harness: Harness): Pr
   const memory = Math.max(...cluster.names.map((name) => memoryMiB(cluster.process(name).pid)));
   const what = "a store of 400 MiB that writes checkpoints";
   return [
-    [`${what}: slowest of ${formatInteger(WRITES)} writes`, `${setMaxMs} ms`],
+    [`${what}: slowest of ${formatInteger(WRITES)} writes`, `${formatInteger(setMaxMs)} ms`],
     [`${what}: elections`, String(elections() - before)],
     [`${what}: memory of a node`, `${memory} MiB`],
   ];
@@ -143,14 +146,17 @@ async function storeRestarts(harness: Harness): Promise<string[][]> {
     await cluster.eventually(names, "list", "no-such-key");
   };
   const served = await secondsOf(restart());
-  rows.push(["three nodes of the store with 400 MiB each, all killed (-9): a read", served]);
+  rows.push([
+    "three nodes of the store with 400 MiB each, all killed (-9): until a read succeeds",
+    served,
+  ]);
 
   const leader = await cluster.leader();
   const [follower] = cluster.others(leader);
   await cluster.kill(follower);
   Deno.removeSync(cluster.node(follower).data, { recursive: true });
   const level = secondsOf(cluster.restart(follower).then(() => cluster.waitUntilCaughtUp()));
-  rows.push(["one of them has lost its disk: it has all again", await level]);
+  rows.push(["one of them has lost its disk: until it has caught up", await level]);
   return rows;
 }
 

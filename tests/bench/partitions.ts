@@ -121,7 +121,10 @@ async function measure(
   await create(partitions, "first");
   let groups = await watcher.groups();
   const created = await watcher.waitForLeaders(groups, startMs);
-  record(`${formatInteger(partitions)} new partitions: all are led`, `${created.seconds} s`);
+  record(
+    `${formatInteger(partitions)} new partitions: until all have a leader`,
+    `${created.seconds} s`,
+  );
   noteSpent(0);
   record("elections beyond the first of each", sum(created.terms) - groups.length);
 
@@ -130,12 +133,12 @@ async function measure(
   const before = groups;
   groups = await watcher.groups();
   const added = await watcher.waitForLeaders(groups, startMs);
-  record(`${formatInteger(more)} more: all are led`, `${added.seconds} s`);
+  record(`${formatInteger(more)} more: until all have a leader`, `${added.seconds} s`);
   const old = await watcher.terms(before);
-  record("elections in the partitions before", sum(old) - sum(created.terms));
+  record("elections in the existing partitions", sum(old) - sum(created.terms));
 
   await sleep(SETTLE_MS);
-  record("a broker while nothing happens", await idleShare(cluster));
+  record("an idle broker", await idleShare(cluster));
 
   const { terms } = await watcher.waitForLeaders(groups, nowMs());
   await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
@@ -143,14 +146,14 @@ async function measure(
   const spent = spentMicros(pidsOf(cluster.managers));
   cluster.brokers.forEach((broker) => cluster.restart(broker));
   const again = await watcher.waitForLeaders(groups, startMs);
-  record("all brokers killed (-9) and started: all are led", `${again.seconds} s`);
+  record("all brokers killed (-9) and started: until all have a leader", `${again.seconds} s`);
   noteSpent(spent);
   await sleep(SETTLE_MS);
   const idle = await idleShare(cluster);
   const settled = await watcher.waitForLeaders(groups, nowMs());
   const each = (sum(settled.terms) - sum(terms)) / groups.length;
   record("elections for each partition", each.toFixed(3));
-  record("a broker while nothing happens after that", idle);
+  record("an idle broker after that", idle);
 }
 
 if (import.meta.main) {
