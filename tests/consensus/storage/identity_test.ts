@@ -11,6 +11,7 @@ import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { preamble } from "../../../lib/consensus/storage/file_format.ts";
 import {
+  DataDirectory,
   openDataDirectory,
   readIdentity,
   setAside,
@@ -91,8 +92,14 @@ Deno.test("a disk that failed once is reported once, and never used again", () =
 });
 
 Deno.test("attack: fabricated identities fill the table of known peers", () => {
-  const directory = open(new JournalDisk());
-  for (let at = 0; at < 4_200; at += 1) directory.rememberPeerStart(`r${at}`, 1);
+  // The table starts almost full, because each new peer rewrites the whole file.
+  const disk = used();
+  const peerStarts = Array.from({ length: 4_090 }, (_, at) => ({ peer: `r${at}`, counter: 1 }));
+  const directory = new DataDirectory(disk, disk.lock("lock"), {
+    ...readIdentity(disk)!,
+    peerStarts,
+  });
+  for (let at = 4_180; at < 4_200; at += 1) directory.rememberPeerStart(`r${at}`, 1);
   assertEquals(directory.stored.peerStarts.length, 4_096);
   assertEquals(directory.peerRecord("r4199").highestStartCounter, 1);
 });
