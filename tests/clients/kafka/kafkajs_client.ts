@@ -4,11 +4,17 @@
  */
 
 // @ts-types="kafkajs/types/index.d.ts"
-import kafkajs, { type Admin, type Kafka, type KafkaConfig } from "kafkajs/index.js";
+import kafkajs, {
+  type Admin,
+  type Kafka,
+  type KafkaConfig,
+  type Message,
+  type ProducerRecord,
+} from "kafkajs/index.js";
 import { eventually, sleep } from "../../e2e/harness.ts";
 import { type Connection, type KafkaClient, KEYS } from "./client.ts";
 
-const { CompressionTypes, logLevel } = kafkajs;
+const { CompressionTypes, logLevel, Partitioners } = kafkajs;
 const codecs = { none: CompressionTypes.None, gzip: CompressionTypes.GZIP };
 /** Kafka's resource type for the configuration of a topic. */
 const TOPIC = 2;
@@ -30,6 +36,29 @@ export async function withAdmin<T>(kafka: Kafka, use: (admin: Admin) => Promise<
   }
 }
 
+/**
+ * Returns a producer, and a function that sends until every partition has acknowledged its messages.
+ * kafkajs silently drops those of a partition whose leader moves to a broker that has already
+ * answered the same `send` (docs/guarantees.md).
+ */
+function idempotentProducer(kafka: Kafka) {
+  const choose = Partitioners.DefaultPartitioner();
+  const partitions = new WeakMap<Message, number>();
+  const producer = kafka.producer({
+    idempotent: true,
+    maxInFlightRequests: 1,
+    createPartitioner: () => (input) => partitions.getOrInsert(input.message, choose(input)),
+  });
+  const sendAll = async ({ messages, ...record }: ProducerRecord) => {
+    while (messages.length > 0) {
+      const results = await producer.send({ ...record, messages });
+      const acknowledged = new Set(results.map(({ partition }) => partition));
+      messages = messages.filter((message) => !acknowledged.has(partitions.get(message)!));
+    }
+  };
+  return { producer, sendAll };
+}
+
 export function kafkaJsClient({ servers, login }: Connection): KafkaClient {
   const kafka = kafkaOf(
     servers,
@@ -42,7 +71,7 @@ export function kafkaJsClient({ servers, login }: Connection): KafkaClient {
     codecs: Object.keys(codecs),
     isIdempotent: true,
     async produce({ topic, codec, first, count, pauseMs }) {
-      const producer = kafka.producer({ idempotent: true, maxInFlightRequests: 1 });
+      const { producer, sendAll } = idempotentProducer(kafka);
       await producer.connect();
       for (let next = first; next < first + count;) {
         const size = Math.min(pauseMs === 0 ? 5_000 : 100, first + count - next);
@@ -50,7 +79,7 @@ export function kafkaJsClient({ servers, login }: Connection): KafkaClient {
         const messages = numbers.map((number) => {
           return { key: String(number % KEYS), value: `line ${number}` };
         });
-        await producer.send({ topic, compression: codecs[codec as "none" | "gzip"], messages });
+        await sendAll({ topic, compression: codecs[codec as "none" | "gzip"], messages });
         next += size;
         await sleep(pauseMs);
       }
