@@ -61,7 +61,7 @@ async function fillJobs(run: Run): Promise<void> {
 export async function answersOfLevel3(run: Run, address: string): Promise<object> {
   const ask = async (...words: string[]) => jsonLines(await run([...words, "--json"]));
   const [{ settings, isPaused }] = await ask("group", "describe", "senders");
-  const [{ nextAtMs: _next, lastAtMs: _last, ...schedule }] = await ask(
+  const [{ nextAtMs: _next, lastAtMs: _last, problem: _clockJump, ...schedule }] = await ask(
     "schedule",
     "list",
     "reports",
