@@ -4,9 +4,9 @@
  * machine.
  */
 
-import { Client, type Consumer } from "../../lib/queue/client/mod.ts";
 import { eventually, nowMs, sleep, withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
+import type { MemberOptions, MembersRequest } from "./crowd_members.ts";
 import type { SenderOptions } from "./crowd_sender.ts";
 import { report } from "./figures.ts";
 
@@ -20,6 +20,7 @@ const TITLES = [
 const PARTITIONS = 500;
 const TOPIC = "crowd";
 const SETTLED_MS = 60_000;
+const MEMBER_THREADS = 5;
 
 /** A stage of growth, with the group size at its end and the interval between two joins. */
 interface Stage {
@@ -33,26 +34,43 @@ const GROUPS: readonly (readonly Stage[])[] = [
   [{ size: 500, everyMs: 0 }],
 ];
 
-/** A consumer that has its own connection, as it would in a separate process. */
-class Member {
-  readonly client: Client;
-  readonly consumer: Consumer;
-  private readonly reading: Promise<void>;
+/** The members of a group, spread evenly over worker threads. */
+class Members {
+  size = 0;
+  private readonly workers = Array.from(
+    { length: MEMBER_THREADS },
+    () => new Worker(new URL("crowd_members.ts", import.meta.url), { type: "module" }),
+  );
 
-  constructor(bootstrap: string, group: string) {
-    this.client = Client.unconnected({ bootstrap: bootstrap.split(",") });
-    this.consumer = this.client.consumer(group, [TOPIC]);
-    this.reading = this.read();
+  add(options: MemberOptions): void {
+    this.workers[this.size++ % MEMBER_THREADS].postMessage(options);
   }
 
-  async stop(): Promise<void> {
-    await this.consumer.stop();
-    await this.reading;
-    this.client.close();
+  /** Returns whether each partition is assigned to one member and the assignment is balanced. */
+  async isSettled(): Promise<boolean> {
+    const counts = await this.request("count");
+    const least = Math.floor(PARTITIONS / this.size);
+    return counts.reduce((sum, count) => sum + count, 0) === PARTITIONS &&
+      counts.every((count) => count === least || count === least + 1);
   }
 
-  private async read(): Promise<void> {
-    while (await this.consumer.next() !== null);
+  async removeAll(): Promise<void> {
+    await this.request("stop");
+    this.size = 0;
+  }
+
+  close(): void {
+    for (const worker of this.workers) worker.terminate();
+  }
+
+  private async request(request: MembersRequest): Promise<number[]> {
+    const responses = this.workers.map((worker) =>
+      new Promise<number[]>((resolve) => {
+        worker.onmessage = ({ data }: MessageEvent<number[]>) => resolve(data);
+        worker.postMessage(request);
+      })
+    );
+    return (await Promise.all(responses)).flat();
   }
 }
 
@@ -80,14 +98,6 @@ class Sender {
   }
 }
 
-/** Returns whether each partition is assigned to one member and the assignment is balanced. */
-function isSettled(members: readonly Member[]): boolean {
-  const shares = members.map(({ consumer }) => consumer.assigned.length);
-  const least = Math.floor(PARTITIONS / members.length);
-  return shares.reduce((sum, share) => sum + share, 0) === PARTITIONS &&
-    shares.every((share) => share === least || share === least + 1);
-}
-
 if (import.meta.main) {
   const rows: (string | number)[][] = [];
   await withHarness(async (harness) => {
@@ -96,6 +106,7 @@ if (import.meta.main) {
     const elections = () =>
       cluster.servers.flatMap(({ process }) => process.lines("stderr"))
         .filter((line) => line.includes("became leader")).length;
+    const members = new Members();
     // Wait until all partitions are bootstrapped and their leaders are balanced.
     for (let before = 0; before < PARTITIONS || before < elections();) {
       before = elections();
@@ -104,24 +115,28 @@ if (import.meta.main) {
     const sender = new Sender(cluster.bootstrap);
     await sleep(1_000);
     for (const [at, stages] of GROUPS.entries()) {
-      const members: Member[] = [];
       for (const { size, everyMs } of stages) {
         const before = elections();
         await sender.longestMs();
-        while (members.length < size) {
-          members.push(new Member(cluster.bootstrap, `g${at}`));
+        while (members.size < size) {
+          members.add({ bootstrap: cluster.bootstrap, group: `g${at}`, topic: TOPIC });
           if (everyMs > 0) await sleep(everyMs);
         }
         const startMs = nowMs();
-        await eventually("the group to settle", () => isSettled(members) || null, SETTLED_MS);
+        await eventually(
+          "the group to settle",
+          async () => await members.isSettled() || null,
+          SETTLED_MS,
+        );
         const tookMs = nowMs() - startMs;
         const joined = everyMs > 0 ? `${everyMs} ms apart` : "at once";
         const times = [tookMs, await sender.longestMs()].map((time) => `${Math.round(time)} ms`);
         rows.push([size, joined, ...times, elections() - before]);
         console.error(rows[rows.length - 1].join(" | "));
       }
-      await Promise.all(members.map((member) => member.stop()));
+      await members.removeAll();
     }
+    members.close();
     sender.stop();
   });
   await report("crowd", TITLES, rows);

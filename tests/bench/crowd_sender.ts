@@ -1,7 +1,7 @@
 /**
  * This worker sends messages one at a time to the partitions in round-robin order. It runs in its
- * own thread because the consumers of `crowd.ts` share one event loop, whose delays must not be
- * included in the measured latency.
+ * own thread so that the measured latency does not include the delays of the consumers' event
+ * loops.
  */
 
 import { Client } from "../../lib/queue/client/mod.ts";
