@@ -114,6 +114,7 @@ async function measure(brokers: number, loads: readonly Load[]): Promise<string[
       // both.
       if (load.args[0] === "consume") {
         rows.push([load.title, ...formatFigures(await run(load.count)), "-", "-", "-"]);
+        await meter.untilIdle();
       } else {
         const { result, cost } = await meter.costOfEach(load.count, warmUp, run);
         rows.push([load.title, ...formatFigures(result), ...formatCost(cost)]);

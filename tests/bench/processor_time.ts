@@ -4,13 +4,16 @@
  * busy. The sum of the costs determines the throughput that a given number of cores allows.
  */
 
-import { nowMs, sleep } from "../e2e/harness.ts";
+import { eventually, nowMs, sleep } from "../e2e/harness.ts";
 import type { Server } from "../e2e/queue_cluster.ts";
 
 /** Linux reports CPU time in ticks. The interface fixes the rate at 100 ticks per second. */
 const TICK_MICROS = 10_000;
 
 const IDLE_MS = 3_000;
+/** A server counts as idle if it uses less than this percentage of a core. */
+const MAX_IDLE_PERCENT = 5;
+const CLEANUP_TIMEOUT_MS = 120_000;
 
 /** CPU times in microseconds. */
 export interface Cost {
@@ -91,12 +94,20 @@ export class CostMeter {
     };
   }
 
+  /** Waits until the servers are idle. They still delete a load's topic after the load has ended. */
+  async untilIdle(): Promise<void> {
+    const isIdle = async () =>
+      await percentOfCore(this.servers, 1_000) < MAX_IDLE_PERCENT * this.servers.length;
+    await eventually("idle servers", isIdle, CLEANUP_TIMEOUT_MS);
+  }
+
   /** Returns the total cost of a command that starts and exits within `run`. */
   private async spentBy<T>(run: () => Promise<T>): Promise<{ result: T; cost: Cost }> {
     const read = () => this.servers.map((pid) => processorMicros(pid).own);
     const startMs = nowMs();
     const before = { client: processorMicros("self").ended, servers: read() };
     const result = await run();
+    await this.untilIdle();
     const after = read();
     const idle = this.idleShare * (nowMs() - startMs);
     const [leader, ...others] = after.map((micros, at) => micros - before.servers[at] - idle)
