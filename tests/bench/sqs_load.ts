@@ -5,6 +5,7 @@
 
 import { assertEquals } from "@std/assert";
 import { eventually, nowMs, sleep } from "../e2e/harness.ts";
+import { callSqs, Unavailable } from "../e2e/sqs_client.ts";
 import { percentOfCore, spentMicros } from "./processor_time.ts";
 
 export interface SqsServers {
@@ -41,23 +42,7 @@ const ENTRIES = Array.from({ length: BATCH }, (_, at) => ({ Id: `m${at}`, Messag
 const POLL_SECONDS = 20;
 const SDK_ATTEMPTS = 3;
 
-/** The response during a failover, which an overloaded machine can cause. */
-class Unavailable extends Error {}
-
-async function call(address: string, action: string, input: object, signal?: AbortSignal) {
-  const response = await fetch(`http://${address}/`, {
-    method: "POST",
-    headers: {
-      "content-type": "application/x-amz-json-1.0",
-      "x-amz-target": `AmazonSQS.${action}`,
-    },
-    body: JSON.stringify(input),
-    signal: signal ?? null,
-  });
-  if (response.ok) return await response.json() as Response;
-  const message = `Cannot run ${action}: status ${response.status}, ${await response.text()}`;
-  throw new (response.status === 503 ? Unavailable : Error)(message);
-}
+const call: (...request: Parameters<typeof callSqs>) => Promise<Response> = callSqs;
 
 export async function createQueue({ addresses }: SqsServers, QueueName: string): Promise<string> {
   const Attributes = { VisibilityTimeout: "300" };

@@ -6,6 +6,7 @@
 
 import { assertEquals } from "@std/assert";
 import { eventually, jsonLines } from "../e2e/harness.ts";
+import { callSqs } from "../e2e/sqs_client.ts";
 import type { Run } from "./server_data.ts";
 
 const TEN_YEARS = "87600h";
@@ -16,19 +17,6 @@ const QUEUE_ATTRIBUTES = {
   ContentBasedDeduplication: "true",
   VisibilityTimeout: "77",
 };
-
-async function sqs(address: string, action: string, input: object) {
-  const response = await fetch(`http://${address}/`, {
-    method: "POST",
-    headers: {
-      "content-type": "application/x-amz-json-1.0",
-      "x-amz-target": `AmazonSQS.${action}`,
-    },
-    body: JSON.stringify(input),
-  });
-  if (!response.ok) throw new Error(`Cannot run ${action}: ${await response.text()}`);
-  return await response.json();
-}
 
 export async function fillLevel3(run: Run, address: string): Promise<void> {
   await eventually("the server", () => run(["topic", "create", "mail", "--until-done"]));
@@ -42,7 +30,7 @@ export async function fillLevel3(run: Run, address: string): Promise<void> {
   const sets = Array.from({ length: 400 }, (_, at) => `set k${at % 5} ${at}${"v".repeat(100)}\n`);
   await run(["kv"], `${sets.join("")}delete k0\nset long lives --ttl ${TEN_YEARS}\n`);
   const queue = { QueueName: QUEUE, Attributes: QUEUE_ATTRIBUTES, tags: { team: "shop" } };
-  await sqs(address, "CreateQueue", queue);
+  await callSqs(address, "CreateQueue", queue);
 }
 
 /** Leaves a paused group with a dead job, a delayed job and two ready jobs. */
@@ -67,15 +55,15 @@ export async function answersOfLevel3(run: Run, address: string): Promise<object
     "reports",
   );
   const [{ entries }] = jsonLines(await run(["kv", "--json"], "list\n"));
-  const queue = await sqs(address, "GetQueueUrl", { QueueName: QUEUE });
+  const queue = await callSqs(address, "GetQueueUrl", { QueueName: QUEUE });
   const AttributeNames = Object.keys(QUEUE_ATTRIBUTES);
   return {
     group: { settings, isPaused },
     jobs: await ask("job", "list", "senders"),
     schedule,
     entries,
-    queue: await sqs(address, "GetQueueAttributes", { ...queue, AttributeNames }),
-    tags: await sqs(address, "ListQueueTags", queue),
+    queue: await callSqs(address, "GetQueueAttributes", { ...queue, AttributeNames }),
+    tags: await callSqs(address, "ListQueueTags", queue),
   };
 }
 
@@ -88,8 +76,8 @@ export async function assertJobIdIsKnown(run: Run): Promise<void> {
 /** Asserts that the large message is whole, and that the SQS queue works. */
 export async function assertLevel3Continues(run: Run, address: string): Promise<void> {
   assertEquals(await run(["consume", "scans"]) === LARGE_MESSAGE, true, "the large message");
-  const queue = await sqs(address, "GetQueueUrl", { QueueName: QUEUE });
-  await sqs(address, "SendMessage", { ...queue, MessageBody: "tea", MessageGroupId: "g" });
-  const { Messages } = await sqs(address, "ReceiveMessage", { ...queue, WaitTimeSeconds: 20 });
+  const queue = await callSqs(address, "GetQueueUrl", { QueueName: QUEUE });
+  await callSqs(address, "SendMessage", { ...queue, MessageBody: "tea", MessageGroupId: "g" });
+  const { Messages } = await callSqs(address, "ReceiveMessage", { ...queue, WaitTimeSeconds: 20 });
   assertEquals(Messages[0].Body, "tea");
 }
