@@ -13,7 +13,6 @@ import { execute } from "../../../programs.ts";
 import { markdownTable, readReadmeTable, writeReadmeTable } from "../../../readme_table.ts";
 import { excusedIn } from "../suites/reasons.ts";
 import { runSuite, type SuiteName, suites } from "../suites/run.ts";
-import { compareSpeed } from "./speed.ts";
 
 const ROOT = join(import.meta.dirname!, "../../../..");
 const PAGE = join(ROOT, "docs/kafka.md");
@@ -90,7 +89,6 @@ const rows: Readonly<Record<string, Row>> = {
   "kafka-go": ofSuite("kafka-go", "kafka-go"),
   "librdkafka": ofSuite("librdkafka", "librdkafka"),
   "librdkafka-share": ofSuite("librdkafka-share", "librdkafka", ": share consumer"),
-  "speed": { title: "Java's producer, 100 B, two cores", run: compareSpeed },
 };
 
 async function write(title: string, text: string): Promise<void> {
