@@ -5,10 +5,12 @@
  *     promises   tests/promises/, which checks each promise of the README once on real processes
  *     processes  tests/{chaos,clients,e2e,releases}/, all other tests that start servers. Tests
  *                that need optional programs are in clients/, and are skipped without them.
- *     slow       names that end in `_slow_test.ts`, and the folders and files in SLOW below
+ *     slow       names that end in `_slow_test.ts`, and the entries of SLOW and BACKGROUND below
  *     fast       everything else
  *
  *     deno run -A tests/run.ts fast promises     is `deno task test`; deno.json has the others
+ *
+ * An argument may also be the path of one test file.
  *
  * `deno test` evaluates every module again for each test file, which takes a third of a second of
  * CPU time. To avoid that, a few generated modules import the fast files and are run instead.
@@ -16,6 +18,7 @@
 
 import { walkSync } from "@std/fs";
 import { join, relative, toFileUrl } from "@std/path";
+import { findProgram } from "./programs.ts";
 
 const ROOT = join(import.meta.dirname!, "..");
 const GROUP_COUNT = 6;
@@ -26,23 +29,52 @@ const GROUP_COUNT = 6;
 const CORES = Math.min(navigator.hardwareConcurrency, 4);
 
 /**
- * The folders and files that take seconds. The longest come first, so that no core is idle at the
- * end.
+ * Long tests that use only virtual time, so that a lack of CPU time cannot make them fail. They run
+ * at a low priority, and use the cores while other tests wait for their servers. The longest
+ * come first.
  */
-const SLOW = [
-  "verify/sim",
-  "queue/client/failover_slow_test.ts",
-  "queue/broker",
-  "scenarios",
-  "apps",
+const BACKGROUND = [
+  "verify/sim/cluster_slow_test.ts",
+  "verify/sim/transactions_slow_test.ts",
+  "verify/sim/seeds_slow_test.ts",
+  "verify/sim/locks_slow_test.ts",
+  "verify/sim/regressions_test.ts",
   "crashpoints",
-  "consensus/storage/crash_test.ts",
-  "consensus/storage/corruption_test.ts",
+  "consensus/multiraft/many_groups_test.ts",
+  "queue/client/failover_slow_test.ts",
+  "queue/job_model",
+  "queue/metadata/model_test.ts",
   "queue/metadata/simulation_test.ts",
+  "queue/transactions/client_states_test.ts",
 ];
 
-/** The kinds of tests, in the order in which they run. */
-const KINDS = ["fast", "slow", "promises", "processes"] as const;
+/** The other folders and files that take seconds. */
+const SLOW = [
+  "apps",
+  "consensus/storage/corruption_test.ts",
+  "consensus/storage/crash_test.ts",
+  "consensus/storage/journal_crash_test.ts",
+  "consensus/storage/random_test.ts",
+  "course/lab/command_test.ts",
+  "monitor/explain/jobs_cluster_test.ts",
+  "queue/access/held_calls_test.ts",
+  "queue/broker",
+  "queue/consumer_groups/commands_test.ts",
+  "queue/kafka/floods_test.ts",
+  "queue/kafka/leader_epochs_test.ts",
+  "queue/manager/manager_test.ts",
+  "queue/sqs_queues/fifo_test.ts",
+  "queue/sqs_queues/redrive_test.ts",
+  "queue/transactions/tickets_test.ts",
+  "scenarios",
+  "verify/sim",
+];
+
+/**
+ * The kinds of tests, in the order in which they start. Those that wait for servers come first, so
+ * that no core is idle at the end.
+ */
+const KINDS = ["promises", "processes", "fast", "slow"] as const;
 type Kind = typeof KINDS[number];
 
 /**
@@ -51,9 +83,9 @@ type Kind = typeof KINDS[number];
  */
 const CONCURRENCY = CORES + 1;
 
-/** Returns the index of the first entry of `SLOW` that is or contains the file, or -1. */
-function slowIndex(file: string): number {
-  return SLOW.findIndex((entry) => file === entry || file.startsWith(`${entry}/`));
+/** Returns whether a list names the file, or a folder that contains it. */
+function isListed(list: readonly string[], file: string): boolean {
+  return list.some((entry) => file === entry || file.startsWith(`${entry}/`));
 }
 
 /** Returns the kind of a file, whose path is relative to tests/. */
@@ -61,21 +93,21 @@ function kindOf(file: string): Kind | null {
   if (file.startsWith("bench/")) return null;
   if (file.startsWith("promises/")) return "promises";
   if (/^(chaos|clients|e2e|releases)\//.test(file)) return "processes";
-  return file.endsWith("_slow_test.ts") || slowIndex(file) >= 0 ? "slow" : "fast";
+  return file.endsWith("_slow_test.ts") || isListed([...SLOW, ...BACKGROUND], file)
+    ? "slow"
+    : "fast";
 }
 
-/** Returns the test files of a kind, relative to tests/, in the order in which they start. */
-function filesOf(kind: Kind): string[] {
-  const rank = (file: string) => (slowIndex(file) + SLOW.length + 1) % (SLOW.length + 1);
+/** Returns all test files, relative to tests/. */
+function allFiles(): string[] {
   return [...walkSync(import.meta.dirname!, { match: [/_test\.ts$/], includeDirs: false })]
     .map(({ path }) => relative(import.meta.dirname!, path))
-    .filter((file) => kindOf(file) === kind)
-    .sort((left, right) => rank(left) - rank(right) || (left < right ? -1 : 1));
+    .sort();
 }
 
 /** Writes modules that import these files into a directory, and returns their paths. */
 function grouped(files: readonly string[], directory: string): string[] {
-  return Array.from({ length: GROUP_COUNT }, (_, group) => {
+  return Array.from({ length: Math.min(GROUP_COUNT, files.length) }, (_, group) => {
     const imports = files.filter((_, at) => at % GROUP_COUNT === group)
       .map((file) => `import "${toFileUrl(join(import.meta.dirname!, file))}";\n`);
     const path = join(directory, `group_${group + 1}_test.ts`);
@@ -91,10 +123,11 @@ interface FileResult {
   readonly skipped: number;
 }
 
-/** Runs one file, and prints its output when it has finished. */
-async function run(path: string): Promise<FileResult> {
-  const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["test", "-A", "--no-check", "--config", join(ROOT, "deno.json"), path],
+/** Runs one file, and prints its output when it has finished. `prefix` precedes the command. */
+async function run(path: string, prefix: readonly string[]): Promise<FileResult> {
+  const [program, ...words] = [...prefix, Deno.execPath()];
+  const { success, stdout, stderr } = await new Deno.Command(program, {
+    args: [...words, "test", "-A", "--no-check", "--config", join(ROOT, "deno.json"), path],
     cwd: ROOT,
     env: { NO_COLOR: "1" },
     stdin: "null",
@@ -111,32 +144,41 @@ async function run(path: string): Promise<FileResult> {
   return { path, passed: sum("passed"), failed, skipped: sum("ignored") };
 }
 
-async function runAll(kind: Kind): Promise<readonly FileResult[]> {
+async function runAll(files: readonly string[]): Promise<readonly FileResult[]> {
   const directory = Deno.makeTempDirSync({ prefix: "trilog-tests-" });
-  const files = filesOf(kind);
-  const paths = kind === "fast"
-    ? grouped(files, directory)
-    : files.map((file) => join("tests", file));
+  const pathOf = (file: string) => join("tests", file);
+  const background = BACKGROUND.flatMap((entry) => files.filter((file) => isListed([entry], file)))
+    .map(pathOf);
+  const foreground = KINDS.flatMap((kind) => {
+    const ofKind = files.filter((file) => kindOf(file) === kind && !isListed(BACKGROUND, file));
+    return kind === "fast" ? grouped(ofKind, directory) : ofKind.map(pathOf);
+  });
   const results: FileResult[] = [];
-  const runNext = async () => {
-    while (paths.length > 0) results.push(await run(paths.shift()!));
+  const drain = async (paths: string[], prefix: readonly string[] = []) => {
+    while (paths.length > 0) results.push(await run(paths.shift()!, prefix));
   };
-  await Promise.all(Array.from({ length: CONCURRENCY }, runNext));
+  const nice = background.length > 0 ? findProgram("nice") : null;
+  await Promise.all([
+    ...Array.from({ length: CONCURRENCY }, () => drain(foreground).then(() => drain(background))),
+    ...nice === null
+      ? []
+      : Array.from({ length: CORES }, () => drain(background, [nice, "-n", "15"])),
+  ]);
   Deno.removeSync(directory, { recursive: true });
   return results;
 }
 
 if (import.meta.main) {
-  const unknown = Deno.args.find((name) => !KINDS.includes(name as Kind));
-  if (unknown !== undefined || Deno.args.length === 0) {
-    console.error(`usage: tests/run.ts KIND..., of ${KINDS.join(", ")}`);
+  const files = allFiles();
+  const selections = Deno.args.map((name) =>
+    files.filter((file) => name === kindOf(file) || name === join("tests", file))
+  );
+  if (selections.length === 0 || selections.some(({ length }) => length === 0)) {
+    console.error(`usage: tests/run.ts (KIND | FILE)..., where KIND is one of ${KINDS.join(", ")}`);
     Deno.exit(2);
   }
   const startMs = performance.now();
-  const results: FileResult[] = [];
-  for (const kind of KINDS) {
-    if (Deno.args.includes(kind)) results.push(...await runAll(kind));
-  }
+  const results = await runAll([...new Set(selections.flat())]);
   const sum = (what: Exclude<keyof FileResult, "path">) =>
     results.reduce((total, result) => total + result[what], 0);
   for (const { path, failed } of results) if (failed > 0) console.log(`failed: ${path}`);
