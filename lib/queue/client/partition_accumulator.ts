@@ -34,7 +34,8 @@ interface AccumulatorEvents {
    * completed ones.
    */
   buffered(bytes: number): void;
-  batchClosed(): void;
+  /** Called when the open batch is due to be sent, even if it has to wait. */
+  batchReady(): void;
 }
 
 interface Batch {
@@ -119,6 +120,8 @@ export class PartitionAccumulator {
   private builder: BatchBuilder | null = null;
   private callbacks: DeliveryCallback[] = [];
   private openedAtMs = 0;
+  /** Whether the open batch is past its linger time, and waits only for an earlier batch to end. */
+  private isBlocked = false;
   /**
    * The time at which the oldest message of the open batch was accepted. The delivery timeout
    * starts then.
@@ -185,7 +188,9 @@ export class PartitionAccumulator {
     delivered: DeliveryCallback,
     acceptedAtMs: number | null = null,
   ): void {
-    const deadlineSpreadMs = Math.abs((acceptedAtMs ?? this.openedAtMs) - this.acceptedAtMs);
+    // Only a blocked batch stays open long enough to justify reading the clock for each message.
+    const nowMs = this.isBlocked ? this.client.clock.monotonicMs() : this.openedAtMs;
+    const deadlineSpreadMs = Math.abs((acceptedAtMs ?? nowMs) - this.acceptedAtMs);
     const fits = this.builder?.hasCapacityFor(message.sizeBytes) &&
       deadlineSpreadMs <= this.settings.deliveryMs * MAX_DEADLINE_SPREAD;
     if (this.builder !== null && !fits) this.sendBatch();
@@ -199,7 +204,7 @@ export class PartitionAccumulator {
     this.callbacks.push(delivered);
     this.events.buffered(builder.sizeBytes - before);
     if (builder.sizeBytes >= this.fullBytes) this.sendBatch();
-    else if (this.callbacks.length === 1) this.sendAfterTurn();
+    else if (this.callbacks.length === 1 || this.isBlocked) this.sendAfterTurn();
   }
 
   /**
@@ -245,6 +250,12 @@ export class PartitionAccumulator {
     const lingerMs = this.settings.lingerMs *
       (isBusy ? BUSY_LINGER_FACTOR : isLoaded ? LOADED_LINGER_FACTOR : 1);
     const waitMs = this.openedAtMs + lingerMs - this.client.clock.monotonicMs();
+    if (waitMs <= 0 && queue.length >= limits.producerInflight) {
+      // Closing the batch would not send it sooner, and small batches could then accumulate faster
+      // than they are acknowledged.
+      this.isBlocked = true;
+      return this.events.batchReady();
+    }
     const isLargeEnough = queue.length === 1 &&
       builder.sizeBytes >= this.settings.batchBytes * MIN_PIPELINED_FRACTION;
     const isFree = queue.length === 0 && !isBusy;
@@ -290,10 +301,11 @@ export class PartitionAccumulator {
       newSequence: null,
     });
     this.builder = null;
+    this.isBlocked = false;
     this.callbacks = [];
     this.lingerTimer?.cancel();
     this.pacing.cancelWait(this.sendBatch);
-    this.events.batchClosed();
+    this.events.batchReady();
   }
 
   private sendMore(): void {

@@ -18,7 +18,7 @@ const FIRST_RUN = 8;
 
 /**
  * Sends messages with a key to the same partition as Kafka's default partitioner. Messages without
- * a key stick to one partition until its batch is closed, so that batches fill up. The limit on the
+ * a key stick to one partition until its batch is ready, so that batches fill up. The limit on the
  * length of a run spreads messages even if there are too few to fill a batch.
  */
 export class Partitioner {
@@ -40,9 +40,9 @@ export class Partitioner {
   }
 
   /**
-   * Moves messages without a key on to the next partition after a batch for `partition` was closed.
+   * Moves messages without a key on to the next partition once a batch for `partition` is ready.
    */
-  batchClosed(topic: string, partition: number, partitions: number): void {
+  batchReady(topic: string, partition: number, partitions: number): void {
     const run = this.runs.get(topic);
     if (run?.partition === partition) {
       this.startRun(topic, (partition + 1) % partitions, run.length);

@@ -277,10 +277,10 @@ export class Producer {
   private newAccumulator(topic: string, partition: number): PartitionAccumulator {
     return new PartitionAccumulator(this.client, topic, partition, this.settings, {
       buffered: (bytes) => this.changeBuffered(bytes),
-      batchClosed: () => {
+      batchReady: () => {
         const partitions = this.client.partitionCount(topic) ??
           this.topics.get(topic)?.accumulators.length ?? 1;
-        this.partitioner.batchClosed(topic, partition, partitions);
+        this.partitioner.batchReady(topic, partition, partitions);
       },
     }, this.pacing);
   }

@@ -20,9 +20,9 @@ Deno.test("messages without a key stay on a partition until its batch is closed"
   for (let message = 1; message < 8; message += 1) {
     assertEquals(partitioner.choose("logs", 3, null), first);
   }
-  partitioner.batchClosed("logs", first, 3);
+  partitioner.batchReady("logs", first, 3);
   assertEquals(partitioner.choose("logs", 3, null), (first + 1) % 3);
-  partitioner.batchClosed("logs", first, 3);
+  partitioner.batchReady("logs", first, 3);
   assertEquals(partitioner.choose("logs", 3, null), (first + 1) % 3, "another's batch");
 });
 
@@ -40,7 +40,7 @@ Deno.test("closing batches in turn visits every partition equally", () => {
   for (let batch = 0; batch < 50; batch += 1) {
     const chosen = partitioner.choose("logs", 5, null);
     visits[chosen] += 1;
-    partitioner.batchClosed("logs", chosen, 5);
+    partitioner.batchReady("logs", chosen, 5);
   }
   assertEquals(visits, [10, 10, 10, 10, 10]);
 });
