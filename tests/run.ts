@@ -5,7 +5,7 @@
  *     promises   tests/promises/, which checks each promise of the README once on real processes
  *     processes  tests/{chaos,clients,e2e,releases}/, all other tests that start servers. Tests
  *                that need optional programs are in clients/, and are skipped without them.
- *     slow       names that end in `_slow_test.ts`, and the entries of SLOW and BACKGROUND below
+ *     slow       names that end in `_slow_test.ts`, and the folders and files in SLOW below
  *     fast       everything else
  *
  *     deno run -A tests/run.ts fast promises     is `deno task test`; deno.json has the others
@@ -18,7 +18,6 @@
 
 import { walkSync } from "@std/fs";
 import { join, relative, toFileUrl } from "@std/path";
-import { findProgram } from "./programs.ts";
 
 const ROOT = join(import.meta.dirname!, "..");
 const GROUP_COUNT = 6;
@@ -29,33 +28,23 @@ const GROUP_COUNT = 6;
 const CORES = Math.min(navigator.hardwareConcurrency, 4);
 
 /**
- * Long tests that use only virtual time, so that a lack of CPU time cannot make them fail. They run
- * at a low priority, and use the cores while other tests wait for their servers. The longest
- * come first.
+ * The folders and files that take seconds. The longest come first, so that no core is idle at the
+ * end.
  */
-const BACKGROUND = [
-  "verify/sim/cluster_slow_test.ts",
-  "verify/sim/transactions_slow_test.ts",
-  "verify/sim/seeds_slow_test.ts",
-  "verify/sim/locks_slow_test.ts",
-  "verify/sim/regressions_test.ts",
-  "crashpoints",
-  "consensus/multiraft/many_groups_test.ts",
-  "queue/client/failover_slow_test.ts",
-  "queue/job_model",
-  "queue/metadata/model_test.ts",
-  "queue/metadata/simulation_test.ts",
-  "queue/transactions/client_states_test.ts",
-];
-
-/** The other folders and files that take seconds. */
 const SLOW = [
+  "verify/sim",
+  "queue/job_model",
+  "queue/client/failover_slow_test.ts",
+  "queue/metadata/simulation_test.ts",
+  "scenarios",
   "apps",
+  "consensus/multiraft/many_groups_test.ts",
   "consensus/storage/corruption_test.ts",
   "consensus/storage/crash_test.ts",
   "consensus/storage/journal_crash_test.ts",
   "consensus/storage/random_test.ts",
   "course/lab/command_test.ts",
+  "crashpoints",
   "monitor/explain/jobs_cluster_test.ts",
   "queue/access/held_calls_test.ts",
   "queue/broker",
@@ -63,18 +52,15 @@ const SLOW = [
   "queue/kafka/floods_test.ts",
   "queue/kafka/leader_epochs_test.ts",
   "queue/manager/manager_test.ts",
+  "queue/metadata/model_test.ts",
   "queue/sqs_queues/fifo_test.ts",
   "queue/sqs_queues/redrive_test.ts",
+  "queue/transactions/client_states_test.ts",
   "queue/transactions/tickets_test.ts",
-  "scenarios",
-  "verify/sim",
 ];
 
-/**
- * The kinds of tests, in the order in which they start. Those that wait for servers come first, so
- * that no core is idle at the end.
- */
-const KINDS = ["promises", "processes", "fast", "slow"] as const;
+/** The kinds of tests, in the order in which they start. */
+const KINDS = ["promises", "slow", "processes", "fast"] as const;
 type Kind = typeof KINDS[number];
 
 /**
@@ -83,9 +69,9 @@ type Kind = typeof KINDS[number];
  */
 const CONCURRENCY = CORES + 1;
 
-/** Returns whether a list names the file, or a folder that contains it. */
-function isListed(list: readonly string[], file: string): boolean {
-  return list.some((entry) => file === entry || file.startsWith(`${entry}/`));
+/** Returns the index of the first entry of `SLOW` that is or contains the file, or -1. */
+function slowIndex(file: string): number {
+  return SLOW.findIndex((entry) => file === entry || file.startsWith(`${entry}/`));
 }
 
 /** Returns the kind of a file, whose path is relative to tests/. */
@@ -93,16 +79,15 @@ function kindOf(file: string): Kind | null {
   if (file.startsWith("bench/")) return null;
   if (file.startsWith("promises/")) return "promises";
   if (/^(chaos|clients|e2e|releases)\//.test(file)) return "processes";
-  return file.endsWith("_slow_test.ts") || isListed([...SLOW, ...BACKGROUND], file)
-    ? "slow"
-    : "fast";
+  return file.endsWith("_slow_test.ts") || slowIndex(file) >= 0 ? "slow" : "fast";
 }
 
-/** Returns all test files, relative to tests/. */
+/** Returns all test files, relative to tests/. Those in `SLOW` come first, in its order. */
 function allFiles(): string[] {
+  const rank = (file: string) => (slowIndex(file) + SLOW.length + 1) % (SLOW.length + 1);
   return [...walkSync(import.meta.dirname!, { match: [/_test\.ts$/], includeDirs: false })]
     .map(({ path }) => relative(import.meta.dirname!, path))
-    .sort();
+    .sort((left, right) => rank(left) - rank(right) || (left < right ? -1 : 1));
 }
 
 /** Writes modules that import these files into a directory, and returns their paths. */
@@ -123,11 +108,10 @@ interface FileResult {
   readonly skipped: number;
 }
 
-/** Runs one file, and prints its output when it has finished. `prefix` precedes the command. */
-async function run(path: string, prefix: readonly string[]): Promise<FileResult> {
-  const [program, ...words] = [...prefix, Deno.execPath()];
-  const { success, stdout, stderr } = await new Deno.Command(program, {
-    args: [...words, "test", "-A", "--no-check", "--config", join(ROOT, "deno.json"), path],
+/** Runs one file, and prints its output when it has finished. */
+async function run(path: string): Promise<FileResult> {
+  const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+    args: ["test", "-A", "--no-check", "--config", join(ROOT, "deno.json"), path],
     cwd: ROOT,
     env: { NO_COLOR: "1" },
     stdin: "null",
@@ -146,24 +130,15 @@ async function run(path: string, prefix: readonly string[]): Promise<FileResult>
 
 async function runAll(files: readonly string[]): Promise<readonly FileResult[]> {
   const directory = Deno.makeTempDirSync({ prefix: "trilog-tests-" });
-  const pathOf = (file: string) => join("tests", file);
-  const background = BACKGROUND.flatMap((entry) => files.filter((file) => isListed([entry], file)))
-    .map(pathOf);
-  const foreground = KINDS.flatMap((kind) => {
-    const ofKind = files.filter((file) => kindOf(file) === kind && !isListed(BACKGROUND, file));
-    return kind === "fast" ? grouped(ofKind, directory) : ofKind.map(pathOf);
+  const paths = KINDS.flatMap((kind) => {
+    const ofKind = files.filter((file) => kindOf(file) === kind);
+    return kind === "fast" ? grouped(ofKind, directory) : ofKind.map((file) => join("tests", file));
   });
   const results: FileResult[] = [];
-  const drain = async (paths: string[], prefix: readonly string[] = []) => {
-    while (paths.length > 0) results.push(await run(paths.shift()!, prefix));
+  const runNext = async () => {
+    while (paths.length > 0) results.push(await run(paths.shift()!));
   };
-  const nice = background.length > 0 ? findProgram("nice") : null;
-  await Promise.all([
-    ...Array.from({ length: CONCURRENCY }, () => drain(foreground).then(() => drain(background))),
-    ...nice === null
-      ? []
-      : Array.from({ length: CORES }, () => drain(background, [nice, "-n", "15"])),
-  ]);
+  await Promise.all(Array.from({ length: CONCURRENCY }, runNext));
   Deno.removeSync(directory, { recursive: true });
   return results;
 }
