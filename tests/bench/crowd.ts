@@ -123,11 +123,7 @@ if (import.meta.main) {
           if (everyMs > 0) await sleep(everyMs);
         }
         const startMs = nowMs();
-        await eventually(
-          "the group to settle",
-          async () => await members.isSettled() || null,
-          SETTLED_MS,
-        );
+        await eventually("the group to settle", () => members.isSettled(), SETTLED_MS);
         const tookMs = nowMs() - startMs;
         const joined = everyMs > 0 ? `${everyMs} ms apart` : "at once";
         const times = [tookMs, await sender.longestMs()].map((time) => `${Math.round(time)} ms`);

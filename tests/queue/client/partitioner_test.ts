@@ -14,7 +14,7 @@ Deno.test("a key always goes to the same partition, the one that Kafka chooses",
   }
 });
 
-Deno.test("messages without a key stay on a partition until its batch is closed", () => {
+Deno.test("messages without a key stay on a partition until its batch is ready", () => {
   const partitioner = new Partitioner(new Prng(1));
   const first = partitioner.choose("logs", 3, null);
   for (let message = 1; message < 8; message += 1) {
