@@ -18,12 +18,15 @@ export const SECOND_LEVEL = 2;
 
 /**
  * This level added job ids, priorities and limits, schedules, SQS queues, the cluster's key-value
- * store and large messages. It is released, so a change to a state machine needs a fourth level.
+ * store and large messages. It is released, so its state machines never change.
  */
 export const THIRD_LEVEL = 3;
 
+/** This level is not released, so its state machines may still change. */
+export const FOURTH_LEVEL = 4;
+
 /** The highest feature level that this build supports. */
-export const HIGHEST_LEVEL = 3;
+export const HIGHEST_LEVEL = 4;
 
 /** An object with a feature level. A missing level means the first level. */
 export interface HasFeatureLevel {

@@ -7,6 +7,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
 import type { Client } from "trilog/client";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { temporaryDirectory } from "../surroundings.ts";
 import { kafkaOf } from "../clients/kafka/kafkajs_client.ts";
 import { eventually, type Harness, sleep, withHarness } from "../e2e/harness.ts";
@@ -123,9 +124,9 @@ async function upgrade(harness: Harness, old: string, present: string): Promise<
       await cluster.allOk();
       await progress();
     }
-    await eventually("level 3", async () => {
+    await eventually("the highest level", async () => {
       const { stdout } = await harness.runWith(present, ["cluster", "level", "--raise", ...flags]);
-      assertMatch(stdout, /^level 3/);
+      assertMatch(stdout, new RegExp(`^level ${HIGHEST_LEVEL};`));
       return true;
     });
     await progress();

@@ -1,7 +1,6 @@
 /**
  * At level 3 this build's state machines must behave exactly as those of the release of that level.
- * A difference means that a change needs a new feature level. Once there is one, the runs of the job
- * model and of `cleanRuns` must be limited to level 3, because they use the highest level.
+ * A difference means that a change needs a new feature level.
  */
 
 import { assert, assertEquals } from "@std/assert";
@@ -23,6 +22,7 @@ const MACHINES = [
   [StorePartitionMachine, "apps/kv/partition_machine.ts"],
 ] as const;
 
+const level = THIRD_LEVEL;
 const SCHEDULE = SCENARIOS["a schedule sends each tick once although its servers fail"];
 
 /** Each load names the state machine that it must exercise. */
@@ -30,14 +30,14 @@ const LOADS = [
   [
     "a cluster under faults",
     MetadataMachine,
-    () => simulateCluster(1, { isUpgraded: false, newLevel: THIRD_LEVEL, copiers: 2 }),
+    () => simulateCluster(1, { isUpgraded: false, newLevel: level, copiers: 2 }),
   ],
-  ["transactions", PartitionMachine, () => cleanRuns([1], { system: "transactions" })],
-  ["jobs", GroupMachine, () => runSeed(2)],
-  ["schedules", GroupMachine, () => runScenario(SCHEDULE, SCHEDULE.drivers[0])],
-  ["a FIFO queue of SQS", GroupMachine, () => runQueueSeed(1)],
-  ["a standard queue of SQS", GroupMachine, () => runQueueSeed(2)],
-  ["keys and locks", StorePartitionMachine, () => cleanRuns([1, 2], { system: "locks" })],
+  ["transactions", PartitionMachine, () => cleanRuns([1], { system: "transactions", level })],
+  ["jobs", GroupMachine, () => runSeed(2, [level, level])],
+  ["schedules", GroupMachine, () => runScenario({ ...SCHEDULE, level }, SCHEDULE.drivers[0])],
+  ["a FIFO queue of SQS", GroupMachine, () => runQueueSeed(1, [level, level])],
+  ["a standard queue of SQS", GroupMachine, () => runQueueSeed(2, [level, level])],
+  ["keys and locks", StorePartitionMachine, () => cleanRuns([1, 2], { system: "locks", level })],
 ] as const;
 
 for (const [load, { name }, run] of LOADS) {

@@ -4,25 +4,32 @@
  * command.
  */
 
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import type { Patch } from "./builds.ts";
+
+export const NEXT_LEVEL = HIGHEST_LEVEL + 1;
 
 const LEVELS = "lib/base/levels.ts";
 const TOPICS = "lib/queue/metadata/topics.ts";
 const COMMANDS = "lib/queue/partition/commands.ts";
+const OWNER_FIELD = `  owner: t.since(${NEXT_LEVEL}, t.text, ""),\n`;
 
 export const nextRelease: readonly Patch[] = [
-  { file: LEVELS, find: "HIGHEST_LEVEL = 3;", put: "HIGHEST_LEVEL = 4;" },
+  {
+    file: LEVELS,
+    find: `HIGHEST_LEVEL = ${HIGHEST_LEVEL};`,
+    put: `HIGHEST_LEVEL = ${NEXT_LEVEL};`,
+  },
   // Topics get an owner field.
   {
     file: "lib/queue/protocol/metadata.ts",
     find: "  settings: topicSettings,\n}, changed);",
-    put: '  settings: topicSettings,\n  owner: t.since(4, t.text, ""),\n}, changed);',
+    put: `  settings: topicSettings,\n${OWNER_FIELD}}, changed);`,
   },
   {
     file: "lib/queue/metadata/state.ts",
     find: "  partitions: t.list(partitionCodec),\n",
-    put: "  partitions: t.list(partitionCodec),\n" +
-      '  owner: t.since(4, t.text, ""),\n',
+    put: "  partitions: t.list(partitionCodec),\n" + OWNER_FIELD,
   },
   {
     file: TOPICS,
@@ -39,7 +46,8 @@ export const nextRelease: readonly Patch[] = [
   {
     file: TOPICS,
     find: "`Cannot ${action}: it exists`",
-    put: "`Cannot ${action}: ${(level ?? 1) >= 4 ? 'there is one of that name' : 'it exists'}`",
+    put: "`Cannot ${action}: ${(level ?? 1) >= " + NEXT_LEVEL +
+      " ? 'there is one of that name' : 'it exists'}`",
   },
   {
     file: TOPICS,
@@ -51,7 +59,7 @@ export const nextRelease: readonly Patch[] = [
     file: COMMANDS,
     find: "  commit: defineCommand(2,",
     put: "  commit_again: defineCommand(200, { group: t.name, generation: t.whole, member: " +
-      "t.token, offset: t.whole }, 4),\n" + "  commit: defineCommand(2,",
+      `t.token, offset: t.whole }, ${NEXT_LEVEL}),\n` + "  commit: defineCommand(2,",
   },
   { file: COMMANDS, find: '  "commit",\n', put: '  "commit",\n  "commit_again",\n' },
   {
@@ -64,6 +72,7 @@ export const nextRelease: readonly Patch[] = [
     find: "changeOffset(leadership.offsetManager, partitionRef, command)",
     put:
       "changeOffset(leadership.offsetManager, partitionRef, coordinatorPartition.replica.level >= " +
-      '4 && command.kind === "commit" ? { ...command, kind: "commit_again" } : command)',
+      NEXT_LEVEL +
+      ' && command.kind === "commit" ? { ...command, kind: "commit_again" } : command)',
   },
 ];

@@ -5,9 +5,10 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { temporaryDirectory } from "../surroundings.ts";
 import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
-import { Magic, readLevel } from "../../lib/consensus/storage/file_format.ts";
+import { Magic, readLevel, versionOfLevel } from "../../lib/consensus/storage/file_format.ts";
 import { IDENTITY_FILE } from "../../lib/consensus/storage/layout.ts";
 import { kafkaOf, withAdmin } from "../clients/kafka/kafkajs_client.ts";
 import {
@@ -21,11 +22,14 @@ import { type HttpResponse, sendRequest } from "../e2e/http_client.ts";
 import { QueueCluster, type Server } from "../e2e/queue_cluster.ts";
 import { buildCurrent, buildReleased, hasSources, LEVEL_1_RELEASE } from "./builds.ts";
 import { Load } from "./load.ts";
-import { nextRelease } from "./next_build.ts";
+import { NEXT_LEVEL, nextRelease } from "./next_build.ts";
 import { replace, settled } from "./upgrading.ts";
 
 const ignore = !hasSources(LEVEL_1_RELEASE);
 const why = ignore ? ` (needs the sources of ${LEVEL_1_RELEASE}: this clone is shallow)` : "";
+
+const AWAITS_RISE = new RegExp(`^level 1; all servers support level ${HIGHEST_LEVEL}:`);
+const HAS_RISEN = new RegExp(`^level ${HIGHEST_LEVEL};`);
 
 interface Builds {
   readonly old: string;
@@ -220,8 +224,8 @@ for (const { name, rounds, rollbackAfter } of orders) {
           }
         }
       }
-      await waitForLevelOutput(/^level 1; all servers support level 3/, level);
-      await waitForLevelOutput(/^level 3/, () => level("--raise"));
+      await waitForLevelOutput(AWAITS_RISE, level);
+      await waitForLevelOutput(HAS_RISEN, () => level("--raise"));
       await load.waitUntilConsumed();
       await assertOldBuildRefuses(harness, cluster, load, { old, present });
       await load.end();
@@ -244,7 +248,7 @@ fromOld(
     }
     await settled(cluster);
     await waitForLevelOutput(
-      /^level 3/,
+      HAS_RISEN,
       () => levelCommand(harness, present, cluster.bootstrap)("--raise"),
     );
     await load.waitUntilConsumed();
@@ -272,14 +276,17 @@ async function assertOldBuildRefuses(
   const [broker] = cluster.brokers;
   const disk = new DenoDisk(join(cluster.data, broker.id));
   await eventually("the broker's directory to have the level", async () => {
-    if (readLevel(disk, IDENTITY_FILE, Magic.identity) === 3) return true;
+    if (readLevel(disk, IDENTITY_FILE, Magic.identity) === HIGHEST_LEVEL) return true;
     await load.waitUntilConsumed();
     return null;
   });
   await broker.process.kill();
   const outdated = harness.startCommand(old, ...broker.args);
   assertEquals(await outdated.status(), 1);
-  assertMatch(outdated.text("stderr"), /format version 6/);
+  assertMatch(
+    outdated.text("stderr"),
+    new RegExp(`format version ${versionOfLevel(HIGHEST_LEVEL)}`),
+  );
   broker.process = harness.startCommand(present, ...broker.args);
   await settled(cluster);
 }
@@ -304,8 +311,14 @@ Deno.test("servers of this and of the next release in one cluster lose no topic 
       topics.push(name);
     }
     const early = await ask(next, "topic", "create", "owned-1");
-    assertMatch(early.stderr, /Cannot run topics.create with owner: the cluster is of level 3/);
-    await waitForLevelOutput(/^level 4/, () => ask(next, "cluster", "level", "--raise"));
+    assertMatch(
+      early.stderr,
+      new RegExp(`Cannot run topics.create with owner: the cluster is of level ${HIGHEST_LEVEL}`),
+    );
+    await waitForLevelOutput(
+      new RegExp(`^level ${NEXT_LEVEL};`),
+      () => ask(next, "cluster", "level", "--raise"),
+    );
     assertMatch((await ask(next, "topic", "create", "logs")).stderr, /there is one of that name/);
     assertEquals((await ask(next, "topic", "create", "owned-1")).code, 0);
     await load.end();
@@ -376,8 +389,8 @@ for (const { program, nodeFlags, command, answer } of kinds) {
         await replace(harness, node, present, at !== 1);
         await works(20);
       }
-      await waitForLevelOutput(/^level 1; all servers support level 3/, level);
-      await waitForLevelOutput(/^level 3/, () => level("--raise"));
+      await waitForLevelOutput(AWAITS_RISE, level);
+      await waitForLevelOutput(HAS_RISEN, () => level("--raise"));
       await works(20);
       // All nodes replay a log that spans both feature levels.
       await Promise.all(nodes.map((node) => replace(harness, node, present, true)));

@@ -66,6 +66,8 @@ export interface SimOverrides {
   readonly options?: Partial<Omit<SimOptions, "system" | "kinds">> & {
     readonly system?: SystemName;
     readonly kinds?: readonly AnyFaultKind[];
+    /** The feature level at which the systems `transactions` and `locks` run. */
+    readonly level?: number;
   };
   /** A schedule that replaces the one that the seed would generate. */
   readonly faults?: readonly AnyFault[];
@@ -90,7 +92,7 @@ export interface Plan {
 
 /** Returns the plan of a seed. */
 export function planOf(seed: number, { options: requested = {}, faults }: SimOverrides = {}): Plan {
-  const { system = "atm", kinds, ...otherOptions } = requested;
+  const { system = "atm", kinds, level, ...otherOptions } = requested;
   const selectKinds = <Kind extends AnyFaultKind>(supported: readonly Kind[]) =>
     kinds && { kinds: supported.filter((kind) => kinds.includes(kind)) };
   const { faultsMs, faultEveryMs } = otherOptions;
@@ -102,6 +104,7 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
     const options = transactionOptionsOf(seed, {
       ...timing,
       ...selectKinds(TRANSACTION_FAULT_KINDS),
+      ...(level === undefined ? {} : { level }),
     });
     const schedule = faults as TransactionFault[] ?? transactionScheduleOf(seed, options);
     const start = () =>
@@ -109,7 +112,9 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
     return { ...options, faults: schedule, start };
   }
   if (system === "locks") {
-    const options = lockOptionsOf(seed, { ...timing, ...selectKinds(LOCK_FAULT_KINDS) });
+    const drawn = lockOptionsOf(seed, { ...timing, ...selectKinds(LOCK_FAULT_KINDS) });
+    const cluster = { ...drawn.cluster, newLevel: level ?? drawn.cluster.newLevel };
+    const options = { ...drawn, cluster };
     const schedule = faults as LockFault[] ?? lockScheduleOf(seed, options);
     const start = () => new LockSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
     return { ...options, faults: schedule, start };

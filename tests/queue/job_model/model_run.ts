@@ -3,7 +3,7 @@
  * a driver, and records what it did and saw in the history.
  */
 
-import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import type { Prng } from "../../../lib/base/prng.ts";
 import { readAudit } from "./audit.ts";
 import {
@@ -33,6 +33,7 @@ import { type Script, SimulatedWorker, SUCCEED } from "./workers.ts";
 
 export interface RunOptions {
   readonly seed: number;
+  /** The feature level at which the cluster starts. */
   readonly level?: number;
   readonly partitions?: number;
   readonly isUntilDone?: boolean;
@@ -63,7 +64,7 @@ export async function runModel(
 ): Promise<Verdict> {
   const names = namesOf({ ...DEFAULT_SETTINGS, ...options.settings });
   const run = new ModelRun(
-    await JobCluster.start(options.seed, options.level ?? THIRD_LEVEL, names),
+    await JobCluster.start(options.seed, options.level ?? HIGHEST_LEVEL, names),
     options,
   );
   const directed = run.setUp().then(() => direct(run)).then(() => run.audit());
@@ -96,7 +97,7 @@ export class ModelRun {
   constructor(readonly cluster: JobCluster, readonly options: RunOptions) {
     this.random = cluster.virtual.random.fork();
     this.partitions = options.partitions ?? 1;
-    if ((options.level ?? THIRD_LEVEL) >= THIRD_LEVEL) this.history.thirdLevelMs = 0;
+    if ((options.level ?? HIGHEST_LEVEL) >= THIRD_LEVEL) this.history.thirdLevelMs = 0;
     this.drivers = this.newDrivers();
   }
 
@@ -314,9 +315,9 @@ export class ModelRun {
     return this.disturb(fault, 1, () => this.cluster.fail(fault));
   }
 
-  async upgrade(): Promise<void> {
-    await this.disturb("upgrade", 3, () => this.cluster.upgrade(THIRD_LEVEL));
-    this.history.thirdLevelMs = this.cluster.nowMs;
+  async upgrade(level = HIGHEST_LEVEL): Promise<void> {
+    await this.disturb("upgrade", 3, () => this.cluster.upgrade(level));
+    this.history.thirdLevelMs = Math.min(this.history.thirdLevelMs, this.cluster.nowMs);
   }
 
   async addPartition(): Promise<void> {

@@ -1,6 +1,6 @@
 /** This module derives a run of the model test from a seed. */
 
-import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { SettingsChange } from "./drivers/driver.ts";
 import { DRIVER_NAMES, type DriverName } from "./drivers/drivers.ts";
@@ -38,12 +38,22 @@ const FEATURES = [
 ] as const;
 type Feature = typeof FEATURES[number];
 
-export function runSeed(seed: number): Promise<Verdict> {
+/** The feature levels at which a run starts and ends. */
+type Levels = readonly [start: number, end: number];
+
+/** Most seeds run at the highest level. The others stay at level 3, or rise from it. */
+function levelsOf(seed: number): Levels {
+  if (seed % 4 === 3) return [THIRD_LEVEL, HIGHEST_LEVEL];
+  return seed % 8 === 4 ? [THIRD_LEVEL, THIRD_LEVEL] : [HIGHEST_LEVEL, HIGHEST_LEVEL];
+}
+
+/** Runs a work group. One seed in five starts at level 2, whatever `levels` says. */
+export function runSeed(seed: number, [start, end] = levelsOf(seed)): Promise<Verdict> {
   const random = new Prng(seed);
   const features = new Set(FEATURES.filter(() => random.chance(0.5)));
   const options = {
     seed,
-    level: random.chance(0.2) ? THIRD_LEVEL - 1 : THIRD_LEVEL,
+    level: random.chance(0.2) ? SECOND_LEVEL : start,
     partitions: random.pick([1, 1, 3]),
     isUntilDone: random.chance(0.6),
     settings: {
@@ -52,7 +62,10 @@ export function runSeed(seed: number): Promise<Verdict> {
       hasDeadLetters: random.chance(0.5),
     },
   };
-  return runModel(options, (run) => new RandomDirector(run, random, features).direct());
+  return runModel(
+    options,
+    (run) => new RandomDirector(run, random, features).direct(options.level, end),
+  );
 }
 
 /** The features that are left out for a queue, whose attributes are its only settings. */
@@ -65,12 +78,13 @@ const NOT_FOR_QUEUES: readonly Feature[] = [
 ];
 
 /** Runs an SQS queue, to which all drivers send. Odd seeds use a FIFO queue. */
-export function runQueueSeed(seed: number): Promise<Verdict> {
+export function runQueueSeed(seed: number, [start, end] = levelsOf(seed)): Promise<Verdict> {
   const random = new Prng(seed);
   const chosen = FEATURES.filter((one) => !NOT_FOR_QUEUES.includes(one) && random.chance(0.5));
   const features = new Set<Feature>([...chosen, "server faults"]);
   const options = {
     seed,
+    level: start,
     partitions: random.pick([1, 1, 3]),
     isUntilDone: true,
     settings: {
@@ -80,7 +94,10 @@ export function runQueueSeed(seed: number): Promise<Verdict> {
       hasDeadLetters: random.chance(0.6),
     },
   };
-  return runModel(options, (run) => new RandomDirector(run, random, features).direct());
+  return runModel(
+    options,
+    (run) => new RandomDirector(run, random, features).direct(options.level, end),
+  );
 }
 
 class RandomDirector {
@@ -95,10 +112,10 @@ class RandomDirector {
     private readonly features: ReadonlySet<Feature>,
   ) {}
 
-  async direct(): Promise<void> {
+  async direct(startLevel: number, endLevel: number): Promise<void> {
     const { run, random, features } = this;
     await this.round();
-    if (!run.hasThirdLevel()) this.fail(() => run.upgrade());
+    if (startLevel < endLevel) this.fail(() => run.upgrade(endLevel));
     else if (features.has("new topic") && random.chance(0.4)) await run.recreateTopic();
     else if (features.has("backup") && random.chance(0.6)) await run.moveByBackup();
     if (features.has("schedule") && run.hasThirdLevel()) {

@@ -151,6 +151,11 @@ export const DEPLOYMENT_FAULT_KINDS = [
 
 export type DeploymentFaultKind = typeof DEPLOYMENT_FAULT_KINDS[number];
 
+/** Half of the upgrades start at the first feature level, and half at the one before the highest. */
+function oldLevelOf(seed: number): number {
+  return new Prng(seed ^ UPGRADE_SALT ^ 1).pick([FIRST_LEVEL, HIGHEST_LEVEL - 1]);
+}
+
 /** Returns the options of a seed. `overrides` replaces individual options. */
 export function deploymentOptionsOf(
   seed: number,
@@ -201,7 +206,7 @@ export function deploymentOptionsOf(
     // If the caller selects the kinds of faults, the run has no upgrade, no transactional programs,
     // and no Kafka or HTTP clients.
     isUpgraded: overrides.kinds === undefined && new Prng(seed ^ UPGRADE_SALT).chance(0.4),
-    oldLevel: FIRST_LEVEL,
+    oldLevel: overrides.kinds === undefined ? oldLevelOf(seed) : FIRST_LEVEL,
     newLevel: HIGHEST_LEVEL,
     hasOtherClients: overrides.kinds === undefined && new Prng(seed ^ CLIENTS_SALT).chance(0.3),
     faultEveryMs: random.chance(0.1) ? null : random.pick([500, 1_500, 4_000]),
