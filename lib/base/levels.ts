@@ -5,7 +5,8 @@
  * at the same log entry. `lib/consensus/DESIGN.md` gives the rules.
  *
  * The behavior of every released level must stay in the code permanently, because a restart replays
- * old entries.
+ * old entries. Each feature has a constant for the level that introduced it. Code uses these
+ * constants instead of the levels' numbers, so that every branch states its reason.
  */
 
 import { TrilogError } from "./errors.ts";
@@ -13,16 +14,97 @@ import { TrilogError } from "./errors.ts";
 /** The only feature level that the first releases support. */
 export const FIRST_LEVEL = 1;
 
-/** This level added group coordinators, work groups, transactions and compaction. */
+/** The second level is released. */
 export const SECOND_LEVEL = 2;
 
-/**
- * This level added job ids, priorities and limits, schedules, SQS queues, the cluster's key-value
- * store and large messages. It is released, so its state machines never change.
- */
+/** A broker registers the name of the server that it is part of. */
+export const COMBINED_SERVERS_LEVEL = SECOND_LEVEL;
+/** Topics can be compacted, so batches and logs may have gaps in their offsets. */
+export const COMPACTION_LEVEL = SECOND_LEVEL;
+/** Coordinator partitions store groups, work groups and committed offsets. */
+export const COORDINATOR_LEVEL = SECOND_LEVEL;
+/** A partition's start offset can be in the middle of a batch. */
+export const EXACT_DELETION_LEVEL = SECOND_LEVEL;
+/** The managers record samples of the cluster's state. */
+export const HISTORY_LEVEL = SECOND_LEVEL;
+/** A broker's heartbeat lists only changes, and its response has the cluster's level. */
+export const INCREMENTAL_HEARTBEATS_LEVEL = SECOND_LEVEL;
+/** A partition records and lists the offsets that an unclean recovery lost. */
+export const LOST_OFFSETS_LEVEL = SECOND_LEVEL;
+/** A partition reports which replicas and consumers have received a message. */
+export const MESSAGE_TRACING_LEVEL = SECOND_LEVEL;
+/** A cluster of fewer than three brokers can create topics. */
+export const MIN_REPLICAS_LEVEL = SECOND_LEVEL;
+/** Topics have options other than their retention limits. */
+export const TOPIC_OPTIONS_LEVEL = SECOND_LEVEL;
+/** Partitions accept transactional batches and their markers. */
+export const TRANSACTIONS_LEVEL = SECOND_LEVEL;
+
+/** The third level is released. */
 export const THIRD_LEVEL = 3;
 
-/** This level is not released, so its state machines may still change. */
+/** A group reads added partitions and recreated topics from their first message. */
+export const ADDED_PARTITIONS_LEVEL = THIRD_LEVEL;
+/** A key-value store has conditional writes, times to live and fencing tokens. */
+export const CONDITIONAL_WRITES_LEVEL = THIRD_LEVEL;
+/** A backup is consistent across partitions, and includes the metadata of committed offsets. */
+export const CONSISTENT_BACKUPS_LEVEL = THIRD_LEVEL;
+/** The metadata states the defaults for new topics, such as their retention time. */
+export const DEFAULT_RETENTION_LEVEL = THIRD_LEVEL;
+/** A work group remembers its longer lease length after the setting was shortened. */
+export const FORMER_LEASE_LEVEL = THIRD_LEVEL;
+/** A group's topics include those in which it has only committed offsets. */
+export const GROUP_TOPICS_LEVEL = THIRD_LEVEL;
+/** A work group keeps totals of its jobs, and reports their counts by state. */
+export const JOB_COUNTS_LEVEL = THIRD_LEVEL;
+/** A work group stores the errors of failed attempts, and dead letters carry them. */
+export const JOB_ERRORS_LEVEL = THIRD_LEVEL;
+/** A partition refuses a second job with the same id. */
+export const JOB_IDS_LEVEL = THIRD_LEVEL;
+/** A work group has a timeout, a rate limit and a concurrency limit, and can be paused. */
+export const JOB_LIMITS_LEVEL = THIRD_LEVEL;
+/** Jobs can be listed, retried and cancelled, and stay listed after they became dead letters. */
+export const JOB_MANAGEMENT_LEVEL = THIRD_LEVEL;
+/** A coordinator scans new messages into the job table, which then has priorities and due times. */
+export const JOB_SCAN_LEVEL = THIRD_LEVEL;
+/** A batch may exceed 1 MiB. It is sent in large frames and stored in pieces. */
+export const LARGE_BATCHES_LEVEL = THIRD_LEVEL;
+/** A consumer group may have 10,000 partitions and topics. */
+export const LARGE_GROUPS_LEVEL = THIRD_LEVEL;
+/** Every partition reports its current term to Kafka clients as the leader epoch. */
+export const LEADER_EPOCHS_LEVEL = THIRD_LEVEL;
+/** `trilog cluster level` names stored data that prevents the next level. */
+export const OBSTACLES_LEVEL = THIRD_LEVEL;
+/** Offsets carry their log index, so that a late decision cannot overwrite a newer offset. */
+export const OFFSET_ORDER_LEVEL = THIRD_LEVEL;
+/** Finished jobs are removed from segments that unfinished jobs keep alive. */
+export const OPEN_JOB_COMPACTION_LEVEL = THIRD_LEVEL;
+/** Brokers receive the topic options that apply to the batches of Kafka clients. */
+export const PRODUCE_OPTIONS_LEVEL = THIRD_LEVEL;
+/** Brokers register their public addresses, and handshakes tell them to clients. */
+export const PUBLIC_ADDRESSES_LEVEL = THIRD_LEVEL;
+/** A request may choose the brokers of new partitions. */
+export const REPLICA_ASSIGNMENTS_LEVEL = THIRD_LEVEL;
+/** A restore keeps its topics closed until it ends, and can be resumed or abandoned. */
+export const RESUMABLE_RESTORES_LEVEL = THIRD_LEVEL;
+/** Coordinator partitions store schedules and send their ticks. */
+export const SCHEDULES_LEVEL = THIRD_LEVEL;
+/** Work groups can serve as SQS queues. */
+export const SQS_LEVEL = THIRD_LEVEL;
+/** A static member can be suspended, and can rejoin without a new assignment. */
+export const STATIC_MEMBERS_LEVEL = THIRD_LEVEL;
+/** The cluster has a key-value store, and users have grants for its keys. */
+export const STORE_LEVEL = THIRD_LEVEL;
+/** A job that may have crashed a worker is delivered alone, and prefetched jobs lose no attempt. */
+export const SUSPECT_JOBS_LEVEL = THIRD_LEVEL;
+/** The coordinator checks the protocol that a Kafka client names in SyncGroup. */
+export const SYNC_GROUP_CHECKS_LEVEL = THIRD_LEVEL;
+/** A transactional id passes to another user once its owner has been removed. */
+export const TRANSACTION_OWNERS_LEVEL = THIRD_LEVEL;
+/** A delayed request of a Kafka client cannot affect a later transaction. */
+export const TRANSACTION_TICKETS_LEVEL = THIRD_LEVEL;
+
+/** The fourth level is not released, so its state machines may still change. */
 export const FOURTH_LEVEL = 4;
 
 /** The highest feature level that this build supports. */

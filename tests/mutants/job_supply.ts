@@ -153,7 +153,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   {
     name: "second-level-accepts-new-changes",
     file: `${CODE}/changes.ts`,
-    find: "level < THIRD_LEVEL && codes[kind] >= codes.admit",
+    find: "level < JOB_SCAN_LEVEL && codes[kind] >= codes.admit",
     put: "false",
     breaks: "Replicas of different releases diverge.",
     killers: [`${TESTS}/third_level_table_test.ts`],

@@ -3,7 +3,7 @@
  * all commands of an event-loop turn. Request ids detect repeats, so no sessions are needed.
  */
 
-import { levelOf, THIRD_LEVEL } from "../../base/levels.ts";
+import { levelOf, STORE_LEVEL } from "../../base/levels.ts";
 import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import {
@@ -79,7 +79,7 @@ export class StorePartitionMachine extends KvMachine {
    * but its own Raft group may still be at a lower level.
    */
   override apply(entry: Uint8Array, context: ApplyContext): Packable {
-    const raised = { ...context, level: Math.max(levelOf(context), THIRD_LEVEL) };
+    const raised = { ...context, level: Math.max(levelOf(context), STORE_LEVEL) };
     if (this.state.firstRevision === 0) this.startRevisions(context.timeMs);
     const commands = decodeStoreEntry(entry);
     if (commands === null) return this.applyRestoreEntry(entry, context.timeMs);

@@ -5,7 +5,12 @@
 
 import { unlessAborted } from "../../base/abort.ts";
 import { yieldToEventLoop } from "../../base/clock.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import {
+  CONSISTENT_BACKUPS_LEVEL,
+  RESUMABLE_RESTORES_LEVEL,
+  SCHEDULES_LEVEL,
+  STORE_LEVEL,
+} from "../../base/levels.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { settingsOfWork, workGroups } from "../../queue/client/work_groups.ts";
@@ -116,7 +121,7 @@ export async function backUp(
   const context = { client, writer, limits, warn, progress: { add } };
   const level = await clusterLevel(client.managers);
   const readMetadata = metadataReader(context, level);
-  const consistentBackup = withData && level >= THIRD_LEVEL
+  const consistentBackup = withData && level >= CONSISTENT_BACKUPS_LEVEL
     ? new ConsistentBackup(context, readMetadata)
     : null;
   let topics: number;
@@ -129,7 +134,7 @@ export async function backUp(
     writeHeader(context, source.metadata, withData);
     if (store !== null) await writeStore(context, writer, store);
     await writeSource(context, source, formatLevel);
-    if (level >= THIRD_LEVEL) {
+    if (level >= SCHEDULES_LEVEL) {
       await writeSchedules(context, source.metadata.topics, formatLevel);
     }
     topics = source.metadata.topics.length;
@@ -157,7 +162,7 @@ function metadataReader(
   const omitted = new Set<string>();
   return async () => {
     const metadata = await client.refresh(REQUEST_MS);
-    if (level < THIRD_LEVEL) return metadata;
+    if (level < RESUMABLE_RESTORES_LEVEL) return metadata;
     const { topics } = await client.managers.request(restoredTopicsMethod, {}, REQUEST_MS);
     const unfinishedTopics = new Set(
       topics.filter(({ isOpen }) => !isOpen).map(({ topic }) => topic),
@@ -229,7 +234,7 @@ function writeGroups(
   const partitions = new Map(topics.map(({ name, partitions }) => [name, partitions.length]));
   const isCopied = (item: { topic: string; partition: number }) =>
     item.partition < (partitions.get(item.topic) ?? 0);
-  const isCurrentFormat = formatLevel >= THIRD_LEVEL;
+  const isCurrentFormat = formatLevel >= CONSISTENT_BACKUPS_LEVEL;
   for (const { metadata, ...committedOffset } of committedOffsets.filter(isCopied)) {
     writer.add({
       kind: "position",
@@ -265,7 +270,7 @@ function writeGroups(
 
 /** Below feature level 3, this function omits the grants for keys, which earlier releases refuse. */
 function writeUser({ writer, warn }: BackupContext, user: UserRecord, formatLevel: number): void {
-  const grants = user.grants.filter((grant) => formatLevel >= THIRD_LEVEL || !isKeyGrant(grant));
+  const grants = user.grants.filter((grant) => formatLevel >= STORE_LEVEL || !isKeyGrant(grant));
   if (grants.length < user.grants.length) {
     warn(`the kv: grants of user ${user.name} are omitted because they need feature level 3`);
   }

@@ -6,7 +6,7 @@
 
 import { sleep } from "../../base/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
-import { SECOND_LEVEL } from "../../base/levels.ts";
+import { TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import { readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
 import type { Client } from "../../queue/client/client.ts";
@@ -41,7 +41,7 @@ export async function readWithoutCut(context: BackupContext, level: number): Pro
   const committedOffsets = await allCommittedOffsets(client);
   const workGroupStates = await readAllWorkGroups(client);
   const metadata = await client.refresh();
-  if (level >= SECOND_LEVEL) await waitForTransactions(context, metadata.topics);
+  if (level >= TRANSACTIONS_LEVEL) await waitForTransactions(context, metadata.topics);
   return {
     metadata,
     committedOffsets: committedOffsets.map((committedOffset) => ({

@@ -31,7 +31,17 @@ import { crc32 } from "node:zlib";
 import * as t from "../../base/codec.ts";
 import { concatBytes, utf8, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, HIGHEST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
+import {
+  CONSISTENT_BACKUPS_LEVEL,
+  COORDINATOR_LEVEL,
+  FIRST_LEVEL,
+  HIGHEST_LEVEL,
+  JOB_ERRORS_LEVEL,
+  JOB_LIMITS_LEVEL,
+  SCHEDULES_LEVEL,
+  STORE_LEVEL,
+  TOPIC_OPTIONS_LEVEL,
+} from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { scheduleDefinition } from "../../queue/protocol/schedules.ts";
@@ -39,7 +49,7 @@ import { failurePage } from "../../queue/protocol/jobs.ts";
 import { topicOptions } from "../../queue/protocol/topic_options.ts";
 import { keyValue } from "../../queue/protocol/store_format.ts";
 import { isKeyGrant, userRecord } from "../../queue/protocol/users.ts";
-import { COORDINATOR_LEVEL, savedSharePartition, workSettings } from "../../queue/protocol/work.ts";
+import { savedSharePartition, workSettings } from "../../queue/protocol/work.ts";
 import { unlessMissing } from "../../terminal/deno_text_file.ts";
 import { attempt } from "../../terminal/system_errors.ts";
 import { counted, groupedNumber } from "../../base/units.ts";
@@ -70,7 +80,7 @@ const partCodecs = {
     retentionBytes: t.whole,
     retentionMs: t.whole,
     /** The settings other than retention, or null if there are none. */
-    options: t.since(2, t.nullable(topicOptions), null),
+    options: t.since(TOPIC_OPTIONS_LEVEL, t.nullable(topicOptions), null),
   }),
   batch: t.record({ topic: t.name, partition: t.whole, bytes: t.binary }),
   partition: t.record({
@@ -85,7 +95,7 @@ const partCodecs = {
     partition: t.whole,
     offset: t.whole,
     /** The metadata that a Kafka client committed with the offset, or null if it is empty. */
-    metadata: t.since(THIRD_LEVEL, t.nullable(t.text), null),
+    metadata: t.since(CONSISTENT_BACKUPS_LEVEL, t.nullable(t.text), null),
   }),
   work_group: t.record({ group: t.name, settings: workSettings }),
   work_lane: t.prefixed({ group: t.name }, savedSharePartition),
@@ -100,17 +110,20 @@ type Kind = keyof typeof partCodecs;
 
 /** Returns the feature level that a cluster needs to restore a part. */
 function levelFor(part: Part): number {
-  if (part.kind === "schedule" || part.kind === "store") return THIRD_LEVEL;
-  if (part.kind === "user" && part.user.grants.some(isKeyGrant)) return THIRD_LEVEL;
-  if (part.kind === "work_failures") return THIRD_LEVEL;
+  if (part.kind === "schedule") return SCHEDULES_LEVEL;
+  if (part.kind === "store") return STORE_LEVEL;
+  if (part.kind === "user" && part.user.grants.some(isKeyGrant)) return STORE_LEVEL;
+  if (part.kind === "work_failures") return JOB_ERRORS_LEVEL;
   if (part.kind === "work_group") {
-    let level = COORDINATOR_LEVEL;
-    workSettings.encode(part.settings, level, () => level = THIRD_LEVEL);
+    let level: number = COORDINATOR_LEVEL;
+    workSettings.encode(part.settings, level, () => level = JOB_LIMITS_LEVEL);
     return level;
   }
-  if (part.kind === "work_page" || (part.kind === "position" && part.metadata)) return THIRD_LEVEL;
+  if (part.kind === "work_page" || (part.kind === "position" && part.metadata)) {
+    return CONSISTENT_BACKUPS_LEVEL;
+  }
   if (part.kind === "work_lane") return COORDINATOR_LEVEL;
-  return part.kind === "topic" && part.options !== null ? 2 : FIRST_LEVEL;
+  return part.kind === "topic" && part.options !== null ? TOPIC_OPTIONS_LEVEL : FIRST_LEVEL;
 }
 
 export type Part = {

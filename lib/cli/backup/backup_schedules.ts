@@ -1,6 +1,6 @@
 /** This module writes the schedules of all topics into a backup. */
 
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { SCHEDULES_LEVEL } from "../../base/levels.ts";
 import { counted } from "../../base/units.ts";
 import { isCoordinatorTopicMissing } from "../../queue/client/coordinators.ts";
 import {
@@ -32,7 +32,7 @@ export async function writeSchedules(
   const schedules = (await readSchedules(context)).filter(({ target }) =>
     copied.has(target.raftGroupId)
   );
-  if (formatLevel >= THIRD_LEVEL) {
+  if (formatLevel >= SCHEDULES_LEVEL) {
     for (const { name, target: { topic }, definition } of schedules) {
       context.writer.add({ kind: "schedule", topic, name, definition });
     }

@@ -1,7 +1,7 @@
 /** This module writes the key-value store into a backup, and reads its keys back for a restore. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { STORE_LEVEL } from "../../base/levels.ts";
 import { counted } from "../../base/units.ts";
 import { hasStore, StoreView } from "../../queue/client/store_backup.ts";
 import type { KeyValue } from "../../queue/protocol/store_format.ts";
@@ -22,7 +22,7 @@ export async function viewOfStore(
   if (!await hasStore(client)) return null;
   const view = await StoreView.create(client);
   if (view === null) warn("the key-value store is omitted because its restore has not finished");
-  if (view === null || formatLevel >= THIRD_LEVEL) return view;
+  if (view === null || formatLevel >= STORE_LEVEL) return view;
   const { keys } = view.firstPage;
   if (keys > 0) warn(`the backup omits ${counted(keys, "key")}, because keys need feature level 3`);
   return null;

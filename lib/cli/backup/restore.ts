@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { levelTooLowError, THIRD_LEVEL } from "../../base/levels.ts";
+import { levelTooLowError, RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
@@ -54,7 +54,9 @@ async function restore(client: Client, backup: CheckedBackup, output: ResultOutp
   const { terminal, json } = output;
   const progress = new Progress({ terminal, clock: systemClock, verb: "restored", silent: json });
   const level = await clusterLevel(client.managers);
-  const resumable = level < THIRD_LEVEL ? null : new ResumableRestore(client, backup, progress);
+  const resumable = level < RESUMABLE_RESTORES_LEVEL
+    ? null
+    : new ResumableRestore(client, backup, progress);
   const outageReportTimer = json ? null : reportOutages(client, terminal);
   await progress.during(() => resumable?.run() ?? restoreDirectly(client, backup, level, progress))
     .finally(() => outageReportTimer?.cancel());
@@ -81,7 +83,9 @@ async function reportCheck(backup: CheckedBackup, output: ResultOutput): Promise
 async function abandon(client: Client, file: string, output: ResultOutput): Promise<void> {
   const restoreId = restoreIdOfFile(file);
   const level = await clusterLevel(client.managers);
-  if (level < THIRD_LEVEL) throw levelTooLowError("abandon a restore", "the cluster", level);
+  if (level < RESUMABLE_RESTORES_LEVEL) {
+    throw levelTooLowError("abandon a restore", "the cluster", level);
+  }
   const deleted = await abandonRestore(client, restoreId);
   const keysText = await abandonKeys(client, restoreId) ? " and the restored keys" : "";
   const text = deleted.length === 0 && keysText === ""

@@ -4,7 +4,7 @@
  */
 
 import { kvApp } from "../../apps/kv/application.ts";
-import { levelOf, THIRD_LEVEL } from "../../base/levels.ts";
+import { CONDITIONAL_WRITES_LEVEL, levelOf } from "../../base/levels.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { encodeCommand } from "../../queue/metadata/command.ts";
@@ -76,7 +76,7 @@ function skipCommand(node: StoredNode): Uint8Array | null {
 
 /** Whether the store's feature level has the `skip` command, and with it fencing tokens. */
 function hasSkip({ log }: StoredNode): boolean {
-  return levelOf(log.membership) >= THIRD_LEVEL;
+  return levelOf(log.membership) >= CONDITIONAL_WRITES_LEVEL;
 }
 
 function revisionsLine(node: StoredNode): string {

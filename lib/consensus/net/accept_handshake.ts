@@ -9,7 +9,7 @@
 
 import { errorToWire, type TrilogError } from "../../base/errors.ts";
 import { utf8 } from "../../base/bytes.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
 import { isValidName } from "../../base/limits.ts";
 import { pack, type Packable } from "../../base/msgpack.ts";
 import { isCurrentVerifier, type Principal, type Verifier } from "./credentials.ts";
@@ -111,7 +111,7 @@ export class AcceptHandshake {
     if (this.claimedIdentity === null) return [MAGIC, PROTOCOL_VERSION, error, "", null, 0];
     // Clients of earlier releases refuse a response with additional fields.
     const readsAddresses = this.claimedIdentity.role === "client" &&
-      this.claimedIdentity.level >= THIRD_LEVEL;
+      this.claimedIdentity.level >= PUBLIC_ADDRESSES_LEVEL;
     const addressFields = readsAddresses && addresses
       ? [reportedAddressesCodec.encode(addresses())]
       : [];

@@ -7,7 +7,7 @@
 import { Backoff } from "../../base/backoff.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { levelOf, THIRD_LEVEL } from "../../base/levels.ts";
+import { LARGE_BATCHES_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { type Packable, unpack } from "../../base/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
@@ -151,7 +151,7 @@ export abstract class Link<Options extends LinkOptions = LinkOptions> {
     dial.timer.cancel();
     const isPeer = dial.handshake.role === "peer";
     const bytesOut = isPeer ? limits.peerFrameBytes : limits.clientFrameBytes;
-    const allowsLarge = levelOf(identity) >= THIRD_LEVEL;
+    const allowsLarge = levelOf(identity) >= LARGE_BATCHES_LEVEL;
     connection.admit(allowsLarge ? limits.largeFrameBytes : limits.peerFrameBytes, bytesOut, {
       frame: (payload) => this.onFrame(asFrame(unpack(payload))),
       closeFrame,

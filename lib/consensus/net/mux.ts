@@ -7,7 +7,7 @@
 import { AssertionError } from "@std/assert/assertion-error";
 import { type Clock, sleep, type Timer } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf, THIRD_LEVEL } from "../../base/levels.ts";
+import { LARGE_BATCHES_LEVEL, levelOf } from "../../base/levels.ts";
 import { ByteReservations, type Release } from "../../base/byte_reservations.ts";
 import { frameTooLarge } from "./frame.ts";
 import { limits } from "../../base/limits.ts";
@@ -358,7 +358,8 @@ export class Mux {
     this.unadmitted.delete(connection);
     this.admitted.set(connection, identity);
     const { largeFrameBytes, peerFrameBytes } = limits;
-    const allowsLarge = levelOf(identity) >= THIRD_LEVEL && this.options.rpc.hasLargeRequests;
+    const allowsLarge = levelOf(identity) >= LARGE_BATCHES_LEVEL &&
+      this.options.rpc.hasLargeRequests;
     const bytesIn = allowsLarge ? largeFrameBytes : router.maxRequestBytes;
     connection.admit(bytesIn, allowsLarge ? largeFrameBytes : peerFrameBytes, router);
     if (!isPeer) return;

@@ -14,7 +14,7 @@ import type { Timer } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { ClientClosedError, errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/failures.ts";
-import { levelOf, THIRD_LEVEL } from "../../base/levels.ts";
+import { LARGE_BATCHES_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { asCount, Channel, checkFrame, malformedFrame } from "./channels.ts";
@@ -262,7 +262,7 @@ class RpcLink extends Link {
     try {
       call.checkLevel?.(levelOf(this.identity!));
       const frame = [Channel.request, call.id, call.method, remainingMs, call.params];
-      const allowsLarge = call.mayBeLarge && levelOf(this.identity!) >= THIRD_LEVEL;
+      const allowsLarge = call.mayBeLarge && levelOf(this.identity!) >= LARGE_BATCHES_LEVEL;
       const maxBytes = allowsLarge ? limits.largeFrameBytes : undefined;
       if (connection.send(frame, undefined, maxBytes)) call.position = position;
       else {

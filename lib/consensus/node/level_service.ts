@@ -17,7 +17,7 @@ import {
   whole,
 } from "../../base/codec.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, OBSTACLES_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { RunningTime } from "../../base/running_time.ts";
@@ -52,7 +52,7 @@ export const levelStateCodec = record({
    */
   inMs: nullable(whole),
   /** A description of stored data that prevents the next level, with advice. */
-  obstacle: since(THIRD_LEVEL, nullable(text), null),
+  obstacle: since(OBSTACLES_LEVEL, nullable(text), null),
 });
 export type LevelState = Decoded<typeof levelStateCodec>;
 

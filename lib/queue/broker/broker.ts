@@ -9,7 +9,7 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import { ResponseThrottle } from "../../base/response_throttle.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { deferred } from "../../base/deferred.ts";
-import { FIRST_LEVEL } from "../../base/levels.ts";
+import { COORDINATOR_LEVEL, FIRST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { labelledMetric } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
@@ -25,7 +25,6 @@ import {
   closeTransactionsMethod,
   committedOffsetMethod,
   compactedMethod,
-  COORDINATOR_LEVEL,
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,
   cutPartitionMethod,

@@ -6,12 +6,11 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { COORDINATOR_LEVEL, OPEN_JOB_COMPACTION_LEVEL } from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { PartitionRequest } from "../client/access.ts";
 import {
   changeOffsetsMethod,
-  COORDINATOR_LEVEL,
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,
   coordinatorOffsetMethod,
@@ -213,7 +212,7 @@ export class CommittedOffsets {
   async finishedRangesIn(
     partition: ServedPartition,
   ): Promise<FinishedRanges | null> {
-    if (this.level() < THIRD_LEVEL) return null;
+    if (this.level() < OPEN_JOB_COMPACTION_LEVEL) return null;
     const { startOffset, endOffset: to } = partition.machine;
     const partitionRef = partitionRefOf(partition);
     let pages = 0;

@@ -26,6 +26,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
+import { COMPACTION_LEVEL } from "../../base/levels.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Random } from "../../base/prng.ts";
 import { readBatchHeader } from "../batch/batch_header.ts";
@@ -44,8 +45,6 @@ import {
 } from "./compaction_schedule.ts";
 import type { ServedPartition } from "./served_partition.ts";
 
-/** The first feature level that supports compaction. */
-export const COMPACTION_LEVEL = 2;
 /** The maximum delay before a partition is checked again after a round could not run yet. */
 const BACKOFF_MS = 10_000;
 

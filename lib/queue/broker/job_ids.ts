@@ -5,7 +5,7 @@
 
 import { BackgroundTasks } from "../../base/background_tasks.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { JOB_IDS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Packable } from "../../base/msgpack.ts";
@@ -96,7 +96,7 @@ export class JobIds {
   ): Promise<ResponseOf<typeof findIdMethod>> {
     const { machine, replica } = partition;
     partition.requireLeader(ACTION);
-    requireClusterLevel(partition, this.clusterLevel(), THIRD_LEVEL, "use job ids");
+    requireClusterLevel(partition, this.clusterLevel(), JOB_IDS_LEVEL, "use job ids");
     await replica.readBarrier();
     return { found: machine.ids.find(idHash, replica.logTimeMs()), ids: machine.ids.size };
   }
@@ -122,8 +122,8 @@ export class JobIds {
   }
 
   private async requireLevel(partition: ServedPartition): Promise<void> {
-    requireClusterLevel(partition, this.clusterLevel(), THIRD_LEVEL, "use job ids");
-    await requireLevel(partition, THIRD_LEVEL, this.coordinators, ACTION);
+    requireClusterLevel(partition, this.clusterLevel(), JOB_IDS_LEVEL, "use job ids");
+    await requireLevel(partition, JOB_IDS_LEVEL, this.coordinators, ACTION);
   }
 }
 

@@ -7,7 +7,7 @@
 import { type Clock, sleep, yieldToEventLoop } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { KeyedMutex } from "../../base/keyed_mutex.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { LARGE_BATCHES_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { type BatchHeader, correctMaxTimestamp, readBatchHeader } from "../batch/batch_header.ts";
 import { recordsAsStored, type StoredRecord } from "../batch/batch_reader.ts";
@@ -72,7 +72,8 @@ export class LargeBatches {
   /** Whether the cluster's feature level allows large batches. */
   get areSupported(): boolean {
     const { host, partition: { replica } } = this;
-    return host !== null && Math.max(replica.level, host.clusterLevel() ?? 0) >= THIRD_LEVEL;
+    return host !== null &&
+      Math.max(replica.level, host.clusterLevel() ?? 0) >= LARGE_BATCHES_LEVEL;
   }
 
   /**
@@ -101,7 +102,7 @@ export class LargeBatches {
         if (rule !== null) batch = await rule(batch, yieldNow);
         return await this.validate(batch, source, yieldNow);
       });
-      await requireLevel(partition, THIRD_LEVEL, coordinators, "store a large batch in");
+      await requireLevel(partition, LARGE_BATCHES_LEVEL, coordinators, "store a large batch in");
       await yieldNow();
       partition.requireLeader("produce to");
       return await append(header, batch);

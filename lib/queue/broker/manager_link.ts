@@ -7,7 +7,12 @@
 
 import { type Clock, sleep } from "../../base/clock.ts";
 import { toTrilogError, type TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, isUnsupportedVersion, THIRD_LEVEL } from "../../base/levels.ts";
+import {
+  FIRST_LEVEL,
+  INCREMENTAL_HEARTBEATS_LEVEL,
+  isUnsupportedVersion,
+  PUBLIC_ADDRESSES_LEVEL,
+} from "../../base/levels.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Managers } from "../client/managers.ts";
 import { leaderFirst } from "../client/routing.ts";
@@ -83,7 +88,7 @@ export class ManagerLink {
     const { clock } = this.options;
     while (!this.stopped) {
       try {
-        const canPublish = this.lacksPublicAddress && this.level >= THIRD_LEVEL;
+        const canPublish = this.lacksPublicAddress && this.level >= PUBLIC_ADDRESSES_LEVEL;
         if (!this.registered || canPublish) await this.register();
         const startMs = clock.monotonicMs();
         await this.heartbeat(this.intervalMs);
@@ -149,7 +154,7 @@ export class ManagerLink {
     if (!this.lacksPublicAddress) {
       logger.warn(
         "other brokers cannot advertise this broker's --public address below feature level " +
-          `${THIRD_LEVEL}`,
+          `${PUBLIC_ADDRESSES_LEVEL}`,
       );
     }
     this.lacksPublicAddress = true;
@@ -163,7 +168,9 @@ export class ManagerLink {
   private async heartbeat(maxWaitMs: number): Promise<void> {
     const { managers, heartbeat: report, onAssignments } = this.options;
     const content = report();
-    const lists = this.level < 2 ? { updates: null } : this.lists.next(content);
+    const lists = this.level < INCREMENTAL_HEARTBEATS_LEVEL
+      ? { updates: null }
+      : this.lists.next(content);
     const request = { ...content, ...lists, maxWaitMs };
     // A manager holds a long poll for at most half of the request's timeout, so the timeout is
     // twice the wait.

@@ -20,6 +20,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { KeyedMutex } from "../../base/keyed_mutex.ts";
+import { COMPACTION_LEVEL } from "../../base/levels.ts";
 import type { Logger } from "../../base/logger.ts";
 import { readBatchHeader } from "../batch/batch_header.ts";
 import { endOffsetOf, recordsAsStored } from "../batch/batch_reader.ts";
@@ -28,7 +29,6 @@ import { OffsetRanges } from "../partition/offset_ranges.ts";
 import { isWorthATrim } from "../partition/retention_plan.ts";
 import { isPinned } from "./backup_pins.ts";
 import type { CommittedOffsets, FinishedRanges } from "./committed_offsets.ts";
-import { COMPACTION_LEVEL } from "./compaction.ts";
 import { CompactionReader } from "./compaction_reader.ts";
 import { requireLevel } from "./feature_level.ts";
 import { segmentsOf } from "./retention.ts";

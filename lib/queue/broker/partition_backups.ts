@@ -6,7 +6,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { CONSISTENT_BACKUPS_LEVEL, RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
 import { type BatchHeader, emptyBatch, readBatchHeader } from "../batch/batch_header.ts";
 import { endOffsetOf, validateStored } from "../batch/batch_reader.ts";
 import type { CommandOf } from "../partition/commands.ts";
@@ -142,7 +142,7 @@ export class PartitionBackups {
     commands: readonly CommandOf<"restore_at">[],
   ): Promise<void> {
     if (commands.length === 0) await partition.replica.readBarrier();
-    else await requireLevel(partition, THIRD_LEVEL, this.committedOffsets, "use");
+    else await requireLevel(partition, RESUMABLE_RESTORES_LEVEL, this.committedOffsets, "use");
     await Promise.all(commands.map((command) => proposeBoundsCommand(partition, command)));
   }
 
@@ -150,7 +150,7 @@ export class PartitionBackups {
     partition: ServedPartition,
     { pinMs, ...pin }: Omit<CommandOf<"pin">, "kind">,
   ): Promise<void> {
-    await requireLevel(partition, THIRD_LEVEL, this.committedOffsets, "use");
+    await requireLevel(partition, CONSISTENT_BACKUPS_LEVEL, this.committedOffsets, "use");
     await proposeBoundsCommand(partition, {
       kind: "pin",
       ...pin,

@@ -4,12 +4,13 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
+import { COORDINATOR_LEVEL } from "../../base/levels.ts";
 import type { Host } from "../../consensus/multiraft/host.ts";
 import { raftOptions } from "../../consensus/multiraft/raft_options.ts";
 import type { LogStore } from "../../consensus/storage/store.ts";
 import { GroupMachine } from "../coordinator/machine.ts";
 import { PartitionMachine } from "../partition/machine.ts";
-import { COORDINATOR_LEVEL, COORDINATOR_TOPIC, isStorePartition } from "../protocol/mod.ts";
+import { COORDINATOR_TOPIC, isStorePartition } from "../protocol/mod.ts";
 import { raftGroupName, type ReplicaManifest } from "./replica_manifest.ts";
 import type { LargeBatchHost } from "./large_batches.ts";
 import type { LatestAssignments } from "./latest_assignments.ts";

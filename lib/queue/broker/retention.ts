@@ -20,7 +20,7 @@
 
 import { BackgroundTasks } from "../../base/background_tasks.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { EXACT_DELETION_LEVEL, LARGE_BATCHES_LEVEL } from "../../base/levels.ts";
 import type { TopicSettings } from "../protocol/mod.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { Term } from "../../consensus/raft/types.ts";
@@ -44,9 +44,6 @@ import { Compaction, type CompactionOptions } from "./compaction.ts";
 import { DAY_MS, tombstoneLagMs } from "./compaction_schedule.ts";
 import { proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
 import { batchStartOf } from "./stored_batches.ts";
-
-/** The first feature level at which a partition's start offset can be in the middle of a batch. */
-const EXACT_DELETION_LEVEL = 2;
 
 export class Retention {
   readonly compaction: Compaction;
@@ -226,7 +223,7 @@ function localTrimIndex({ startOffset, machine, replica }: ServedPartition): num
  * kept.
  */
 function sizeBoundary(partition: ServedPartition, index: number): number {
-  if (index === 0 || partition.replica.level < THIRD_LEVEL) return index;
+  if (index === 0 || partition.replica.level < LARGE_BATCHES_LEVEL) return index;
   try {
     const start = batchStartOf(partition, index);
     return start === index || start > partition.machine.trimmedTo ? start : 0;

@@ -10,6 +10,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { BatchHeader } from "../batch/batch_header.ts";
 import { NotInTransaction } from "../batch/varint.ts";
@@ -20,7 +21,7 @@ import {
   MAX_ENDED_PER_COMMAND,
 } from "../partition/commands.ts";
 import type { PartitionMachine } from "../partition/machine.ts";
-import { requireCurrentEpoch, TRANSACTIONS_SINCE } from "../partition/transactions.ts";
+import { requireCurrentEpoch } from "../partition/transactions.ts";
 import type { PartitionRef } from "../protocol/mod.ts";
 import type { StatusQuery, StatusResponse } from "../coordinator/service/transaction_status.ts";
 import { requireLevel } from "./feature_level.ts";
@@ -198,7 +199,7 @@ export class TransactionParticipant {
   private requireLevel(): Promise<void> {
     return requireLevel(
       this.partition,
-      TRANSACTIONS_SINCE,
+      TRANSACTIONS_LEVEL,
       this.coordinators,
       "use transactions in",
     );

@@ -13,7 +13,7 @@
 
 import { sleep } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf } from "../../base/levels.ts";
+import { COMPACTION_LEVEL, levelOf } from "../../base/levels.ts";
 import { type AssignedReplica, COORDINATOR_TOPIC, type SurveyResponse } from "../protocol/mod.ts";
 import { AppliedState } from "../../consensus/multiraft/applied_state.ts";
 import { copyLog } from "../../consensus/storage/log_copy.ts";
@@ -22,7 +22,6 @@ import type { Entry } from "../../consensus/raft/types.ts";
 import { NO_MEMBERS } from "../../consensus/raft/membership.ts";
 import { PartitionMachine } from "../partition/machine.ts";
 import { encodeCommand, type PartitionCommand } from "../partition/commands.ts";
-import { COMPACTION_LEVEL } from "./compaction.ts";
 import type { BrokerContext } from "./rebuilding.ts";
 import { type HostedReplica, ServedPartition } from "./served_partition.ts";
 import type { ServedReplica } from "../replica/served_replica.ts";

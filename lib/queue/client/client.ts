@@ -7,7 +7,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { isUnsupportedVersion } from "../../base/levels.ts";
+import { COORDINATOR_LEVEL, isUnsupportedVersion } from "../../base/levels.ts";
 import type { Random } from "../../base/prng.ts";
 import { refusal, retriesExhaustedError, Retry, withTimeout } from "../../base/retry.ts";
 import { systemClock } from "../../base/system_clock.ts";
@@ -43,12 +43,7 @@ import { Producer } from "./producer.ts";
 import type { ProducerOptions } from "./producer_options.ts";
 import { PartitionReader, type ReaderOptions } from "./partition_reader.ts";
 import { callEncoded } from "../protocol/calls.ts";
-import {
-  type ClusterMetadata,
-  COORDINATOR_LEVEL,
-  COORDINATOR_TOPIC,
-  type TopicMetadata,
-} from "../protocol/mod.ts";
+import { type ClusterMetadata, COORDINATOR_TOPIC, type TopicMetadata } from "../protocol/mod.ts";
 import type { Method } from "../protocol/method.ts";
 import { publicAddressOf } from "./public_addresses.ts";
 import { PartitionReads } from "./partition_reads.ts";

@@ -10,7 +10,7 @@
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { JOB_ERRORS_LEVEL, SQS_LEVEL, TRANSACTION_TICKETS_LEVEL } from "../../base/levels.ts";
 import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 import { partitionOffsets, partitionRef } from "../protocol/coordinators.ts";
 import { failurePage } from "../protocol/jobs.ts";
@@ -42,7 +42,7 @@ const sharePartitionChanges = t.record({
  * producer's state at the time of the request. It prevents a delayed request from affecting a later
  * transaction (see DESIGN.md).
  */
-const ticket = t.since(THIRD_LEVEL, t.nullable(t.text), null);
+const ticket = t.since(TRANSACTION_TICKETS_LEVEL, t.nullable(t.text), null);
 
 /** Defines a command. `code` is stored in logs, so a code must never be reused. */
 function defineCommand<T extends object>(code: number, fields: t.Fields<T>) {
@@ -60,9 +60,9 @@ const commandTypes = {
    */
   work: defineCommand(3, {
     sharePartitions: t.list(sharePartitionChanges),
-    failures: t.since(THIRD_LEVEL, t.nullable(entryFailures), null),
+    failures: t.since(JOB_ERRORS_LEVEL, t.nullable(entryFailures), null),
     /** The SQS receive requests to which the changes lend messages. */
-    receives: t.since(THIRD_LEVEL, t.nullable(t.list(servedReceive)), null),
+    receives: t.since(SQS_LEVEL, t.nullable(t.list(servedReceive)), null),
   }),
   /** Restores the errors of jobs from a backup. It requires feature level 3. */
   restore_failures: defineCommand(110, { sharePartition: t.whole, page: failurePage }),
@@ -224,7 +224,7 @@ const commandTypes = {
      * The member id that a Kafka client sent. If the group uses the classic rebalance protocol,
      * that member must still belong to the group.
      */
-    memberId: t.since(THIRD_LEVEL, t.nullable(t.text), null),
+    memberId: t.since(TRANSACTION_TICKETS_LEVEL, t.nullable(t.text), null),
   }),
   /**
    * Creates or changes a schedule, which sends a message at each time that matches its cron

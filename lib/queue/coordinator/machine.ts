@@ -7,7 +7,18 @@
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf, SECOND_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
+import {
+  ADDED_PARTITIONS_LEVEL,
+  COORDINATOR_LEVEL,
+  FORMER_LEASE_LEVEL,
+  JOB_ERRORS_LEVEL,
+  levelOf,
+  OFFSET_ORDER_LEVEL,
+  RESUMABLE_RESTORES_LEVEL,
+  SCHEDULES_LEVEL,
+  SQS_LEVEL,
+  TRANSACTION_OWNERS_LEVEL,
+} from "../../base/levels.ts";
 import { mixOf } from "../../base/mix.ts";
 import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
@@ -154,7 +165,7 @@ export class GroupMachine implements StateMachine {
     try {
       // A new coordinator partition's log is briefly at feature level 1, although its commands were
       // introduced at level 2.
-      const { term, command } = decodeCommand(bytes, Math.max(levelOf(context), SECOND_LEVEL));
+      const { term, command } = decodeCommand(bytes, Math.max(levelOf(context), COORDINATOR_LEVEL));
       if (term !== context.term) return false;
       const response = this.applyWithResponse(command, context);
       if (response !== null) return response;
@@ -291,19 +302,19 @@ export class GroupMachine implements StateMachine {
         return catchRefusal(() => identityResponse.encode(transactions.end(command, context)));
       case "transfer_transactional_id":
         // Earlier builds do not know this command and return false.
-        if (levelOf(context) < THIRD_LEVEL) return false;
+        if (levelOf(context) < TRANSACTION_OWNERS_LEVEL) return false;
         transactions.transfer(command);
         return true;
       case "set_schedule":
       case "delete_schedule":
       case "advance_schedule":
       case "record_clock":
-        if (levelOf(context) < THIRD_LEVEL) return false;
+        if (levelOf(context) < SCHEDULES_LEVEL) return false;
         return catchRefusal(() =>
           scheduleResponse.encode(this.schedules.apply(command, context.index))
         );
       case "restore_failures":
-        if (levelOf(context) < THIRD_LEVEL) return false;
+        if (levelOf(context) < JOB_ERRORS_LEVEL) return false;
         restoreFailures(
           this.failures,
           this.sharePartitions.get(command.sharePartition),
@@ -311,7 +322,7 @@ export class GroupMachine implements StateMachine {
         );
         return true;
       case "set_move_task":
-        if (levelOf(context) < THIRD_LEVEL) return false;
+        if (levelOf(context) < SQS_LEVEL) return false;
         if (this.sharePartitions.has(command.sharePartition)) {
           this.moves.set(command.sharePartition, command.task);
         }
@@ -384,7 +395,7 @@ export class GroupMachine implements StateMachine {
         for (const sharePartition of [...this.sharePartitions.values()]) {
           if (!deletedIds.has(sharePartition.raftGroupId)) continue;
           this.removeSharePartition(sharePartition);
-          if (levelOf(context) >= THIRD_LEVEL) this.rememberDeletedTopic(sharePartition);
+          if (levelOf(context) >= ADDED_PARTITIONS_LEVEL) this.rememberDeletedTopic(sharePartition);
         }
         this.schedules.forget(deletedIds);
         return this.storedOffsets.forget(command.raftGroupIds);
@@ -461,7 +472,7 @@ export class GroupMachine implements StateMachine {
     const before = this.groups.get(name);
     const { createdAtMs = context.timeMs, sharePartitions = new Map(), deletedTopics = null } =
       before ?? {};
-    const tracksFormerLease = before !== undefined && levelOf(context) >= THIRD_LEVEL;
+    const tracksFormerLease = before !== undefined && levelOf(context) >= FORMER_LEASE_LEVEL;
     const longestMs = tracksFormerLease ? longestLeaseMs(before) : 0;
     const formerLeaseMs = longestMs > settings.leaseMs ? longestMs : 0;
     this.groups.set(name, {
@@ -478,7 +489,7 @@ export class GroupMachine implements StateMachine {
     { group: name, leaseMs }: CommandOf<"lower_longest_lease">,
     context: ApplyContext,
   ): void {
-    if (levelOf(context) < THIRD_LEVEL) {
+    if (levelOf(context) < FORMER_LEASE_LEVEL) {
       throw new TrilogError("malformed", "Cannot decode command of groups: its kind is unknown");
     }
     const group = this.groups.get(name);
@@ -505,7 +516,7 @@ export class GroupMachine implements StateMachine {
     { group, raftGroupId, page }: CommandOf<"restore_jobs">,
     level: number,
   ): void {
-    if (level < THIRD_LEVEL) {
+    if (level < RESUMABLE_RESTORES_LEVEL) {
       throw new TrilogError("malformed", "Cannot decode command of groups: its kind is unknown");
     }
     const { topic, partition } = page;
@@ -561,7 +572,7 @@ export class GroupMachine implements StateMachine {
  * because the lower levels store no index.
  */
 function recordedIndex(context: ApplyContext): number {
-  return levelOf(context) >= THIRD_LEVEL ? context.index : 0;
+  return levelOf(context) >= OFFSET_ORDER_LEVEL ? context.index : 0;
 }
 
 const state = t.record({
@@ -577,15 +588,15 @@ const state = t.record({
       raftGroupId: t.token,
       table: t.packed,
     })),
-    formerLeaseMs: t.since(THIRD_LEVEL, t.whole, 0),
-    deletedTopics: t.since(THIRD_LEVEL, t.nullable(t.list(t.name)), null),
+    formerLeaseMs: t.since(FORMER_LEASE_LEVEL, t.whole, 0),
+    deletedTopics: t.since(ADDED_PARTITIONS_LEVEL, t.nullable(t.list(t.name)), null),
   })),
   committedOffsets: t.packed,
   members: t.packed,
   /** This field is null in snapshots that were written before transactions existed. */
   transactions: t.packed,
-  schedules: t.since(THIRD_LEVEL, t.packed, null),
-  failures: t.since(THIRD_LEVEL, t.packed, null),
-  moves: t.since(THIRD_LEVEL, t.packed, null),
+  schedules: t.since(SCHEDULES_LEVEL, t.packed, null),
+  failures: t.since(JOB_ERRORS_LEVEL, t.packed, null),
+  moves: t.since(SQS_LEVEL, t.packed, null),
 });
 const storedState = t.extended(state, { fields: 4, added: [null] });

@@ -5,7 +5,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
+import { HIGHEST_LEVEL, TRANSACTION_TICKETS_LEVEL } from "../../base/levels.ts";
 import { requesterOf } from "../access/delegation.ts";
 import { callCoordinatorOf } from "../client/coordinators.ts";
 import { type TicketResponse, transactionalIdsMethod } from "../protocol/transactional_ids.ts";
@@ -17,7 +17,7 @@ import { type GroupsHost, REQUEST_TIMEOUT_MS } from "./groups/host.ts";
  * request that carries one.
  */
 export function usesTickets({ level }: Pick<GroupsHost, "level">): boolean {
-  return (level?.() ?? HIGHEST_LEVEL) >= THIRD_LEVEL;
+  return (level?.() ?? HIGHEST_LEVEL) >= TRANSACTION_TICKETS_LEVEL;
 }
 
 /**

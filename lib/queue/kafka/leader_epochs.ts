@@ -8,7 +8,7 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
-import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
+import { HIGHEST_LEVEL, LEADER_EPOCHS_LEVEL } from "../../base/levels.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import type { KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
@@ -91,7 +91,8 @@ export function reportsCurrentTerm(
   { machine: { compactedBatches } }: ServedPartition,
 ): boolean {
   const level = host.level?.() ?? HIGHEST_LEVEL;
-  return level >= THIRD_LEVEL || compactedBatches.last !== null || !compactedBatches.isEmpty;
+  return level >= LEADER_EPOCHS_LEVEL || compactedBatches.last !== null ||
+    !compactedBatches.isEmpty;
 }
 
 /**

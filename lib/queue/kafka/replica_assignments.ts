@@ -1,7 +1,7 @@
 /** This module validates the replica assignments of Kafka's requests, and reports their errors. */
 
 import { toTrilogError } from "../../base/errors.ts";
-import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
+import { HIGHEST_LEVEL, REPLICA_ASSIGNMENTS_LEVEL } from "../../base/levels.ts";
 import type { KafkaHost } from "./host.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
@@ -46,7 +46,7 @@ export async function withAssignmentErrors(change: Promise<unknown>): Promise<vo
 
 /** Throws below the feature level at which the managers accept assignments for new partitions. */
 export function requireAssignmentLevel({ level }: Pick<KafkaHost, "level">, action: string): void {
-  if ((level?.() ?? HIGHEST_LEVEL) >= THIRD_LEVEL) return;
+  if ((level?.() ?? HIGHEST_LEVEL) >= REPLICA_ASSIGNMENTS_LEVEL) return;
   throw invalidAssignment(action, "replica assignments need feature level 3");
 }
 

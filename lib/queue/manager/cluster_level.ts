@@ -4,6 +4,7 @@
  * because the partitions adopt the same level.
  */
 
+import { COORDINATOR_LEVEL } from "../../base/levels.ts";
 import {
   LEVEL_METHOD,
   levelRequestCodec,
@@ -13,7 +14,7 @@ import {
 import { requireClusterId } from "../metadata/brokers.ts";
 import { serve } from "../protocol/calls.ts";
 import { method } from "../protocol/method.ts";
-import { COORDINATOR_LEVEL, COORDINATOR_TOPIC } from "../protocol/mod.ts";
+import { COORDINATOR_TOPIC } from "../protocol/mod.ts";
 import type { GatedContext } from "./gate.ts";
 
 /**

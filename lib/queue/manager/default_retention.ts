@@ -3,7 +3,7 @@
  * default from the metadata and state it when they create a topic; see DESIGN.md.
  */
 
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { DEFAULT_RETENTION_LEVEL } from "../../base/levels.ts";
 import { formatDuration } from "../../base/units.ts";
 import { setDefaultRetention } from "../metadata/default_retention.ts";
 import type { ServiceContext } from "./leadership.ts";
@@ -24,7 +24,7 @@ export class DefaultRetention {
     if (retentionMs === state.defaultRetentionMs) return null;
     const { term } = leadership;
     if (term === null) return null;
-    if (leadership.level < THIRD_LEVEL) {
+    if (leadership.level < DEFAULT_RETENTION_LEVEL) {
       if (!this.hasWarned) logger.warn("--default-retention-time needs feature level 3");
       this.hasWarned = true;
       return null;

@@ -11,7 +11,13 @@
 import type { Clock, Timer } from "../../base/clock.ts";
 import { ResponseThrottle } from "../../base/response_throttle.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, levelTooLowError, THIRD_LEVEL } from "../../base/levels.ts";
+import {
+  COORDINATOR_LEVEL,
+  FIRST_LEVEL,
+  levelTooLowError,
+  MIN_REPLICAS_LEVEL,
+  RESUMABLE_RESTORES_LEVEL,
+} from "../../base/levels.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import { every } from "../../base/periodic.ts";
@@ -308,7 +314,7 @@ export class Manager {
       gate.require(call, "admin", name);
       // An earlier release allowed users to create a topic with the reserved name, and they must be
       // able to delete that topic.
-      const isUserTopic = leadership.level < protocol.COORDINATOR_LEVEL &&
+      const isUserTopic = leadership.level < COORDINATOR_LEVEL &&
         machine.state.topics.has(name);
       if (name === protocol.COORDINATOR_TOPIC && !isUserTopic) throw internalTopicError();
     };
@@ -319,7 +325,8 @@ export class Manager {
       if (machine.state.requests.has(request.requestId)) return;
       // Below feature level 3, a restore creates its topics with these methods, and its backup may
       // contain a topic with a reserved name.
-      const isReserved = leadership.level >= THIRD_LEVEL && protocol.isReservedTopic(request.name);
+      const isReserved = leadership.level >= RESUMABLE_RESTORES_LEVEL &&
+        protocol.isReservedTopic(request.name);
       if (isReserved && !machine.state.topics.has(request.name)) {
         throw protocol.reservedTopicError(request.name);
       }
@@ -368,7 +375,7 @@ export class Manager {
     await leadership.barrier(call);
     requireClusterId(this.options.machine.state, "create the internal topic");
     // Brokers of the first release would treat coordinator partitions as ordinary partitions.
-    if (leadership.level < protocol.COORDINATOR_LEVEL) throw featureLevelTooLow();
+    if (leadership.level < COORDINATOR_LEVEL) throw featureLevelTooLow();
     if (this.options.machine.state.topics.has(protocol.COORDINATOR_TOPIC)) return;
     const settings = { retentionBytes: 0, retentionMs: 0 };
     const topic = {
@@ -417,7 +424,7 @@ export class Manager {
     if (level < (node.bootstrapLevel ?? FIRST_LEVEL)) return;
     const retentionSet = this.defaultRetention.publish();
     if (retentionSet !== null) this.inBackground("set the default retention time", retentionSet);
-    const minimumSet = level >= 2 && minimum !== state.minReplicas
+    const minimumSet = level >= MIN_REPLICAS_LEVEL && minimum !== state.minReplicas
       ? this.leadership.run(setMinReplicas, { term, minimum })
       : Promise.resolve();
     if (state.clusterId === "" && cluster !== null) {

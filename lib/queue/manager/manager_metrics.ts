@@ -4,10 +4,11 @@
  * partitions and is counted separately.
  */
 
+import { COORDINATOR_LEVEL } from "../../base/levels.ts";
 import { labelledMetric, metric } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
 import { kindOf, type MetadataView, type Topic } from "../metadata/state.ts";
-import { COORDINATOR_LEVEL, COORDINATOR_PARTITIONS } from "../protocol/mod.ts";
+import { COORDINATOR_PARTITIONS } from "../protocol/mod.ts";
 import type { Leadership } from "./leadership.ts";
 
 export function managerFamilies(state: MetadataView, leadership: Leadership): MetricFamily[] {

@@ -7,7 +7,7 @@ import { displayText } from "../../base/bytes.ts";
 import { ChangeNotifier } from "../../base/change_notifier.ts";
 import { sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { levelOf, THIRD_LEVEL } from "../../base/levels.ts";
+import { levelOf, STORE_LEVEL } from "../../base/levels.ts";
 import { MIN_ITERATIONS, type UserVerifiers } from "../../consensus/net/credentials.ts";
 import { clusterKeys } from "../../consensus/net/keys.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
@@ -93,7 +93,7 @@ export class UserService {
   private warnOfEarlierBackup({ caller, from }: Call): void {
     const { machine: { state }, logger } = this.options;
     const hasStore = state.topics.get(COORDINATOR_TOPIC)?.partitions[STORE_PARTITION] !== undefined;
-    if (!hasStore || levelOf(caller) >= THIRD_LEVEL) return;
+    if (!hasStore || levelOf(caller) >= STORE_LEVEL) return;
     logger.warn("the backup command of an earlier release omits the key-value store", { from });
   }
 

@@ -12,7 +12,7 @@
 
 import * as t from "../../base/codec.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { COMBINED_SERVERS_LEVEL, PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
 import { serverFields } from "../protocol/method.ts";
 import { nodeNumbers } from "../protocol/mod.ts";
 import { change, command, leaderChange } from "./command.ts";
@@ -52,8 +52,8 @@ export const initialise = change({
 const registerFields = t.record({
   ...serverFields,
   rack: t.label,
-  server: t.since(2, t.label, ""),
-  publicAddress: t.since(THIRD_LEVEL, t.label, ""),
+  server: t.since(COMBINED_SERVERS_LEVEL, t.label, ""),
+  publicAddress: t.since(PUBLIC_ADDRESSES_LEVEL, t.label, ""),
 });
 export type RegisterFields = t.Decoded<typeof registerFields>;
 
@@ -78,8 +78,8 @@ export const replaceBroker = leaderChange({
     ...serverFields,
     rack: t.label,
     silent: t.token,
-    server: t.since(2, t.label, ""),
-    publicAddress: t.since(THIRD_LEVEL, t.label, ""),
+    server: t.since(COMBINED_SERVERS_LEVEL, t.label, ""),
+    publicAddress: t.since(PUBLIC_ADDRESSES_LEVEL, t.label, ""),
   }),
   apply(state, { silent: unresponsiveReplicaId, ...fields }, { timeMs }) {
     if (state.brokers.get(fields.id)?.replicaId === unresponsiveReplicaId) {

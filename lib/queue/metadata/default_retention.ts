@@ -5,12 +5,12 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { DEFAULT_RETENTION_LEVEL } from "../../base/levels.ts";
 import { leaderChange } from "./command.ts";
 
 export const setDefaultRetention = leaderChange({
   name: "cluster.default_retention",
-  since: THIRD_LEVEL,
+  since: DEFAULT_RETENTION_LEVEL,
   fields: t.record({ retentionMs: t.whole }),
   apply(state, { retentionMs }) {
     state.defaultRetentionMs = retentionMs;

@@ -5,6 +5,7 @@
  */
 
 import * as t from "../../base/codec.ts";
+import { HISTORY_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { leaderChange } from "./command.ts";
 
@@ -14,7 +15,7 @@ import { leaderChange } from "./command.ts";
  */
 export const recordHistorySample = leaderChange({
   name: "cluster.moment",
-  since: 2,
+  since: HISTORY_LEVEL,
   fields: t.record({ seen: t.text }),
   apply({ history }, { seen }, { timeMs }) {
     if (seen.length <= limits.momentCharacters) history.add({ timeMs, seen });

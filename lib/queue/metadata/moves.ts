@@ -7,7 +7,7 @@
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf } from "../../base/levels.ts";
+import { levelOf, MIN_REPLICAS_LEVEL } from "../../base/levels.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import { movePartitionMethod } from "../protocol/metadata.ts";
 import { change, leaderChange } from "./command.ts";
@@ -74,7 +74,9 @@ function isValidMove(
   const before = state.recordOf(raftGroupId);
   if (before === undefined) return false;
   const max = limits.partitionReplicas;
-  const min = level < 2 ? max : Math.min(state.minReplicas, before.replicas.length);
+  const min = level < MIN_REPLICAS_LEVEL
+    ? max
+    : Math.min(state.minReplicas, before.replicas.length);
   const { size } = new Set(replicas);
   const distinct = size === replicas.length && size >= min && size <= max;
   return before.placedVersion === placedVersion && distinct &&

@@ -5,7 +5,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { REPLICA_ASSIGNMENTS_LEVEL } from "../../base/levels.ts";
 import { isValidName } from "../../base/limits.ts";
 import {
   addAssignedPartitionsMethod,
@@ -23,7 +23,7 @@ type Assignments = readonly (readonly string[])[];
 
 export const createAssignedTopic = change({
   name: "topics.create_assigned",
-  since: THIRD_LEVEL,
+  since: REPLICA_ASSIGNMENTS_LEVEL,
   audit: (fields, state) => createConfiguredTopic.audit?.(fields, state) ?? null,
   fields: createAssignedTopicMethod.fields,
   apply(state, { assignments, ...topic }, context) {
@@ -40,7 +40,7 @@ export const createAssignedTopic = change({
 
 export const addAssignedPartitions = change({
   name: "topics.add_assigned",
-  since: THIRD_LEVEL,
+  since: REPLICA_ASSIGNMENTS_LEVEL,
   audit: ({ name }) => `alter topic ${name}`,
   fields: addAssignedPartitionsMethod.fields,
   apply(state, { name, partitions, assignments }, context) {

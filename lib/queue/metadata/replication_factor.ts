@@ -6,6 +6,7 @@
  */
 
 import * as t from "../../base/codec.ts";
+import { MIN_REPLICAS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { leaderChange } from "./command.ts";
 import { countServers } from "./placement.ts";
@@ -18,7 +19,7 @@ import type { MetadataView } from "./state.ts";
  */
 export const setMinReplicas = leaderChange({
   name: "cluster.fewest_copies",
-  since: 2,
+  since: MIN_REPLICAS_LEVEL,
   fields: t.record({ minimum: t.whole }),
   apply(state, { minimum }) {
     state.minReplicas = Math.min(Math.max(1, minimum), limits.partitionReplicas);

@@ -6,7 +6,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import {
   createClosedTopicMethod,
@@ -23,7 +23,7 @@ import { detachedUser, isClusterAdmin, USERS } from "./users.ts";
 
 export const createClosedTopic = change({
   name: "restores.create_topic",
-  since: THIRD_LEVEL,
+  since: RESUMABLE_RESTORES_LEVEL,
   fields: createClosedTopicMethod.request,
   audit: ({ name, partitions }) => `restore topic ${name}, partitions: ${partitions}`,
   apply(state, { restoreId, ...topic }, context) {
@@ -35,7 +35,7 @@ export const createClosedTopic = change({
 
 export const stageUsers = change({
   name: "restores.stage_users",
-  since: THIRD_LEVEL,
+  since: RESUMABLE_RESTORES_LEVEL,
   fields: stageUsersMethod.request,
   apply(state, { restoreId, users }) {
     const staged = users.map((user) => ({ key: `${restoreId} ${user.name}`, restoreId, user }));
@@ -51,7 +51,7 @@ export const stageUsers = change({
 
 export const openRestore = change({
   name: "restores.open",
-  since: THIRD_LEVEL,
+  since: RESUMABLE_RESTORES_LEVEL,
   fields: openRestoreMethod.request,
   audit: ({ restoreId, topics, users }) =>
     `finish restore of ${restoreId}, topics: ${topics}, users: ${users}`,
@@ -82,7 +82,7 @@ export const openRestore = change({
 
 export const endRestore = change({
   name: "restores.end",
-  since: THIRD_LEVEL,
+  since: RESUMABLE_RESTORES_LEVEL,
   fields: endRestoreMethod.request,
   audit: ({ restoreId }, state) =>
     topicsOfRestore(state, restoreId).some(({ isOpen }) => !isOpen)

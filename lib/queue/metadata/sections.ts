@@ -7,7 +7,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { DEFAULT_RETENTION_LEVEL, MIN_REPLICAS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { historySample } from "../protocol/history.ts";
@@ -43,8 +43,8 @@ const clusterCodec = t.record({
   clusterId: t.label,
   version: t.whole,
   placementVersion: t.whole,
-  minReplicas: t.since(2, t.whole, limits.partitionReplicas),
-  defaultRetentionMs: t.since(THIRD_LEVEL, t.whole, 0),
+  minReplicas: t.since(MIN_REPLICAS_LEVEL, t.whole, limits.partitionReplicas),
+  defaultRetentionMs: t.since(DEFAULT_RETENTION_LEVEL, t.whole, 0),
 });
 
 /** All sections, in the order in which they are written. */

@@ -6,7 +6,7 @@
 
 import { assert } from "../../base/assert.ts";
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { COMBINED_SERVERS_LEVEL, PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { partitionFields } from "../protocol/method.ts";
 import {
@@ -44,12 +44,12 @@ export const brokerCodec = t.record({
    */
   superseded: t.list(t.token),
   /** The name of the server that the broker is part of, or an empty string if it runs alone. */
-  server: t.since(2, t.label, ""),
+  server: t.since(COMBINED_SERVERS_LEVEL, t.label, ""),
   /**
    * The address at which clients reach the broker through a port mapping, or an empty string if
    * there is none.
    */
-  publicAddress: t.since(THIRD_LEVEL, t.label, ""),
+  publicAddress: t.since(PUBLIC_ADDRESSES_LEVEL, t.label, ""),
 });
 export type Broker = t.Decoded<typeof brokerCodec>;
 

@@ -4,6 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
+import { TOPIC_OPTIONS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import {
   configureTopicMethod,
@@ -16,7 +17,7 @@ import { alterTopic, createTopic } from "./topics.ts";
 
 export const createConfiguredTopic = change({
   name: "topics.create_configured",
-  since: 2,
+  since: TOPIC_OPTIONS_LEVEL,
   audit: (fields, state) => createTopic.audit?.(fields, state) ?? null,
   fields: createConfiguredTopicMethod.fields,
   apply(state, { options, ...fields }, context) {
@@ -30,7 +31,7 @@ export const createConfiguredTopic = change({
 
 export const configureTopic = change({
   name: "topics.configure",
-  since: 2,
+  since: TOPIC_OPTIONS_LEVEL,
   audit: (fields, state) => alterTopic.audit?.({ ...fields, partitions: null }, state) ?? null,
   fields: configureTopicMethod.fields,
   apply(state, { options, ...fields }, context) {

@@ -21,7 +21,7 @@ import {
 } from "../protocol/users.ts";
 import { change } from "./command.ts";
 import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
-import { FIRST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, STORE_LEVEL } from "../../base/levels.ts";
 
 /** The name of the counter that increases with every change to users. */
 export const USERS = "users";
@@ -181,7 +181,7 @@ function requireOtherAdmin(state: MetadataView, action: string, name: string): v
 }
 
 function refuseBadPattern(action: string, { topics }: Grant, level: number = FIRST_LEVEL): void {
-  if (level >= THIRD_LEVEL && isKeyGrant({ topics })) {
+  if (level >= STORE_LEVEL && isKeyGrant({ topics })) {
     if (/^kv:(?=.)[!-)+-~]{0,245}\*?$/.test(topics)) return;
     const rule = "keys are named by up to 245 printable ASCII characters without spaces, " +
       "optionally followed by *, such as kv:app/*";

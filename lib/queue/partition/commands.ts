@@ -11,7 +11,19 @@
 
 import * as t from "../../base/codec.ts";
 import { isErrorCode, TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
+import {
+  COMPACTION_LEVEL,
+  CONSISTENT_BACKUPS_LEVEL,
+  COORDINATOR_LEVEL,
+  EXACT_DELETION_LEVEL,
+  FIRST_LEVEL,
+  JOB_IDS_LEVEL,
+  LARGE_BATCHES_LEVEL,
+  LOST_OFFSETS_LEVEL,
+  RESUMABLE_RESTORES_LEVEL,
+  SCHEDULES_LEVEL,
+  TRANSACTIONS_LEVEL,
+} from "../../base/levels.ts";
 import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 import { reworded } from "../compat/released_refusals.ts";
 
@@ -78,7 +90,7 @@ const definitions = {
      * The leader epoch of the last message that the client has read. Only coordinator partitions
      * store it.
      */
-    leaderEpoch: t.since(2, t.nullable(t.whole), null),
+    leaderEpoch: t.since(COORDINATOR_LEVEL, t.nullable(t.whole), null),
   }),
   /**
    * Deletes a group's committed offset and claim, unless the claim has generation `below` or
@@ -112,7 +124,7 @@ const definitions = {
   /** Applies retention by making entry `index` the start of the log. */
   trim: defineCommand(6, { index: t.whole }),
   /** Deletes the messages before `offset`, even those that are in the same batch as that offset. */
-  delete_before: defineCommand(13, { offset: t.whole }, SECOND_LEVEL),
+  delete_before: defineCommand(13, { offset: t.whole }, EXACT_DELETION_LEVEL),
   /**
    * Gives the next message the offset `offset` after an unclean recovery. The skipped offsets
    * remain empty.
@@ -143,17 +155,17 @@ const definitions = {
    * Deletes the committed offsets in this partition, after all of them have been copied to the
    * coordinator partitions.
    */
-  drop_positions: defineCommand(12, {}, SECOND_LEVEL),
+  drop_positions: defineCommand(12, {}, COORDINATOR_LEVEL),
   /**
    * Records after an unclean recovery that the surviving log lacks the entries before `index`,
    * although those entries contained messages.
    */
-  lose: defineCommand(15, { index: t.whole }, SECOND_LEVEL),
+  lose: defineCommand(15, { index: t.whole }, LOST_OFFSETS_LEVEL),
   /**
    * Appends a batch from the backup of a compacted partition. The batch follows all other batches
    * and keeps its original offsets.
    */
-  restore: defineCommand(16, { batch: t.binary }, SECOND_LEVEL),
+  restore: defineCommand(16, { batch: t.binary }, COMPACTION_LEVEL),
   /**
    * Appends a restored batch at `offset` or, if the batch is null, moves the end offset there. It
    * applies only if the partition ends at `after`, and has no effect if it has been applied before.
@@ -162,12 +174,16 @@ const definitions = {
     after: t.whole,
     offset: t.whole,
     batch: t.nullable(t.binary),
-  }, THIRD_LEVEL),
+  }, RESUMABLE_RESTORES_LEVEL),
   /**
    * Pins the partition for `pinMs`, which protects its messages from compaction during a backup.
    * Releases the pin if `pinMs` is 0. See `backup_state.ts`.
    */
-  pin: defineCommand(41, { backupId: t.token, pinMs: t.whole, isRenewal: t.flag }, THIRD_LEVEL),
+  pin: defineCommand(
+    41,
+    { backupId: t.token, pinMs: t.whole, isRenewal: t.flag },
+    CONSISTENT_BACKUPS_LEVEL,
+  ),
   /**
    * Appends a batch of one message, unless the partition remembers its id. The id is remembered for
    * `uniqueForMs`, counted from `dueAtMs` or from the log append time, whichever is later. See
@@ -178,7 +194,7 @@ const definitions = {
     idHash: t.binary,
     dueAtMs: t.whole,
     uniqueForMs: t.whole,
-  }, THIRD_LEVEL),
+  }, JOB_IDS_LEVEL),
   /**
    * Appends the message that a schedule sends for one tick, which is a time at which the schedule
    * is due. It appends nothing if the schedule has already sent this tick or a later one.
@@ -186,7 +202,7 @@ const definitions = {
   append_tick: defineCommand(
     121,
     { batch: t.binary, idHash: t.binary, tickMs: t.whole },
-    THIRD_LEVEL,
+    SCHEDULES_LEVEL,
   ),
   /**
    * Forgets one job id, or all job ids if `idHash` is null. The ids of messages at or after
@@ -195,18 +211,18 @@ const definitions = {
   forget_ids: defineCommand(
     122,
     { idHash: t.nullable(t.binary), beforeOffset: t.whole },
-    THIRD_LEVEL,
+    JOB_IDS_LEVEL,
   ),
   /**
    * Holds part of a large batch, and changes nothing. The pieces of a batch are
    * numbered from 0. See `pieces.ts`.
    */
-  piece: defineCommand(130, { number: t.whole, bytes: t.binary }, THIRD_LEVEL),
+  piece: defineCommand(130, { number: t.whole, bytes: t.binary }, LARGE_BATCHES_LEVEL),
   /**
    * Applies the large batch whose pieces are in the preceding `pieces` entries. `entry` is the
    * batch or the command that contains it, with the batch cut off after its header.
    */
-  large_batch: defineCommand(131, { pieces: t.whole, entry: t.binary }, THIRD_LEVEL),
+  large_batch: defineCommand(131, { pieces: t.whole, entry: t.binary }, LARGE_BATCHES_LEVEL),
   /**
    * Replaces consecutive batches with one compacted batch, which contains their surviving messages
    * at the original offsets. See `compacted_batches.ts`.
@@ -222,7 +238,7 @@ const definitions = {
       /** The number of messages that the round has removed. */
       dropped: t.whole,
     })),
-  }, SECOND_LEVEL),
+  }, COMPACTION_LEVEL),
   /**
    * Ends the open transactions of the given producers, and records their outcomes even if none is
    * open here. See `transactions.ts`.
@@ -230,8 +246,8 @@ const definitions = {
   close: defineCommand(17, {
     ended: t.list(endedTransaction),
     /** If this is not null, the command applies only to a transaction that began at this offset. */
-    beganAt: t.since(2, t.nullable(t.whole), null),
-  }, SECOND_LEVEL),
+    beganAt: t.since(TRANSACTIONS_LEVEL, t.nullable(t.whole), null),
+  }, TRANSACTIONS_LEVEL),
 };
 
 type Kind = keyof typeof definitions;
@@ -241,11 +257,8 @@ export type CommandOf<K extends Kind> =
   & t.Decoded<typeof definitions[K]["shape"]>;
 export type PartitionCommand = { [K in Kind]: CommandOf<K> }[Kind];
 
-/**
- * The feature level from which the coordinator partitions store committed offsets. At this level
- * and above, the commands below have no effect on a message partition, and their response is null.
- */
-export const COORDINATOR_OFFSETS_LEVEL = 2;
+// From `COORDINATOR_LEVEL` on, the commands below have no effect on a message partition, and their
+// response is null.
 
 const offsetCommandKinds = [
   "claim",

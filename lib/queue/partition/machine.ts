@@ -6,7 +6,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf } from "../../base/levels.ts";
+import { levelOf, TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import { mixOf } from "../../base/mix.ts";
 import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 import {
@@ -43,7 +43,7 @@ import {
 import { type ActiveProducer, ProducerTable } from "./producers.ts";
 import { type RememberedRequest, RequestTable } from "./requests.ts";
 import { TimeIndex } from "./time_index.ts";
-import { Transactions, TRANSACTIONS_SINCE } from "./transactions.ts";
+import { Transactions } from "./transactions.ts";
 import {
   areOfFirstRelease,
   FIRST_VERSION,
@@ -430,7 +430,7 @@ export class PartitionMachine implements StateMachine {
       throw new TrilogError("invalid_batch", "Cannot append batch: bytes follow it");
     }
     const { timeMs } = context;
-    if (levelOf(context) < TRANSACTIONS_SINCE) requireNoTransaction(header);
+    if (levelOf(context) < TRANSACTIONS_LEVEL) requireNoTransaction(header);
     this.transactionState.requireEpoch(header);
     const senders = this.senderTable(header);
     const hasProducerId = header.producerId !== NO_PRODUCER;

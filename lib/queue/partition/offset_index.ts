@@ -10,6 +10,7 @@
 
 import { assert } from "../../base/assert.ts";
 import * as t from "../../base/codec.ts";
+import { COMPACTION_LEVEL, EXACT_DELETION_LEVEL } from "../../base/levels.ts";
 import { mixOf } from "../../base/mix.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { type CompactedBatch, CompactedBatches } from "./compacted_batches.ts";
@@ -317,6 +318,6 @@ const storedIndex = t.record({
   blocks: t.list(storedBlock),
   openRun: t.nullable(storedRun),
   gaps: t.list(offsetGap),
-  deletedBefore: t.since(2, t.whole, 0),
-  compactedBatches: t.since(2, t.packed, null),
+  deletedBefore: t.since(EXACT_DELETION_LEVEL, t.whole, 0),
+  compactedBatches: t.since(COMPACTION_LEVEL, t.packed, null),
 });

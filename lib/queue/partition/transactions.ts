@@ -15,16 +15,13 @@
 import { binarySearch } from "../../base/binary_search.ts";
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { TRANSACTION_TICKETS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { mixOf } from "../../base/mix.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { BatchHeader } from "../batch/batch_header.ts";
 import type { EndedTransaction } from "./commands.ts";
 import { MAX_PRODUCERS } from "./producers.ts";
-
-/** The first feature level that supports transactions. */
-export const TRANSACTIONS_SINCE = 2;
 
 const open = t.record({
   producerId: t.whole,
@@ -48,7 +45,7 @@ const decided = t.record({
    * The `index` of the last decision to abort in this epoch, or 0 if there was none. Below feature
    * level 3 it is always 0.
    */
-  abortIndex: t.since(THIRD_LEVEL, t.whole, 0),
+  abortIndex: t.since(TRANSACTION_TICKETS_LEVEL, t.whole, 0),
 });
 type Decision = t.Decoded<typeof decided>;
 
@@ -168,7 +165,7 @@ export class Transactions {
       previousDecision !== undefined && previousDecision.producerEpoch >= producerEpoch
         ? previousDecision.abortIndex
         : 0;
-    const abortIndex = !commit && level >= THIRD_LEVEL ? index : earlierAbort;
+    const abortIndex = !commit && level >= TRANSACTION_TICKETS_LEVEL ? index : earlierAbort;
     this.decisions.delete(producerId);
     this.decisions.set(producerId, {
       producerId,

@@ -8,7 +8,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { CONSISTENT_BACKUPS_LEVEL, RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
 import {
   batchMethod,
   changed,
@@ -21,8 +21,8 @@ import { createConfiguredTopicMethod } from "./topic_options.ts";
 import { userRecord } from "./users.ts";
 import { savedSharePartition, workSettings } from "./work.ts";
 
-const BACKUP = { since: THIRD_LEVEL, act: "take a consistent backup" } as const;
-const RESTORE = { since: THIRD_LEVEL, act: "run a resumable restore" } as const;
+const BACKUP = { since: CONSISTENT_BACKUPS_LEVEL, act: "take a consistent backup" } as const;
+const RESTORE = { since: RESUMABLE_RESTORES_LEVEL, act: "run a resumable restore" } as const;
 
 /**
  * The maximum number of spans in one page of a work group's state. A span is a range of consecutive
@@ -106,7 +106,7 @@ export const saveJobsMethod = readMethod(
     next: t.whole,
     page: savedSharePartition,
   },
-  { since: THIRD_LEVEL, act: "read the jobs of a work group in pages" },
+  { since: CONSISTENT_BACKUPS_LEVEL, act: "read the jobs of a work group in pages" },
 );
 
 /**

@@ -5,9 +5,8 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { COORDINATOR_LEVEL, OPEN_JOB_COMPACTION_LEVEL } from "../../base/levels.ts";
 import { method, partitionFields, readMethod, type ResponseOf } from "./method.ts";
-import { COORDINATOR_LEVEL } from "./work.ts";
 
 const COORDINATOR_FEATURE = {
   since: COORDINATOR_LEVEL,
@@ -132,7 +131,7 @@ export const finishedRangesMethod = readMethod("groups.finished_ranges", {
   bounds: t.nullable(t.list(t.whole)),
   /** The offset at which the next page starts, or null if this is the last page. */
   next: t.nullable(t.whole),
-}, { since: THIRD_LEVEL, act: "list finished jobs" });
+}, { since: OPEN_JOB_COMPACTION_LEVEL, act: "list finished jobs" });
 
 /** Returns all committed offsets in these partitions, for metrics. The result may be stale. */
 export const coordinatorOffsetsMethod = readMethod(

@@ -5,7 +5,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { ADDED_PARTITIONS_LEVEL, STATIC_MEMBERS_LEVEL } from "../../base/levels.ts";
 import { queryMethod } from "./metadata.ts";
 import {
   commandMethod,
@@ -79,7 +79,7 @@ export const joinGroupMethod = withOptional(
      * If true, the join is refused with `fenced` unless the previous member with the instance id is
      * suspended (KIP-848). Otherwise the join replaces even a running member.
      */
-    exclusive: t.since(THIRD_LEVEL, t.flag, false),
+    exclusive: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
   }, groupGeneration),
 );
 export type JoinGroupRequest = RequestOf<typeof joinGroupMethod>;
@@ -109,7 +109,7 @@ export const groupHeartbeatMethod = withOptional(
      * Whether this is the last heartbeat of a static member that is stopping. It releases the
      * instance id.
      */
-    suspends: t.since(THIRD_LEVEL, t.flag, false),
+    suspends: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
   }, {
     /**
      * The generation of the assignment. A member ignores assignments older than its current one.
@@ -128,7 +128,7 @@ export const groupHeartbeatMethod = withOptional(
        * Whether the partition was created after the group subscribed to its topic, so that all its
        * messages are new.
        */
-      isAdded: t.since(THIRD_LEVEL, t.flag, false),
+      isAdded: t.since(ADDED_PARTITIONS_LEVEL, t.flag, false),
     })),
     /**
      * The number of partitions that this member will get when their current owners have released

@@ -4,6 +4,7 @@
  */
 
 import * as t from "../../base/codec.ts";
+import { HISTORY_LEVEL } from "../../base/levels.ts";
 import { readMethod } from "./method.ts";
 
 export const historySample = t.record({
@@ -23,4 +24,4 @@ export const historyMethod = readMethod("manager.history", {
 }, {
   /** The samples that the answering manager has, oldest first. */
   moments: t.list(historySample),
-}, { since: 2, act: "read the history of the cluster" });
+}, { since: HISTORY_LEVEL, act: "read the history of the cluster" });

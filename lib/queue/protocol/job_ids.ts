@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { JOB_IDS_LEVEL } from "../../base/levels.ts";
 import { batchMethod, method, partitionFields, readMethod } from "./method.ts";
 
 /**
@@ -13,7 +13,7 @@ import { batchMethod, method, partitionFields, readMethod } from "./method.ts";
  */
 export const ID_HEADER = "trilog-id";
 
-const JOB_IDS = { since: THIRD_LEVEL, act: "use job ids" } as const;
+const JOB_IDS = { since: JOB_IDS_LEVEL, act: "use job ids" } as const;
 
 const uniqueFields = {
   /** A record batch with exactly one message. */

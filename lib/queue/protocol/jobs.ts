@@ -4,11 +4,11 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { JOB_MANAGEMENT_LEVEL } from "../../base/levels.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "./method.ts";
 import { PRIORITIES, settingsUpdate } from "./work.ts";
 
-const MANAGE = { since: THIRD_LEVEL, act: "manage jobs" } as const;
+const MANAGE = { since: JOB_MANAGEMENT_LEVEL, act: "manage jobs" } as const;
 
 /** The states in which users see a job that is not finished. */
 export const JOB_STATES = ["ready", "delayed", "blocked", "running", "dead"] as const;

@@ -5,10 +5,13 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import {
+  COORDINATOR_LEVEL,
+  STATIC_MEMBERS_LEVEL,
+  SYNC_GROUP_CHECKS_LEVEL,
+} from "../../base/levels.ts";
 import { withOptional } from "./groups.ts";
 import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
-import { COORDINATOR_LEVEL } from "./work.ts";
 
 /** The reason why a member's request is refused, or `none` if it is accepted. */
 const refusal = t.word(
@@ -48,7 +51,7 @@ export const joinKafkaGroupMethod = withOptional(
     protocols: t.list(t.record({ name: t.text, metadata: t.binary })),
     maxWaitMs: t.whole,
     /** Whether the client understands `skipsAssignment`. */
-    canSkipAssignment: t.since(THIRD_LEVEL, t.flag, false),
+    canSkipAssignment: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
   }, {
     refusal,
     pending: t.flag,
@@ -58,7 +61,7 @@ export const joinKafkaGroupMethod = withOptional(
     /** The members, which only the group leader receives because it computes the assignment. */
     members: t.list(t.record({ id: t.text, instance, metadata: t.binary })),
     /** Whether the group leader must keep the current assignment (KIP-814). */
-    skipsAssignment: t.since(THIRD_LEVEL, t.flag, false),
+    skipsAssignment: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
   }),
 );
 export type JoinKafkaGroupRequest = RequestOf<typeof joinKafkaGroupMethod>;
@@ -77,8 +80,8 @@ export const syncKafkaGroupMethod = withOptional(
     assignments: t.list(t.record({ member: t.text, assignment: t.binary })),
     maxWaitMs: t.whole,
     /** The protocol that the member expects the group to use, or null if it does not say. */
-    protocolType: t.since(THIRD_LEVEL, t.nullable(t.text), null),
-    protocol: t.since(THIRD_LEVEL, t.nullable(t.text), null),
+    protocolType: t.since(SYNC_GROUP_CHECKS_LEVEL, t.nullable(t.text), null),
+    protocol: t.since(SYNC_GROUP_CHECKS_LEVEL, t.nullable(t.text), null),
   }, { refusal, pending: t.flag, assignment: t.binary }),
 );
 export type SyncKafkaGroupRequest = RequestOf<typeof syncKafkaGroupMethod>;
@@ -163,7 +166,7 @@ export const storeOffsetMethod = method("broker.keep_offset", {
   /** The metadata string that the client commits with the offset. */
   metadata: t.nullable(t.text),
   /** The member that owns the partition, or "" if the members assign partitions themselves. */
-  member: t.since(2, t.label, ""),
+  member: t.since(COORDINATOR_LEVEL, t.label, ""),
   /** The leader epoch of the last message that the client has read. */
   leaderEpoch: t.since(COORDINATOR_LEVEL, t.nullable(t.whole), null),
 }, { offset: t.nullable(t.whole) });

@@ -4,6 +4,7 @@
  */
 
 import * as t from "../../base/codec.ts";
+import { COMPACTION_LEVEL } from "../../base/levels.ts";
 import {
   changed,
   commandMethod,
@@ -89,7 +90,7 @@ export const surveyMethod = readMethod(
        * Whether the replica was catching up with a compacted log and lacks some of the oldest
        * messages.
        */
-      isPartial: t.since(2, t.flag, false),
+      isPartial: t.since(COMPACTION_LEVEL, t.flag, false),
     }),
     { fields: 4, added: [[]] },
   ),

@@ -4,7 +4,17 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { FIRST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
+import {
+  COMBINED_SERVERS_LEVEL,
+  COMPACTION_LEVEL,
+  COORDINATOR_LEVEL,
+  FIRST_LEVEL,
+  INCREMENTAL_HEARTBEATS_LEVEL,
+  LARGE_BATCHES_LEVEL,
+  PRODUCE_OPTIONS_LEVEL,
+  PUBLIC_ADDRESSES_LEVEL,
+  RESUMABLE_RESTORES_LEVEL,
+} from "../../base/levels.ts";
 import {
   method,
   partitionFields,
@@ -22,9 +32,9 @@ export const registerBrokerMethod = method("manager.register_broker", {
   /** The cluster that the broker's data directory belongs to, or null if the directory is empty. */
   clusterId: t.nullable(t.token),
   /** The name of the combined server that the broker is part of, or "" for a standalone broker. */
-  server: t.since(2, t.label, ""),
+  server: t.since(COMBINED_SERVERS_LEVEL, t.label, ""),
   /** The broker's address for clients outside a port mapping, or "" if it has none. */
-  publicAddress: t.since(THIRD_LEVEL, t.label, ""),
+  publicAddress: t.since(PUBLIC_ADDRESSES_LEVEL, t.label, ""),
 }, { clusterId: t.token, heartbeatIntervalMs: t.whole });
 export type RegisterBrokerRequest = RequestOf<typeof registerBrokerMethod>;
 export type RegisterBrokerResponse = ResponseOf<typeof registerBrokerMethod>;
@@ -104,18 +114,18 @@ const assignedReplica = t.record({
    */
   recovery: t.nullable(t.record({ endOffset: t.whole })),
   /** Whether messages are deleted when all groups have finished them. */
-  untilDone: t.since(2, t.flag, false),
+  untilDone: t.since(COORDINATOR_LEVEL, t.flag, false),
   /** The compaction settings, or null if the topic is not compacted. */
-  compaction: t.since(2, t.nullable(compactionSettings), null),
+  compaction: t.since(COMPACTION_LEVEL, t.nullable(compactionSettings), null),
   /**
    * Whether a restore is filling the topic, which is then closed to clients, retention and
    * compaction.
    */
-  isRestoring: t.since(THIRD_LEVEL, t.flag, false),
+  isRestoring: t.since(RESUMABLE_RESTORES_LEVEL, t.flag, false),
   /** The topic's limit on the size of messages if it has been raised, and 0 otherwise. */
-  maxMessageBytes: t.since(THIRD_LEVEL, t.whole, 0),
+  maxMessageBytes: t.since(LARGE_BATCHES_LEVEL, t.whole, 0),
   /** The topic's options that apply to the batches of Kafka clients, or null if they are unknown. */
-  produceOptions: t.since(THIRD_LEVEL, t.nullable(topicOptions), null),
+  produceOptions: t.since(PRODUCE_OPTIONS_LEVEL, t.nullable(topicOptions), null),
 });
 /**
  * The desired state of a partition on one broker. The broker hosts a replica if it is listed in
@@ -184,18 +194,18 @@ export const heartbeatBrokerMethod = method("manager.heartbeat_broker", {
    */
   commitMs: t.nullable(t.whole),
   /** The description of an incremental heartbeat, or null if the lists are complete. */
-  updates: t.since(2, t.nullable(heartbeatDelta), null),
+  updates: t.since(INCREMENTAL_HEARTBEATS_LEVEL, t.nullable(heartbeatDelta), null),
 }, {
   intervalMs: t.whole,
   /** The new assignments, or null if the broker already has the latest. */
   assignments: t.nullable(assignments),
   /** The cluster's feature level. A partition adopts it with its next write. */
-  level: t.since(2, t.whole, FIRST_LEVEL),
+  level: t.since(INCREMENTAL_HEARTBEATS_LEVEL, t.whole, FIRST_LEVEL),
   /**
    * Whether the broker must send complete lists, because the manager lacks the heartbeat that
    * `updates` refers to.
    */
-  resend: t.since(2, t.flag, false),
+  resend: t.since(INCREMENTAL_HEARTBEATS_LEVEL, t.flag, false),
 });
 export type HeartbeatBrokerRequest = RequestOf<typeof heartbeatBrokerMethod>;
 export type HeartbeatBrokerResponse = ResponseOf<typeof heartbeatBrokerMethod>;

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { DEFAULT_RETENTION_LEVEL, PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
 import {
   changed,
   commandMethod,
@@ -105,7 +105,7 @@ const brokerMetadata: t.Codec<BrokerMetadata> = t.record({
   ...serverFields,
   rack: t.label,
   alive: t.flag,
-  publicAddress: t.since(THIRD_LEVEL, t.label, ""),
+  publicAddress: t.since(PUBLIC_ADDRESSES_LEVEL, t.label, ""),
 });
 
 export interface ManagerMetadata {
@@ -145,8 +145,8 @@ const clusterMetadata: t.Codec<ClusterMetadata> = t.record({
   topics: t.list(topicMetadata),
   brokers: t.list(brokerMetadata),
   managers: t.list(managerMetadata),
-  defaultRetentionMs: t.since(THIRD_LEVEL, t.whole, 0),
-  replicationFactor: t.since(THIRD_LEVEL, t.whole, 0),
+  defaultRetentionMs: t.since(DEFAULT_RETENTION_LEVEL, t.whole, 0),
+  replicationFactor: t.since(DEFAULT_RETENTION_LEVEL, t.whole, 0),
 });
 
 export const metadataMethod = readMethod("manager.metadata", {

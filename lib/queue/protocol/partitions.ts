@@ -4,6 +4,7 @@
  */
 
 import * as t from "../../base/codec.ts";
+import { COMPACTION_LEVEL, LOST_OFFSETS_LEVEL, MESSAGE_TRACING_LEVEL } from "../../base/levels.ts";
 import {
   batchMethod,
   method,
@@ -91,7 +92,7 @@ export const lostOffsetsMethod = readMethod("broker.lost_offsets", partitionFiel
     /** The offset after the last lost one. */
     to: t.whole,
   })),
-}, { since: 2, act: "list lost offsets" });
+}, { since: LOST_OFFSETS_LEVEL, act: "list lost offsets" });
 
 /** A client that was sent a message between two times, in milliseconds since the Unix epoch. */
 export const receiver = t.record({ client: t.text, host: t.text, fromMs: t.whole, toMs: t.whole });
@@ -116,7 +117,7 @@ export const traceMethod = readMethod(
     /** One entry for each time that this broker remembers sending the message. */
     receivers: t.list(receiver),
   },
-  { since: 2, act: "follow a message" },
+  { since: MESSAGE_TRACING_LEVEL, act: "follow a message" },
 );
 
 export const restoreMethod = method(
@@ -130,7 +131,7 @@ export const restoreMethod = method(
     batch: t.binary,
   },
   { endOffset: t.whole },
-  { since: 2, act: "restore a compacted topic" },
+  { since: COMPACTION_LEVEL, act: "restore a compacted topic" },
 );
 
 export const compactedMethod = readMethod("broker.compacted", partitionFields, {
@@ -146,7 +147,7 @@ export const compactedMethod = readMethod("broker.compacted", partitionFields, {
     /** The number of messages that the compaction removed. */
     dropped: t.whole,
   })),
-}, { since: 2, act: "report when a partition was compacted" });
+}, { since: COMPACTION_LEVEL, act: "report when a partition was compacted" });
 
 /**
  * Claims a partition, which registers a member of a consumer group as the partition's owner.

@@ -3,7 +3,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { REPLICA_ASSIGNMENTS_LEVEL } from "../../base/levels.ts";
 import { changed, commandMethod } from "./method.ts";
 import { createConfiguredTopicMethod } from "./topic_options.ts";
 
@@ -12,7 +12,7 @@ import { createConfiguredTopicMethod } from "./topic_options.ts";
  * shorter than the replication factor, the managers choose the remaining replicas.
  */
 const assignments = t.list(t.list(t.text));
-const later = { since: THIRD_LEVEL, act: "assign the replicas of new partitions" };
+const later = { since: REPLICA_ASSIGNMENTS_LEVEL, act: "assign the replicas of new partitions" };
 
 /** Like `createConfiguredTopicMethod`, with one assignment for each partition. */
 export const createAssignedTopicMethod = commandMethod(

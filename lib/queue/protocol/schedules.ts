@@ -6,7 +6,7 @@
 
 import { utf8 } from "../../base/bytes.ts";
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { SCHEDULES_LEVEL } from "../../base/levels.ts";
 import { groupedNumber } from "../../base/units.ts";
 import { partitionRef } from "./coordinators.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
@@ -24,7 +24,7 @@ export const MAX_SCHEDULE_BYTES = 4 * 1024;
 /** The maximum number of headers of a schedule. */
 const MAX_SCHEDULE_HEADERS = 64;
 
-const SCHEDULES = { since: THIRD_LEVEL, act: "use schedules" } as const;
+const SCHEDULES = { since: SCHEDULES_LEVEL, act: "use schedules" } as const;
 
 /** What a user specifies about a schedule. */
 export const scheduleDefinition = t.record({

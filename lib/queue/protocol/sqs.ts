@@ -5,10 +5,10 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { SQS_LEVEL } from "../../base/levels.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
 
-const SQS = { since: THIRD_LEVEL, act: "use SQS queues" } as const;
+const SQS = { since: SQS_LEVEL, act: "use SQS queues" } as const;
 
 export const SQS_GROUP_PREFIX = "sqs.";
 /** Marks a message whose delay is that of its FIFO queue. The value is that delay in seconds. */

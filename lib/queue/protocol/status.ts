@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
 import { queryMethod } from "./metadata.ts";
 import { partitionFields, type ResponseOf, serverFields } from "./method.ts";
 
@@ -98,6 +98,6 @@ export const clusterStatusMethod = queryMethod("manager.cluster_status", {
   /** The interval between a broker's heartbeats, in milliseconds. */
   heartbeatIntervalMs: t.whole,
   /** The number of topics that are closed to clients because their restore has not finished. */
-  closedTopics: t.since(THIRD_LEVEL, t.whole, 0),
+  closedTopics: t.since(RESUMABLE_RESTORES_LEVEL, t.whole, 0),
 });
 export type ClusterStatus = ResponseOf<typeof clusterStatusMethod>;

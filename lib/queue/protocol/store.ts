@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { STORE_LEVEL } from "../../base/levels.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
 import { COORDINATOR_PARTITIONS, COORDINATOR_TOPIC } from "./work.ts";
 
@@ -18,7 +18,7 @@ export function isStorePartition(
   return topic === COORDINATOR_TOPIC && partition === STORE_PARTITION;
 }
 
-export const STORE_FEATURE = { since: THIRD_LEVEL, act: "use the key-value store" } as const;
+export const STORE_FEATURE = { since: STORE_LEVEL, act: "use the key-value store" } as const;
 
 /** Creates the store's partition unless it exists. */
 export const createStoreMethod = method("manager.create_store", {}, {}, STORE_FEATURE);

@@ -15,7 +15,7 @@ import {
   whole,
   word,
 } from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { CONDITIONAL_WRITES_LEVEL } from "../../base/levels.ts";
 import { errorCode, type Fields, Form, type Variant, Variants } from "../../base/variants.ts";
 import { expectedRevision } from "../../base/revision_set.ts";
 
@@ -45,11 +45,15 @@ export const writeFormats = {
   },
   setIf: {
     number: 5,
-    since: THIRD_LEVEL,
+    since: CONDITIONAL_WRITES_LEVEL,
     fields: { key: binary, value: binary, ttlMs: nullable(whole), ...conditions },
   },
-  deleteIf: { number: 6, since: THIRD_LEVEL, fields: { key: binary, ...conditions } },
-  renew: { number: 7, since: THIRD_LEVEL, fields: { key: binary, ttlMs: whole, ...conditions } },
+  deleteIf: { number: 6, since: CONDITIONAL_WRITES_LEVEL, fields: { key: binary, ...conditions } },
+  renew: {
+    number: 7,
+    since: CONDITIONAL_WRITES_LEVEL,
+    fields: { key: binary, ttlMs: whole, ...conditions },
+  },
 } as const;
 
 function writeForm<F extends Fields>({ number, fields, since }: WriteFormat<F>) {
@@ -65,7 +69,7 @@ export const commandForms = {
   deleteIf: writeForm(writeFormats.deleteIf),
   renew: writeForm(writeFormats.renew),
   /** `timeMs` is the current time in milliseconds since 1970. */
-  skip: new Form(8, { timeMs: whole }, THIRD_LEVEL),
+  skip: new Form(8, { timeMs: whole }, CONDITIONAL_WRITES_LEVEL),
 };
 
 export const queryForms = {

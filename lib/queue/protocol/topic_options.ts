@@ -6,7 +6,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { LARGE_BATCHES_LEVEL, TOPIC_OPTIONS_LEVEL } from "../../base/levels.ts";
 import { consistency, createTopicMethod } from "./metadata.ts";
 import { changed, commandMethod, readMethod } from "./method.ts";
 
@@ -24,7 +24,7 @@ function levelChecked<T extends { name: string; value: string | null }>(
     ...codec,
     encode(option, level = Infinity, onOmitted) {
       const raisesLimit = option.name === LARGE_MESSAGES && option.value !== null;
-      if (raisesLimit && level < THIRD_LEVEL) onOmitted?.("messages above 1 MiB");
+      if (raisesLimit && level < LARGE_BATCHES_LEVEL) onOmitted?.("messages above 1 MiB");
       return codec.encode(option, level, onOmitted);
     },
   };
@@ -68,14 +68,14 @@ export const topicOptionsMethod = readMethod("manager.topic_options", { consiste
    * their deletion.
    */
   deleted: t.list(t.record({ topic: t.name, agoMs: t.whole })),
-}, { since: 2, act: "read topic options other than retention" });
+}, { since: TOPIC_OPTIONS_LEVEL, act: "read topic options other than retention" });
 
 /** Like `createTopicMethod`, with options. */
 export const createConfiguredTopicMethod = commandMethod(
   "manager.create_configured_topic",
   t.prefixed({ options: topicOptions }, createTopicMethod.fields),
   changed,
-  { since: 2, act: "set topic options other than retention" },
+  { since: TOPIC_OPTIONS_LEVEL, act: "set topic options other than retention" },
 );
 
 export const configureTopicMethod = commandMethod(
@@ -92,5 +92,5 @@ export const configureTopicMethod = commandMethod(
     options: t.list(levelChecked(t.record({ name: t.token, value: t.nullable(t.text) }))),
   },
   changed,
-  { since: 2, act: "set topic options other than retention" },
+  { since: TOPIC_OPTIONS_LEVEL, act: "set topic options other than retention" },
 );

@@ -10,12 +10,11 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { TRANSACTION_TICKETS_LEVEL, TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import { asker, partitionRef } from "./coordinators.ts";
 import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
-import { COORDINATOR_LEVEL } from "./work.ts";
 
-const TRANSACTIONS = { since: COORDINATOR_LEVEL, act: "use transactions" } as const;
+const TRANSACTIONS = { since: TRANSACTIONS_LEVEL, act: "use transactions" } as const;
 
 /** The producer id and epoch, as in `transactions.ts`. */
 const producer = { producerId: t.whole, producerEpoch: t.whole } as const;
@@ -47,7 +46,7 @@ export interface TicketResponse {
   readonly isTicketStale?: boolean;
 }
 
-const optionalText = t.since(THIRD_LEVEL, t.nullable(t.text), null);
+const optionalText = t.since(TRANSACTION_TICKETS_LEVEL, t.nullable(t.text), null);
 
 /**
  * Returns a record codec with trailing fields of a later feature level, which a sender may omit.
@@ -65,7 +64,7 @@ function ticketRequest<Request extends object>(fields: t.Fields<Request>) {
 }
 
 function ticketResponse<Response extends object>(fields: t.Fields<Response>) {
-  const isTicketStale = t.since(THIRD_LEVEL, t.flag, false);
+  const isTicketStale = t.since(TRANSACTION_TICKETS_LEVEL, t.flag, false);
   return withOptional<Response, TicketResponse>(fields, {
     nextTicket: optionalText,
     isTicketStale,

@@ -5,11 +5,11 @@
  */
 
 import * as t from "../../base/codec.ts";
+import { TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import { partitionRef } from "./coordinators.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
-import { COORDINATOR_LEVEL } from "./work.ts";
 
-const TRANSACTIONS = { since: COORDINATOR_LEVEL, act: "use transactions" } as const;
+const TRANSACTIONS = { since: TRANSACTIONS_LEVEL, act: "use transactions" } as const;
 
 /** A producer id and its epoch. For the same id, a higher epoch fences a lower one. */
 export const producer = {

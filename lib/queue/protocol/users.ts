@@ -3,7 +3,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import { SQS_LEVEL } from "../../base/levels.ts";
 import { queryMethod } from "./metadata.ts";
 import { changed, commandMethod, method, readMethod, type Schema } from "./method.ts";
 
@@ -102,7 +102,7 @@ export const whoamiMethod = queryMethod("manager.whoami", {
 /** Returns the secret key with which a user signs SQS requests. It is derived and never stored. */
 export const userKeyMethod = readMethod("manager.user_key", { user: t.text }, {
   secretKey: t.text,
-}, { since: THIRD_LEVEL, act: "derive a key for SQS clients" });
+}, { since: SQS_LEVEL, act: "derive a key for SQS clients" });
 
 /** Returns all users with their password verifiers, for brokers and backups. */
 export const userDirectoryMethod = readMethod("manager.user_directory", {

@@ -5,7 +5,15 @@
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
+import {
+  COORDINATOR_LEVEL,
+  JOB_COUNTS_LEVEL,
+  JOB_ERRORS_LEVEL,
+  JOB_LIMITS_LEVEL,
+  JOB_MANAGEMENT_LEVEL,
+  JOB_SCAN_LEVEL,
+  SUSPECT_JOBS_LEVEL,
+} from "../../base/levels.ts";
 import {
   method,
   omittingLaterFields,
@@ -43,8 +51,6 @@ export const FULL_TABLE_REASON =
  */
 export const COORDINATOR_TOPIC = "trilog.internal.groups";
 export const COORDINATOR_PARTITIONS = 16;
-/** The feature level that introduced coordinator partitions. */
-export const COORDINATOR_LEVEL = 2;
 const WORK = { since: COORDINATOR_LEVEL, act: "use work groups" } as const;
 
 export function noSuchWorkGroup(group: string): TrilogError {
@@ -86,21 +92,21 @@ export const workSettings = t.record({
   /** Where the group starts in a new topic. If it is null, the first worker's request decides. */
   begins: t.nullable(t.word("earliest", "latest")),
   /** The time after which a running attempt fails, or 0 if there is no limit. */
-  timeoutMs: t.since(THIRD_LEVEL, t.whole, 0),
+  timeoutMs: t.since(JOB_LIMITS_LEVEL, t.whole, 0),
   /** The number of jobs that may start within `ratePeriodMs`, or 0 if there is no limit. */
-  rateLimit: t.since(THIRD_LEVEL, t.whole, 0),
-  ratePeriodMs: t.since(THIRD_LEVEL, t.whole, 0),
+  rateLimit: t.since(JOB_LIMITS_LEVEL, t.whole, 0),
+  ratePeriodMs: t.since(JOB_LIMITS_LEVEL, t.whole, 0),
   /** The maximum number of running jobs, or null if there is no limit. 0 pauses the group. */
-  concurrency: t.since(THIRD_LEVEL, t.nullable(t.whole), null),
+  concurrency: t.since(JOB_LIMITS_LEVEL, t.nullable(t.whole), null),
   /** The `concurrency` that a paused group gets back when it is resumed. */
-  concurrencyBeforePause: t.since(THIRD_LEVEL, t.nullable(t.whole), null),
+  concurrencyBeforePause: t.since(JOB_LIMITS_LEVEL, t.nullable(t.whole), null),
   /**
    * Whether the pause ends only when the group is explicitly resumed. If this is false, the group
    * was paused by setting `concurrency` to 0, and setting another limit also ends the pause.
    */
-  isPausedUntilResume: t.since(THIRD_LEVEL, t.flag, false),
+  isPausedUntilResume: t.since(JOB_LIMITS_LEVEL, t.flag, false),
   /** How long a job stays listed after it died and was copied to the dead-letter topic. */
-  keepDeadMs: t.since(THIRD_LEVEL, t.whole, DEFAULT_KEEP_DEAD_MS),
+  keepDeadMs: t.since(JOB_MANAGEMENT_LEVEL, t.whole, DEFAULT_KEEP_DEAD_MS),
 });
 export type WorkSettings = t.Decoded<typeof workSettings>;
 
@@ -161,8 +167,8 @@ const workResult = t.record<WorkResult>({
   ...deliveryFields,
   outcome: t.word("done", "retry", "release", "reject"),
   delayMs: t.nullable(t.whole),
-  error: t.since(THIRD_LEVEL, t.nullable(jobError), null),
-  isAbandoned: t.since(THIRD_LEVEL, t.flag, false),
+  error: t.since(JOB_ERRORS_LEVEL, t.nullable(jobError), null),
+  isAbandoned: t.since(SUSPECT_JOBS_LEVEL, t.flag, false),
 });
 
 const job = t.record({
@@ -179,7 +185,7 @@ const job = t.record({
    * Whether a lease of this job has expired before, so that the job may be the cause of a crash.
    * Such a job is the only one in its response, and the worker must start it at once.
    */
-  isSuspect: t.since(THIRD_LEVEL, t.flag, false),
+  isSuspect: t.since(SUSPECT_JOBS_LEVEL, t.flag, false),
 });
 export type WorkJob = t.Decoded<typeof job>;
 
@@ -222,7 +228,7 @@ export const workMethod = omittingLaterFields(method("groups.work", {
    * How many of the returned jobs start at once, or null if all do. These come first in the
    * response. The others are prefetched, and lose no attempt if their lease expires.
    */
-  immediate: t.since(THIRD_LEVEL, t.nullable(t.whole), null),
+  immediate: t.since(SUSPECT_JOBS_LEVEL, t.nullable(t.whole), null),
 }, {
   jobs: t.list(job),
   leaseMs: t.whole,
@@ -232,9 +238,9 @@ export const workMethod = omittingLaterFields(method("groups.work", {
    */
   lost: t.list(delivery),
   /** The time for which a job may run, or 0 if there is no limit. */
-  timeoutMs: t.since(THIRD_LEVEL, t.whole, 0),
+  timeoutMs: t.since(JOB_LIMITS_LEVEL, t.whole, 0),
   /** Whether the worker may request jobs that it does not start at once. */
-  mayPrefetch: t.since(THIRD_LEVEL, t.flag, true),
+  mayPrefetch: t.since(JOB_LIMITS_LEVEL, t.flag, true),
 }, WORK));
 export type WorkRequest = RequestOf<typeof workMethod>;
 export type WorkResponse = ResponseOf<typeof workMethod>;
@@ -321,7 +327,7 @@ const savedJobs = t.record({
   attempts: t.whole,
   /** The log append time at which a waiting job becomes due or a dead job died, and 0 otherwise. */
   timestampMs: t.whole,
-  details: t.since(THIRD_LEVEL, t.nullable(savedJobDetails), null),
+  details: t.since(JOB_SCAN_LEVEL, t.nullable(savedJobDetails), null),
 });
 export type SavedJobs = t.Decoded<typeof savedJobs>;
 
@@ -338,7 +344,7 @@ export const savedSharePartition = t.record({
   lost: t.whole,
   /** The jobs from `first` on, as runs with the same state. Later messages were never delivered. */
   jobs: t.list(savedJobs),
-  totals: t.since(THIRD_LEVEL, t.nullable(jobTotals), null),
+  totals: t.since(JOB_COUNTS_LEVEL, t.nullable(jobTotals), null),
 });
 export type SavedSharePartition = t.Decoded<typeof savedSharePartition>;
 
@@ -433,7 +439,7 @@ export const traceJobMethod = readMethod(
   WORK,
 );
 
-const COUNTS = { since: THIRD_LEVEL, act: "count jobs" } as const;
+const COUNTS = { since: JOB_COUNTS_LEVEL, act: "count jobs" } as const;
 
 const jobCounts = t.record({
   /** The number of jobs that a worker could start now. */

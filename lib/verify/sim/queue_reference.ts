@@ -12,7 +12,7 @@
 import type { Packable } from "../../base/msgpack.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL } from "../../base/levels.ts";
+import { COORDINATOR_LEVEL, FIRST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import {
   type BatchHeader,
@@ -22,7 +22,6 @@ import {
 import { recordsOf } from "../../queue/batch/batch_reader.ts";
 import {
   boundsResponse,
-  COORDINATOR_OFFSETS_LEVEL,
   decodeCommand,
   groupResponse,
   isBatch,
@@ -136,7 +135,7 @@ export class QueueReference {
         return;
       case "claim":
       case "commit": {
-        if (level >= COORDINATOR_OFFSETS_LEVEL) {
+        if (level >= COORDINATOR_LEVEL) {
           this.assertInvariant(
             response === null,
             `a partition stored the committed offset at index ${index}, which is the ` +

@@ -6,7 +6,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { levelOf, THIRD_LEVEL } from "../../../base/levels.ts";
+import { COMPACTION_LEVEL, LARGE_BATCHES_LEVEL, levelOf } from "../../../base/levels.ts";
 import { limits } from "../../../base/limits.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import { patchBaseOffset, readBatchHeader } from "../../batch/batch_header.ts";
@@ -16,9 +16,6 @@ import { isLargeMessage } from "../../batch/size_limits.ts";
 import type { FetchRequest, FetchResponse } from "../../protocol/mod.ts";
 import type { FetchService, ResponsePath } from "../../broker/fetching.ts";
 import type { ServedPartition } from "../../broker/served_partition.ts";
-
-/** The first feature level at which clients accept batches with gaps. */
-const GAPS_SINCE = 2;
 
 /** Serves a fetch, and splits the batches if the client does not accept gaps. */
 export async function fetchForClient(
@@ -36,7 +33,7 @@ export async function fetchForClient(
       path,
     );
     const level = levelOf(call.caller);
-    if (level >= (response.isLarge ? THIRD_LEVEL : GAPS_SINCE)) return response;
+    if (level >= (response.isLarge ? LARGE_BATCHES_LEVEL : COMPACTION_LEVEL)) return response;
     const batches = response.isLarge
       ? partOfLarge(partition.label, response.batches[0], offset)
       : contiguousBatches(response.batches, offset, request.maxBytes);

@@ -6,6 +6,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
+import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import { raiseLevel, requireLevel } from "../../broker/feature_level.ts";
 import { coordinatorPartitionOfOwner, type Owner } from "../../broker/offset_owners.ts";
 import type { CommittedOffsets } from "../../broker/committed_offsets.ts";
@@ -17,7 +18,6 @@ import {
 import type { UnmigratedOffsets } from "../../coordinator/service/offset_cleaning.ts";
 import { encodeCommand } from "../../partition/commands.ts";
 import {
-  COORDINATOR_LEVEL,
   coordinatorOffsetMethod,
   type exportOffsetsMethod,
   type RequestOf,

@@ -3,6 +3,7 @@
  * them in its own log. From feature level 2 on, the coordinator partitions store them.
  */
 
+import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import type { CoordinatorPreparation } from "../../broker/feature_level.ts";
 import { type Owner, ownerFields } from "../../broker/offset_owners.ts";
@@ -13,7 +14,6 @@ import {
 } from "../../coordinator/consumer_groups/state/offset_tables.ts";
 import { encodeCommand, type OffsetCommand } from "../../partition/commands.ts";
 import {
-  COORDINATOR_LEVEL,
   type coordinatorOffsetMethod,
   type PartitionProgress,
   type ResponseOf,

@@ -7,6 +7,7 @@
  */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import { limits } from "../../../base/limits.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import { principalName } from "../../access/access.ts";
@@ -24,7 +25,6 @@ import { GENERATIONS, reserveGeneration } from "../../coordinator/consumer_group
 import { encodeGroupForImport, forgetGroups } from "../metadata/frozen_groups.ts";
 import { type MetadataState, sortedValues } from "../../metadata/state.ts";
 import {
-  COORDINATOR_LEVEL,
   COORDINATOR_TOPIC,
   deleteGroupMethod,
   type ExportedGroups,

@@ -7,7 +7,7 @@
 
 import * as t from "../../../base/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { COORDINATOR_LEVEL } from "../../protocol/work.ts";
+import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import { type AnyCommand, command } from "../../metadata/command.ts";
 import type { MetadataView } from "../../metadata/state.ts";
 import { groupCommands } from "../../coordinator/consumer_groups/state/group_commands.ts";

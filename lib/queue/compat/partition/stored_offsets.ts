@@ -11,7 +11,7 @@
 
 import * as t from "../../../base/codec.ts";
 import { concatBytes } from "../../../base/bytes.ts";
-import { levelOf } from "../../../base/levels.ts";
+import { COORDINATOR_LEVEL, levelOf } from "../../../base/levels.ts";
 import { type Packable, unpack } from "../../../base/msgpack.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
 import { GroupOffsetTable } from "../../coordinator/consumer_groups/state/committed_offsets.ts";
@@ -19,11 +19,7 @@ import {
   applyOffsetCommand,
   type OffsetTables,
 } from "../../coordinator/consumer_groups/state/offset_tables.ts";
-import {
-  type CommandOf,
-  COORDINATOR_OFFSETS_LEVEL,
-  type OffsetCommand,
-} from "../../partition/commands.ts";
+import { type CommandOf, type OffsetCommand } from "../../partition/commands.ts";
 import { ConsumerTable, type OffsetBounds } from "../../registrations/consumer_offsets.ts";
 
 export class StoredOffsets implements OffsetTables {
@@ -57,7 +53,7 @@ export class StoredOffsets implements OffsetTables {
    * effect, and the result is null.
    */
   apply(command: OffsetCommand, context: ApplyContext, bounds: OffsetBounds): Packable {
-    if (levelOf(context) >= COORDINATOR_OFFSETS_LEVEL) return null;
+    if (levelOf(context) >= COORDINATOR_LEVEL) return null;
     this.recordCommand(context.index);
     return applyOffsetCommand(this, command, bounds);
   }

@@ -10,7 +10,7 @@ import { BackgroundTasks } from "../../../base/background_tasks.ts";
 import { ResponseThrottle } from "../../../base/response_throttle.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { Batcher } from "../../../base/batcher.ts";
-import { FIRST_LEVEL, SECOND_LEVEL } from "../../../base/levels.ts";
+import { COORDINATOR_LEVEL, FIRST_LEVEL } from "../../../base/levels.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
@@ -214,7 +214,7 @@ export class MembershipService {
     try {
       return decodeCommandResult(command, handleRequest);
     } catch (thrown) {
-      if (toTrilogError(thrown).code !== "malformed" || !needsThirdLevel(command, fields)) {
+      if (toTrilogError(thrown).code !== "malformed" || !needsLaterLevel(command, fields)) {
         throw thrown;
       }
       // The broker that sent the request applied the new feature level before this broker did.
@@ -320,8 +320,9 @@ export class MembershipService {
   }
 }
 
-function needsThirdLevel<Fields>(command: GroupCommand<Fields, unknown>, fields: Fields): boolean {
-  let needsLaterLevel = (command.since ?? FIRST_LEVEL) > SECOND_LEVEL;
-  command.fields.encode(fields, SECOND_LEVEL, () => needsLaterLevel = true);
-  return needsLaterLevel;
+/** Returns whether a command needs a higher feature level than the first one with coordinators. */
+function needsLaterLevel<Fields>(command: GroupCommand<Fields, unknown>, fields: Fields): boolean {
+  let isLater = (command.since ?? FIRST_LEVEL) > COORDINATOR_LEVEL;
+  command.fields.encode(fields, COORDINATOR_LEVEL, () => isLater = true);
+  return isLater;
 }

@@ -7,7 +7,12 @@
 
 import * as t from "../../../base/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { FIRST_LEVEL, levelOf, THIRD_LEVEL } from "../../../base/levels.ts";
+import {
+  ADDED_PARTITIONS_LEVEL,
+  FIRST_LEVEL,
+  LARGE_GROUPS_LEVEL,
+  levelOf,
+} from "../../../base/levels.ts";
 import { mixOf } from "../../../base/mix.ts";
 import { type Packable, unpack } from "../../../base/msgpack.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
@@ -78,7 +83,7 @@ export class MembershipState implements GroupsState {
 
   /** Applies a group command, and returns its encoded result or refusal. */
   run(bytes: Uint8Array, context: ApplyContext): Uint8Array {
-    this.allowsLargeGroups ||= levelOf(context) >= THIRD_LEVEL;
+    this.allowsLargeGroups ||= levelOf(context) >= LARGE_GROUPS_LEVEL;
     try {
       const [requestId, name, fields] = unpack(bytes) as readonly [string, string, Packable];
       const command = commands.get(name);
@@ -100,10 +105,10 @@ export class MembershipState implements GroupsState {
     level: number = FIRST_LEVEL,
   ): void {
     if (version < this.version) return;
-    this.allowsLargeGroups ||= level >= THIRD_LEVEL;
+    this.allowsLargeGroups ||= level >= LARGE_GROUPS_LEVEL;
     // The first `topics` command lists the topics that imported groups already consumed, so none of
     // the partitions in that command counts as added.
-    if (level >= THIRD_LEVEL && this.version > 0) {
+    if (level >= ADDED_PARTITIONS_LEVEL && this.version > 0) {
       for (const { name, partitions } of topics) {
         const before = partitionIdsOf(this.topics.get(name) ?? { name, partitions: [] });
         this.added.topicChanged(name, before, partitions ?? [], this.groups.values());
@@ -277,6 +282,6 @@ const storedMembers = t.record({
   topics: t.list(t.record({ name: t.name, partitions: t.list(t.token) })),
   groups: t.list(t.binary),
   requests: t.list(storedRequest),
-  added: t.since(THIRD_LEVEL, storedAddedPartitions, null),
-  allowsLargeGroups: t.since(THIRD_LEVEL, t.flag, false),
+  added: t.since(ADDED_PARTITIONS_LEVEL, storedAddedPartitions, null),
+  allowsLargeGroups: t.since(LARGE_GROUPS_LEVEL, t.flag, false),
 });

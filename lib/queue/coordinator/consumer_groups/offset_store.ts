@@ -5,6 +5,7 @@
  */
 
 import * as t from "../../../base/codec.ts";
+import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import { mixOf } from "../../../base/mix.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import { catchRefusal, decodeCommand, isOffsetCommand } from "../../partition/commands.ts";
@@ -12,7 +13,6 @@ import { ConsumerTable, type OffsetBounds } from "../../registrations/consumer_o
 import { GroupOffsetTable } from "./state/committed_offsets.ts";
 import { applyOffsetCommand, type OffsetTables } from "./state/offset_tables.ts";
 import type { PartitionOffsets, PartitionRef } from "../../protocol/coordinators.ts";
-import { COORDINATOR_LEVEL } from "../../protocol/work.ts";
 import type { CommandOf } from "../commands.ts";
 import type { MembershipState } from "./membership_state.ts";
 

@@ -2,7 +2,7 @@
 
 import { equalBytes, utf8 } from "../../../base/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { THIRD_LEVEL } from "../../../base/levels.ts";
+import { SCHEDULES_LEVEL } from "../../../base/levels.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import { type Access, CLUSTER } from "../../access/access.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
@@ -81,7 +81,7 @@ async function contextOf(
   partition: CoordinatorPartition,
   topic: string,
 ): Promise<TopicContext> {
-  requireClusterLevel(partition, clusterLevel(), THIRD_LEVEL, "use schedules");
+  requireClusterLevel(partition, clusterLevel(), SCHEDULES_LEVEL, "use schedules");
   if (topic === COORDINATOR_TOPIC || coordinatorPartitionOf(topic) !== partition.partition) {
     const reason = "this coordinator partition does not store them";
     throw new TrilogError("invalid_argument", `Cannot use the schedules of ${topic}: ${reason}`);

@@ -7,7 +7,11 @@
 
 import type { Clock, Timer } from "../../../base/clock.ts";
 import { errorToWire, toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { THIRD_LEVEL } from "../../../base/levels.ts";
+import {
+  ADDED_PARTITIONS_LEVEL,
+  GROUP_TOPICS_LEVEL,
+  JOB_SCAN_LEVEL,
+} from "../../../base/levels.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
 import { every } from "../../../base/periodic.ts";
@@ -174,7 +178,7 @@ export class CoordinatorService {
       transactionCoordinatorOf: async (coordinatorPartition) =>
         (await this.leadership(coordinatorPartition)).transactions,
       recordTopic: async (coordinatorPartition, group, topic) => {
-        if (coordinatorPartition.replica.level < THIRD_LEVEL) return;
+        if (coordinatorPartition.replica.level < GROUP_TOPICS_LEVEL) return;
         const { groupCoordinator } = await this.leadership(coordinatorPartition);
         await groupCoordinator.recordTopic(group, topic);
       },
@@ -408,7 +412,7 @@ export class CoordinatorService {
     const { clock, queue } = this.options;
     this.nextTopicCheckMs = Infinity;
     for (const [{ machine, replica }, { work }] of [...this.leaderships]) {
-      if (work === null || replica.level < THIRD_LEVEL) continue;
+      if (work === null || replica.level < ADDED_PARTITIONS_LEVEL) continue;
       await followAllTopics({ queue, machine, registration: work.registration });
     }
     this.nextTopicCheckMs = clock.monotonicMs() + TOPIC_CHECK_INTERVAL_MS;
@@ -687,7 +691,7 @@ export class CoordinatorService {
           logTimeMs: coordinatorPartition.replica.logTimeMs(),
           counts: work.countsOf(group.name),
           // Without a scan, which requires feature level 3, the counts omit most ready jobs.
-          isScanned: coordinatorPartition.replica.level >= THIRD_LEVEL,
+          isScanned: coordinatorPartition.replica.level >= JOB_SCAN_LEVEL,
         }))
     );
     const scanned = groups.filter(({ isScanned }) => isScanned);
@@ -765,7 +769,9 @@ function offsetsIn(
         }
       }
       const response = await changeOffset(leadership.offsetManager, partitionRef, command);
-      if (command.kind === "keep_offset" && coordinatorPartition.replica.level >= THIRD_LEVEL) {
+      if (
+        command.kind === "keep_offset" && coordinatorPartition.replica.level >= GROUP_TOPICS_LEVEL
+      ) {
         // This throws if the commit was refused.
         const { offset } = groupResponse.decode(response);
         const { groupCoordinator } = leadership;

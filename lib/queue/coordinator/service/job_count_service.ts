@@ -1,6 +1,6 @@
 /** This module serves the counts of jobs for the work groups that this broker coordinates. */
 
-import { THIRD_LEVEL } from "../../../base/levels.ts";
+import { JOB_COUNTS_LEVEL } from "../../../base/levels.ts";
 import {
   type GroupJobCounts,
   type JobCountsSummary,
@@ -21,7 +21,7 @@ export interface JobCountContext {
 /** Returns the counts of a group, which include the jobs that were enqueued before the call. */
 export async function countJobs(context: JobCountContext, group: string): Promise<GroupJobCounts> {
   const { partition: { machine }, coordinator } = context;
-  requireThirdLevel(context);
+  requireJobCounts(context);
   await coordinator.catchUp(group);
   if (machine.group(group) === undefined) throw noSuchWorkGroup(group);
   return coordinator.countsOf(group);
@@ -33,7 +33,7 @@ export async function listJobCounts(
   isVisible: (topic: string) => boolean,
 ): Promise<JobCountsSummary[]> {
   const { partition: { machine }, coordinator } = context;
-  requireThirdLevel(context);
+  requireJobCounts(context);
   const visibleGroups = () => machine.list().filter((group) => topicsOf(group).every(isVisible));
   await Promise.all(visibleGroups().map(({ name }) => coordinator.catchUp(name)));
   return visibleGroups().map((group) => ({
@@ -49,6 +49,6 @@ function topicsOf({ sharePartitions }: WorkGroup): string[] {
   return [...new Set(sharePartitions.values().map(({ topic }) => topic))].sort();
 }
 
-function requireThirdLevel({ partition, clusterLevel }: JobCountContext): void {
-  requireClusterLevel(partition, clusterLevel(), THIRD_LEVEL, "count jobs");
+function requireJobCounts({ partition, clusterLevel }: JobCountContext): void {
+  requireClusterLevel(partition, clusterLevel(), JOB_COUNTS_LEVEL, "count jobs");
 }

@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { THIRD_LEVEL } from "../../../base/levels.ts";
+import { JOB_MANAGEMENT_LEVEL } from "../../../base/levels.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { PartitionRequest } from "../../client/access.ts";
 import { formatJobAddress } from "../../client/job_address.ts";
@@ -101,7 +101,12 @@ export function serveJobs(options: JobServiceOptions): void {
   ) =>
     options.handle(method, async (partition, request, call) => {
       const coordinator = await options.coordinatorOf(partition);
-      requireClusterLevel(partition, options.clusterLevel(), THIRD_LEVEL, method.later!.act);
+      requireClusterLevel(
+        partition,
+        options.clusterLevel(),
+        JOB_MANAGEMENT_LEVEL,
+        method.later!.act,
+      );
       return await run(
         new GroupCall(options, partition, coordinator, request.group, call),
         request,
@@ -189,7 +194,9 @@ async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobs
     throw refusal("invalid_argument", `one request changes at most ${MAX_CHANGED_JOBS} jobs`);
   }
   // The coordinator partition reaches a new feature level shortly after the cluster does.
-  if (replica.level < THIRD_LEVEL) throw refusal("unavailable", "the group is being upgraded");
+  if (replica.level < JOB_MANAGEMENT_LEVEL) {
+    throw refusal("unavailable", "the group is being upgraded");
+  }
   let counts = { changed: 0, refused: 0 };
   await coordinator.changeInRound((changes) => {
     const current = machine.group(name);

@@ -9,7 +9,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { THIRD_LEVEL } from "../../../base/levels.ts";
+import { TRANSACTION_OWNERS_LEVEL } from "../../../base/levels.ts";
 import { type Access, CLUSTER, type Principal } from "../../access/access.ts";
 import type { Client } from "../../client/client.ts";
 import { encodeCommand } from "../commands.ts";
@@ -59,7 +59,8 @@ export class TransactionOwners {
     }
     this.requireMayUse(coordinatorPartition, id, principal);
     if (user === null) return await initialize("");
-    const supportsCreationTime = () => coordinatorPartition.replica.level >= THIRD_LEVEL;
+    const supportsCreationTime = () =>
+      coordinatorPartition.replica.level >= TRANSACTION_OWNERS_LEVEL;
     const result = await initialize(supportsCreationTime() ? storedOwnerOf(user) : user.name);
     // A partition adopts a higher feature level when it is written to. `initialize` may therefore
     // have just enabled the `NAME:CREATION_TIME` format, in which case the owner is converted.

@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../../base/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { THIRD_LEVEL } from "../../../base/levels.ts";
+import { SQS_LEVEL } from "../../../base/levels.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { PartitionRequest } from "../../client/access.ts";
@@ -158,7 +158,7 @@ export class SqsService {
     const { handle, coordinatorOf, clusterLevel } = this.options;
     handle(method, async (partition, request, call) => {
       const coordinator = await coordinatorOf(partition);
-      requireClusterLevel(partition, clusterLevel(), THIRD_LEVEL, method.later!.act);
+      requireClusterLevel(partition, clusterLevel(), SQS_LEVEL, method.later!.act);
       return await run(this.queuesOf(partition, coordinator), request, call);
     }, "peers");
   }
@@ -240,8 +240,8 @@ async function requireRaisedLevel(
   { replica }: CoordinatorPartition,
   coordinator: WorkGroupCoordinator,
 ): Promise<void> {
-  if (replica.level < THIRD_LEVEL) await coordinator.raiseLevel();
-  if (replica.level >= THIRD_LEVEL) return;
+  if (replica.level < SQS_LEVEL) await coordinator.raiseLevel();
+  if (replica.level >= SQS_LEVEL) return;
   throw new TrilogError("unavailable", "Cannot use queue: its coordinator is being upgraded");
 }
 

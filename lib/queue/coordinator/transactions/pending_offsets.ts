@@ -9,7 +9,7 @@
 
 import * as t from "../../../base/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { THIRD_LEVEL } from "../../../base/levels.ts";
+import { OFFSET_ORDER_LEVEL, TRANSACTION_TICKETS_LEVEL } from "../../../base/levels.ts";
 import { mixOf } from "../../../base/mix.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import { responseCodec } from "../../partition/commands.ts";
@@ -25,7 +25,7 @@ const pendingOffset = t.record({
   metadata: t.nullable(t.text),
   leaderEpoch: t.nullable(t.whole),
   /** The log index of the entry that supplied the offset, or 0 below feature level 3. */
-  index: t.since(THIRD_LEVEL, t.whole, 0),
+  index: t.since(OFFSET_ORDER_LEVEL, t.whole, 0),
 });
 export type PendingOffset = t.Decoded<typeof pendingOffset>;
 
@@ -216,7 +216,7 @@ const storedOffsets = t.record({
       producerId: t.whole,
       decision,
       timeMs: t.whole,
-      lastChange: t.since(THIRD_LEVEL, t.nullable(lastChange), null),
+      lastChange: t.since(TRANSACTION_TICKETS_LEVEL, t.nullable(lastChange), null),
     }),
   ),
 });

@@ -14,7 +14,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { THIRD_LEVEL } from "../../../base/levels.ts";
+import { HIGHEST_LEVEL, JOB_SCAN_LEVEL } from "../../../base/levels.ts";
 import { VarintReader, writeVarlong } from "../../batch/varint.ts";
 import { type JobPriority, PRIORITIES } from "../../protocol/work.ts";
 import { FailureBatch } from "./failure_batch.ts";
@@ -172,13 +172,13 @@ export function encodeChanges(changes: readonly Change[]): Uint8Array {
  * Decodes changes. Throws `malformed` for anything that `encodeChanges` cannot produce, and for
  * kinds that the feature level does not have.
  */
-export function decodeChanges(bytes: Uint8Array, level: number = THIRD_LEVEL): Change[] {
+export function decodeChanges(bytes: Uint8Array, level: number = HIGHEST_LEVEL): Change[] {
   const changes: Change[] = [];
   const reader = new VarintReader(bytes, 0, bytes.length);
   const previous = { to: 0, delivery: 0, untilMs: 0 };
   while (reader.at < bytes.length) {
     const kind = kinds.get(reader.byte()) as ChangeKind | undefined;
-    if (kind === undefined || (level < THIRD_LEVEL && codes[kind] >= codes.admit)) {
+    if (kind === undefined || (level < JOB_SCAN_LEVEL && codes[kind] >= codes.admit)) {
       throw malformed("a kind is unknown");
     }
     const from = previous.to + reader.varlong();

@@ -18,7 +18,12 @@
  */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { THIRD_LEVEL } from "../../../base/levels.ts";
+import {
+  JOB_ERRORS_LEVEL,
+  JOB_MANAGEMENT_LEVEL,
+  JOB_SCAN_LEVEL,
+  SUSPECT_JOBS_LEVEL,
+} from "../../../base/levels.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
 import {
@@ -223,7 +228,7 @@ export class WorkGroupCoordinator {
     this.wake();
     await this.raiseLevel();
     const group = this.options.machine.group(name);
-    if (group === undefined || this.options.level() < THIRD_LEVEL || this.stopped) return;
+    if (group === undefined || this.options.level() < JOB_SCAN_LEVEL || this.stopped) return;
     const sharePartitions = job ? [job.sharePartition] : [...group.sharePartitions.values()];
     await this.thirdLevelSupply.catchUp(group, sharePartitions, job?.offset ?? null);
   }
@@ -251,7 +256,7 @@ export class WorkGroupCoordinator {
    * dead if it was rejected or has used up its retries. Resolves with the number of those jobs.
    */
   async resolveDead(group: string, operation: "revive" | "drop"): Promise<number> {
-    const dropKind = this.options.level() >= THIRD_LEVEL ? "cancel" : "finish";
+    const dropKind = this.options.level() >= JOB_MANAGEMENT_LEVEL ? "cancel" : "finish";
     const kind = operation === "revive" ? "revive" : dropKind;
     let count = 0;
     await this.changeInRound((changes) => {
@@ -416,7 +421,7 @@ export class WorkGroupCoordinator {
     this.lending.serve(round);
     this.supply.endRound(round);
     try {
-      const failures = this.options.level() >= THIRD_LEVEL ? changes.failures.encode() : null;
+      const failures = this.options.level() >= JOB_ERRORS_LEVEL ? changes.failures.encode() : null;
       const receives = this.lending.servedReceives();
       const index = changes.isEmpty
         ? 0
@@ -455,7 +460,7 @@ export class WorkGroupCoordinator {
       subscribed.map((sharePartition) => [sharePartition.number, sharePartition]),
     );
     const nowMs = this.options.logTimeMs();
-    const hasSuspects = this.options.level() >= THIRD_LEVEL;
+    const hasSuspects = this.options.level() >= SUSPECT_JOBS_LEVEL;
     for (const reported of results) {
       const { sharePartition: number, offset, delivery } = reported;
       const job = sharePartitions.get(number)?.table.at(offset) ?? null;
@@ -523,7 +528,7 @@ export class WorkGroupCoordinator {
 
   /** Switches to the supply of feature level 3 once the log has that level. */
   private followLevel(): void {
-    if (this.supply === this.thirdLevelSupply || this.options.level() < THIRD_LEVEL) return;
+    if (this.supply === this.thirdLevelSupply || this.options.level() < JOB_SCAN_LEVEL) return;
     this.secondLevelSupply.clear();
     this.supply = this.thirdLevelSupply;
   }
@@ -534,7 +539,7 @@ export class WorkGroupCoordinator {
    */
   async raiseLevel(): Promise<void> {
     const { level, clusterLevel } = this.options;
-    if (level() >= THIRD_LEVEL || clusterLevel() < THIRD_LEVEL) return;
+    if (level() >= JOB_SCAN_LEVEL || clusterLevel() < JOB_SCAN_LEVEL) return;
     this.isRaisingLevel = true;
     // If the entry is lost, the next check writes it again.
     await this.run({ kind: "work", sharePartitions: [], failures: null, receives: null })

@@ -8,7 +8,7 @@
  */
 
 import { toTrilogError } from "../../../base/errors.ts";
-import { THIRD_LEVEL } from "../../../base/levels.ts";
+import { JOB_MANAGEMENT_LEVEL } from "../../../base/levels.ts";
 import type { CoordinatorCommand } from "../commands.ts";
 import type { JobChanges } from "./changes.ts";
 import { dropOldCopies, hasOldCopies } from "./copied_jobs.ts";
@@ -117,7 +117,7 @@ export class DeadLetters {
         const target = partitions[record.offset % table.deadLetterPartitions % partitions.length];
         await messages.sendDeadLetter(target, sharePartition, record, {
           attempts: job.attempts,
-          diedAtMs: level() >= THIRD_LEVEL ? job.mark : null,
+          diedAtMs: level() >= JOB_MANAGEMENT_LEVEL ? job.mark : null,
           errors: machine.failures.of(sharePartition, record.offset),
         });
         copied.push(job);
@@ -135,7 +135,7 @@ export class DeadLetters {
     changes: JobChanges,
   ): void {
     const { machine, level } = this.options;
-    const kind = level() >= THIRD_LEVEL ? "copy" : "finish";
+    const kind = level() >= JOB_MANAGEMENT_LEVEL ? "copy" : "finish";
     // A job may have been retried while its copy was being sent. If the job has died again, it
     // needs another copy.
     const unchanged = copied.filter(({ from, mark }) => {

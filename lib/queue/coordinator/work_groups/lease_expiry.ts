@@ -13,7 +13,7 @@
  * jobs may still have that length.
  */
 
-import { THIRD_LEVEL } from "../../../base/levels.ts";
+import { SUSPECT_JOBS_LEVEL } from "../../../base/levels.ts";
 import type { JobChanges } from "./changes.ts";
 import { LEASE_EXPIRED } from "./failure_batch.ts";
 import type { CoordinatorCommand } from "../commands.ts";
@@ -188,7 +188,7 @@ export class LeaseExpiry {
     );
     const job = sharePartition?.table.at(offset) ?? null;
     if (job?.state !== "taken") return;
-    if (this.options.level() >= THIRD_LEVEL) {
+    if (this.options.level() >= SUSPECT_JOBS_LEVEL) {
       changes.add(number, "suspect", offset, offset + 1, { delivery: job.mark });
     }
     // Without a backoff, a job that crashes workers would be due again at each of their restarts.

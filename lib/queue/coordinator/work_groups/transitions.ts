@@ -18,7 +18,7 @@
  * copied, 0 if it is finished, and otherwise its due time.
  */
 
-import { type HasFeatureLevel, levelOf, THIRD_LEVEL } from "../../../base/levels.ts";
+import { type HasFeatureLevel, JOB_SCAN_LEVEL, levelOf } from "../../../base/levels.ts";
 import type { Change } from "./changes.ts";
 import { type JobProperties, type JobRange, type JobState, NEW_JOB } from "./job_states.ts";
 
@@ -40,12 +40,12 @@ export function changedJob(
 ): ChangedJob | null {
   const { state, attempts, mark } = job;
   const { index, timeMs } = context;
-  const isThirdLevel = levelOf(context) >= THIRD_LEVEL;
+  const isScanned = levelOf(context) >= JOB_SCAN_LEVEL;
   const isCurrentDelivery = state === "taken" && mark === delivery;
   const isAvailable = state === "waiting" || (state === "lent" && mark <= timeMs);
   const isExpectedAndDue = isAvailable && mark <= timeMs && attempts === delivery;
   // A job that returns takes its place behind the jobs that were due before it.
-  const dueMs = isThirdLevel ? Math.max(untilMs, timeMs) : untilMs;
+  const dueMs = isScanned ? Math.max(untilMs, timeMs) : untilMs;
   switch (kind) {
     case "take":
     case "prefetch":
@@ -59,14 +59,14 @@ export function changedJob(
       return isCurrentDelivery ? moved(job, "waiting", attempts, dueMs) : null;
     case "release":
       if (!isCurrentDelivery) return null;
-      return { ...moved(job, "waiting", attempts - 1, dueMs), wasDelivered: isThirdLevel };
+      return { ...moved(job, "waiting", attempts - 1, dueMs), wasDelivered: isScanned };
     case "reject":
       return isCurrentDelivery ? moved(job, "dead", attempts, timeMs) : null;
     case "defer":
       return state === "waiting" ? moved(job, "waiting", attempts, dueMs) : null;
     case "revive":
       if (state !== "dead" && state !== "copied") return null;
-      return { ...NEW_JOB, priority: job.priority, wasDelivered: isThirdLevel, mark: dueMs };
+      return { ...NEW_JOB, priority: job.priority, wasDelivered: isScanned, mark: dueMs };
     case "suspect":
       return isCurrentDelivery ? { ...job, isSuspect: true } : null;
     case "block":

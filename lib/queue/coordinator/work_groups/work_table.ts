@@ -22,7 +22,7 @@
  */
 
 import * as t from "../../../base/codec.ts";
-import { levelOf, THIRD_LEVEL } from "../../../base/levels.ts";
+import { JOB_COUNTS_LEVEL, JOB_SCAN_LEVEL, levelOf } from "../../../base/levels.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import { VarintReader, writeVarlong } from "../../batch/varint.ts";
 import {
@@ -349,13 +349,13 @@ export class WorkTable {
     const count = to - from;
     const totals = this.totalCounts;
     const isFailure = kind === "retry" || kind === "reject";
-    if (isFailure && levelOf(context) >= THIRD_LEVEL) totals.failedAttempts += count;
+    if (isFailure && levelOf(context) >= JOB_COUNTS_LEVEL) totals.failedAttempts += count;
     if (kind === "cancel") totals.cancelled += count;
     if (kind === "expire") totals.expired += count;
     // A copied job was counted as finished when it was copied.
     if (state === "copied") return;
     if (kind === "lose") this.lostCount += count;
-    if (kind === "lose" && levelOf(context) >= THIRD_LEVEL) totals.lastLossMs = context.timeMs;
+    if (kind === "lose" && levelOf(context) >= JOB_COUNTS_LEVEL) totals.lastLossMs = context.timeMs;
     const isUncompleted = kind === "cancel" || kind === "expire" || kind === "copy";
     if (isUncompleted) totals.uncompleted += count;
     if (isUncompleted || kind === "finish") this.finishedCount += count;
@@ -370,8 +370,8 @@ const storedTable = t.extended(
     jobs: t.binary,
     deadLetterPartitions: t.whole,
     /** The number of jobs from `touchedTo` on. */
-    untouched: t.since(THIRD_LEVEL, t.whole, 0),
-    totals: t.since(THIRD_LEVEL, t.nullable(jobTotals), null),
+    untouched: t.since(JOB_SCAN_LEVEL, t.whole, 0),
+    totals: t.since(JOB_COUNTS_LEVEL, t.nullable(jobTotals), null),
   }),
   { fields: 4, added: [0] },
 );

@@ -4,7 +4,7 @@
  */
 
 import type { ClientOrigin } from "../../../consensus/net/client_origin.ts";
-import { THIRD_LEVEL } from "../../../base/levels.ts";
+import { STATIC_MEMBERS_LEVEL } from "../../../base/levels.ts";
 import { delegatedPartitions, requesterOf } from "../../access/delegation.ts";
 import type { PartitionRequest } from "../../client/access.ts";
 import {
@@ -172,7 +172,7 @@ export async function isShareGroup({ queue }: GroupsHost, group: string): Promis
 
 /** Returns whether all coordinators understand the request fields of feature level 3. */
 export function isAtThirdLevel({ level }: Pick<GroupsHost, "level">): boolean {
-  return (level?.() ?? THIRD_LEVEL) >= THIRD_LEVEL;
+  return (level?.() ?? STATIC_MEMBERS_LEVEL) >= STATIC_MEMBERS_LEVEL;
 }
 
 /**

@@ -5,10 +5,10 @@
 
 import { isTemporary } from "../../../base/errors.ts";
 import { utf8 } from "../../../base/bytes.ts";
+import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
 import { PartitionReads } from "../../client/partition_reads.ts";
 import {
-  COORDINATOR_LEVEL,
   describeGroupMethod,
   type KafkaGroupView,
   type RequestOf,

@@ -1,8 +1,7 @@
 /** This module derives the workload and the cluster of the system `transactions` from a seed. */
 
-import { HIGHEST_LEVEL } from "../../../base/levels.ts";
+import { COORDINATOR_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
 import { Prng } from "../../../base/prng.ts";
-import { COORDINATOR_LEVEL } from "../../../queue/protocol/mod.ts";
 import { type DeploymentOptions, deploymentOptionsOf } from "../deployment/options.ts";
 import { goodLinks } from "../links.ts";
 

@@ -8,7 +8,7 @@
 
 import * as t from "../../../../base/codec.ts";
 import { TrilogError } from "../../../../base/errors.ts";
-import { THIRD_LEVEL } from "../../../../base/levels.ts";
+import { COORDINATOR_LEVEL, OFFSET_ORDER_LEVEL } from "../../../../base/levels.ts";
 import { limits } from "../../../../base/limits.ts";
 import type { Packable } from "../../../../base/msgpack.ts";
 import type { CommandOf, GroupResult } from "../../../partition/commands.ts";
@@ -25,9 +25,9 @@ const storedFence = t.record({
   isCommittedInGeneration: t.flag,
   /** The metadata that a Kafka client attached to the offset, or null for other clients. */
   metadata: t.nullable(t.text),
-  leaderEpoch: t.since(2, t.nullable(t.whole), null),
+  leaderEpoch: t.since(COORDINATOR_LEVEL, t.nullable(t.whole), null),
   /** The log index of the entry that supplied the offset, or 0 if none was recorded. */
-  index: t.since(THIRD_LEVEL, t.whole, 0),
+  index: t.since(OFFSET_ORDER_LEVEL, t.whole, 0),
 });
 /** Older snapshots lack the `metadata` field. */
 const storedFences = t.list(t.extended(storedFence, { fields: 5, added: [null] }));

@@ -6,7 +6,7 @@
 
 import * as t from "../../../../base/codec.ts";
 import { TrilogError } from "../../../../base/errors.ts";
-import { THIRD_LEVEL } from "../../../../base/levels.ts";
+import { STATIC_MEMBERS_LEVEL } from "../../../../base/levels.ts";
 import { command, leaderDecision } from "../../../metadata/command.ts";
 import type { GroupsState } from "./group_state.ts";
 import {
@@ -34,7 +34,7 @@ const joining = t.record({
    * Whether the join is refused if another member has the same instance id and is not suspended. A
    * static member is suspended when it stops without leaving the group.
    */
-  exclusive: t.since(THIRD_LEVEL, t.flag, false),
+  exclusive: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
 });
 export type MemberJoin = t.Decoded<typeof joining>;
 

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../../../base/codec.ts";
-import { THIRD_LEVEL } from "../../../../base/levels.ts";
+import { STATIC_MEMBERS_LEVEL } from "../../../../base/levels.ts";
 import { pack, unpack } from "../../../../base/msgpack.ts";
 import { strategy } from "../../../protocol/groups.ts";
 
@@ -25,7 +25,7 @@ const fullMember = t.record({
    * Whether the static member has stopped. Its partitions are held for the next process with its
    * instance id.
    */
-  isSuspended: t.since(THIRD_LEVEL, t.flag, false),
+  isSuspended: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
 });
 export type GroupMember = t.Decoded<typeof fullMember>;
 /** Older records lack the `instance` field. */

@@ -9,7 +9,7 @@
 
 import * as t from "../../../../base/codec.ts";
 import { TrilogError } from "../../../../base/errors.ts";
-import { THIRD_LEVEL } from "../../../../base/levels.ts";
+import { GROUP_TOPICS_LEVEL, STATIC_MEMBERS_LEVEL } from "../../../../base/levels.ts";
 import { limits } from "../../../../base/limits.ts";
 import { assign } from "./assign.ts";
 import {
@@ -243,7 +243,7 @@ export type GroupMemberName = t.Decoded<typeof groupMember>;
  */
 export const suspendMember = command({
   name: "groups.suspend_member",
-  since: THIRD_LEVEL,
+  since: STATIC_MEMBERS_LEVEL,
   fields: groupMember,
   answer: t.record<Record<never, never>>({}),
   apply(state: GroupsState, { group: name, member }, { timeMs }) {
@@ -345,7 +345,7 @@ export const reserveGeneration = command({
 /** Adds a topic in which a group has committed an offset to the group's topics. */
 export const addGroupTopic = command({
   name: "groups.add_topic",
-  since: THIRD_LEVEL,
+  since: GROUP_TOPICS_LEVEL,
   fields: t.record({ group: t.name, topic: t.name }),
   answer: t.record<Record<never, never>>({}),
   apply(state: GroupsState, { group: name, topic }) {
