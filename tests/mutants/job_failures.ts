@@ -9,7 +9,7 @@ const LIMITS = ["tests/queue/work_groups/limits_test.ts"];
 export const jobFailureMutants: readonly Mutant[] = [
   {
     name: "error-recorded-twice",
-    file: `${FOLDER}/failure_records.ts`,
+    file: `${FOLDER}/failures/failure_records.ts`,
     find: "if (recorded.has(`${number}/${offset}`)) continue;",
     put: "",
     breaks: "A report that arrives twice in one round is stored as two attempts.",
@@ -25,7 +25,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   },
   {
     name: "retry-ignores-the-stamp",
-    file: `${FOLDER}/job_actions.ts`,
+    file: `${FOLDER}/failures/job_actions.ts`,
     find: " && jobs.mark === expected.stamp",
     put: "",
     breaks: "A repeated request revives a job that has died again.",
@@ -33,7 +33,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   },
   {
     name: "letter-finishes-a-retried-job",
-    file: `${FOLDER}/dead_letters.ts`,
+    file: `${FOLDER}/failures/dead_letters.ts`,
     find: 'return job?.state === "dead" && job.mark === mark;',
     put: "return true;",
     breaks: "A job that is retried while its letter is sent never runs.",
@@ -41,7 +41,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   },
   {
     name: "letter-keeps-its-expiry",
-    file: `${FOLDER}/dead_letter_message.ts`,
+    file: `${FOLDER}/failures/dead_letter_message.ts`,
     find: "[EXPIRES_HEADER, NOT_BEFORE_HEADER,",
     put: "[NOT_BEFORE_HEADER,",
     breaks: "A dead letter expires before anyone has seen it.",
@@ -49,7 +49,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   },
   {
     name: "ordered-group-cancels-a-running-job",
-    file: `${FOLDER}/job_actions.ts`,
+    file: `${FOLDER}/failures/job_actions.ts`,
     find: 'state === "running" && settings.ordered',
     put: "false",
     breaks: "Two jobs with the same key run at the same time.",
@@ -58,7 +58,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   },
   {
     name: "concurrency-ignores-the-current-round",
-    file: `${FOLDER}/group_limits.ts`,
+    file: `${FOLDER}/limits/group_limits.ts`,
     find: "let running = this.uncommitted.get(name) ?? 0;",
     put: "let running = 0;",
     breaks: "Workers that ask at the same moment exceed the concurrency limit.",
@@ -66,7 +66,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   },
   {
     name: "cancelled-job-frees-its-slot-at-once",
-    file: `${FOLDER}/group_limits.ts`,
+    file: `${FOLDER}/limits/group_limits.ts`,
     find: "running += this.cancelledRuns.count(name);",
     put: "",
     breaks: "The next job starts while a cancelled one still runs, beyond the concurrency limit.",
@@ -74,7 +74,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   },
   {
     name: "new-limit-ends-a-pause",
-    file: `${FOLDER}/group_settings.ts`,
+    file: `${FOLDER}/limits/group_settings.ts`,
     find: "if (settings.isPausedUntilResume)",
     put: "if (false)",
     breaks: "An application that sets its concurrency limit at every start resumes a paused group.",
@@ -82,7 +82,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   },
   {
     name: "rate-is-full-after-a-failover",
-    file: `${FOLDER}/group_limits.ts`,
+    file: `${FOLDER}/limits/group_limits.ts`,
     find: "new RateLimit(0, this.nowMs)",
     put: "new RateLimit(settings.rateLimit, this.nowMs)",
     breaks: "Each failover allows another period's jobs at once.",
@@ -90,7 +90,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   },
   {
     name: "rate-allows-a-double-burst",
-    file: `${FOLDER}/rate_limit.ts`,
+    file: `${FOLDER}/limits/rate_limit.ts`,
     find: "rateLimit - this.recentCount));",
     put: "rateLimit));",
     breaks: "Twice the limit starts within one period.",

@@ -34,7 +34,7 @@ export const jobModelMutants: readonly Mutant[] = [
   })),
   {
     name: "failing-key-stops-all-keys",
-    file: `${CODE}/ordered_jobs.ts`,
+    file: `${CODE}/dispatch/ordered_jobs.ts`,
     find: "MAX_BLOCKED_JOBS = 1_000_000;",
     put: "MAX_BLOCKED_JOBS = 10_000;",
     breaks: "The backlog of one failing key stops the jobs of all other keys.",
@@ -60,7 +60,7 @@ export const jobModelMutants: readonly Mutant[] = [
   },
   {
     name: "backup-forgets-released-jobs",
-    file: `${CODE}/saved_jobs.ts`,
+    file: `${CODE}/table/saved_jobs.ts`,
     find: "details?.wasDelivered ?? false",
     put: "false",
     breaks: "After a restore, the next job of a key overtakes one that was released.",
@@ -69,7 +69,7 @@ export const jobModelMutants: readonly Mutant[] = [
   },
   {
     name: "third-level-forgets-released-jobs",
-    file: `${CODE}/ordered_jobs.ts`,
+    file: `${CODE}/dispatch/ordered_jobs.ts`,
     find: "Math.min(endOfJobs(QUEUED, 0), table.touchedTo)",
     put: "0",
     breaks: "After an upgrade, the next job of a key overtakes one that was released.",

@@ -71,7 +71,7 @@ export const jobOperationMutants: readonly Mutant[] = [
   },
   {
     name: "time-of-loss-not-stored",
-    file: "lib/queue/coordinator/work_groups/work_table.ts",
+    file: "lib/queue/coordinator/work_groups/table/work_table.ts",
     find: "totals.lastLossMs = context.timeMs",
     put: "totals.lastLossMs = 0",
     breaks: "Jobs that retention has deleted are not reported.",

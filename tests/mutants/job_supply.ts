@@ -8,7 +8,7 @@ const TESTS = "tests/queue/work_groups";
 export const jobSupplyMutants: readonly Mutant[] = [
   {
     name: "retries-come-before-fresh-jobs",
-    file: `${CODE}/rotation.ts`,
+    file: `${CODE}/dispatch/rotation.ts`,
     find: "this.isFreshNext[priority] = served !== fresh;",
     put: "this.isFreshNext[priority] = false;",
     breaks: "Jobs that keep failing starve the fresh jobs.",
@@ -16,7 +16,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "priorities-are-strict",
-    file: `${CODE}/rotation.ts`,
+    file: `${CODE}/dispatch/rotation.ts`,
     find: "this.credits[priority] -= WEIGHTS[at];",
     put: "this.credits[at] -= WEIGHTS[at];",
     breaks: "Jobs of high priority starve all others.",
@@ -24,7 +24,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "released-job-returns-to-the-front",
-    file: `${CODE}/transitions.ts`,
+    file: `${CODE}/table/transitions.ts`,
     find: "Math.max(untilMs, timeMs)",
     put: "untilMs",
     breaks: "Jobs that are put back starve the other retries.",
@@ -32,7 +32,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "first-partition-is-always-served",
-    file: `${CODE}/job_picker.ts`,
+    file: `${CODE}/dispatch/job_picker.ts`,
     find: "queue.servedAt = servedAt;",
     put: "",
     breaks: "One partition starves the others.",
@@ -40,7 +40,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "short-list-loses-its-share",
-    file: `${CODE}/partition_jobs.ts`,
+    file: `${CODE}/dispatch/partition_jobs.ts`,
     find: "this.order === null && !queue.due.isComplete",
     put: "false",
     breaks: "With large requests, high jobs get less than their share.",
@@ -48,7 +48,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "first-queue-gets-every-read",
-    file: `${CODE}/partition_jobs.ts`,
+    file: `${CODE}/dispatch/partition_jobs.ts`,
     find: "this.readOrder.push(...this.readOrder.splice(this.readOrder.indexOf(wanted.due), 1));",
     put: "",
     breaks: "After one slow read, only high jobs are delivered.",
@@ -56,7 +56,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "unreadable-jobs-keep-their-turn",
-    file: `${CODE}/partition_jobs.ts`,
+    file: `${CODE}/dispatch/partition_jobs.ts`,
     find: '< MAX_TURN_WAIT_MS ? "loading"',
     put: '< Infinity ? "loading"',
     breaks: "One unavailable partition stops the whole group.",
@@ -64,7 +64,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "prefetched-job-loses-an-attempt",
-    file: `${CODE}/job_picker.ts`,
+    file: `${CODE}/dispatch/job_picker.ts`,
     find: 'jobs.length < immediate ? "take" : "prefetch"',
     put: '"take"',
     breaks: "Jobs that never started die with a poison job.",
@@ -72,7 +72,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "suspect-shares-its-response",
-    file: `${CODE}/job_picker.ts`,
+    file: `${CODE}/dispatch/job_picker.ts`,
     find: "(isAlone && jobs.length > 0)",
     put: "(false)",
     breaks: "A poison job takes other jobs with it again.",
@@ -80,7 +80,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "worker-holds-several-suspects",
-    file: `${CODE}/job_supply.ts`,
+    file: `${CODE}/dispatch/job_supply.ts`,
     find: " && !this.holdsSuspect(worker)",
     put: "",
     breaks: "A poison job uses up the attempts of other suspects.",
@@ -88,7 +88,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "suspect-is-prefetched",
-    file: `${CODE}/job_supply.ts`,
+    file: `${CODE}/dispatch/job_supply.ts`,
     find: " && request.immediate !== 0",
     put: "",
     breaks: "A poison job never uses up its attempts.",
@@ -96,7 +96,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "keys-are-not-recovered",
-    file: `${CODE}/ordered_jobs.ts`,
+    file: `${CODE}/dispatch/ordered_jobs.ts`,
     find: "[RUNNING, QUEUED]",
     put: "[]",
     breaks: "After a failover, two jobs of one key run at once.",
@@ -104,7 +104,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "running-jobs-are-not-recovered-first",
-    file: `${CODE}/ordered_jobs.ts`,
+    file: `${CODE}/dispatch/ordered_jobs.ts`,
     find: "[RUNNING, QUEUED]",
     put: "[RUNNING | QUEUED]",
     breaks: "After a failover, a revived job runs beside a later job of its key.",
@@ -112,7 +112,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "cancelled-job-gets-its-key",
-    file: `${CODE}/key_locks.ts`,
+    file: `${CODE}/dispatch/key_locks.ts`,
     find: "if (!isBlocked(next)) continue;",
     put: "",
     breaks: "A key stays locked for ever.",
@@ -120,7 +120,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "scan-ignores-retention",
-    file: `${CODE}/partition_jobs.ts`,
+    file: `${CODE}/dispatch/partition_jobs.ts`,
     find: "scan.recordLosses(round);",
     put: "",
     breaks: "Deleted jobs are shown as waiting.",
@@ -128,7 +128,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "scan-trusts-producer-clocks",
-    file: `${CODE}/partition_scan.ts`,
+    file: `${CODE}/dispatch/partition_scan.ts`,
     find: "Math.min(sentMs, nowMs)",
     put: "sentMs",
     breaks: "A producer's wrong clock delays all later jobs.",
@@ -136,7 +136,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "scan-has-no-rate-limit",
-    file: `${CODE}/partition_scan.ts`,
+    file: `${CODE}/dispatch/partition_scan.ts`,
     find: " && budget.isExhausted",
     put: " && false",
     breaks: "The scan of a backlog takes all of a broker's time.",
@@ -144,7 +144,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "lend-ignores-the-attempts",
-    file: `${CODE}/transitions.ts`,
+    file: `${CODE}/table/transitions.ts`,
     find: " && mark <= timeMs && attempts === delivery",
     put: " && mark <= timeMs",
     breaks: "A repeated change lends a job twice.",
@@ -152,7 +152,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "second-level-accepts-new-changes",
-    file: `${CODE}/changes.ts`,
+    file: `${CODE}/table/changes.ts`,
     find: "level < JOB_SCAN_LEVEL && codes[kind] >= codes.admit",
     put: "false",
     breaks: "Replicas of different releases diverge.",

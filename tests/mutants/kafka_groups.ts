@@ -9,7 +9,7 @@ const SHARE = "tests/queue/kafka/share_locks_test.ts";
 export const kafkaGroupMutants: readonly Mutant[] = [
   {
     name: "share-fetch-ignores-headers",
-    file: "lib/queue/coordinator/work_groups/round.ts",
+    file: "lib/queue/coordinator/work_groups/dispatch/round.ts",
     find: "return contentBytes([record]) + JOB_OVERHEAD_BYTES +",
     put: "return (record.value?.length ?? 0) + JOB_OVERHEAD_BYTES +",
     breaks: "Messages with large headers make a response larger than its client accepts.",
@@ -17,7 +17,7 @@ export const kafkaGroupMutants: readonly Mutant[] = [
   },
   {
     name: "share-fetch-exceeds-limit",
-    file: "lib/queue/coordinator/work_groups/job_picker.ts",
+    file: "lib/queue/coordinator/work_groups/dispatch/job_picker.ts",
     find: "if (!fits(pending, record)) return;",
     put: "",
     breaks: "The last message of a response exceeds the client's size limit.",

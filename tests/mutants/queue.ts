@@ -428,7 +428,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "late-retry-takes-a-job-back",
-    file: "lib/queue/coordinator/work_groups/transitions.ts",
+    file: "lib/queue/coordinator/work_groups/table/transitions.ts",
     find: 'const isCurrentDelivery = state === "taken" && mark === delivery;',
     put: 'const isCurrentDelivery = state === "taken";',
     breaks:
@@ -439,7 +439,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "released-job-counts-as-a-try",
-    file: "lib/queue/coordinator/work_groups/transitions.ts",
+    file: "lib/queue/coordinator/work_groups/table/transitions.ts",
     find: 'moved(job, "waiting", attempts - 1, dueMs)',
     put: 'moved(job, "waiting", attempts, dueMs)',
     breaks: "Releasing an unprocessed job uses up one of its attempts.",
@@ -448,7 +448,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "new-leader-ends-leases",
-    file: "lib/queue/coordinator/work_groups/lease_expiry.ts",
+    file: "lib/queue/coordinator/work_groups/failures/lease_expiry.ts",
     find: "recorded === undefined ? this.startedMs :",
     put: "recorded === undefined ? -Infinity :",
     breaks: "A new leader redelivers running jobs before their workers can report them.",
@@ -497,7 +497,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "running-job-loses-its-key",
-    file: "lib/queue/coordinator/work_groups/ready_jobs.ts",
+    file: "lib/queue/compat/work_groups/ready_jobs.ts",
     find: "this.keys!.enterRunning(",
     put: "this.keys!.enter(",
     breaks: "After a failover, a revived job runs concurrently with a later job of its key.",
@@ -538,7 +538,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "keys-forgotten-by-a-new-leader",
-    file: "lib/queue/coordinator/work_groups/ready_jobs.ts",
+    file: "lib/queue/compat/work_groups/ready_jobs.ts",
     find: "this.keysRecoveredTo = ordered ? table.first : this.keyRecoveryEnd;",
     put: "this.keysRecoveredTo = this.keyRecoveryEnd;",
     breaks:

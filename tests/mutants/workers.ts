@@ -9,7 +9,7 @@ const SHARE = "tests/queue/kafka/share_locks_test.ts";
 export const workerMutants: readonly Mutant[] = [
   {
     name: "crashing-job-has-no-backoff",
-    file: "lib/queue/coordinator/work_groups/lease_expiry.ts",
+    file: "lib/queue/coordinator/work_groups/failures/lease_expiry.ts",
     find: "job.isSuspect ? null : 0",
     put: "0",
     breaks: "A worker that restarts slowly runs only one job between two crashes.",
@@ -57,7 +57,7 @@ export const workerMutants: readonly Mutant[] = [
   },
   {
     name: "abandoned-job-returns-at-once",
-    file: "lib/queue/coordinator/work_groups/abandoned_jobs.ts",
+    file: "lib/queue/coordinator/work_groups/failures/abandoned_jobs.ts",
     find: "delayMs: backoffAfter(settings, job.attempts)",
     put: "delayMs: null",
     breaks: "A job that throws in a loop is delivered again and again without a delay.",

@@ -21,15 +21,15 @@ import {
   ID_EXPIRY_MS,
   MAX_TRANSACTIONAL_IDS,
 } from "../../lib/queue/coordinator/transactions/machine.ts";
-import { MAX_COPIED_JOBS } from "../../lib/queue/coordinator/work_groups/copied_jobs.ts";
-import { MAX_ERROR_BYTES } from "../../lib/queue/coordinator/work_groups/failure_batch.ts";
+import { MAX_COPIED_JOBS } from "../../lib/queue/coordinator/work_groups/failures/copied_jobs.ts";
+import { MAX_ERROR_BYTES } from "../../lib/queue/coordinator/work_groups/failures/failure_batch.ts";
 import {
   MAX_ATTEMPTS_PER_JOB,
   MAX_FAILURE_BYTES,
-} from "../../lib/queue/coordinator/work_groups/failure_log.ts";
-import { MIN_LEASE_MS } from "../../lib/queue/coordinator/work_groups/group_settings.ts";
-import { MAX_BLOCKED_JOBS } from "../../lib/queue/coordinator/work_groups/ordered_jobs.ts";
-import { MAX_SPANS } from "../../lib/queue/coordinator/work_groups/work_table.ts";
+} from "../../lib/queue/coordinator/work_groups/failures/failure_log.ts";
+import { MIN_LEASE_MS } from "../../lib/queue/coordinator/work_groups/limits/group_settings.ts";
+import { MAX_BLOCKED_JOBS } from "../../lib/queue/coordinator/work_groups/dispatch/ordered_jobs.ts";
+import { MAX_SPANS } from "../../lib/queue/coordinator/work_groups/table/work_table.ts";
 import { MAX_BATCH } from "../../lib/queue/http/declaration.ts";
 import { MAX_WAIT_SECONDS } from "../../lib/queue/http/declarations/workers.ts";
 import { MAX_JSON_DEPTH } from "../../lib/queue/http/schema.ts";

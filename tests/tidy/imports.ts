@@ -89,7 +89,9 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "queue/partition",
     "queue/metadata",
     "queue/client",
-    "queue/compat",
+    "queue/compat/coordinator",
+    // Only `work_groups/coordinator.ts` needs it, to select the supply for the feature level.
+    "queue/compat/work_groups/second_level_supply.ts",
     "queue/registrations",
     "consensus/multiraft",
     RPC,

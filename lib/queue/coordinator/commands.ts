@@ -19,7 +19,7 @@ import { moveTask } from "../protocol/sqs.ts";
 import { decision, ended, producer } from "../protocol/transactions.ts";
 import { resetPartition, savedSharePartition, workSettings } from "../protocol/work.ts";
 import { servedReceive } from "./sqs_queues/recent_receives.ts";
-import { entryFailures } from "./work_groups/failure_batch.ts";
+import { entryFailures } from "./work_groups/failures/failure_batch.ts";
 
 const startedPartition = t.record({
   topic: t.name,
@@ -33,7 +33,7 @@ const startedPartition = t.record({
 const sharePartitionChanges = t.record({
   /** The number of the share partition within this coordinator partition. */
   sharePartition: t.whole,
-  /** The changes, encoded by `work_groups/changes.ts`. */
+  /** The changes, encoded by `work_groups/table/changes.ts`. */
   changes: t.binary,
 });
 

@@ -22,9 +22,13 @@ import {
 import { mixOf } from "../../base/mix.ts";
 import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
-import { decodeChanges } from "./work_groups/changes.ts";
-import { FailureLog } from "./work_groups/failure_log.ts";
-import { forgetFinished, recordFailures, restoreFailures } from "./work_groups/failure_records.ts";
+import { decodeChanges } from "./work_groups/table/changes.ts";
+import { FailureLog } from "./work_groups/failures/failure_log.ts";
+import {
+  forgetFinished,
+  recordFailures,
+  restoreFailures,
+} from "./work_groups/failures/failure_records.ts";
 import { type WorkSettings, workSettings } from "../protocol/work.ts";
 import { catchRefusal } from "../partition/commands.ts";
 import { type CommandOf, type CoordinatorCommand, decodeCommand } from "./commands.ts";
@@ -35,7 +39,7 @@ import { scheduleResponse, ScheduleTable } from "./schedules/schedule_table.ts";
 import { MoveTable } from "./sqs_queues/move_table.ts";
 import { RecentReceives } from "./sqs_queues/recent_receives.ts";
 import { identityResponse, TransactionTable } from "./transactions/machine.ts";
-import { WorkTable } from "./work_groups/work_table.ts";
+import { WorkTable } from "./work_groups/table/work_table.ts";
 
 const SNAPSHOT_VERSION = 1;
 /** A snapshot has two fields, the version and the state. */

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { finishedRangesPage } from "../../../lib/queue/coordinator/service/finished_ranges.ts";
-import { WorkTable } from "../../../lib/queue/coordinator/work_groups/work_table.ts";
+import { WorkTable } from "../../../lib/queue/coordinator/work_groups/table/work_table.ts";
 import { OffsetRanges } from "../../../lib/queue/partition/offset_ranges.ts";
 
 const OFFSETS = Array.from({ length: 80 }, (_, offset) => offset);

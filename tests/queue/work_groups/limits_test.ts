@@ -1,7 +1,7 @@
 /** These tests cover the concurrency limit, rate limit, pause and timeout of a work group. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { TIMEOUT_GRACE_MS } from "../../../lib/queue/coordinator/work_groups/job_timeouts.ts";
+import { TIMEOUT_GRACE_MS } from "../../../lib/queue/coordinator/work_groups/failures/job_timeouts.ts";
 import {
   type LimitsUpdate,
   type SettingsUpdate,

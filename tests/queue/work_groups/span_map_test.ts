@@ -1,7 +1,7 @@
 /** These tests compare `SpanMap` with a simple model. */
 
 import { assertEquals } from "@std/assert";
-import { SpanMap } from "../../../lib/queue/coordinator/work_groups/span_map.ts";
+import { SpanMap } from "../../../lib/queue/coordinator/work_groups/table/span_map.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 
 /** A model that stores one value per offset. */

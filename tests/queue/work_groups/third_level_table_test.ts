@@ -11,9 +11,9 @@ import {
   type ChangeKind,
   decodeChanges,
   encodeChanges,
-} from "../../../lib/queue/coordinator/work_groups/changes.ts";
+} from "../../../lib/queue/coordinator/work_groups/table/changes.ts";
 import { jobCounts } from "../../../lib/queue/coordinator/work_groups/job_counts.ts";
-import { STATES, WorkTable } from "../../../lib/queue/coordinator/work_groups/work_table.ts";
+import { STATES, WorkTable } from "../../../lib/queue/coordinator/work_groups/table/work_table.ts";
 import { PRIORITIES, savedSharePartition } from "../../../lib/queue/protocol/work.ts";
 
 const SECOND_LEVEL_KINDS: readonly ChangeKind[] = [

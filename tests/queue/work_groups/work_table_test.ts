@@ -6,8 +6,11 @@ import {
   type ChangeKind,
   decodeChanges,
   encodeChanges,
-} from "../../../lib/queue/coordinator/work_groups/changes.ts";
-import { type JobRange, WorkTable } from "../../../lib/queue/coordinator/work_groups/work_table.ts";
+} from "../../../lib/queue/coordinator/work_groups/table/changes.ts";
+import {
+  type JobRange,
+  WorkTable,
+} from "../../../lib/queue/coordinator/work_groups/table/work_table.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 
 function change(kind: ChangeKind, from: number, to: number, more: Partial<Change> = {}): Change {

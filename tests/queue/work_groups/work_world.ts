@@ -11,11 +11,11 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import type { BatchRecord } from "../../../lib/queue/batch/batch_reader.ts";
 import { type CoordinatorCommand, encodeCommand } from "../../../lib/queue/coordinator/commands.ts";
 import { WorkGroupCoordinator } from "../../../lib/queue/coordinator/work_groups/coordinator.ts";
-import type { FetchedRecords } from "../../../lib/queue/coordinator/work_groups/ready_jobs.ts";
+import type { FetchedRecords } from "../../../lib/queue/coordinator/work_groups/message_source.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
-import { ScanBudget } from "../../../lib/queue/coordinator/work_groups/scan_budget.ts";
-import type { WorkTable } from "../../../lib/queue/coordinator/work_groups/work_table.ts";
+import { ScanBudget } from "../../../lib/queue/coordinator/work_groups/dispatch/scan_budget.ts";
+import type { WorkTable } from "../../../lib/queue/coordinator/work_groups/table/work_table.ts";
 import type {
   JobCounts,
   Outcome,

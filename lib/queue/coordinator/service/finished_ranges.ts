@@ -8,7 +8,7 @@
 import { OffsetRanges } from "../../partition/offset_ranges.ts";
 import type { finishedRangesMethod, ResponseOf } from "../../protocol/mod.ts";
 import type { PartitionReaders } from "../machine.ts";
-import type { WorkTable } from "../work_groups/work_table.ts";
+import type { WorkTable } from "../work_groups/table/work_table.ts";
 
 /**
  * The number of spans that one response examines. A span is a range of adjacent jobs with the same

@@ -9,8 +9,8 @@ import type { Client } from "../../client/client.ts";
 import { sendOneMessage } from "../../client/one_message.ts";
 import { recordsFrom } from "../../client/partition_reads.ts";
 import { fetchMethod, type PartitionRef } from "../../protocol/mod.ts";
-import { deadLetterOf, type Death } from "../work_groups/dead_letter_message.ts";
-import type { FetchedRecords, MessageSource } from "../work_groups/ready_jobs.ts";
+import { deadLetterOf, type Death } from "../work_groups/failures/dead_letter_message.ts";
+import type { FetchedRecords, MessageSource } from "../work_groups/message_source.ts";
 import type { SharePartition } from "../machine.ts";
 
 /** The number of bytes to read from a partition in one request. */

@@ -12,7 +12,7 @@ import type { BatchRecord } from "../../batch/batch_reader.ts";
 import { QUEUE_DELAY_HEADER } from "../../protocol/sqs.ts";
 import { NOT_BEFORE_HEADER } from "../../protocol/work.ts";
 import type { SharePartition } from "../machine.ts";
-import type { MessageSource } from "../work_groups/ready_jobs.ts";
+import type { MessageSource } from "../work_groups/message_source.ts";
 
 /**
  * The longest delay of a queue, with a minute for clocks and rounding. Any producer can forge the

@@ -4,7 +4,7 @@
  */
 
 import type { SharePartition } from "../machine.ts";
-import { SpanMap } from "../work_groups/span_map.ts";
+import { SpanMap } from "../work_groups/table/span_map.ts";
 
 /** No further times are recorded for a partition that has this many. */
 const MAX_SPANS = 100_000;

@@ -8,11 +8,11 @@
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import type { WorkSettings } from "../../protocol/work.ts";
 import type { SharePartition } from "../machine.ts";
-import { hasExpired } from "../work_groups/job_headers.ts";
-import type { JobQueue, PartitionJobs } from "../work_groups/partition_jobs.ts";
-import type { Rotation } from "../work_groups/rotation.ts";
-import { isFull, type Round } from "../work_groups/round.ts";
-import { contentBytes, needsOwnResponse } from "../work_groups/message_cache.ts";
+import { hasExpired } from "../work_groups/dispatch/job_headers.ts";
+import type { JobQueue, PartitionJobs } from "../work_groups/dispatch/partition_jobs.ts";
+import type { Rotation } from "../work_groups/dispatch/rotation.ts";
+import { isFull, type Round } from "../work_groups/dispatch/round.ts";
+import { contentBytes, needsOwnResponse } from "../work_groups/dispatch/message_cache.ts";
 
 /**
  * A message that a round lends. It may be delivered only if the partition's table of jobs shows it

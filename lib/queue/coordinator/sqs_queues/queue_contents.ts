@@ -10,7 +10,7 @@
 import { TrilogError } from "../../../base/errors.ts";
 import { type MessageCounts, type QueueSettings, sqsGroupOf } from "../../protocol/sqs.ts";
 import type { SharePartition } from "../machine.ts";
-import type { JobChanges } from "../work_groups/changes.ts";
+import type { JobChanges } from "../work_groups/table/changes.ts";
 import { queuePartitions } from "./lending.ts";
 import type { QueueContext } from "./queue_groups.ts";
 

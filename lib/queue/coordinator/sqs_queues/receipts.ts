@@ -10,7 +10,7 @@
 
 import type { MessageChange, ReceiptResult } from "../../protocol/sqs.ts";
 import type { WorkGroup } from "../machine.ts";
-import type { Round } from "../work_groups/round.ts";
+import type { Round } from "../work_groups/dispatch/round.ts";
 
 /**
  * The longest time for which one receive may hide a message. It is Amazon's twelve hours, and a

@@ -9,7 +9,7 @@
  */
 
 import * as t from "../../../base/codec.ts";
-import type { WorkTable } from "../work_groups/work_table.ts";
+import type { WorkTable } from "../work_groups/table/work_table.ts";
 
 /** The messages at the offsets [from, to), each of which is received for the `attempt`th time. */
 const lentRange = t.record({

@@ -33,28 +33,28 @@ import {
   type WorkRequest,
   type WorkResponse,
 } from "../../protocol/work.ts";
-import { type Change, type ChangeKind, JobChanges } from "./changes.ts";
+import { type Change, type ChangeKind, JobChanges } from "./table/changes.ts";
 import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
 import { Lending } from "../sqs_queues/lending.ts";
-import { resolveAbandoned } from "./abandoned_jobs.ts";
-import { DeadLetters } from "./dead_letters.ts";
-import { countFitting, countFittingResults } from "./failure_batch.ts";
-import { GroupLimits, mayPrefetch } from "./group_limits.ts";
-import { JobTimeouts } from "./job_timeouts.ts";
+import { resolveAbandoned } from "./failures/abandoned_jobs.ts";
+import { DeadLetters } from "./failures/dead_letters.ts";
+import { countFitting, countFittingResults } from "./failures/failure_batch.ts";
+import { GroupLimits, mayPrefetch } from "./limits/group_limits.ts";
+import { JobTimeouts } from "./failures/job_timeouts.ts";
 import { GroupRegistration } from "./group_registration.ts";
-import { RecentDeliveries } from "./recent_deliveries.ts";
-import { LeaseExpiry } from "./lease_expiry.ts";
+import { RecentDeliveries } from "./dispatch/recent_deliveries.ts";
+import { LeaseExpiry } from "./failures/lease_expiry.ts";
 import { jobCounts } from "./job_counts.ts";
-import { classesOfQueues } from "./job_states.ts";
-import { type JobSource, type JobSourceOptions, JobSupply } from "./job_supply.ts";
-import type { MessageSource } from "./ready_jobs.ts";
-import type { JobRequest, Round } from "./round.ts";
-import type { ScanBudget } from "./scan_budget.ts";
-import { SecondLevelSupply } from "./second_level_supply.ts";
+import { classesOfQueues } from "./table/job_states.ts";
+import { type JobSource, type JobSourceOptions, JobSupply } from "./dispatch/job_supply.ts";
+import type { MessageSource } from "./message_source.ts";
+import type { JobRequest, Round } from "./dispatch/round.ts";
+import type { ScanBudget } from "./dispatch/scan_budget.ts";
+import { SecondLevelSupply } from "../../compat/work_groups/second_level_supply.ts";
 import { type CoordinatorLeadership, isTopicDeletedError } from "../leadership.ts";
 import { longestLeaseMs, type SharePartition } from "../machine.ts";
 import { changeForOutcome, DEFAULT_WORK_SETTINGS } from "./work_rules.ts";
-import { Worker, Workers } from "./workers.ts";
+import { Worker, Workers } from "./dispatch/workers.ts";
 
 export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;

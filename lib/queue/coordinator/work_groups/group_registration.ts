@@ -8,10 +8,10 @@ import { KeyedMutex } from "../../../base/keyed_mutex.ts";
 import type { ConfigureRequest } from "../../protocol/jobs.ts";
 import { noSuchWorkGroup, type WorkRequest, type WorkSettings } from "../../protocol/work.ts";
 import type { CoordinatorCommand } from "../commands.ts";
-import type { MessageSource } from "./ready_jobs.ts";
+import type { MessageSource } from "./message_source.ts";
 import type { CoordinatorLeadership } from "../leadership.ts";
 import type { WorkGroup } from "../machine.ts";
-import { configuredSettings, withPause } from "./group_settings.ts";
+import { configuredSettings, withPause } from "./limits/group_settings.ts";
 import { areSame, DEFAULT_WORK_SETTINGS, mayChangeSettings, mergeSettings } from "./work_rules.ts";
 
 export interface GroupRegistrationOptions extends CoordinatorLeadership {

@@ -14,8 +14,8 @@
  */
 
 import type { JobCounts } from "../../protocol/work.ts";
-import { classesOf, DELIVERABLE } from "./job_states.ts";
-import type { WorkTable } from "./work_table.ts";
+import { classesOf, DELIVERABLE } from "./table/job_states.ts";
+import type { WorkTable } from "./table/work_table.ts";
 
 export interface CountedPartition {
   readonly table: WorkTable;

@@ -13,8 +13,8 @@ import { MetricCollector, type MetricWith } from "../../../base/metric_catalog.t
 import type { MetricFamily } from "../../../base/metrics.ts";
 import type { GroupJobCounts, JobCounts } from "../../protocol/work.ts";
 import type { WorkGroup } from "../machine.ts";
-import { classesOf } from "./job_states.ts";
-import type { WorkTable } from "./work_table.ts";
+import { classesOf } from "./table/job_states.ts";
+import type { WorkTable } from "./table/work_table.ts";
 
 /** The maximum number of queues for which one broker exports metrics. */
 export const MAX_QUEUES = 1_000;

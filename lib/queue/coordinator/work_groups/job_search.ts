@@ -22,8 +22,8 @@ import {
   MAX_CHANGED_JOBS,
 } from "../../protocol/jobs.ts";
 import type { SharePartition, WorkGroup } from "../machine.ts";
-import { type FailureLog, RECORD_BYTES } from "./failure_log.ts";
-import type { JobRange, JobState } from "./job_states.ts";
+import { type FailureLog, RECORD_BYTES } from "./failures/failure_log.ts";
+import type { JobRange, JobState } from "./table/job_states.ts";
 
 export type VisibleState = typeof JOB_STATES[number];
 

@@ -6,7 +6,7 @@
 import { MetricCollector } from "../../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
 import type { WorkGroup } from "../machine.ts";
-import type { WorkTable } from "./work_table.ts";
+import type { WorkTable } from "./table/work_table.ts";
 
 /** The maximum number of groups for which one broker exports metrics. */
 export const MAX_GROUPS = 250;

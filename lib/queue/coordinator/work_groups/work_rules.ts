@@ -15,8 +15,8 @@ import {
   type WorkRequest,
   type WorkSettings,
 } from "../../protocol/work.ts";
-import type { Change } from "./changes.ts";
-import type { JobRange } from "./work_table.ts";
+import type { Change } from "./table/changes.ts";
+import type { JobRange } from "./table/work_table.ts";
 
 /** The default settings of a group. With them, twelve retries take 37 minutes. */
 export const DEFAULT_WORK_SETTINGS: WorkSettings = {

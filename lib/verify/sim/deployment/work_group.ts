@@ -6,7 +6,7 @@
 import { textOf } from "../../../base/bytes.ts";
 import type { Prng } from "../../../base/prng.ts";
 import type { BatchRecord } from "../../../queue/batch/batch_reader.ts";
-import type { WorkTable } from "../../../queue/coordinator/work_groups/work_table.ts";
+import type { WorkTable } from "../../../queue/coordinator/work_groups/table/work_table.ts";
 import { raftGroupName } from "../../../queue/broker/replica_manifest.ts";
 import { coordinatorPartitionOf } from "../../../queue/client/coordinators.ts";
 import { COORDINATOR_TOPIC } from "../../../queue/protocol/mod.ts";

@@ -1,0 +1,138 @@
+/**
+ * PURE. This module lists the next due jobs of one queue of a share partition, in the order of
+ * their delivery. The list is a cache of a search in the table. It may outlast a dispatch round, so
+ * each range is checked against the table again before its jobs are delivered.
+ *
+ * A job is due once the time from which it may be delivered has come. The table stores the state of
+ * each job. A dispatch round collects the changes for one log entry.
+ */
+
+import type { Round } from "./round.ts";
+import type { WorkTable } from "../table/work_table.ts";
+
+export interface OffsetRange {
+  readonly from: number;
+  readonly to: number;
+}
+
+interface ListedRange {
+  from: number;
+  to: number;
+  /** The jobs before `checkedTo` are known to be due in the round `checkedIn`. */
+  checkedTo: number;
+  checkedIn: Round | null;
+}
+
+/** The number of ranges that one search returns. */
+const MAX_RANGES = 1_024;
+/**
+ * The table is searched again when the list has fewer jobs than this, and also fewer than
+ * `MAX_RANGES / 2` ranges.
+ */
+const ENOUGH_JOBS = 8_192;
+
+export class DueJobs {
+  private ranges: ListedRange[] = [];
+  /** The index of the first range that has jobs left. */
+  private at = 0;
+  /** Whether the list held all due jobs of the queue at the start of the current round. */
+  isComplete = false;
+
+  /** `order` says whether the jobs with the earliest due times or the lowest offsets come first. */
+  constructor(
+    private readonly table: WorkTable,
+    private readonly classes: number,
+    private readonly order: "time" | "offset",
+  ) {}
+
+  /** Returns the number of listed jobs, but stops counting at `limit`. */
+  size(limit: number): number {
+    let size = 0;
+    for (let at = this.at; at < this.ranges.length && size < limit; at += 1) {
+      size += this.ranges[at].to - this.ranges[at].from;
+    }
+    return size;
+  }
+
+  /**
+   * Searches the table if few jobs are left. It must be called before the round records any change
+   * of this queue's jobs.
+   */
+  refill(round: Round): void {
+    this.isComplete = false;
+    if (this.ranges.length - this.at >= MAX_RANGES / 2) return;
+    if (this.size(ENOUGH_JOBS) < ENOUGH_JOBS) this.search(round);
+  }
+
+  /** Replaces the list with the result of a new search. */
+  search(round: Round): void {
+    const filter = { classes: this.classes, maxMark: round.nowMs };
+    const found: OffsetRange[] = this.order === "time"
+      ? [...this.table.oldest(filter, MAX_RANGES)]
+      : [];
+    while (this.order === "offset" && found.length < MAX_RANGES) {
+      const jobs = this.table.find(filter, found.at(-1)?.to);
+      if (jobs === null) break;
+      found.push(jobs);
+    }
+    this.replace(found, round);
+    this.isComplete = found.length < MAX_RANGES;
+  }
+
+  /** Replaces the list with jobs that are due in this round. */
+  replace(ranges: readonly OffsetRange[], round: Round): void {
+    this.ranges = ranges.map(({ from, to }) => ({ from, to, checkedTo: to, checkedIn: round }));
+    this.at = 0;
+  }
+
+  /** Appends a job that this round has made due, unless it would overtake jobs that are not listed. */
+  append(offset: number, round: Round): void {
+    if (!this.isComplete) return;
+    const last = this.ranges.at(-1);
+    if (last?.to === offset && last.checkedIn === round) last.checkedTo = last.to += 1;
+    else {this.ranges.push({
+        from: offset,
+        to: offset + 1,
+        checkedTo: offset + 1,
+        checkedIn: round,
+      });}
+  }
+
+  /**
+   * Puts jobs that this round has made due before all others. If `order` is `offset`, they are
+   * sorted into the list instead. Otherwise a group with one worker would serve only a key that has
+   * a backlog, and no other keys.
+   */
+  prepend(offsets: readonly number[], round: Round): void {
+    const ranges = offsets.map((offset) => ({ from: offset, to: offset + 1 }));
+    const all = [...ranges, ...this.remaining()];
+    if (this.order === "offset") all.sort((left, right) => left.from - right.from);
+    this.replace(all, round);
+  }
+
+  /** Yields the listed jobs, some of which may no longer be due. */
+  *remaining(): Generator<OffsetRange, void, void> {
+    for (let at = this.at; at < this.ranges.length; at += 1) {
+      if (this.ranges[at].from < this.ranges[at].to) yield this.ranges[at];
+    }
+  }
+
+  /** Returns the offset of the next job, or null if the list is used up. */
+  peek(round: Round): number | null {
+    for (; this.at < this.ranges.length; this.at += 1) {
+      const range = this.ranges[this.at];
+      if (range.checkedIn === round && range.from < range.checkedTo) return range.from;
+      const filter = { classes: this.classes, maxMark: round.nowMs };
+      const due = this.table.find(filter, range.from, range.to);
+      if (due === null) continue;
+      Object.assign(range, { from: due.from, checkedTo: due.to, checkedIn: round });
+      return range.from;
+    }
+    return null;
+  }
+
+  /** Removes the job that {@link peek} has returned. */
+  shift(): void {
+    this.ranges[this.at].from += 1;
+  }
+}

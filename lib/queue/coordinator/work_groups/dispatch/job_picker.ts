@@ -1,0 +1,104 @@
+/**
+ * This module fills one request with jobs from the queues of its share partitions. `rotation.ts`
+ * decides which priority and which kind of job (new, retried or suspect) is delivered next. Among
+ * the partitions that have such jobs, the one that was served longest ago comes first.
+ *
+ * A suspect is a job that may have crashed a worker, because an earlier delivery was abandoned or
+ * its lease expired. It is the only job in its response, is never prefetched, and does not go to a
+ * worker that holds another suspect. A job that crashes its worker therefore cannot use up the
+ * attempts of the jobs around it.
+ */
+
+import type { BatchRecord } from "../../../batch/batch_reader.ts";
+import { classesOfQueues, QUEUE_COUNT } from "../table/job_states.ts";
+import { needsOwnResponse } from "./message_cache.ts";
+import type { JobQueue, PartitionJobs } from "./partition_jobs.ts";
+import type { Rotation } from "./rotation.ts";
+import { fits, hasRoom, type JobRequest, type Round, sizeOfJob } from "./round.ts";
+import { jobOf } from "./workers.ts";
+
+const SUSPECT_QUEUES = classesOfQueues("suspect");
+
+export class JobPicker {
+  /** For each queue number, the queues that may have jobs, with the next one to serve last. */
+  private readonly candidates: JobQueue[][] = [];
+  /** For each queue number, the message of the next job. */
+  private readonly heads: (BatchRecord | null)[] = new Array(QUEUE_COUNT).fill(null);
+  /**
+   * The bit masks of the queue numbers whose next job can be delivered (`available`), and of those
+   * whose next job is still being loaded (`loading`).
+   */
+  private available = 0;
+  private loading = 0;
+
+  constructor(partitions: readonly PartitionJobs[], private readonly round: Round) {
+    for (let number = 0; number < QUEUE_COUNT; number += 1) this.candidates.push([]);
+    for (const partition of partitions) {
+      for (const queue of partition.queues) {
+        const mayHaveJobs = !queue.due.isComplete || queue.due.peek(round) !== null;
+        if (mayHaveJobs) this.candidates[queue.number].push(queue);
+      }
+    }
+    this.candidates.forEach((queues, number) => {
+      if (queues.length > 1) queues.reverse().sort((left, right) => right.servedAt - left.servedAt);
+      this.findHead(number);
+    });
+  }
+
+  get hasSuspects(): boolean {
+    return ((this.available | this.loading) & SUSPECT_QUEUES) !== 0;
+  }
+
+  /** Assigns jobs to a request. `servedAt` must be higher in each call. */
+  fill(
+    pending: JobRequest,
+    maxJobs: number,
+    { rotation, mayTakeSuspect, servedAt }: {
+      readonly rotation: Rotation;
+      readonly mayTakeSuspect: boolean;
+      readonly servedAt: number;
+    },
+  ): void {
+    const { jobs, request } = pending;
+    const immediate = request.immediate ?? Infinity;
+    while (hasRoom(pending, maxJobs)) {
+      const queues = (this.available | this.loading) & (mayTakeSuspect ? ~0 : ~SUSPECT_QUEUES);
+      if (queues === 0) return;
+      const number = rotation.next(queues);
+      const record = this.heads[number];
+      const isSuspect = (SUSPECT_QUEUES >>> number & 1) === 1;
+      // The queue keeps its turn for the next request.
+      if (record === null) return;
+      const isAlone = isSuspect || needsOwnResponse(record);
+      if (isAlone && jobs.length > 0) return;
+      if (!fits(pending, record)) return;
+      rotation.advance(queues, number);
+      const queue = this.candidates[number].at(-1)!;
+      const { sharePartition } = queue.owner;
+      const kind = jobs.length < immediate ? "take" : "prefetch";
+      this.round.changes.add(sharePartition.number, kind, record.offset, record.offset + 1);
+      pending.bytes += sizeOfJob(record);
+      jobs.push(jobOf(sharePartition, record, isSuspect));
+      queue.servedAt = servedAt;
+      queue.due.shift();
+      if (isSuspect) return;
+      this.findHead(number);
+      if (isAlone) return;
+    }
+  }
+
+  private findHead(number: number): void {
+    const queues = this.candidates[number];
+    for (; queues.length > 0; queues.pop()) {
+      const queue = queues[queues.length - 1];
+      const head = queue.owner.peek(queue, this.round);
+      if (head === "loading") this.loading |= 1 << number;
+      if (head === "loading" || head === null) continue;
+      this.heads[number] = head;
+      this.available |= 1 << number;
+      return;
+    }
+    this.heads[number] = null;
+    this.available &= ~(1 << number);
+  }
+}

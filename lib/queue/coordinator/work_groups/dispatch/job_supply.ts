@@ -1,0 +1,290 @@
+/**
+ * This module supplies the dispatch rounds of a coordinator with jobs, from feature level 3 on. It
+ * scans every share partition of the coordinator partition, which means that it reads new messages
+ * and records them as jobs. It also assigns due jobs to requests.
+ *
+ * A dispatch round collects the changes for one log entry. A `suspect` is a job that may have
+ * crashed a worker, because its lease expired or its worker abandoned it.
+ */
+
+import { ChangeNotifier } from "../../../../base/change_notifier.ts";
+import { FULL_TABLE_REASON, type WorkRequest } from "../../../protocol/work.ts";
+import type { CoordinatorLeadership } from "../../leadership.ts";
+import type { SharePartition, WorkGroup } from "../../machine.ts";
+import type { JobChanges } from "../table/changes.ts";
+import { JobPicker } from "./job_picker.ts";
+import { PartitionJobs } from "./partition_jobs.ts";
+import type { MessageSource } from "../message_source.ts";
+import { Rotation } from "./rotation.ts";
+import type { JobRequest, Round } from "./round.ts";
+import type { ScanBudget } from "./scan_budget.ts";
+import type { Worker } from "./workers.ts";
+
+export interface JobSourceOptions extends CoordinatorLeadership {
+  readonly messages: MessageSource;
+  readonly scanBudget: ScanBudget;
+  /** Returns whether any request of a group is waiting for jobs. */
+  readonly isAwaited: (group: string) => boolean;
+  /** Requests a dispatch round. */
+  readonly schedule: () => void;
+  /** Requests a prompt call of {@link JobSource.check}. */
+  readonly wake: () => void;
+  readonly onReadFailed: (sharePartition: SharePartition, thrown: unknown) => void;
+}
+
+/** What a coordinator needs to find jobs. It has one implementation for each feature level. */
+export interface JobSource {
+  /**
+   * Assigns at most `maxJobs` jobs to a request. Returns whether it has withheld a job that a
+   * similar request of another worker could get.
+   */
+  assign(group: WorkGroup, pending: JobRequest, maxJobs: number, round: Round): boolean;
+  /** Records the changes that no request has caused, after all requests have been served. */
+  endRound(round: Round): void;
+  onCommitted(changes: JobChanges): void;
+  /**
+   * Requests a round if the passing of time has made one necessary. Returns whether the next check
+   * can wait for `restMs`.
+   */
+  check(restMs: number): boolean;
+  /** Discards the in-memory state that may be wrong if the last entry was not committed. */
+  clear(): void;
+}
+
+/** The interval at which the share partitions are compared with the replicated state. */
+const REVIEW_INTERVAL_MS = 1_000;
+/** The longest time that a caller waits for the scan. */
+const MAX_SCAN_WAIT_MS = 1_000;
+/**
+ * A request that lists or counts jobs does not wait for a scan that is behind by more offsets than
+ * this.
+ */
+const MAX_AWAITED_OFFSETS = 10_000;
+
+/** Returns the share partitions from which a request takes jobs. */
+export function requestedPartitions(
+  group: WorkGroup,
+  { topics, partitionRefs }: WorkRequest,
+): SharePartition[] {
+  return [...group.sharePartitions.values()].filter(({ topic, partition }) =>
+    topics.includes(topic) &&
+    (partitionRefs?.some((named) => named.topic === topic && named.partition === partition) ?? true)
+  );
+}
+
+export function warnOfFullTable(
+  { logger }: Pick<CoordinatorLeadership, "logger">,
+  { group, topic, partition }: SharePartition,
+): void {
+  logger.warn(`Cannot deliver new jobs: ${FULL_TABLE_REASON}`, { group, topic, partition });
+}
+
+export class JobSupply implements JobSource {
+  private readonly partitions = new Map<number, PartitionJobs>();
+  private readonly rotations = new Map<string, Rotation>();
+  /** The share partitions that the next call of {@link endRound} must visit. */
+  private readonly active = new Set<PartitionJobs>();
+  /** The workers that have been assigned a suspect (see `job_picker.ts`) in the current round. */
+  private readonly suspectHolders = new Set<Worker>();
+  private readonly reportedAsFull = new WeakSet<SharePartition>();
+  private readonly progress: ChangeNotifier;
+  /** The number of callers that wait for the scan. */
+  private scanWaiters = 0;
+  private isInRound = false;
+  private requestCount = 0;
+  private reviewedMs = -Infinity;
+
+  constructor(private readonly options: JobSourceOptions) {
+    this.progress = new ChangeNotifier(options.clock);
+  }
+
+  assign(group: WorkGroup, pending: JobRequest, maxJobs: number, round: Round): boolean {
+    const { request, worker, jobs } = pending;
+    const partitions = requestedPartitions(group, request).map((one) => this.jobsOf(group, one));
+    const rotation = this.open(group, partitions, round);
+    const picker = new JobPicker(partitions, round);
+    const { hasSuspects } = picker;
+    const mayTakeSuspect = hasSuspects && request.immediate !== 0 && !this.holdsSuspect(worker);
+    picker.fill(pending, maxJobs, { rotation, mayTakeSuspect, servedAt: this.requestCount += 1 });
+    if (jobs[0]?.isSuspect) this.suspectHolders.add(worker);
+    return hasSuspects && !mayTakeSuspect;
+  }
+
+  /**
+   * Prepares partitions of a group for the requests of a round, and returns the rotation that
+   * decides which of the group's queues supplies the next job.
+   */
+  open({ name }: WorkGroup, partitions: readonly PartitionJobs[], round: Round): Rotation {
+    for (const partition of partitions) {
+      this.active.add(partition);
+      partition.open(round);
+    }
+    let rotation = this.rotations.get(name);
+    if (rotation === undefined) this.rotations.set(name, rotation = new Rotation());
+    return rotation;
+  }
+
+  endRound(round: Round): void {
+    this.isInRound = true;
+    this.suspectHolders.clear();
+    for (const partition of [...this.active]) {
+      this.active.delete(partition);
+      if (!this.isCurrent(partition)) continue;
+      partition.close(round);
+      if (!round.changes.sharePartitions.has(partition.sharePartition.number)) {
+        this.continueWith(partition, false);
+      }
+    }
+  }
+
+  onCommitted(changes: JobChanges): void {
+    this.isInRound = false;
+    const nowMs = this.options.logTimeMs();
+    for (const [number, list] of changes.sharePartitions) {
+      const partition = this.partitions.get(number);
+      if (partition === undefined) continue;
+      for (const change of list) partition.onCommitted(change);
+      this.continueWith(partition, partition.sharePartition.table.lowestMark() <= nowMs);
+    }
+    this.progress.notify();
+  }
+
+  check(restMs: number): boolean {
+    const { clock, logTimeMs, isAwaited, schedule } = this.options;
+    const nowMs = logTimeMs();
+    if (clock.monotonicMs() - this.reviewedMs >= REVIEW_INTERVAL_MS) this.review(nowMs);
+    let isAtRest = this.partitions.size > 0;
+    for (const partition of this.partitions.values()) {
+      const { group, table } = partition.sharePartition;
+      partition.check();
+      if (partition.hasChanges) this.active.add(partition);
+      const dueInMs = table.lowestMark() - nowMs;
+      const isWanted = dueInMs <= 0 && isAwaited(group);
+      if (isWanted) schedule();
+      // A rest may last half as long again, because it ends at a tick that other timers share.
+      isAtRest &&= !isWanted && (dueInMs <= 0 || dueInMs > 2 * restMs) && partition.isAtRest;
+    }
+    if (this.active.size > 0) schedule();
+    return isAtRest && this.active.size === 0;
+  }
+
+  clear(): void {
+    this.isInRound = false;
+    this.partitions.clear();
+    this.active.clear();
+    // The scans pause until the next review, because the next entry may well fail too.
+    this.reviewedMs = this.options.clock.monotonicMs();
+  }
+
+  /** Returns the end offset of a partition as far as the scan knows it. */
+  endOffsetOf({ number }: SharePartition): number {
+    return this.partitions.get(number)?.scan.endOffset ?? 0;
+  }
+
+  /**
+   * Looks up the ends of some partitions of a group, and waits briefly until their tables cover the
+   * messages that were acknowledged before the call. It does not wait for a long backlog, unless
+   * `offset` names a job that the caller needs. It never rejects.
+   */
+  async catchUp(
+    group: WorkGroup,
+    sharePartitions: readonly SharePartition[],
+    offset: number | null,
+  ): Promise<void> {
+    const targets = new Map<PartitionJobs, number>();
+    for (const sharePartition of sharePartitions) {
+      const partition = this.jobsOf(group, sharePartition);
+      targets.set(partition, Infinity);
+      partition.scan.refreshEnd().then(() => {
+        const { endOffset } = partition.scan;
+        const isFar = endOffset - sharePartition.table.next > MAX_AWAITED_OFFSETS;
+        const wantedTo = offset === null ? (isFar ? 0 : endOffset) : offset + 1;
+        targets.set(partition, Math.min(endOffset, wantedTo));
+        partition.recheckKeys(this.options.logTimeMs());
+        if (endOffset > sharePartition.table.next) partition.scan.wake();
+        partition.scan.read(false);
+        this.continueWith(partition, false);
+      }, () => targets.set(partition, 0)).finally(() => this.progress.notify());
+    }
+    const hasReached = ([partition, target]: [PartitionJobs, number]) => {
+      const { table } = partition.sharePartition;
+      if (target === 0 || !this.isCurrent(partition)) return true;
+      const isCovered = table.next >= target || (table.isFull && target < Infinity);
+      return isCovered && partition.areKeysChecked && !(partition.isOrdered && this.isInRound);
+    };
+    if (targets.size === 0) return;
+    this.scanWaiters += 1;
+    await this.progress.wait(() => targets.entries().every(hasReached), MAX_SCAN_WAIT_MS);
+    this.scanWaiters -= 1;
+  }
+
+  /**
+   * Arranges the next round of a partition. It runs at once if someone waits for it. Otherwise it
+   * runs at the next check, so that a group without workers writes few entries.
+   */
+  private continueWith(partition: PartitionJobs, mayHaveJobs: boolean): void {
+    const { isAwaited, schedule } = this.options;
+    const { hasChanges, scan, sharePartition: { group } } = partition;
+    if (hasChanges) this.active.add(partition);
+    if (hasChanges && (scan.hasBacklog || this.scanWaiters > 0)) schedule();
+    else if ((hasChanges || mayHaveJobs) && isAwaited(group)) schedule();
+  }
+
+  /** Follows the share partitions that were added or removed. */
+  private review(nowMs: number): void {
+    const { machine, clock } = this.options;
+    this.reviewedMs = clock.monotonicMs();
+    for (const [number, partition] of this.partitions) {
+      if (!this.isCurrent(partition)) this.partitions.delete(number);
+    }
+    for (const name of this.rotations.keys()) {
+      if (machine.group(name) === undefined) this.rotations.delete(name);
+    }
+    for (const group of machine.list()) {
+      for (const sharePartition of group.sharePartitions.values()) {
+        this.jobsOf(group, sharePartition).recheckKeys(nowMs);
+        const { table } = sharePartition;
+        const isStuck = table.isFull && table.lowestMark() > nowMs;
+        if (!isStuck || this.reportedAsFull.has(sharePartition)) continue;
+        this.reportedAsFull.add(sharePartition);
+        warnOfFullTable(this.options, sharePartition);
+      }
+    }
+  }
+
+  private isCurrent(partition: PartitionJobs): boolean {
+    const { number, group, raftGroupId } = partition.sharePartition;
+    const stored = this.options.machine.group(group);
+    return this.partitions.get(number) === partition &&
+      stored?.sharePartitions.get(raftGroupId) === partition.sharePartition &&
+      stored.settings.ordered === partition.isOrdered;
+  }
+
+  jobsOf({ settings: { ordered } }: WorkGroup, sharePartition: SharePartition): PartitionJobs {
+    const existing = this.partitions.get(sharePartition.number);
+    if (existing?.sharePartition === sharePartition && existing.isOrdered === ordered) {
+      return existing;
+    }
+    const { clock, logTimeMs, messages, scanBudget: budget, onReadFailed, wake } = this.options;
+    const partition: PartitionJobs = new PartitionJobs({
+      ...{ clock, logTimeMs, messages, budget, sharePartition, ordered },
+      onRead: () => {
+        wake();
+        if (this.isCurrent(partition)) this.continueWith(partition, true);
+      },
+      onFailed: (thrown) => {
+        wake();
+        onReadFailed(sharePartition, thrown);
+      },
+    });
+    this.partitions.set(sharePartition.number, partition);
+    return partition;
+  }
+
+  private holdsSuspect(worker: Worker): boolean {
+    return this.suspectHolders.has(worker) ||
+      worker.jobs.values().some(({ sharePartition, offset }) =>
+        this.partitions.get(sharePartition)?.sharePartition.table.at(offset)?.isSuspect
+      );
+  }
+}

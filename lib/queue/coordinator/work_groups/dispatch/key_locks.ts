@@ -1,0 +1,91 @@
+/**
+ * PURE. This module holds the key locks of an ordered group in one partition. A job holds the lock
+ * of its key until it is finished or dead. The other jobs with that key are blocked, and get the
+ * lock in the order in which they asked for it. For a blocked job, this module keeps only the
+ * offset in memory, and not the message.
+ */
+
+import { hexOf } from "../../../../base/bytes.ts";
+
+interface KeyLock {
+  readonly name: string;
+  /** The number of holders. It exceeds 1 only if jobs were running when the group became ordered. */
+  holders: number;
+  blocked: number[];
+  /** The index of the first entry of `blocked` that has not had its turn. */
+  at: number;
+}
+
+export class KeyLocks {
+  private readonly locks = new Map<string, KeyLock>();
+  /** The lock of each holder, or null if the job has no key. */
+  private readonly holders = new Map<number, KeyLock | null>();
+
+  holds(offset: number): boolean {
+    return this.holders.has(offset);
+  }
+
+  /** Gives a job its lock if that is free, and otherwise queues the job. Returns whether it holds it. */
+  acquire(offset: number, key: Uint8Array | null): boolean {
+    const lock = this.lockOf(key);
+    const isFree = lock === null || lock.holders === 0;
+    if (isFree) this.hold(offset, lock);
+    else lock.blocked.push(offset);
+    return isFree;
+  }
+
+  /** Makes a running job a holder, even if its lock has one already. */
+  acquireForRunning(offset: number, key: Uint8Array | null): void {
+    this.hold(offset, this.lockOf(key));
+  }
+
+  /** Yields the jobs that have asked for the lock of a holder, in the order of their turns. */
+  *waitersOf(offset: number): Generator<number, void, void> {
+    const lock = this.holders.get(offset);
+    if (lock?.holders !== 1) return;
+    for (let at = lock.at; at < lock.blocked.length; at += 1) yield lock.blocked[at];
+  }
+
+  /** Returns the holders among the offsets [from, to). */
+  holdersIn(from: number, to: number): number[] {
+    const offsets = to - from < this.holders.size
+      ? Array.from({ length: to - from }, (_, at) => from + at)
+      : [...this.holders.keys()];
+    return offsets.filter((offset) => offset >= from && offset < to && this.holders.has(offset));
+  }
+
+  /**
+   * Releases the lock of a holder, and returns the job that holds it next, if there is one. Jobs
+   * that are no longer blocked, for example because they were cancelled, lose their turn.
+   */
+  release(offset: number, isBlocked: (offset: number) => boolean): number | null {
+    const lock = this.holders.get(offset) ?? null;
+    this.holders.delete(offset);
+    if (lock === null || (lock.holders -= 1) > 0) return null;
+    while (lock.at < lock.blocked.length) {
+      const next = lock.blocked[lock.at++];
+      if (!isBlocked(next)) continue;
+      if (lock.at * 2 >= lock.blocked.length) {
+        lock.blocked = lock.blocked.slice(lock.at);
+        lock.at = 0;
+      }
+      this.hold(next, lock);
+      return next;
+    }
+    this.locks.delete(lock.name);
+    return null;
+  }
+
+  private hold(offset: number, lock: KeyLock | null): void {
+    if (lock !== null) lock.holders += 1;
+    this.holders.set(offset, lock);
+  }
+
+  private lockOf(key: Uint8Array | null): KeyLock | null {
+    if (key === null) return null;
+    const name = hexOf(key);
+    let lock = this.locks.get(name);
+    if (lock === undefined) this.locks.set(name, lock = { name, holders: 0, blocked: [], at: 0 });
+    return lock;
+  }
+}

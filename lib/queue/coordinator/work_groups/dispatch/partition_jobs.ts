@@ -1,0 +1,278 @@
+/**
+ * This module keeps the jobs of one share partition ready for delivery. It combines the scan of the
+ * partition, a queue of due jobs for each kind and priority, the cache of their messages, and the
+ * key locks of an ordered group. None of this is replicated, and all of it can be rebuilt from the
+ * replicated table of job states.
+ *
+ * There are three kinds of jobs. A `fresh` job has never been delivered, a `suspect` may have
+ * crashed a worker, and a `retry` is any other job that was delivered before. A `blocked` job waits
+ * for an earlier job with the same key.
+ */
+
+import type { BatchRecord } from "../../../batch/batch_reader.ts";
+import { sqsGroupOf } from "../../../protocol/sqs.ts";
+import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
+import type { SharePartition } from "../../machine.ts";
+import { FifoDueTimes } from "../../sqs_queues/fifo_due_times.ts";
+import type { Change } from "../table/changes.ts";
+import { DueJobs } from "./due_jobs.ts";
+import { hasExpired } from "./job_headers.ts";
+import {
+  classesOfQueues,
+  QUEUE_KINDS,
+  type QueueKind,
+  queueKindOf,
+  queueNumber,
+} from "../table/job_states.ts";
+import { MessageCache } from "./message_cache.ts";
+import { OrderedJobs } from "./ordered_jobs.ts";
+import { PartitionScan, type PartitionScanOptions, READ_RETRY_DELAY_MS } from "./partition_scan.ts";
+import type { Round } from "./round.ts";
+
+export interface PartitionJobsOptions extends Omit<PartitionScanOptions, "isInUse" | "cache"> {
+  readonly ordered: boolean;
+}
+
+/** The due jobs of one kind and priority in one share partition. */
+export interface JobQueue {
+  /** The number of the queue within its share partition (see `job_states.ts`). */
+  readonly number: number;
+  readonly owner: PartitionJobs;
+  readonly due: DueJobs;
+  /** A counter value that shows when the queue last supplied a job. */
+  servedAt: number;
+  /** The time since which the message of the next job has been missing from the cache, or null. */
+  uncachedSinceMs: number | null;
+}
+
+/** A partition counts as having workers for this long after a request for its jobs. */
+const IN_USE_MS = 30_000;
+/** Other queues wait this long for the messages of the queue whose turn it is. */
+const MAX_TURN_WAIT_MS = 100;
+/** The messages of each queue are read until this many bytes of pages cover its next jobs. */
+const READ_AHEAD_BYTES = 1024 * 1024;
+const READ_AHEAD_PAGES = 4;
+/**
+ * The order in which queues are read and checked. Fresh jobs come last, so that a failed job that a
+ * user has requeued precedes the fresh jobs with its key.
+ */
+const KINDS_BY_URGENCY = [...QUEUE_KINDS].reverse();
+
+export class PartitionJobs {
+  readonly sharePartition: SharePartition;
+  readonly scan: PartitionScan;
+  readonly queues: readonly JobQueue[];
+  /**
+   * The queues, with the one that was read last at the end. If reads are slower than workers, all
+   * queues lack messages at once, and a fixed order would starve all but the first.
+   */
+  private readonly readOrder: DueJobs[];
+  private readonly cache = new MessageCache();
+  readonly order: OrderedJobs | null;
+  private preparedIn: Round | null = null;
+  private requestedIn: Round | null = null;
+  private requestedMs = -Infinity;
+  private isLoading = false;
+  private loadFailedAtMs = -Infinity;
+
+  constructor(private readonly options: PartitionJobsOptions) {
+    const { sharePartition, ordered } = options;
+    this.sharePartition = sharePartition;
+    this.order = ordered ? new OrderedJobs(sharePartition, this.cache) : null;
+    const isFifoQueue = ordered && sharePartition.group === sqsGroupOf(sharePartition.topic);
+    this.scan = new PartitionScan({
+      ...options,
+      fifo: isFifoQueue ? new FifoDueTimes(sharePartition) : undefined,
+      isInUse: () => this.isInUse,
+      cache: (from, fetched) => (ordered || this.isInUse) && this.cache.add(from, fetched),
+    });
+    // An ordered group ignores priorities, so one queue of each kind holds all of them.
+    this.queues = KINDS_BY_URGENCY.flatMap((kind) =>
+      (ordered ? ["normal"] as const : PRIORITIES).map((priority) => {
+        const classes = classesOfQueues(kind, ordered ? PRIORITIES : [priority]);
+        const order = ordered && kind === "fresh" ? "offset" : "time";
+        const due = new DueJobs(sharePartition.table, classes, order);
+        const number = queueNumber(kind, priority);
+        return { number, owner: this, due, servedAt: 0, uncachedSinceMs: null };
+      })
+    );
+    this.readOrder = this.queues.map(({ due }) => due);
+  }
+
+  get isOrdered(): boolean {
+    return this.order !== null;
+  }
+
+  private get isInUse(): boolean {
+    return this.options.clock.monotonicMs() - this.requestedMs < IN_USE_MS;
+  }
+
+  /** Whether a round would change the table even if no worker asked for jobs. */
+  get hasChanges(): boolean {
+    const { order, scan, sharePartition: { table } } = this;
+    return scan.hasChanges || (order?.hasChanges ?? table.count("blocked") > 0);
+  }
+
+  /** Whether all keys that can be checked now have been checked. */
+  get areKeysChecked(): boolean {
+    const { order } = this;
+    return order === null || (!order.hasUncheckedKeys && order.wantedOffset === null);
+  }
+
+  /** Whether {@link check} has nothing to do until a read ends or a round changes the table. */
+  get isAtRest(): boolean {
+    const { order, scan, sharePartition: { table } } = this;
+    return scan.isWaiting && (order?.wantedOffset ?? null) === null && table.count("taken") === 0;
+  }
+
+  /** Prepares the queues for the requests of a round. */
+  open(round: Round): void {
+    if (this.requestedIn === round) return;
+    this.requestedIn = round;
+    this.requestedMs = this.options.clock.monotonicMs();
+    this.scan.wake();
+    this.prepare(round);
+  }
+
+  /** Records the changes that need no request, and starts the reads for the next rounds. */
+  close(round: Round): void {
+    this.prepare(round);
+    const isRequested = this.requestedIn === round;
+    const wanted = this.nextUncached();
+    if (isRequested && wanted !== null && this.load(wanted.offset)) {
+      this.readOrder.push(...this.readOrder.splice(this.readOrder.indexOf(wanted.due), 1));
+    }
+    this.load(this.order?.wantedOffset ?? null);
+    this.cache.evict(this.sharePartition.table.first);
+    const enough = 2 * this.scan.pageLength;
+    const listed = this.queues.reduce((sum, { due }) => sum + due.size(enough), 0);
+    this.scan.read(isRequested && listed < enough);
+  }
+
+  /**
+   * Returns the message of the next job of a queue. Returns `loading` if it is worth waiting for
+   * that job, and null if the queue cannot supply a job in this round.
+   */
+  peek(queue: JobQueue, round: Round): BatchRecord | "loading" | null {
+    for (let offset = queue.due.peek(round); offset !== null; offset = queue.due.peek(round)) {
+      const found = this.cache.find(offset);
+      if (found === null) {
+        const nowMs = this.options.clock.monotonicMs();
+        return nowMs - (queue.uncachedSinceMs ??= nowMs) < MAX_TURN_WAIT_MS ? "loading" : null;
+      }
+      queue.uncachedSinceMs = null;
+      if (typeof found !== "string" && !hasExpired(found, round.nowMs)) return found;
+      const kind = typeof found === "string" ? found : "expire";
+      round.changes.add(this.sharePartition.number, kind, offset, offset + 1);
+      queue.due.shift();
+    }
+    queue.uncachedSinceMs = null;
+    // The next round lists more jobs of this queue. Until then the queue counts as loading, so that
+    // other queues do not take its share of the deliveries.
+    return this.order === null && !queue.due.isComplete ? "loading" : null;
+  }
+
+  cachedMessage(offset: number): BatchRecord | null {
+    const found = this.cache.find(offset);
+    return typeof found === "string" ? null : found;
+  }
+
+  onCommitted(change: Change): void {
+    this.order?.onCommitted(change);
+  }
+
+  /** Continues the work that waits for time to pass. */
+  check(): void {
+    this.scan.read(false);
+    this.load(this.order?.wantedOffset ?? null);
+    if (!this.isInUse && this.areKeysChecked && !this.hasChanges) this.cache.clear();
+  }
+
+  /** Makes the next round check the keys of the jobs that have become due. */
+  recheckKeys(nowMs: number): void {
+    const { order, sharePartition: { table } } = this;
+    if (order !== null && table.lowestMark() <= nowMs) order.hasUncheckedKeys = true;
+  }
+
+  private prepare(round: Round): void {
+    if (this.preparedIn === round) return;
+    this.preparedIn = round;
+    const { order, queues, scan, sharePartition: { number, table } } = this;
+    if (order === null && table.count("blocked") > 0) {
+      round.changes.add(number, "unblock", table.first, table.next);
+    }
+    scan.recordLosses(round);
+    const isListing = order?.begin(round) ?? this.requestedIn === round;
+    for (const { due } of queues) {
+      due.isComplete = false;
+      if (order === null && isListing) due.refill(round);
+      else if (isListing) due.search(round);
+      else if (order !== null) due.replace([], round);
+    }
+    const fresh = PRIORITIES.map((priority) => this.queueOf("fresh", priority).due);
+    scan.admit(round, (offset, priority) => {
+      fresh[PRIORITIES.indexOf(priority)].append(offset, round);
+    });
+    if (order === null || !isListing) return;
+    for (const { due } of queues) order.checkKeys(due, round);
+    for (const [kind, jobs] of Map.groupBy(order.unblock(round), queueKindOf)) {
+      this.queueOf(kind, "normal").due.prepend(jobs.map(({ from }) => from), round);
+    }
+  }
+
+  private queueOf(kind: QueueKind, priority: JobPriority): JobQueue {
+    const wanted = queueNumber(kind, this.isOrdered ? "normal" : priority);
+    return this.queues.find(({ number }) => number === wanted)!;
+  }
+
+  /**
+   * Protects the pages of the next jobs from eviction, and returns the offset to read next. That
+   * offset belongs to the queue whose next jobs are covered by the fewest pages.
+   */
+  private nextUncached(): { due: DueJobs; offset: number } | null {
+    let wanted = null;
+    for (const due of this.readOrder) {
+      const uncached = this.firstUncached(due);
+      if (uncached !== null && uncached.pages < (wanted?.pages ?? Infinity)) {
+        wanted = { due, ...uncached };
+      }
+    }
+    return wanted;
+  }
+
+  private firstUncached(due: DueJobs): { offset: number; pages: number } | null {
+    const pages = new Set<unknown>();
+    let bytes = 0;
+    for (const { from, to } of due.remaining()) {
+      for (let offset = from; offset < to;) {
+        const page = this.cache.keep(offset);
+        if (page === null) return { offset, pages: pages.size };
+        if (!pages.has(page)) bytes += page.bytes;
+        pages.add(page);
+        const isEnough = pages.size >= READ_AHEAD_PAGES || bytes >= READ_AHEAD_BYTES;
+        if (isEnough && pages.size > 1) return null;
+        offset = page.to;
+      }
+    }
+    return null;
+  }
+
+  /** Starts a read unless one is running or has just failed, and returns whether it started one. */
+  private load(offset: number | null): boolean {
+    const { clock, messages, onRead, onFailed } = this.options;
+    if (offset === null || this.isLoading || this.cache.keep(offset) !== null) return false;
+    if (clock.monotonicMs() < this.loadFailedAtMs + READ_RETRY_DELAY_MS) return false;
+    this.isLoading = true;
+    messages.read(this.sharePartition, offset).then((fetched) => {
+      this.isLoading = false;
+      this.cache.add(offset, fetched);
+      if (this.order !== null) this.order.hasUncheckedKeys = true;
+      onRead();
+    }, (thrown) => {
+      this.isLoading = false;
+      this.loadFailedAtMs = clock.monotonicMs();
+      onFailed(thrown);
+    });
+    return true;
+  }
+}

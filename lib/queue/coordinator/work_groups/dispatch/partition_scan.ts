@@ -1,0 +1,272 @@
+/**
+ * This module scans a partition to its end for one work group, whether or not the group has
+ * workers. It admits each message, which means that it adds a job with a priority and a due time to
+ * the table of job states, and records the messages that retention has deleted. It reads one page
+ * at a time, and always continues at the end of the table.
+ *
+ * A `waiting` job may be delivered once its due time has come. A `blocked` job waits for an earlier
+ * job with the same key. A `lent` job has been delivered to an SQS client, and is hidden until a
+ * deadline.
+ *
+ * Due times and `logTimeMs` use the log time, which is the clock that timestamps the entries of the
+ * coordinator partition's log.
+ */
+
+import type { Clock } from "../../../../base/clock.ts";
+import { type JobPriority, NOT_BEFORE_HEADER } from "../../../protocol/work.ts";
+import type { SharePartition } from "../../machine.ts";
+import type { FifoDueTimes } from "../../sqs_queues/fifo_due_times.ts";
+import { hasExpired, priorityOf, timeIn } from "./job_headers.ts";
+import { classesOf, classesOfQueues } from "../table/job_states.ts";
+import { contentBytes } from "./message_cache.ts";
+import { endOf, type FetchedRecords, type MessageSource } from "../message_source.ts";
+import { isFull, type Round } from "./round.ts";
+import type { ScanBudget } from "./scan_budget.ts";
+import { roundedDueTime } from "../work_rules.ts";
+
+export interface PartitionScanOptions {
+  readonly clock: Clock;
+  readonly logTimeMs: () => number;
+  readonly messages: MessageSource;
+  readonly budget: ScanBudget;
+  readonly sharePartition: SharePartition;
+  /** Orders the due times if the group is that of an SQS FIFO queue. */
+  readonly fifo?: FifoDueTimes | undefined;
+  /** Returns whether a worker has recently asked for jobs of the partition. */
+  readonly isInUse: () => boolean;
+  /** Called with a page whose messages workers will probably need soon. */
+  readonly cache: (from: number, fetched: FetchedRecords) => void;
+  /** Called when a read has ended, whether or not it has found anything. */
+  readonly onRead: () => void;
+  readonly onFailed: (thrown: unknown) => void;
+}
+
+interface ScannedPage {
+  readonly fetched: FetchedRecords;
+  /** The index of the first record that has not been admitted. */
+  at: number;
+  /** A log time at which the messages of the page were not yet visible, or 0. */
+  readonly invisibleAtMs: number;
+}
+
+/** The pause after a read that has found nothing or failed, in a partition without workers. */
+const IDLE_PAUSE_MS = 2_000;
+/** The time for which a read waits for messages if nothing else about the partition matters. */
+const LONG_READ_MS = 50_000;
+/** A long read is assumed to return a new message within this time, even across a failover. */
+const MAX_READ_LAG_MS = 3_000;
+export const READ_RETRY_DELAY_MS = 200;
+/** The bytes that each record uses of the scan's read budget, in addition to its content. */
+const RECORD_COST_BYTES = 16;
+const SECOND_MS = 1_000;
+const UNDELIVERED = { classes: classesOf("waiting", "blocked", "lent"), maxMark: Infinity };
+
+export class PartitionScan {
+  /** The end offset of the partition, as far as it is known. */
+  endOffset = 0;
+  /** The number of messages in the last page that had any. */
+  pageLength = 1;
+  private startOffset = 0;
+  /** The value that the table's `next` will have once the recorded changes are committed. */
+  private admittedTo = 0;
+  private page: ScannedPage | null = null;
+  private isReading = false;
+  private pausedUntilMs = -Infinity;
+  private failedAtMs = -Infinity;
+  /** The log time at the start of the last read that reached the end of the partition. */
+  private reachedEndAtMs = 0;
+  /** The due time of the last job that was admitted without a delay. */
+  private lastReadyMs: number;
+
+  constructor(private readonly options: PartitionScanOptions) {
+    const { sharePartition: { table }, logTimeMs } = options;
+    this.lastReadyMs = table.dueAt(classesOfQueues("fresh"), logTimeMs()).highestMark;
+  }
+
+  private get next(): number {
+    return Math.max(this.admittedTo, this.options.sharePartition.table.next);
+  }
+
+  /** Whether the partition has messages that have not been read. */
+  get hasBacklog(): boolean {
+    return this.endOffset > (this.page === null ? this.next : endOf(this.page.fetched));
+  }
+
+  /** Whether {@link admit} would record any change. */
+  get hasChanges(): boolean {
+    const { table } = this.options.sharePartition;
+    if (this.startOffset > this.next || (this.page !== null && !table.isFull)) return true;
+    return this.startOffset > table.first && table.find(UNDELIVERED, 0, this.startOffset) !== null;
+  }
+
+  /** Whether the scan waits for a read or pauses, and so needs no prompt call of {@link read}. */
+  get isWaiting(): boolean {
+    return this.isReading || this.options.clock.monotonicMs() < this.pausedUntilMs;
+  }
+
+  /** Ends the pause of an idle scan. */
+  wake(): void {
+    if (!this.options.sharePartition.table.isFull) this.pausedUntilMs = -Infinity;
+  }
+
+  /** Starts the next read if it is time for one. An urgent read is one that workers wait for. */
+  read(isUrgent: boolean): void {
+    const { clock, budget, sharePartition: { table } } = this.options;
+    if (this.isReading) return;
+    const nowMs = clock.monotonicMs();
+    if (nowMs < this.failedAtMs + READ_RETRY_DELAY_MS || nowMs < this.pausedUntilMs) return;
+    const isThrottled = !isUrgent && this.hasBacklog && budget.isExhausted;
+    if (!table.isFull && (this.page !== null || isThrottled)) return;
+    this.isReading = true;
+    void this.run(table.isFull ? this.readBounds() : this.readPage(isUrgent));
+  }
+
+  /** Looks up the end of the partition. */
+  async refreshEnd(): Promise<void> {
+    const { messages, sharePartition } = this.options;
+    const endOffset = await messages.offset(sharePartition, "latest");
+    this.endOffset = Math.max(this.endOffset, endOffset);
+  }
+
+  /**
+   * Records the jobs whose messages retention has deleted. Running jobs may still be completed, and
+   * dead jobs stay listed.
+   */
+  recordLosses(round: Round): void {
+    const { number, table } = this.options.sharePartition;
+    if (this.startOffset <= table.first) return;
+    let lost = table.find(UNDELIVERED, 0, this.startOffset);
+    for (; lost !== null; lost = table.find(UNDELIVERED, lost.to, this.startOffset)) {
+      round.changes.add(number, "lose", lost.from, lost.to);
+      if (isFull(round)) return;
+    }
+  }
+
+  /** Admits the messages that have been read. `onReady` is called for each job that is due. */
+  admit(round: Round, onReady: (offset: number, priority: JobPriority) => void): void {
+    const { number, table } = this.options.sharePartition;
+    const { changes, nowMs } = round;
+    const { page } = this;
+    this.admittedTo = this.next;
+    if (page === null || table.isFull) return this.skipTo(this.startOffset, round);
+    for (const { records } = page.fetched; page.at < records.length; page.at += 1) {
+      if (isFull(round)) return;
+      const record = records[page.at];
+      const { offset } = record;
+      if (offset < this.admittedTo) continue;
+      this.skipTo(offset, round);
+      this.admittedTo = offset + 1;
+      const priority = priorityOf(record);
+      const notBeforeMs = timeIn(record, NOT_BEFORE_HEADER);
+      const readyMs = this.readyTime(record.timestampMs, page.invisibleAtMs, nowMs);
+      const ownDueMs = notBeforeMs > nowMs
+        ? roundedDueTime(nowMs, notBeforeMs - nowMs)
+        : Math.max(readyMs, wholeSeconds(notBeforeMs));
+      const untilMs = this.options.fifo?.dueTimeOf(record, ownDueMs, nowMs) ?? ownDueMs;
+      changes.add(number, "admit", offset, offset + 1, { untilMs, priority });
+      if (hasExpired(record, nowMs)) changes.add(number, "expire", offset, offset + 1);
+      else if (untilMs <= nowMs) onReady(offset, priority);
+    }
+    this.skipTo(endOf(page.fetched), round);
+    this.page = null;
+  }
+
+  /**
+   * Returns the time since which a message has been ready, in whole seconds so that adjacent jobs
+   * can be stored as one range. The producer's timestamp is clamped between `invisibleAtMs` and the
+   * current time. The result never decreases, so that jobs are delivered in offset order.
+   */
+  private readyTime(timestampMs: number, invisibleAtMs: number, nowMs: number): number {
+    const sentMs = timestampMs > 0 ? Math.max(timestampMs, invisibleAtMs) : nowMs;
+    return this.lastReadyMs = Math.max(this.lastReadyMs, wholeSeconds(Math.min(sentMs, nowMs)));
+  }
+
+  /**
+   * Records the gap before an offset. Offsets that retention has deleted are recorded as `lose`,
+   * and offsets without a message as `pass`.
+   */
+  private skipTo(offset: number, { changes }: Round): void {
+    const { admittedTo, options: { sharePartition: { number } } } = this;
+    if (offset <= admittedTo) return;
+    const firstRetained = Math.min(offset, Math.max(admittedTo, this.startOffset));
+    if (firstRetained > admittedTo) changes.add(number, "lose", admittedTo, firstRetained);
+    if (offset > firstRetained) changes.add(number, "pass", firstRetained, offset);
+    this.admittedTo = offset;
+  }
+
+  private async run(reading: Promise<void>): Promise<void> {
+    const { clock, onRead, onFailed } = this.options;
+    try {
+      await reading;
+    } catch (thrown) {
+      this.failedAtMs = clock.monotonicMs();
+      this.pauseIfIdle();
+      return onFailed(thrown);
+    } finally {
+      this.isReading = false;
+    }
+    onRead();
+  }
+
+  private async readPage(isUrgent: boolean): Promise<void> {
+    const { messages, sharePartition, logTimeMs, budget, cache, fifo } = this.options;
+    if (fifo?.isRecovered === false) await fifo.recover(messages, logTimeMs());
+    const { next, reachedEndAtMs } = this;
+    const calledMs = logTimeMs();
+    const isLong = this.mayWaitLong();
+    const fetched = await (isLong ? this.readLong(next) : messages.read(sharePartition, next));
+    const startedMs = isLong ? Math.max(calledMs, logTimeMs() - MAX_READ_LAG_MS) : calledMs;
+    // A read that has waited this long found no message at first.
+    const invisibleAtMs = startedMs > calledMs ? startedMs : reachedEndAtMs;
+    const { records, startOffset, endOffset } = fetched;
+    this.startOffset = Math.max(this.startOffset, startOffset);
+    this.endOffset = Math.max(this.endOffset, endOffset);
+    const isAtEnd = endOf(fetched) >= endOffset;
+    if (isAtEnd) this.reachedEndAtMs = startedMs;
+    if (endOf(fetched) <= next) return this.pauseIfIdle();
+    this.page = { fetched, at: 0, invisibleAtMs };
+    if (records.length === 0) return;
+    this.pageLength = records.length;
+    if (isUrgent || isAtEnd) cache(next, fetched);
+    else budget.charge(contentBytes(records) + records.length * RECORD_COST_BYTES);
+  }
+
+  /**
+   * Only the response to a read shows that retention has deleted messages. A partition with jobs
+   * that could be lost in that way therefore gets short reads.
+   */
+  private mayWaitLong(): boolean {
+    const { budget, sharePartition: { table } } = this.options;
+    return budget.allowsLongRead && this.reachedEndAtMs > 0 && !this.hasBacklog &&
+      this.admittedTo <= table.next && table.count("taken") === 0 &&
+      table.find(UNDELIVERED) === null;
+  }
+
+  private async readLong(offset: number): Promise<FetchedRecords> {
+    const { messages, sharePartition, budget } = this.options;
+    budget.longReads += 1;
+    try {
+      return await messages.read(sharePartition, offset, LONG_READ_MS);
+    } finally {
+      budget.longReads -= 1;
+    }
+  }
+
+  /** Follows the bounds of the partition while the table has no room for its messages. */
+  private async readBounds(): Promise<void> {
+    const { clock, messages, sharePartition } = this.options;
+    this.pausedUntilMs = clock.monotonicMs() + IDLE_PAUSE_MS;
+    const startOffset = await messages.offset(sharePartition, "earliest");
+    this.startOffset = Math.max(this.startOffset, startOffset);
+    await this.refreshEnd();
+  }
+
+  private pauseIfIdle(): void {
+    const { clock, isInUse } = this.options;
+    if (!isInUse()) this.pausedUntilMs = clock.monotonicMs() + IDLE_PAUSE_MS;
+  }
+}
+
+function wholeSeconds(timeMs: number): number {
+  return Math.floor(timeMs / SECOND_MS) * SECOND_MS;
+}

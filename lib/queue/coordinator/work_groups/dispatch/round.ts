@@ -1,0 +1,58 @@
+/**
+ * PURE. This module defines what the parts of a coordinator share during one dispatch round, in
+ * which it collects the changes for one log entry.
+ */
+
+import type { BatchRecord } from "../../../batch/batch_reader.ts";
+import type { WorkJob, WorkRequest } from "../../../protocol/work.ts";
+import type { JobChanges } from "../table/changes.ts";
+import { contentBytes } from "./message_cache.ts";
+import type { Worker } from "./workers.ts";
+
+export interface Round {
+  /** The changes so far. The tables do not reflect them until the entry is committed. */
+  readonly changes: JobChanges;
+  /**
+   * The time at the start of the round, on the clock that timestamps the entries of the coordinator
+   * partition's log.
+   */
+  readonly nowMs: number;
+}
+
+/** A request that waits for jobs. */
+export interface JobRequest {
+  readonly request: WorkRequest;
+  readonly worker: Worker;
+  /** The jobs that the request has been assigned, and their total size by {@link sizeOfJob}. */
+  readonly jobs: WorkJob[];
+  bytes: number;
+}
+
+/** A round with this many changes leaves scanning and key checks to the next round. */
+const MAX_CHANGES = 20_000;
+
+export function isFull({ changes }: Round): boolean {
+  return changes.size >= MAX_CHANGES;
+}
+
+/**
+ * The most that a response needs for one job and for one header, in addition to their content. In a
+ * ShareFetch response, each job may need its own record batch.
+ */
+const JOB_OVERHEAD_BYTES = 128;
+const HEADER_OVERHEAD_BYTES = 10;
+
+export function sizeOfJob(record: BatchRecord): number {
+  return contentBytes([record]) + JOB_OVERHEAD_BYTES +
+    record.headers.length * HEADER_OVERHEAD_BYTES;
+}
+
+/** Returns whether a job fits into a response. The first job always does, whatever its size. */
+export function fits({ request, jobs, bytes }: JobRequest, record: BatchRecord): boolean {
+  return jobs.length === 0 || bytes + sizeOfJob(record) <= request.maxBytes;
+}
+
+/** Returns whether a request that may get `maxJobs` jobs has room for another one. */
+export function hasRoom({ request, jobs, bytes }: JobRequest, maxJobs: number): boolean {
+  return jobs.length < maxJobs && (jobs.length === 0 || bytes < request.maxBytes);
+}

@@ -1,0 +1,215 @@
+/**
+ * This module tracks which jobs are leased to which worker. A worker is said to hold those jobs.
+ * Leases are kept in the leader's memory and not in the log, so a renewal needs no write. A new
+ * leader gives every running job a full new lease. Live workers then report the jobs that they
+ * hold, and the remaining leases expire.
+ *
+ * A lease keeps the length that was sent to its worker, because the worker bases its renewals on
+ * that length. A shorter setting applies to a running job only when the worker renews that job.
+ *
+ * A `suspect` is a job that may have crashed a worker, because its lease expired or its worker
+ * abandoned it.
+ */
+
+import type { BatchRecord } from "../../../batch/batch_reader.ts";
+import type { Delivery, WorkJob, WorkResponse } from "../../../protocol/work.ts";
+import type { SharePartition } from "../../machine.ts";
+
+export interface LeasedJob extends Delivery {
+  readonly worker: Worker;
+  readonly sinceMs: number;
+  /** The sequence number of the request that received the job. */
+  readonly sequence: number;
+  /** The job is redelivered if its worker sends no request for this long. */
+  leaseMs: number;
+}
+
+export class Worker {
+  lastContactMs = 0;
+  /**
+   * A lower bound for the leases of the worker's jobs, or null before it has received a lease
+   * length.
+   */
+  leaseMs: number | null = null;
+  /** Whether the worker has left the group. If it has, its waiting requests get no jobs. */
+  hasLeft = false;
+  /** Whether the last response allowed the worker to prefetch jobs. */
+  mayPrefetch = true;
+  /** The jobs that the worker holds, in the order of their delivery. */
+  readonly jobs = new Set<LeasedJob>();
+  /** The response to the worker's last request for jobs. A retry gets the same response. */
+  lastResponse: { readonly sequence: number; readonly response: Promise<WorkResponse> } | null =
+    null;
+
+  constructor(
+    readonly id: string,
+    readonly group: string,
+    readonly client: string,
+    readonly host: string,
+  ) {}
+}
+
+/**
+ * Builds the job for a worker. Its delivery id and attempt number are filled in when the entry is
+ * committed.
+ */
+export function jobOf(
+  { number: sharePartition, topic, partition }: SharePartition,
+  record: BatchRecord,
+  isSuspect: boolean,
+): WorkJob {
+  const { offset, timestampMs, key, value, headers } = record;
+  return {
+    sharePartition,
+    topic,
+    partition,
+    offset,
+    delivery: 0,
+    attempt: 0,
+    timestampMs,
+    key,
+    value,
+    headers,
+    isSuspect,
+  };
+}
+
+export class Workers {
+  private readonly workers = new Map<string, Worker>();
+  /**
+   * The leased jobs by share partition and offset. No inner map is empty. The keys are numbers,
+   * because building and hashing strings would be the largest cost of a job.
+   */
+  private readonly leases = new Map<number, Map<number, LeasedJob>>();
+
+  of(group: string): Worker[] {
+    return [...this.workers.values()].filter((worker) => worker.group === group);
+  }
+
+  get isEmpty(): boolean {
+    return this.workers.size === 0;
+  }
+
+  all(): IterableIterator<Worker> {
+    return this.workers.values();
+  }
+
+  /** Records contact with a worker and returns it. An unknown worker is created with `make`. */
+  recordContact(id: string, nowMs: number, make: () => Worker): Worker {
+    const worker = this.workers.get(id) ?? make();
+    this.workers.set(id, worker);
+    worker.lastContactMs = nowMs;
+    return worker;
+  }
+
+  /**
+   * Records that a worker holds a job. A worker whose lease expired while it waited for jobs is
+   * registered again.
+   */
+  assign(
+    receiver: Worker,
+    { sharePartition, offset, delivery }: Delivery,
+    { sinceMs, sequence, leaseMs }: Omit<LeasedJob, keyof Delivery | "worker">,
+  ): void {
+    // The lease starts when the worker receives the job, however long its request has waited.
+    const worker = this.recordContact(receiver.id, sinceMs, () => receiver);
+    let leases = this.leases.get(sharePartition);
+    if (leases === undefined) this.leases.set(sharePartition, leases = new Map());
+    const former = leases.get(offset);
+    former?.worker.jobs.delete(former);
+    const job = { sharePartition, offset, delivery, worker, sinceMs, sequence, leaseMs };
+    leases.set(offset, job);
+    worker.jobs.add(job);
+    worker.leaseMs = Math.min(worker.leaseMs ?? leaseMs, leaseMs);
+  }
+
+  /**
+   * Records the lease length that a response contains. A longer length applies to all jobs of the
+   * worker, because the worker may renew less often from now on. A shorter length applies only to
+   * the `renewed` jobs, because HTTP clients and share consumers keep a deadline for each job.
+   */
+  recordLeaseLength(id: string, leaseMs: number, renewed: readonly Delivery[] = []): void {
+    const worker = this.workers.get(id);
+    if (worker === undefined) return;
+    if (leaseMs > (worker.leaseMs ?? 0)) {
+      for (const job of worker.jobs.values()) job.leaseMs = Math.max(job.leaseMs, leaseMs);
+    }
+    for (const delivery of renewed) {
+      const job = this.leases.get(delivery.sharePartition)?.get(delivery.offset);
+      if (job?.worker === worker && job.delivery === delivery.delivery) job.leaseMs = leaseMs;
+    }
+    worker.leaseMs = leaseMs;
+  }
+
+  /**
+   * Removes and returns the jobs whose leases are shorter than `idleMs`. A worker that has no
+   * jobs left is removed.
+   */
+  expire(worker: Worker, idleMs: number): LeasedJob[] {
+    const expired = [...worker.jobs.values()].filter(({ leaseMs }) => leaseMs < idleMs);
+    for (const job of expired) this.unassign(job);
+    if (worker.jobs.size === 0) {
+      this.remove(worker);
+    } else {
+      const leases = worker.jobs.values().map(({ leaseMs }) => leaseMs);
+      worker.leaseMs = leases.reduce((shortest, leaseMs) => Math.min(shortest, leaseMs));
+    }
+    return expired;
+  }
+
+  /**
+   * Returns the longest lease among the jobs that workers of the group hold, or 0 if they hold
+   * none.
+   */
+  longestLeaseMs(group: string): number {
+    const jobs = this.of(group).values().flatMap(({ jobs }) => jobs.values());
+    return jobs.reduce((longest, { leaseMs }) => Math.max(longest, leaseMs), 0);
+  }
+
+  /** Removes a job from the worker that holds it. */
+  unassign({ sharePartition, offset }: Pick<Delivery, "sharePartition" | "offset">): void {
+    const leases = this.leases.get(sharePartition);
+    const job = leases?.get(offset);
+    if (leases === undefined || job === undefined) return;
+    job.worker.jobs.delete(job);
+    leases.delete(offset);
+    if (leases.size === 0) this.leases.delete(sharePartition);
+  }
+
+  /** Returns the leased jobs at the offsets [from, to) of a share partition, with their workers. */
+  *leasedIn(sharePartition: number, from: number, to: number): Generator<[Worker, LeasedJob]> {
+    const leases = this.leases.get(sharePartition);
+    if (leases === undefined) return;
+    const offsets = to - from <= leases.size
+      ? Array.from({ length: to - from }, (_, at) => from + at)
+      : leases.keys();
+    for (const offset of offsets) {
+      const job = leases.get(offset);
+      if (job !== undefined && offset >= from && offset < to) yield [job.worker, job];
+    }
+  }
+
+  /** Removes the jobs at the offsets [from, to) of a share partition from their workers. */
+  unassignRange(sharePartition: number, from: number, to: number): void {
+    if (to - from <= (this.leases.get(sharePartition)?.size ?? 0)) {
+      for (let offset = from; offset < to; offset += 1) this.unassign({ sharePartition, offset });
+      return;
+    }
+    for (const [, job] of this.leasedIn(sharePartition, from, to)) this.unassign(job);
+  }
+
+  isLeased({ sharePartition, offset }: Pick<Delivery, "sharePartition" | "offset">): boolean {
+    return this.leases.get(sharePartition)?.has(offset) ?? false;
+  }
+
+  markLeft(worker: Worker): void {
+    worker.hasLeft = true;
+    this.remove(worker);
+  }
+
+  /** Removes a worker and its leases. */
+  remove(worker: Worker): void {
+    for (const job of [...worker.jobs.values()]) this.unassign(job);
+    this.workers.delete(worker.id);
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * PURE. This module builds the copy of a dead job that is sent to the dead-letter topic. That copy
+ * is called a letter. A job is dead if it was rejected or has used up its retries.
+ */
+
+import { utf8 } from "../../../../base/bytes.ts";
+import { limits } from "../../../../base/limits.ts";
+import { mixOf } from "../../../../base/mix.ts";
+import type { BatchRecord } from "../../../batch/batch_reader.ts";
+import type { RecordHeader } from "../../../batch/batch_writer.ts";
+import { sizeLimitsOf } from "../../../batch/size_limits.ts";
+import { DEAD_ERRORS_HEADER, type FailedAttempt } from "../../../protocol/jobs.ts";
+import { SQS_GROUP_PREFIX } from "../../../protocol/sqs.ts";
+import { ORIGIN_HEADER, originHeaderOf, originOf } from "../../../protocol/sqs_origin.ts";
+import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../../protocol/work.ts";
+import type { SharePartition } from "../../machine.ts";
+
+/** What a letter says about the death of its job. */
+export interface Death {
+  readonly attempts: number;
+  /** The time of death, or null below feature level 3, where a job can be copied only once. */
+  readonly diedAtMs: number | null;
+  readonly errors: readonly FailedAttempt[];
+}
+
+/**
+ * These headers describe the original job. They are not copied, because an expiry time or a delay
+ * would keep the letter from the workers of the dead-letter topic.
+ */
+const DROPPED_HEADERS = [EXPIRES_HEADER, NOT_BEFORE_HEADER, DEAD_ERRORS_HEADER, ORIGIN_HEADER];
+/** An upper bound for the encoded lengths of a header's name and value. */
+const HEADER_OVERHEAD_BYTES = 10;
+
+/** Returns a letter, and the identity by which its partition detects a second copy of it. */
+export function deadLetterOf(
+  { group, topic, partition, raftGroupId }: Omit<SharePartition, "table" | "number">,
+  record: BatchRecord,
+  { attempts, diedAtMs, errors }: Death,
+) {
+  const { key, value, offset, headers: original } = record;
+  const source = {
+    "trilog-dead-topic": topic,
+    "trilog-dead-partition": String(partition),
+    "trilog-dead-offset": String(offset),
+    "trilog-dead-group": group,
+    "trilog-dead-tries": String(attempts),
+  };
+  const headers: RecordHeader[] = [
+    ...original.filter((header) => !DROPPED_HEADERS.includes(header.key)),
+    ...Object.entries(source).map(([key, value]) => ({ key, value: utf8(value) })),
+  ];
+  if (group === SQS_GROUP_PREFIX + topic) {
+    const origin = originOf(raftGroupId, offset, record);
+    headers.push(originHeaderOf({ ...origin, receives: origin.receives + attempts }));
+  }
+  const usedBytes = [...headers, { key: DEAD_ERRORS_HEADER, value: null }].reduce(
+    (sum, { key, value }) => sum + utf8(key).length + (value?.length ?? 0) + HEADER_OVERHEAD_BYTES,
+    (key?.length ?? 0) + (value?.length ?? 0),
+  );
+  const { recordBytes } = sizeLimitsOf(Math.max(limits.messageBytes, value?.length ?? 0));
+  const fitting = encodedErrors(errors, recordBytes - usedBytes);
+  if (fitting !== null) headers.push({ key: DEAD_ERRORS_HEADER, value: fitting });
+  const names = [raftGroupId, group].flatMap((name) => [...utf8(name)]);
+  // A job that is retried and dies again gets a second letter.
+  const hash = mixOf(...names, offset, ...diedAtMs === null ? [] : [diedAtMs]);
+  const message = { key, value, headers, compression: record.compression };
+  return { message, identity: hash * 2 ** 20 + offset % 2 ** 20 };
+}
+
+/** Returns the most recent errors that fit into `maxBytes` as JSON, or null if none does. */
+function encodedErrors(errors: readonly FailedAttempt[], maxBytes: number): Uint8Array | null {
+  const objects = errors.map(({ attempt, atMs, worker, message, stack }) => {
+    return { attempt, atMs, worker, message, stack };
+  });
+  for (let first = 0; first < objects.length; first += 1) {
+    const encoded = utf8(JSON.stringify(objects.slice(first)));
+    if (encoded.length <= maxBytes) return encoded;
+  }
+  return null;
+}

@@ -1,0 +1,74 @@
+/**
+ * MACHINE. This module applies the commands that add failed attempts to the failure log.
+ *
+ * A `taken` job has been delivered to a worker, which runs it or is about to. Its `mark` is the id
+ * of that delivery.
+ */
+
+import type { FailurePage } from "../../../protocol/jobs.ts";
+import type { EntryFailures } from "./failure_batch.ts";
+import { type FailureLog, textsOf } from "./failure_log.ts";
+import type { WorkTable } from "../table/work_table.ts";
+
+interface SharePartition {
+  readonly group: string;
+  readonly number: number;
+  readonly table: WorkTable;
+}
+
+/**
+ * Stores the errors of an entry. It must be called before the entry's changes are applied, because
+ * an error counts only while its delivery is the current one.
+ */
+export function recordFailures(
+  log: FailureLog,
+  sharePartitions: ReadonlyMap<number, SharePartition>,
+  { texts, attempts: failures }: EntryFailures,
+  atMs: number,
+): void {
+  // A worker's report and the expiry of its lease can end the same delivery in one entry.
+  const recorded = new Set<string>();
+  for (const { sharePartition: number, from, to, delivery, ...indexes } of failures) {
+    const sharePartition = sharePartitions.get(number);
+    if (sharePartition === undefined) continue;
+    const error = textsOf(texts, indexes);
+    for (const jobs of sharePartition.table.list(from, to)) {
+      if (jobs.state !== "taken" || jobs.mark !== delivery) continue;
+      for (let offset = jobs.from; offset < jobs.to; offset += 1) {
+        if (recorded.has(`${number}/${offset}`)) continue;
+        recorded.add(`${number}/${offset}`);
+        log.add(sharePartition, offset, { attempt: jobs.attempts, atMs, ...error });
+      }
+    }
+  }
+  log.trim();
+}
+
+/** Deletes the records of the jobs in [from, to) that a change has finished. */
+export function forgetFinished(
+  log: FailureLog,
+  sharePartition: SharePartition,
+  { from, to }: { readonly from: number; readonly to: number },
+): void {
+  log.forget(sharePartition, from, to, (offset) => isFinished(sharePartition, offset));
+}
+
+/** Restores records from a backup. A job that has records keeps them, so this is idempotent. */
+export function restoreFailures(
+  log: FailureLog,
+  sharePartition: SharePartition | undefined,
+  { texts, records }: FailurePage,
+): void {
+  if (sharePartition === undefined) return;
+  for (const [offset, errors] of Map.groupBy(records, ({ offset }) => offset)) {
+    if (isFinished(sharePartition, offset) || log.of(sharePartition, offset).length > 0) continue;
+    for (const error of errors) {
+      log.add(sharePartition, offset, { ...error, ...textsOf(texts, error) });
+    }
+  }
+  log.trim();
+}
+
+function isFinished({ table }: SharePartition, offset: number): boolean {
+  return (table.at(offset)?.state ?? "finished") === "finished";
+}

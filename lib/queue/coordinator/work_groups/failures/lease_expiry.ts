@@ -1,0 +1,206 @@
+/**
+ * This module finds jobs whose leases have expired and makes them available to other workers. That
+ * includes orphans, which are running jobs (state `taken`) that are not assigned to any worker that
+ * this leader knows. Leases are kept only in memory, so every running job gets a new lease when the
+ * leader changes.
+ *
+ * From feature level 3 on, an expiry makes a job a suspect, which is a job that may have crashed
+ * its worker and is therefore delivered alone (see `job_picker.ts`). A job that was only prefetched
+ * loses no attempt, because it may never have started. A job that was already a suspect waits for
+ * the group's backoff, and all others are ready at once.
+ *
+ * A group's former lease length is the length that it had before the setting was shortened. Running
+ * jobs may still have that length.
+ */
+
+import { SUSPECT_JOBS_LEVEL } from "../../../../base/levels.ts";
+import type { JobChanges } from "../table/changes.ts";
+import { LEASE_EXPIRED } from "./failure_batch.ts";
+import type { CoordinatorCommand } from "../../commands.ts";
+import type { CoordinatorLeadership } from "../../leadership.ts";
+import { longestLeaseMs, type WorkGroup } from "../../machine.ts";
+import { changeForOutcome } from "../work_rules.ts";
+import type { Worker, Workers } from "../dispatch/workers.ts";
+
+export interface LeaseExpiryOptions extends CoordinatorLeadership {
+  readonly workers: Workers;
+  /** Returns the feature level of the coordinator partition. */
+  readonly level: () => number;
+  readonly run: (command: CoordinatorCommand) => Promise<unknown>;
+  /** The interval at which {@link LeaseExpiry.check} is called. */
+  readonly checkIntervalMs: number;
+}
+
+/** If this many checks are missed, the process was paused or blocked. */
+const MAX_MISSED_CHECKS = 4;
+/** How often the coordinator checks whether a group's former lease length is still in use. */
+const FORMER_LEASE_CHECK_MS = 1_000;
+
+export class LeaseExpiry {
+  /**
+   * For each group, the time since which it may have orphans, or null if it has none. A missing
+   * entry stands for the start of this leadership.
+   */
+  private readonly orphans = new Map<string, number | null>();
+  private startedMs: number;
+  private lastCheckMs: number;
+  private hasExpired = false;
+  private formerLeasesCheckedMs = -Infinity;
+
+  constructor(private readonly options: LeaseExpiryOptions) {
+    this.startedMs = this.lastCheckMs = options.clock.monotonicMs();
+  }
+
+  /**
+   * Records that the result of a proposal is unknown. The jobs that the proposed entry delivered
+   * may be orphans.
+   */
+  recordFailedProposal(): void {
+    const nowMs = this.options.clock.monotonicMs();
+    for (const { name } of this.options.machine.list()) this.orphans.set(name, nowMs);
+  }
+
+  /** Records that checks were left out on purpose, so that the gap does not count as a stall. */
+  endRest(): void {
+    this.lastCheckMs = this.options.clock.monotonicMs();
+  }
+
+  /** Returns whether any lease has expired, in which case {@link collect} must be called. */
+  check(): boolean {
+    const { machine, workers } = this.options;
+    const nowMs = this.compensateForStall();
+    this.lowerFormerLeases(nowMs);
+    return this.hasExpired ||= [...workers.all()].some((worker) => this.isExpired(worker, nowMs)) ||
+      machine.list().some((group) => nowMs - this.orphansSinceMs(group) > longestLeaseMs(group));
+  }
+
+  /** Returns whether the worker's shortest lease has expired. */
+  private isExpired({ group, lastContactMs, leaseMs }: Worker, nowMs: number): boolean {
+    const settings = this.options.machine.group(group)?.settings;
+    return nowMs - lastContactMs > (settings === undefined ? 0 : leaseMs ?? settings.leaseMs);
+  }
+
+  /**
+   * Lowers a group's stored former lease length once no running job has a lease of that length, so
+   * that the next coordinator need not wait that long.
+   */
+  private lowerFormerLeases(nowMs: number): void {
+    if (nowMs - this.formerLeasesCheckedMs < FORMER_LEASE_CHECK_MS) return;
+    this.formerLeasesCheckedMs = nowMs;
+    const { machine, workers, run } = this.options;
+    for (const group of machine.list()) {
+      if (group.formerLeaseMs === 0) continue;
+      const leaseMs = Math.max(group.settings.leaseMs, workers.longestLeaseMs(group.name));
+      if (leaseMs >= group.formerLeaseMs) continue;
+      // An orphan may still have the former lease length.
+      if (this.orphansSinceMs(group) < Infinity && !this.orphansOf(group).next().done) continue;
+      // If the entry is lost, the next check proposes it again.
+      run({ kind: "lower_longest_lease", group: group.name, leaseMs }).catch(() => {});
+    }
+  }
+
+  /** Adds the changes that return jobs with expired leases to the queue. */
+  collect(changes: JobChanges): void {
+    if (!this.hasExpired) return;
+    this.hasExpired = false;
+    const { machine, workers, logger } = this.options;
+    const nowMs = this.compensateForStall();
+    for (const worker of [...workers.all()]) {
+      if (!this.isExpired(worker, nowMs)) continue;
+      const group = machine.group(worker.group);
+      const expiredJobs = workers.expire(
+        worker,
+        group === undefined ? Infinity : nowMs - worker.lastContactMs,
+      );
+      if (expiredJobs.length === 0 || group === undefined) continue;
+      logger.info("A worker's lease has expired, so its jobs will be redelivered", {
+        group: worker.group,
+        worker: worker.id,
+        jobs: expiredJobs.length,
+      });
+      for (const { sharePartition, offset } of expiredJobs) {
+        this.requeue(group, sharePartition, offset, changes, worker);
+      }
+    }
+    for (const group of machine.list()) this.collectOrphans(group, nowMs, changes);
+  }
+
+  /**
+   * Returns the current time. If this process has stalled, it first extends all leases by the
+   * length of the stall.
+   */
+  private compensateForStall(): number {
+    const { clock, workers, checkIntervalMs } = this.options;
+    const nowMs = clock.monotonicMs();
+    const stalledMs = nowMs - this.lastCheckMs - checkIntervalMs;
+    this.lastCheckMs = nowMs;
+    if (stalledMs < MAX_MISSED_CHECKS * checkIntervalMs) return nowMs;
+    const extend = (sinceMs: number) => Math.min(nowMs, sinceMs + stalledMs);
+    for (const worker of workers.all()) worker.lastContactMs = extend(worker.lastContactMs);
+    for (const [group, sinceMs] of this.orphans) {
+      if (sinceMs !== null) this.orphans.set(group, extend(sinceMs));
+    }
+    this.startedMs = extend(this.startedMs);
+    return nowMs;
+  }
+
+  private orphansSinceMs({ name }: WorkGroup): number {
+    const recorded = this.orphans.get(name);
+    return recorded === undefined ? this.startedMs : recorded ?? Infinity;
+  }
+
+  /**
+   * Requeues the orphans of a group. It first waits for the group's longest lease to pass since
+   * this leadership began or a proposal failed.
+   */
+  private collectOrphans(group: WorkGroup, nowMs: number, changes: JobChanges): void {
+    if (nowMs - this.orphansSinceMs(group) <= longestLeaseMs(group)) return;
+    this.orphans.set(group.name, null);
+    for (const { sharePartition, offset } of this.orphansOf(group)) {
+      this.requeue(group, sharePartition, offset, changes);
+    }
+  }
+
+  /** Yields the orphans of the group. */
+  private *orphansOf(
+    group: WorkGroup,
+  ): Generator<{ sharePartition: number; offset: number }, void, void> {
+    for (const { number: sharePartition, table } of group.sharePartitions.values()) {
+      for (const { from, to } of table.listIn(["taken"])) {
+        for (let offset = from; offset < to; offset += 1) {
+          if (!this.options.workers.isLeased({ sharePartition, offset })) {
+            yield { sharePartition, offset };
+          }
+        }
+      }
+    }
+  }
+
+  private requeue(
+    group: WorkGroup,
+    number: number,
+    offset: number,
+    changes: JobChanges,
+    worker: Worker | null = null,
+  ): void {
+    const sharePartition = [...group.sharePartitions.values()].find((sharePartition) =>
+      sharePartition.number === number
+    );
+    const job = sharePartition?.table.at(offset) ?? null;
+    if (job?.state !== "taken") return;
+    if (this.options.level() >= SUSPECT_JOBS_LEVEL) {
+      changes.add(number, "suspect", offset, offset + 1, { delivery: job.mark });
+    }
+    // Without a backoff, a job that crashes workers would be due again at each of their restarts.
+    const delayMs = job.isSuspect ? null : 0;
+    const context = { settings: group.settings, nowMs: this.options.logTimeMs(), delayMs };
+    const change = changeForOutcome(job.isPrefetched ? "release" : "retry", job, job.mark, context);
+    if (change !== null) changes.add(number, change.kind, offset, offset + 1, change);
+    if (job.isPrefetched) return;
+    changes.failures.add(
+      { sharePartition: number, offset, delivery: job.mark },
+      worker,
+      LEASE_EXPIRED,
+    );
+  }
+}

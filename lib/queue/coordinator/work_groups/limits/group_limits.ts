@@ -1,0 +1,139 @@
+/**
+ * This module enforces the concurrency limit, the rate limit and the pause of work groups. Running
+ * jobs are counted from the replicated tables, so the concurrency limit survives a failover. Each
+ * rate limit is a token bucket in memory, which a new coordinator starts empty.
+ *
+ * Two job states count as running. A `taken` job has been delivered to a worker, which runs it or
+ * is about to. A `lent` job has been delivered to an SQS client, and is hidden until a deadline. A
+ * lent job stops counting when its deadline passes.
+ */
+
+import type { Timer } from "../../../../base/clock.ts";
+import type { Delivery, WorkSettings } from "../../../protocol/work.ts";
+import type { CoordinatorLeadership } from "../../leadership.ts";
+import type { WorkGroup } from "../../machine.ts";
+import { CancelledRuns } from "./cancelled_runs.ts";
+import { classesOf } from "../table/job_states.ts";
+import { RateLimit } from "./rate_limit.ts";
+import type { LeasedJob, Worker } from "../dispatch/workers.ts";
+
+export interface GroupLimitsOptions
+  extends Pick<CoordinatorLeadership, "clock" | "machine" | "logTimeMs"> {
+  /** Called when a group that was at its limit may be able to deliver jobs again. */
+  readonly onAvailable: () => void;
+}
+
+/** A longer wait for the rate limit is split, because system timers cannot be arbitrarily long. */
+const MAX_WAIT_MS = 3_600_000;
+
+/**
+ * Returns whether workers may hold jobs that they have not started. They may not if the group has a
+ * concurrency or rate limit, because the coordinator counts each delivery as a start.
+ */
+export function mayPrefetch({ concurrency, rateLimit }: WorkSettings): boolean {
+  return concurrency === null && rateLimit === 0;
+}
+
+export class GroupLimits {
+  private readonly rates = new Map<string, RateLimit>();
+  private readonly rateTimers = new Map<string, Timer>();
+  /** For each group, the number of deliveries of this round, which the tables do not show yet. */
+  private readonly uncommitted = new Map<string, number>();
+  private readonly cancelledRuns = new CancelledRuns();
+  private wasAtConcurrencyLimit = false;
+
+  constructor(private readonly options: GroupLimitsOptions) {
+    // The previous coordinator may just have spent all tokens.
+    for (const { name, settings } of options.machine.list()) {
+      if (settings.rateLimit > 0) this.rates.set(name, new RateLimit(0, this.nowMs));
+    }
+  }
+
+  /** Must be called before a round delivers jobs. */
+  beginRound(): void {
+    this.uncommitted.clear();
+    this.wasAtConcurrencyLimit = false;
+  }
+
+  /** Returns the number of further jobs that the group may deliver in this round. */
+  allowance(group: WorkGroup): number {
+    return Math.min(this.freeSlots(group), this.tokens(group));
+  }
+
+  /** Records the deliveries that were made under an {@link allowance}. */
+  recordDeliveries(group: WorkGroup, count: number): void {
+    const { name, settings } = group;
+    if (count === 0 || mayPrefetch(settings)) return;
+    this.uncommitted.set(name, (this.uncommitted.get(name) ?? 0) + count);
+    this.rates.get(name)?.spend(settings, count, this.nowMs);
+  }
+
+  /** Must be called when a round has committed changes, because they may have ended jobs. */
+  onCommitted(): void {
+    if (this.wasAtConcurrencyLimit) this.options.onAvailable();
+  }
+
+  /** Keeps the slot of a cancelled job, which runs until its worker learns of the cancellation. */
+  recordCancellation({ group, lastContactMs }: Worker, job: LeasedJob): void {
+    if (this.options.machine.group(group)?.settings.concurrency === null) return;
+    this.cancelledRuns.add(group, job, lastContactMs + job.leaseMs);
+  }
+
+  /** Frees the slots of cancelled jobs that their worker has ended, or is being told to end. */
+  recordEnded(group: string, jobs: readonly Delivery[]): void {
+    if (this.cancelledRuns.remove(group, jobs)) this.options.onAvailable();
+  }
+
+  /** Frees the slots of cancelled jobs whose workers have been silent for a whole lease. */
+  check(): void {
+    if (this.cancelledRuns.expire(this.nowMs)) this.options.onAvailable();
+  }
+
+  /** Discards the state of a deleted group. */
+  forget(group: string): void {
+    this.forgetRate(group);
+    this.cancelledRuns.forget(group);
+  }
+
+  stop(): void {
+    for (const group of [...this.rates.keys()]) this.forgetRate(group);
+  }
+
+  private forgetRate(group: string): void {
+    this.rates.delete(group);
+    this.rateTimers.get(group)?.cancel();
+    this.rateTimers.delete(group);
+  }
+
+  private freeSlots({ name, settings: { concurrency }, sharePartitions }: WorkGroup): number {
+    if (concurrency === null) return Infinity;
+    let running = this.uncommitted.get(name) ?? 0;
+    running += this.cancelledRuns.count(name);
+    for (const { table } of sharePartitions.values()) {
+      const overdue = table.dueAt(classesOf("lent"), this.options.logTimeMs()).count;
+      running += table.count("taken") + table.count("lent") - overdue;
+    }
+    this.wasAtConcurrencyLimit ||= running >= concurrency && concurrency > 0;
+    return Math.max(0, concurrency - running);
+  }
+
+  private tokens({ name, settings }: WorkGroup): number {
+    if (settings.rateLimit === 0) {
+      if (this.rates.size > 0) this.forgetRate(name);
+      return Infinity;
+    }
+    const { nowMs, options: { clock, onAvailable } } = this;
+    if (!this.rates.has(name)) this.rates.set(name, new RateLimit(settings.rateLimit, nowMs));
+    const rate = this.rates.get(name)!;
+    const available = rate.available(settings, nowMs);
+    if (available > 0) return available;
+    this.rateTimers.get(name)?.cancel();
+    const waitMs = Math.min(MAX_WAIT_MS, rate.waitMs(settings, nowMs));
+    this.rateTimers.set(name, clock.after(waitMs, onAvailable));
+    return 0;
+  }
+
+  private get nowMs(): number {
+    return this.options.clock.monotonicMs();
+  }
+}

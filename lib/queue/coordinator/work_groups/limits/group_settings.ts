@@ -1,0 +1,75 @@
+/** PURE. This module computes and validates the settings that `trilog group set` gives a group. */
+
+import { TrilogError } from "../../../../base/errors.ts";
+import { formatDuration } from "../../../../base/units.ts";
+import { validDelayMs } from "../../../protocol/delays.ts";
+import type { ConfigureRequest } from "../../../protocol/jobs.ts";
+import type { WorkSettings } from "../../../protocol/work.ts";
+import { mergeSettings } from "../work_rules.ts";
+
+export const MIN_LEASE_MS = 1_000;
+
+/**
+ * Returns the settings after a request. `topics` are all topics that the group will consume. Throws
+ * `invalid_argument` if the result is not usable.
+ */
+export function configuredSettings(
+  current: WorkSettings,
+  { group, settings: update, limits }: Pick<ConfigureRequest, "group" | "settings" | "limits">,
+  topics: readonly string[],
+): WorkSettings {
+  const refusal = (reason: string) =>
+    new TrilogError("invalid_argument", `Cannot configure group ${group}: ${reason}`);
+  const { rate, concurrency, timeoutMs, keepDeadMs } = limits;
+  const { backoffMs, longestBackoffMs, leaseMs } = update;
+  const durations = {
+    "the timeout": timeoutMs,
+    "the time to keep dead jobs": keepDeadMs,
+    "the period of the rate": rate?.periodMs,
+    "the backoff": backoffMs,
+    "the longest backoff": longestBackoffMs,
+    "the lease": leaseMs,
+  };
+  for (const [name, durationMs] of Object.entries(durations)) validDelayMs(name, durationMs ?? 0);
+  if ((leaseMs ?? Infinity) < MIN_LEASE_MS) throw refusal("a lease lasts at least 1s");
+  if (rate !== null && rate.limit > 0 && rate.periodMs === 0) {
+    throw refusal("the period of a rate must be longer than 0");
+  }
+  const merged = mergeSettings(current, update);
+  if (longestBackoffMs !== null && longestBackoffMs < merged.backoffMs) {
+    const first = formatDuration(merged.backoffMs);
+    throw refusal(`the longest backoff is shorter than the first one, which is ${first}`);
+  }
+  if (merged.deadLetters !== null && topics.includes(merged.deadLetters)) {
+    const reason = "so dead jobs would be delivered again";
+    throw refusal(`it would consume its own dead-letter topic ${merged.deadLetters}, ${reason}`);
+  }
+  const settings = {
+    ...merged,
+    timeoutMs: timeoutMs ?? current.timeoutMs,
+    keepDeadMs: keepDeadMs ?? current.keepDeadMs,
+    ...rate && { rateLimit: rate.limit, ratePeriodMs: rate.limit === 0 ? 0 : rate.periodMs },
+  };
+  if (concurrency === null) return settings;
+  if (concurrency.limit === 0) return withoutSlots(settings);
+  // An application that sets its limits at every start must not undo an operator's pause.
+  if (settings.isPausedUntilResume) {
+    return { ...settings, concurrencyBeforePause: concurrency.limit };
+  }
+  return { ...settings, concurrency: concurrency.limit, concurrencyBeforePause: null };
+}
+
+/** Returns the settings of a paused or resumed group. Repeating either changes nothing. */
+export function withPause(settings: WorkSettings, isPaused: boolean): WorkSettings {
+  if (isPaused) return { ...withoutSlots(settings), isPausedUntilResume: true };
+  if (settings.concurrency !== 0) return settings;
+  const concurrency = settings.concurrencyBeforePause;
+  return { ...settings, concurrency, concurrencyBeforePause: null, isPausedUntilResume: false };
+}
+
+/** Sets the concurrency limit to 0, and remembers the limit that `resume` restores. */
+function withoutSlots(settings: WorkSettings): WorkSettings {
+  const { concurrency } = settings;
+  if (concurrency === 0) return settings;
+  return { ...settings, concurrency: 0, concurrencyBeforePause: concurrency };
+}

@@ -1,0 +1,37 @@
+/** This module defines how the coordinator of work groups reads messages and sends dead letters. */
+
+import type { BatchRecord } from "../../batch/batch_reader.ts";
+import type { PartitionRef } from "../../protocol/coordinators.ts";
+import type { SharePartition } from "../machine.ts";
+import type { Death } from "./failures/dead_letter_message.ts";
+
+/** Consecutive messages of a partition. */
+export interface FetchedRecords {
+  /**
+   * The records from the requested offset on, or from the first retained offset if that is higher.
+   */
+  readonly records: readonly BatchRecord[];
+  readonly startOffset: number;
+  readonly endOffset: number;
+}
+
+/** The operations on topics that the coordinator of work groups needs. */
+export interface MessageSource {
+  /** Returns the partitions of a topic. Rejects with `no_such_topic`. */
+  partitions(topic: string): Promise<readonly PartitionRef[]>;
+  offset(topicPartition: PartitionRef, at: "earliest" | "latest"): Promise<number>;
+  /** At the end of the partition, a read waits for messages for `maxWaitMs`, or else a second. */
+  read(topicPartition: PartitionRef, offset: number, maxWaitMs?: number): Promise<FetchedRecords>;
+  /** Sends a copy of a dead job to a partition of the dead-letter topic. It is idempotent. */
+  sendDeadLetter(
+    topicPartition: PartitionRef,
+    sharePartition: SharePartition,
+    record: BatchRecord,
+    death: Death,
+  ): Promise<void>;
+}
+
+/** Returns the offset after the range that a read has covered. */
+export function endOf({ records, endOffset }: FetchedRecords): number {
+  return (records.at(-1)?.offset ?? endOffset - 1) + 1;
+}

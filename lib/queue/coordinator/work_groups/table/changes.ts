@@ -1,0 +1,214 @@
+/**
+ * PURE. This module encodes state changes of jobs for the log. A change consists of its kind, the
+ * number of offsets between the previous change and this one, the number of jobs, and any further
+ * fields that its kind needs. Most changes take four bytes.
+ *
+ * The code uses these terms for jobs:
+ *
+ * - A `waiting` job may be delivered once its due time has come.
+ * - A `lent` job has been delivered to an SQS client, and is hidden until a deadline.
+ * - A `dead` job has failed and is not retried automatically.
+ * - A `copied` job is dead, has been copied to the dead-letter topic, and is still listed.
+ * - A `suspect` is a job that may have crashed a worker, because its lease expired or its worker
+ *   abandoned it.
+ */
+
+import { TrilogError } from "../../../../base/errors.ts";
+import { HIGHEST_LEVEL, JOB_SCAN_LEVEL } from "../../../../base/levels.ts";
+import { VarintReader, writeVarlong } from "../../../batch/varint.ts";
+import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
+import { FailureBatch } from "../failures/failure_batch.ts";
+
+/** These codes are stored in logs, so a code must never be reused. */
+const codes = {
+  /** Waiting or new jobs are delivered. The log index of the entry identifies the delivery. */
+  take: 1,
+  /**
+   * The jobs are finished. Any worker may report this change, even a worker whose lease has
+   * expired.
+   */
+  finish: 2,
+  /** The messages no longer exist, because retention deleted them or they expired. */
+  lose: 3,
+  /** Running jobs have failed and wait for another attempt. */
+  retry: 4,
+  /** Running jobs return to the waiting state, and the delivery does not count as an attempt. */
+  release: 5,
+  /** Running jobs become dead, which means that they are not retried. */
+  reject: 6,
+  /** Waiting jobs get a new due time. */
+  defer: 7,
+  /** Dead or copied jobs return to the waiting state, as if they had never been delivered. */
+  revive: 8,
+  /** These offsets hold no messages, because an unclean recovery or a transaction left a gap. */
+  pass: 9,
+  /**
+   * Scanned messages become waiting jobs with a priority and a due time. This and the following
+   * kinds require feature level 3.
+   */
+  admit: 10,
+  /** Like `take`, for jobs that their worker does not start at once. */
+  prefetch: 11,
+  /**
+   * The lease of running jobs has expired, or their worker has abandoned them. They are flagged as
+   * suspects.
+   */
+  suspect: 12,
+  /** Waiting jobs of an ordered group wait for an earlier job with the same key. */
+  block: 13,
+  unblock: 14,
+  /** Dead jobs have been copied to the dead-letter topic, and stay in the list of dead jobs. */
+  copy: 15,
+  /** Copied jobs are removed from the list of dead jobs. */
+  drop: 16,
+  /** Jobs in any state are cancelled. They count as finished, but not as completed. */
+  cancel: 17,
+  /** Waiting jobs are finished because their expiry time has passed. */
+  expire: 18,
+  /**
+   * Jobs that are due get one more attempt, and are lent to an SQS client. A lent job has no lease,
+   * and is not delivered again before a stored deadline.
+   */
+  lend: 19,
+  /** Lent jobs get a new deadline. */
+  extend: 20,
+  /** Jobs that are due become dead, because they have used up their attempts. */
+  give_up: 21,
+} as const;
+export type ChangeKind = keyof typeof codes;
+const kinds = new Map(Object.entries(codes).map(([kind, code]) => [code as number, kind]));
+
+/** A state change of the jobs at the offsets [from, to). */
+export interface Change {
+  readonly kind: ChangeKind;
+  readonly from: number;
+  readonly to: number;
+  /**
+   * For `retry`, `release`, `reject` and `suspect`, the id of the delivery that has ended. Jobs
+   * that have since been delivered again are not changed. For `lend`, `extend` and `give_up`, the
+   * number of attempts that the jobs must have. It is 0 for other kinds.
+   */
+  readonly delivery: number;
+  /**
+   * For `retry`, `release`, `defer`, `admit`, `lend` and `extend`, the time from which the jobs may
+   * be delivered, on the clock that timestamps the entries of the coordinator partition's log. It
+   * is 0 for other kinds.
+   */
+  readonly untilMs: number;
+  /** The priority of the jobs. Only `admit` has one. */
+  readonly priority?: JobPriority | undefined;
+}
+
+/**
+ * Collects the changes for one log entry by share partition, and merges equal changes of adjacent
+ * jobs.
+ */
+export class JobChanges {
+  readonly sharePartitions = new Map<number, (Change & { to: number })[]>();
+  /** The errors of the attempts that these changes end. */
+  readonly failures = new FailureBatch();
+  /** The number of changes after merging. */
+  size = 0;
+
+  get isEmpty(): boolean {
+    return this.sharePartitions.size === 0;
+  }
+
+  add(
+    sharePartition: number,
+    kind: ChangeKind,
+    from: number,
+    to: number,
+    details: Partial<Change> = {},
+  ): void {
+    const { delivery = 0, untilMs = 0, priority } = details;
+    let changes = this.sharePartitions.get(sharePartition);
+    if (changes === undefined) this.sharePartitions.set(sharePartition, changes = []);
+    const last = changes.at(-1);
+    const isContiguous = last?.to === from && last.kind === kind &&
+      last.delivery === delivery && last.untilMs === untilMs && last.priority === priority;
+    if (isContiguous) {
+      last.to = to;
+      return;
+    }
+    changes.push({ kind, from, to, delivery, untilMs, priority });
+    this.size += 1;
+  }
+
+  encode() {
+    return [...this.sharePartitions].map(([sharePartition, changes]) => ({
+      sharePartition,
+      changes: encodeChanges(changes),
+    }));
+  }
+}
+
+/** The maximum size of an encoded change, which is a code and four numbers. */
+const MAX_CHANGE_BYTES = 41;
+
+export function encodeChanges(changes: readonly Change[]): Uint8Array {
+  const bytes = new Uint8Array(changes.length * MAX_CHANGE_BYTES);
+  let at = 0;
+  const previous = { to: 0, delivery: 0, untilMs: 0 };
+  for (const { kind, from, to, delivery, untilMs, priority = "normal" } of changes) {
+    bytes[at] = codes[kind];
+    at = writeVarlong(bytes, at + 1, from - previous.to);
+    at = writeVarlong(bytes, at, to - from);
+    previous.to = to;
+    if (hasDeliveryId(kind)) {
+      at = writeVarlong(bytes, at, delivery - previous.delivery);
+      previous.delivery = delivery;
+    }
+    if (hasTime(kind)) {
+      at = writeVarlong(bytes, at, untilMs - previous.untilMs);
+      previous.untilMs = untilMs;
+    }
+    if (kind === "admit") bytes[at++] = PRIORITIES.indexOf(priority);
+  }
+  return bytes.slice(0, at);
+}
+
+/**
+ * Decodes changes. Throws `malformed` for anything that `encodeChanges` cannot produce, and for
+ * kinds that the feature level does not have.
+ */
+export function decodeChanges(bytes: Uint8Array, level: number = HIGHEST_LEVEL): Change[] {
+  const changes: Change[] = [];
+  const reader = new VarintReader(bytes, 0, bytes.length);
+  const previous = { to: 0, delivery: 0, untilMs: 0 };
+  while (reader.at < bytes.length) {
+    const kind = kinds.get(reader.byte()) as ChangeKind | undefined;
+    if (kind === undefined || (level < JOB_SCAN_LEVEL && codes[kind] >= codes.admit)) {
+      throw malformed("a kind is unknown");
+    }
+    const from = previous.to + reader.varlong();
+    const to = previous.to = from + reader.varlong();
+    const delivery = hasDeliveryId(kind) ? previous.delivery += reader.varlong() : 0;
+    const untilMs = hasTime(kind) ? previous.untilMs += reader.varlong() : 0;
+    const isRange = from >= 0 && from < to && Number.isSafeInteger(to);
+    if (!isRange || delivery < 0 || untilMs < 0) throw malformed("a number is out of range");
+    if (kind !== "admit") changes.push({ kind, from, to, delivery, untilMs });
+    else changes.push({ kind, from, to, delivery, untilMs, priority: readPriority(reader) });
+  }
+  return changes;
+}
+
+function readPriority(reader: VarintReader): JobPriority {
+  const priority = PRIORITIES.at(reader.byte());
+  if (priority === undefined) throw malformed("a priority is unknown");
+  return priority;
+}
+
+function hasDeliveryId(kind: ChangeKind): boolean {
+  return kind === "retry" || kind === "release" || kind === "reject" || kind === "suspect" ||
+    kind === "lend" || kind === "extend" || kind === "give_up";
+}
+
+function hasTime(kind: ChangeKind): boolean {
+  return kind === "retry" || kind === "release" || kind === "defer" || kind === "admit" ||
+    kind === "lend" || kind === "extend";
+}
+
+function malformed(reason: string): TrilogError {
+  return new TrilogError("malformed", `Cannot decode changes of jobs: ${reason}`);
+}

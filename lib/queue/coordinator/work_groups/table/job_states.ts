@@ -1,0 +1,184 @@
+/**
+ * PURE. This module defines the states of jobs, and packs the state, attempts, priority and flags of
+ * a job into one number, called its tag. It also sorts tags into the classes by which a table is
+ * searched (see `span_map.ts`).
+ */
+
+import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
+import type { Span } from "./span_map.ts";
+
+/**
+ * The job states. Stored tables refer to them by index, so the order must never change. The last
+ * three require feature level 3.
+ *
+ * - `finished` means that the job needs no further delivery.
+ * - `waiting` means that the job may be delivered once its due time has come.
+ * - `taken` means that the job was delivered to a worker, which runs it or has prefetched it.
+ * - `dead` means that the job has failed and will not be retried.
+ * - `blocked` means that the job waits for an earlier job with the same key.
+ * - `copied` means that the job is dead and has been copied to the dead-letter topic.
+ * - `lent` means that the job was delivered to an SQS client. It is hidden until a stored deadline,
+ *   and is due again after it.
+ */
+export const STATES = [
+  "finished",
+  "waiting",
+  "taken",
+  "dead",
+  "blocked",
+  "copied",
+  "lent",
+] as const;
+export type JobState = typeof STATES[number];
+/** The number of states at feature level 2. */
+export const SECOND_LEVEL_STATES = 4;
+
+/** A range of adjacent jobs with the same state. */
+export interface JobRange {
+  readonly from: number;
+  readonly to: number;
+  readonly state: JobState;
+  /** The number of deliveries that count as attempts. */
+  readonly attempts: number;
+  /**
+   * A value whose meaning depends on the state. For running jobs, it is the id of the delivery. For
+   * waiting, blocked and lent jobs, it is the time at which they become or became due, or 0 if that
+   * is unknown. For dead and copied jobs, it is the time at which they became dead. It is 0 for
+   * finished jobs. Times are read from the clock that timestamps the entries of the coordinator
+   * partition's log.
+   */
+  readonly mark: number;
+  readonly priority: JobPriority;
+  /**
+   * Whether the jobs are suspects, which may have crashed a worker. A job becomes a suspect when
+   * its lease expires or its worker abandons it.
+   */
+  readonly isSuspect: boolean;
+  /** Whether the jobs were delivered to a worker that buffers them and starts them later. */
+  readonly isPrefetched: boolean;
+  /** Whether the jobs have been delivered before, even if that did not count as an attempt. */
+  readonly wasDelivered: boolean;
+}
+
+export type JobProperties = Omit<JobRange, "from" | "to" | "mark">;
+
+/** The properties of a job that has never been delivered. */
+export const NEW_JOB: JobProperties = {
+  state: "waiting",
+  attempts: 0,
+  priority: "normal",
+  isSuspect: false,
+  isPrefetched: false,
+  wasDelivered: false,
+};
+
+// From its lowest bit on, a tag holds the state, the priority, three flags and the attempts.
+const STATE_BITS = 0b111;
+const PRIORITY_SHIFT = 3;
+const SUSPECT = 1 << 5;
+const PREFETCHED = 1 << 6;
+const DELIVERED = 1 << 7;
+const ATTEMPT = 1 << 8;
+
+export function tagOf(job: JobProperties): number {
+  return job.attempts * ATTEMPT + STATES.indexOf(job.state) +
+    (PRIORITIES.indexOf(job.priority) << PRIORITY_SHIFT) + (job.isSuspect ? SUSPECT : 0) +
+    (job.isPrefetched ? PREFETCHED : 0) + (job.wasDelivered || job.attempts > 0 ? DELIVERED : 0);
+}
+
+export function jobRangeOf({ from, to, tag, mark }: Span): JobRange {
+  return {
+    from,
+    to,
+    state: STATES[tag & STATE_BITS],
+    attempts: Math.floor(tag / ATTEMPT),
+    mark,
+    priority: PRIORITIES[tag >>> PRIORITY_SHIFT & 0b11],
+    isSuspect: (tag & SUSPECT) !== 0,
+    isPrefetched: (tag & PREFETCHED) !== 0,
+    wasDelivered: (tag & DELIVERED) !== 0,
+  };
+}
+
+/**
+ * Returns the stored form of a tag. A tag that feature level 2 can express has the form of that
+ * level, so that tables need no conversion. All other tags are stored as negative numbers.
+ */
+export function storedTagOf(tag: number): number {
+  const index = tag & STATE_BITS;
+  const stored = Math.floor(tag / ATTEMPT) * SECOND_LEVEL_STATES + index;
+  return index < SECOND_LEVEL_STATES && tagFromStored(stored) === tag ? stored : -tag;
+}
+
+const NORMAL_PRIORITY = PRIORITIES.indexOf("normal") << PRIORITY_SHIFT;
+
+export function tagFromStored(stored: number): number {
+  if (stored < 0) return -stored;
+  const attempts = Math.floor(stored / SECOND_LEVEL_STATES);
+  const flags = NORMAL_PRIORITY + (attempts > 0 ? DELIVERED : 0);
+  return attempts * ATTEMPT + flags + stored % SECOND_LEVEL_STATES;
+}
+
+/**
+ * The kinds of waiting jobs. A `fresh` job has never been delivered, a `suspect` may have crashed a
+ * worker, and a `retry` is any other job that was delivered before. Each kind has one queue for
+ * each priority, and the number of a queue is also the class of its jobs.
+ */
+export const QUEUE_KINDS = ["fresh", "retry", "suspect"] as const;
+export type QueueKind = typeof QUEUE_KINDS[number];
+export const QUEUE_COUNT = QUEUE_KINDS.length * PRIORITIES.length;
+/** Lent jobs have one class for each priority. Every later class belongs to one state. */
+const FIRST_LENT_CLASS = QUEUE_COUNT;
+const FIRST_STATE_CLASS = FIRST_LENT_CLASS + PRIORITIES.length;
+export const CLASS_COUNT = FIRST_STATE_CLASS + STATES.length;
+
+export function queueNumber(kind: QueueKind, priority: JobPriority): number {
+  return QUEUE_KINDS.indexOf(kind) * PRIORITIES.length + PRIORITIES.indexOf(priority);
+}
+
+export function queueKindOf({ isSuspect, wasDelivered }: JobProperties): QueueKind {
+  return isSuspect ? "suspect" : wasDelivered ? "retry" : "fresh";
+}
+
+function classOf(job: JobProperties): number {
+  const { state, priority } = job;
+  if (state === "waiting") return queueNumber(queueKindOf(job), priority);
+  if (state === "lent") return FIRST_LENT_CLASS + PRIORITIES.indexOf(priority);
+  return FIRST_STATE_CLASS + STATES.indexOf(state);
+}
+
+/** The class of a tag, indexed by its lowest eight bits. */
+export const CLASS_OF_TAG: Uint8Array = Uint8Array.from(
+  { length: ATTEMPT },
+  (_, tag) => classOf(jobRangeOf({ from: 0, to: 0, tag, mark: 0 })),
+);
+
+/** Returns the set of classes whose jobs are in one of some states. */
+export function classesOf(...states: readonly JobState[]): number {
+  let classes = 0;
+  for (const state of states) {
+    if (state === "waiting") classes |= (1 << QUEUE_COUNT) - 1;
+    else if (state === "lent") classes |= (1 << PRIORITIES.length) - 1 << FIRST_LENT_CLASS;
+    else classes |= 1 << FIRST_STATE_CLASS + STATES.indexOf(state);
+  }
+  return classes;
+}
+
+/**
+ * Returns the set of classes whose jobs belong in the queues of a kind and some priorities. A lent
+ * job whose deadline has passed belongs in a `retry` queue.
+ */
+export function classesOfQueues(
+  kind: QueueKind,
+  priorities: readonly JobPriority[] = PRIORITIES,
+): number {
+  let classes = 0;
+  for (const priority of priorities) {
+    classes |= 1 << queueNumber(kind, priority);
+    if (kind === "retry") classes |= 1 << FIRST_LENT_CLASS + PRIORITIES.indexOf(priority);
+  }
+  return classes;
+}
+
+/** The classes of the jobs that can be delivered once they are due. */
+export const DELIVERABLE: number = classesOf("waiting", "lent");

@@ -1,0 +1,411 @@
+/**
+ * MACHINE. This module stores a work group's progress in one partition. That consists of the first
+ * unfinished offset, the first offset that the coordinator has not scanned, and the state of each
+ * job in between. The leader decides which jobs are delivered and when. The table checks that a
+ * reported outcome belongs to the current delivery.
+ *
+ * At feature level 2 the coordinator does not scan, so the table ends after the last job that was
+ * delivered or delayed.
+ *
+ * The code uses these terms for jobs:
+ *
+ * - A `waiting` job may be delivered once its due time has come.
+ * - A `taken` job has been delivered to a worker, which runs it or is about to.
+ * - A `lent` job has been delivered to an SQS client, and is hidden until a deadline.
+ * - A `blocked` job waits for an earlier job with the same key.
+ * - A `dead` job has failed and is not retried automatically.
+ * - A `copied` job is dead, has been copied to the dead-letter topic, and is still listed.
+ *
+ * A job's `mark` is the id of its delivery if it is taken, and otherwise a time, such as its due
+ * time. All times are read from the clock that timestamps the entries of the coordinator
+ * partition's log.
+ */
+
+import * as t from "../../../../base/codec.ts";
+import { JOB_COUNTS_LEVEL, JOB_SCAN_LEVEL, levelOf } from "../../../../base/levels.ts";
+import type { Packable } from "../../../../base/msgpack.ts";
+import { VarintReader, writeVarlong } from "../../../batch/varint.ts";
+import {
+  type JobTotals,
+  jobTotals,
+  type SavedSharePartition,
+  type SharePartitionStatus,
+} from "../../../protocol/work.ts";
+import type { Change, ChangeKind } from "./changes.ts";
+import {
+  CLASS_COUNT,
+  CLASS_OF_TAG,
+  classesOf,
+  DELIVERABLE,
+  type JobRange,
+  jobRangeOf,
+  type JobState,
+  NEW_JOB,
+  SECOND_LEVEL_STATES,
+  STATES,
+  storedTagOf,
+  tagFromStored,
+  tagOf,
+} from "./job_states.ts";
+import { restoredJob, savedJobsOf } from "./saved_jobs.ts";
+import { type Span, type SpanFilter, SpanMap } from "./span_map.ts";
+import { type ChangeContext, changedJob } from "./transitions.ts";
+
+export { type JobRange, type JobState, STATES } from "./job_states.ts";
+
+/**
+ * The maximum number of spans, which are ranges of adjacent jobs with the same state. This many
+ * spans take 24 to 48 MB on each replica.
+ */
+export const MAX_SPANS = 1_000_000;
+
+const OPEN = classesOf("waiting", "taken", "blocked", "lent");
+const NEW_TAGS = {
+  high: tagOf({ ...NEW_JOB, priority: "high" }),
+  normal: tagOf(NEW_JOB),
+  low: tagOf({ ...NEW_JOB, priority: "low" }),
+};
+const NO_TOTALS: JobTotals = {
+  uncompleted: 0,
+  failedAttempts: 0,
+  cancelled: 0,
+  expired: 0,
+  lastLossMs: 0,
+};
+/** These kinds also apply to offsets that were not scanned, if those directly follow the table. */
+const EXTENDING_KINDS: ReadonlySet<ChangeKind> = new Set(
+  ["take", "finish", "lose", "retry", "release", "reject", "defer", "revive", "pass"],
+);
+
+type SavedTable = Omit<SavedSharePartition, "topic" | "partition">;
+
+export class WorkTable {
+  private readonly jobs: SpanMap;
+  /** The number of jobs in each class of `job_states.ts`. The value for finished jobs is unused. */
+  private readonly classSizes: number[] = new Array(CLASS_COUNT).fill(0);
+  /** The total of the jobs that were completed, cancelled, expired or dead-lettered. */
+  private finishedCount: number;
+  /** The number of messages that were deleted before their jobs were done. */
+  private lostCount: number;
+  private readonly totalCounts: { -readonly [Name in keyof JobTotals]: number };
+  private deadLetterPartitionCount: number;
+  private touchedEnd: number;
+
+  private constructor(stored: StoredTable) {
+    this.jobs = new SpanMap(stored.first, CLASS_OF_TAG);
+    for (const { to, tag, mark } of readJobs(stored.first, stored.jobs)) this.append(to, tag, mark);
+    this.finishedCount = stored.finished;
+    this.lostCount = stored.lost;
+    this.totalCounts = { ...stored.totals ?? NO_TOTALS };
+    this.deadLetterPartitionCount = stored.deadLetterPartitions;
+    this.touchedEnd = this.next - stored.untouched;
+  }
+
+  /** Returns an empty table that starts at an offset. */
+  static beginAt(first: number): WorkTable {
+    return WorkTable.of({ first, finished: 0, lost: 0, jobs: [], totals: null });
+  }
+
+  /** Returns a table with the state from a backup. */
+  static of({ first, finished, lost, jobs, totals }: SavedTable): WorkTable {
+    const empty = { jobs: new Uint8Array(), deadLetterPartitions: 0, untouched: 0 };
+    const table = new WorkTable({ ...empty, first, finished, lost, totals });
+    table.extend(jobs);
+    return table;
+  }
+
+  /** Appends the next page of a backup. */
+  extend(jobs: SavedTable["jobs"]): void {
+    for (const saved of jobs) {
+      if (saved.count === 0) continue;
+      this.append(this.next + saved.count, tagOf(restoredJob(saved)), saved.timestampMs);
+      this.touchedEnd = this.next;
+    }
+  }
+
+  /**
+   * Returns the state for a backup, in the form that {@link of} accepts. With arguments, it returns
+   * a page of at most `limit` spans from `start` on. It ends at {@link touchedTo}, because a scan
+   * finds the later jobs again.
+   */
+  save(start = 0, limit = Infinity): SavedTable {
+    const first = Math.max(start, this.first);
+    const jobs = [...this.list(first, this.touchedTo).take(limit)].map(savedJobsOf);
+    const totals = this.storedTotals();
+    return { first, finished: this.finishedCount, lost: this.lost, jobs, totals };
+  }
+
+  /** The offset before which all jobs are finished, and no copied job is still listed. */
+  get first(): number {
+    return this.jobs.from;
+  }
+
+  /** The first offset that the table does not cover. */
+  get next(): number {
+    return this.jobs.to;
+  }
+
+  /**
+   * The offset after the last job that was delivered, delayed or otherwise changed. All later jobs
+   * of the table have only been scanned, and are ready.
+   */
+  get touchedTo(): number {
+    return this.touchedEnd;
+  }
+
+  get lost(): number {
+    return this.lostCount;
+  }
+
+  /** The totals that are counted from feature level 3 on. */
+  get totals(): JobTotals {
+    return this.totalCounts;
+  }
+
+  /**
+   * The number of partitions over which dead letters are spread, or 0 if it is not recorded yet. It
+   * stays fixed while any job is dead, so that a resent copy goes to the same partition even if the
+   * topic has grown.
+   */
+  get deadLetterPartitions(): number {
+    return this.deadLetterPartitionCount;
+  }
+
+  setDeadLetterPartitions(count: number): void {
+    if (this.count("dead") > 0) this.deadLetterPartitionCount ||= count;
+  }
+
+  /** Returns the number of jobs in a state. For `finished`, it is the running total. */
+  count(state: JobState): number {
+    return state === "finished" ? this.finishedCount : this.sizeOf(classesOf(state));
+  }
+
+  /** Whether the table has reached its memory limit, so that new jobs have to wait. */
+  get isFull(): boolean {
+    return this.jobs.size >= MAX_SPANS;
+  }
+
+  /** The offset of the first job that is neither finished nor dead, or `next` if there is none. */
+  get oldestOpen(): number {
+    return this.find({ classes: OPEN, maxMark: Infinity })?.from ?? this.next;
+  }
+
+  /** Returns the number of waiting jobs that are not yet due at the time `nowMs`. */
+  delayedAt(nowMs: number): number {
+    return this.count("waiting") - this.dueAt(classesOf("waiting"), nowMs).count;
+  }
+
+  /** Returns the number of jobs in some classes that are due, and their latest due time. */
+  dueAt(classes: number, nowMs: number): { count: number; highestMark: number } {
+    if (this.sizeOf(classes) === 0) return { count: 0, highestMark: 0 };
+    return this.jobs.measure({ classes, maxMark: nowMs });
+  }
+
+  /** Returns the lowest mark of the jobs in some classes, or infinity if there are none. */
+  lowestMark(classes: number = DELIVERABLE): number {
+    return this.sizeOf(classes) === 0 ? Infinity : this.jobs.lowestMark(classes);
+  }
+
+  /**
+   * Returns the progress in the terms of feature level 2, which the CLI commands and metrics of
+   * earlier releases report. In those terms the table ends at {@link touchedTo}, blocked jobs are
+   * waiting, and copied jobs are finished.
+   */
+  progressAt(nowMs: number): Omit<SharePartitionStatus, "topic" | "partition"> {
+    const { touchedTo: next, oldestOpen, isFull, lost } = this;
+    const delayed = this.delayedAt(nowMs);
+    const taken = this.count("taken") + this.count("lent") -
+      this.dueAt(classesOf("lent"), nowMs).count;
+    const waiting = this.touchedOpen - delayed - taken;
+    const unfinished = { classes: OPEN | classesOf("dead"), maxMark: Infinity };
+    const first = this.count("copied") === 0 ? this.first : this.find(unfinished)?.from ?? next;
+    const totals = { dead: this.count("dead"), lost, finished: this.finishedCount };
+    return { first, next, oldestOpen, isFull, waiting, delayed, taken, ...totals };
+  }
+
+  /** The number of jobs before {@link touchedTo} that are neither finished nor dead. */
+  get touchedOpen(): number {
+    return this.sizeOf(OPEN) - (this.next - this.touchedTo);
+  }
+
+  /** Returns one job, or null if the table does not cover the offset. */
+  at(offset: number): JobRange | null {
+    const found = this.jobs.at(offset);
+    if (found === null) return null;
+    return jobRangeOf({ from: offset, to: offset + 1, tag: found.tag, mark: found.mark });
+  }
+
+  /** Yields the jobs in [from, to) that the table covers. */
+  *list(from?: number, to?: number): Generator<JobRange, void, void> {
+    for (const span of this.jobs.spans(from, to)) yield jobRangeOf(span);
+  }
+
+  /**
+   * Yields the jobs in [from, to) that are in one of some states and whose mark is at most
+   * `maxMark`. It skips other jobs much faster than a filter on {@link list}, and the table may
+   * change between two steps.
+   */
+  *listIn(
+    states: readonly JobState[],
+    from = 0,
+    to = Infinity,
+    maxMark = Infinity,
+  ): Generator<JobRange, void, void> {
+    const filter = { classes: classesOf(...states), maxMark };
+    for (let jobs = this.find(filter, from, to); jobs; jobs = this.find(filter, jobs.to, to)) {
+      yield jobs;
+    }
+  }
+
+  /** Returns the first unfinished jobs in [from, to) that match a filter, or null. */
+  find(filter: SpanFilter, from = 0, to = Infinity): JobRange | null {
+    const span = this.sizeOf(filter.classes) === 0 ? null : this.jobs.find(filter, from, to);
+    return span === null ? null : jobRangeOf(span);
+  }
+
+  /** Returns at most `limit` ranges of the jobs that match a filter, with the lowest marks first. */
+  oldest(filter: SpanFilter, limit: number): readonly Omit<Span, "tag">[] {
+    return this.sizeOf(filter.classes) === 0 ? [] : this.jobs.lowest(filter, limit);
+  }
+
+  /**
+   * Applies a change to the jobs whose state allows it. A change for an earlier delivery or for
+   * finished jobs has no effect. `changes.ts` describes the kinds of changes.
+   */
+  apply(change: Change, context: ChangeContext): void {
+    const { kind, from, to } = change;
+    const followsTable = from <= this.next && to > this.next;
+    if (kind === "admit") return followsTable ? this.admit(change, context) : undefined;
+    if (followsTable && EXTENDING_KINDS.has(kind)) {
+      this.append(to, NEW_TAGS.normal, 0);
+      this.touchedEnd = to;
+    }
+    for (const span of [...this.jobs.spans(from, to)]) {
+      const jobs = jobRangeOf(span);
+      const changed = changedJob(jobs, change, context);
+      if (changed === null) continue;
+      const tag = tagOf(changed);
+      this.classSizes[CLASS_OF_TAG[span.tag & 0xff]] -= span.to - span.from;
+      this.classSizes[CLASS_OF_TAG[tag & 0xff]] += span.to - span.from;
+      this.jobs.set(span.from, span.to, tag, changed.mark);
+      this.touchedEnd = Math.max(this.touchedEnd, span.to);
+      this.addToTotals(kind, jobs, context);
+    }
+    if (this.count("dead") === 0) this.deadLetterPartitionCount = 0;
+    if (this.at(this.first)?.state !== "finished") return;
+    const [head] = this.jobs.spans();
+    this.jobs.dropBefore(head.to);
+  }
+
+  /** Returns the numbers that every job change affects, for the checksum of the state. */
+  checkedValues(): number[] {
+    const counts = STATES.map((state) => this.count(state));
+    const added = [
+      ...counts.splice(SECOND_LEVEL_STATES),
+      this.next - this.touchedTo,
+      ...Object.values(this.totals),
+    ];
+    // At feature level 2 the added values are all 0, and older builds do not include them.
+    return [this.first, this.next, ...counts, ...added.some((value) => value > 0) ? added : []];
+  }
+
+  /** Encodes the table. The encoding is canonical, so equal tables produce equal bytes. */
+  store(): Packable {
+    const { first, finishedCount: finished, lost, deadLetterPartitions } = this;
+    const added = { untouched: this.next - this.touchedTo, totals: this.storedTotals() };
+    const jobs = writeJobs(this.jobs);
+    return storedTable.encode({ first, finished, lost, jobs, deadLetterPartitions, ...added });
+  }
+
+  /** Decodes the result of `store`. Throws `malformed`. */
+  static restore(packed: Packable): WorkTable {
+    return new WorkTable(storedTable.decode(packed, "jobs of a group"));
+  }
+
+  private storedTotals(): JobTotals | null {
+    return Object.values(this.totals).some((total) => total > 0) ? { ...this.totals } : null;
+  }
+
+  private sizeOf(classes: number): number {
+    let size = 0;
+    for (let left = classes; left !== 0; left &= left - 1) {
+      size += this.classSizes[31 - Math.clz32(left & -left)];
+    }
+    return size;
+  }
+
+  private admit({ to, untilMs, priority = "normal" }: Change, { timeMs }: ChangeContext): void {
+    this.append(to, NEW_TAGS[priority], untilMs);
+    if (untilMs > timeMs) this.touchedEnd = to;
+  }
+
+  private append(to: number, tag: number, mark: number): void {
+    this.classSizes[CLASS_OF_TAG[tag & 0xff]] += to - this.next;
+    this.jobs.append(to, tag, mark);
+  }
+
+  /** Counts a change that has affected some jobs. `state` is their state before the change. */
+  private addToTotals(kind: ChangeKind, { from, to, state }: JobRange, context: ChangeContext) {
+    const count = to - from;
+    const totals = this.totalCounts;
+    const isFailure = kind === "retry" || kind === "reject";
+    if (isFailure && levelOf(context) >= JOB_COUNTS_LEVEL) totals.failedAttempts += count;
+    if (kind === "cancel") totals.cancelled += count;
+    if (kind === "expire") totals.expired += count;
+    // A copied job was counted as finished when it was copied.
+    if (state === "copied") return;
+    if (kind === "lose") this.lostCount += count;
+    if (kind === "lose" && levelOf(context) >= JOB_COUNTS_LEVEL) totals.lastLossMs = context.timeMs;
+    const isUncompleted = kind === "cancel" || kind === "expire" || kind === "copy";
+    if (isUncompleted) totals.uncompleted += count;
+    if (isUncompleted || kind === "finish") this.finishedCount += count;
+  }
+}
+
+const storedTable = t.extended(
+  t.record({
+    first: t.whole,
+    finished: t.whole,
+    lost: t.whole,
+    jobs: t.binary,
+    deadLetterPartitions: t.whole,
+    /** The number of jobs from `touchedTo` on. */
+    untouched: t.since(JOB_SCAN_LEVEL, t.whole, 0),
+    totals: t.since(JOB_COUNTS_LEVEL, t.nullable(jobTotals), null),
+  }),
+  { fields: 4, added: [0] },
+);
+type StoredTable = t.Decoded<typeof storedTable>;
+
+/** The maximum size of an encoded span, which is three numbers. */
+const SPAN_BYTES = 30;
+
+/**
+ * Encodes each span as its length, its tag, and the difference between its mark and the previous
+ * one.
+ */
+function writeJobs(map: SpanMap): Uint8Array {
+  const bytes = new Uint8Array(map.size * SPAN_BYTES);
+  let at = 0;
+  let previousMark = 0;
+  for (const { from, to, tag, mark } of map.spans()) {
+    at = writeVarlong(bytes, at, to - from);
+    at = writeVarlong(bytes, at, storedTagOf(tag));
+    at = writeVarlong(bytes, at, mark - previousMark);
+    previousMark = mark;
+  }
+  return bytes.slice(0, at);
+}
+
+function* readJobs(first: number, bytes: Uint8Array): Generator<Span, void, void> {
+  const reader = new VarintReader(bytes, 0, bytes.length);
+  let from = first;
+  let mark = 0;
+  while (reader.at < bytes.length) {
+    const to = from + reader.varlong();
+    const tag = tagFromStored(reader.varlong());
+    mark += reader.varlong();
+    yield { from, to, tag, mark };
+    from = to;
+  }
+}
