@@ -25,7 +25,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   },
   {
     name: "retry-ignores-the-stamp",
-    file: `${FOLDER}/failures/job_actions.ts`,
+    file: `${FOLDER}/job_search.ts`,
     find: " && jobs.mark === expected.stamp",
     put: "",
     breaks: "A repeated request revives a job that has died again.",
@@ -49,7 +49,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   },
   {
     name: "ordered-group-cancels-a-running-job",
-    file: `${FOLDER}/failures/job_actions.ts`,
+    file: `${FOLDER}/job_search.ts`,
     find: 'state === "running" && settings.ordered',
     put: "false",
     breaks: "Two jobs with the same key run at the same time.",
@@ -90,7 +90,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   },
   {
     name: "rate-allows-a-double-burst",
-    file: `${FOLDER}/limits/rate_limit.ts`,
+    file: `${FOLDER}/limits/group_limits.ts`,
     find: "rateLimit - this.recentCount));",
     put: "rateLimit));",
     breaks: "Twice the limit starts within one period.",

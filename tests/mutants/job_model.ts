@@ -60,7 +60,7 @@ export const jobModelMutants: readonly Mutant[] = [
   },
   {
     name: "backup-forgets-released-jobs",
-    file: `${CODE}/table/saved_jobs.ts`,
+    file: `${CODE}/table/work_table.ts`,
     find: "details?.wasDelivered ?? false",
     put: "false",
     breaks: "After a restore, the next job of a key overtakes one that was released.",

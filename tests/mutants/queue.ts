@@ -489,7 +489,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "late-done-frees-a-key",
-    file: "lib/queue/coordinator/work_groups/work_rules.ts",
+    file: "lib/queue/coordinator/work_groups/failures/retries.ts",
     find: "isRunElsewhere ? null :",
     put: "false ? null :",
     breaks: "The next job of a key starts while the previous one runs.",

@@ -57,7 +57,7 @@ export const workerMutants: readonly Mutant[] = [
   },
   {
     name: "abandoned-job-returns-at-once",
-    file: "lib/queue/coordinator/work_groups/failures/abandoned_jobs.ts",
+    file: "lib/queue/coordinator/work_groups/failures/retries.ts",
     find: "delayMs: backoffAfter(settings, job.attempts)",
     put: "delayMs: null",
     breaks: "A job that throws in a loop is delivered again and again without a delay.",

@@ -21,7 +21,7 @@ import {
   ID_EXPIRY_MS,
   MAX_TRANSACTIONAL_IDS,
 } from "../../lib/queue/coordinator/transactions/machine.ts";
-import { MAX_COPIED_JOBS } from "../../lib/queue/coordinator/work_groups/failures/copied_jobs.ts";
+import { MAX_COPIED_JOBS } from "../../lib/queue/coordinator/work_groups/failures/dead_letters.ts";
 import { MAX_ERROR_BYTES } from "../../lib/queue/coordinator/work_groups/failures/failure_batch.ts";
 import {
   MAX_ATTEMPTS_PER_JOB,

@@ -4,8 +4,7 @@ import { METRIC_SUBJECTS, type MetricDeclaration } from "../../lib/base/metric_c
 import { LATENCY_BOUNDS_SECONDS } from "../../lib/base/metrics.ts";
 import { groupedNumber } from "../../lib/base/units.ts";
 import { MAX_GROUP_SERIES } from "../../lib/queue/broker/broker_metrics.ts";
-import { MAX_QUEUES } from "../../lib/queue/coordinator/work_groups/job_metrics.ts";
-import { MAX_GROUPS } from "../../lib/queue/coordinator/work_groups/work_metrics.ts";
+import { MAX_GROUPS, MAX_QUEUES } from "../../lib/queue/coordinator/work_groups/job_metrics.ts";
 import { readAlerts, RULES_FILE } from "./alerts.ts";
 import * as md from "./markdown.ts";
 

@@ -7,7 +7,7 @@ import { limits } from "../../../lib/base/limits.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { JobChanges } from "../../../lib/queue/coordinator/work_groups/table/changes.ts";
-import { MAX_COPIED_JOBS } from "../../../lib/queue/coordinator/work_groups/failures/copied_jobs.ts";
+import { MAX_COPIED_JOBS } from "../../../lib/queue/coordinator/work_groups/failures/dead_letters.ts";
 import { deadLetterOf } from "../../../lib/queue/coordinator/work_groups/failures/dead_letter_message.ts";
 import {
   clippedError,
@@ -20,8 +20,7 @@ import {
   FailureLog,
   MAX_FAILURE_BYTES,
 } from "../../../lib/queue/coordinator/work_groups/failures/failure_log.ts";
-import { applyAction } from "../../../lib/queue/coordinator/work_groups/failures/job_actions.ts";
-import { selectJobs } from "../../../lib/queue/coordinator/work_groups/job_search.ts";
+import { applyAction, selectJobs } from "../../../lib/queue/coordinator/work_groups/job_search.ts";
 import type { ExpectedJobs, Outcome, WorkJob } from "../../../lib/queue/protocol/mod.ts";
 import { ask, filled, resultOf, TAKE, type WorkWorld } from "./work_world.ts";
 

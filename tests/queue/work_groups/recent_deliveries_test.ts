@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { Trace } from "../../../lib/queue/broker/tracing.ts";
-import { RecentDeliveries } from "../../../lib/queue/coordinator/work_groups/dispatch/recent_deliveries.ts";
+import { RecentDeliveries } from "../../../lib/queue/coordinator/work_groups/dispatch/workers.ts";
 
 Deno.test("a job's workers are remembered in their order, until many others have followed", () => {
   const handOuts = new RecentDeliveries();

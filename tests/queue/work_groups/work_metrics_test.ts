@@ -1,7 +1,7 @@
 /** This test checks the metrics of work groups. */
 
 import { assertEquals } from "@std/assert";
-import { workFamilies } from "../../../lib/queue/coordinator/work_groups/work_metrics.ts";
+import { workFamilies } from "../../../lib/queue/coordinator/work_groups/job_metrics.ts";
 import { ask, resultOf, TAKE, WorkWorld } from "./work_world.ts";
 
 Deno.test("metrics show a work group's jobs by state", async () => {

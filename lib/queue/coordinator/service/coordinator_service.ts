@@ -29,9 +29,8 @@ import { Scheduler } from "../schedules/scheduler.ts";
 import { SqsService } from "../sqs_queues/sqs_service.ts";
 import { TransactionCoordinator } from "../transactions/coordinator.ts";
 import { AUDITED_METHODS } from "../consumer_groups/context.ts";
-import { JobMetrics } from "../work_groups/job_metrics.ts";
+import { JobMetrics, workFamilies } from "../work_groups/job_metrics.ts";
 import { ScanBudget } from "../work_groups/dispatch/scan_budget.ts";
-import { workFamilies } from "../work_groups/work_metrics.ts";
 import { requireNotWorkGroup } from "../work_groups/work_rules.ts";
 import { lookUpOffset } from "../consumer_groups/state/offset_tables.ts";
 import {

@@ -28,9 +28,9 @@ import {
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import type { SharePartition } from "../machine.ts";
 import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
-import { failurePage, requireValidPage } from "../work_groups/failures/failure_pages.ts";
-import { applyAction } from "../work_groups/failures/job_actions.ts";
+import { failurePage, requireValidPage } from "../work_groups/failures/failure_records.ts";
 import {
+  applyAction,
   currentSharePartitions,
   describeJob,
   listJobs,

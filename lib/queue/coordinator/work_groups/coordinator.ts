@@ -36,13 +36,13 @@ import {
 import { type Change, type ChangeKind, JobChanges } from "./table/changes.ts";
 import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
 import { Lending } from "../sqs_queues/lending.ts";
-import { resolveAbandoned } from "./failures/abandoned_jobs.ts";
+import { changeForOutcome, resolveAbandoned } from "./failures/retries.ts";
 import { DeadLetters } from "./failures/dead_letters.ts";
 import { countFitting, countFittingResults } from "./failures/failure_batch.ts";
 import { GroupLimits, mayPrefetch } from "./limits/group_limits.ts";
 import { JobTimeouts } from "./failures/job_timeouts.ts";
 import { GroupRegistration } from "./group_registration.ts";
-import { RecentDeliveries } from "./dispatch/recent_deliveries.ts";
+import { RecentDeliveries, Worker, Workers } from "./dispatch/workers.ts";
 import { LeaseExpiry } from "./failures/lease_expiry.ts";
 import { jobCounts } from "./job_counts.ts";
 import { classesOfQueues } from "./table/job_states.ts";
@@ -53,8 +53,7 @@ import type { ScanBudget } from "./dispatch/scan_budget.ts";
 import { SecondLevelSupply } from "../../compat/work_groups/second_level_supply.ts";
 import { type CoordinatorLeadership, isTopicDeletedError } from "../leadership.ts";
 import { longestLeaseMs, type SharePartition } from "../machine.ts";
-import { changeForOutcome, DEFAULT_WORK_SETTINGS } from "./work_rules.ts";
-import { Worker, Workers } from "./dispatch/workers.ts";
+import { DEFAULT_WORK_SETTINGS } from "./work_rules.ts";
 
 export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;

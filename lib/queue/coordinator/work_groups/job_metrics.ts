@@ -1,11 +1,7 @@
 /**
- * This module builds the `trilog_jobs*` metrics of the queues that a broker coordinates. A queue is
- * the jobs of one work group in one topic. `trilog explain` bases its findings about jobs on these
- * metrics, so that it agrees with the alert rules.
- *
- * A `blocked` job waits for an earlier job with the same key. A `dead` job has failed and is not
- * retried automatically. A `copied` job is dead, has been copied to the dead-letter topic, and is
- * still listed.
+ * This module builds the metrics of the work groups that a broker coordinates. The `trilog_jobs*`
+ * metrics describe queues, and a queue is the jobs of one work group in one topic. `trilog explain`
+ * bases its findings about jobs on these metrics, so that it agrees with the alert rules.
  */
 
 import type { Clock } from "../../../base/clock.ts";
@@ -155,4 +151,33 @@ function highest<Item>(items: readonly Item[], valueOf: (item: Item) => number):
 function isNotable({ oldest, stuck, fullPartitions, sinceDeath, sinceLoss }: Queue): boolean {
   return Math.max(oldest, stuck) >= NOTABLE_SECONDS || fullPartitions > 0 ||
     Math.min(sinceDeath ?? Infinity, sinceLoss ?? Infinity) < RECENT_SECONDS;
+}
+
+/** The maximum number of groups for which one broker exports metrics. */
+export const MAX_GROUPS = 250;
+
+/** Returns the `trilog_work_*` metrics. Their label value `taken` stands for running jobs. */
+export function workFamilies(groups: readonly Omit<CoordinatedGroup, "counts">[]): MetricFamily[] {
+  const collector = new MetricCollector();
+  for (
+    const { group: { name, sharePartitions }, workers, logTimeMs } of groups.slice(0, MAX_GROUPS)
+  ) {
+    const sum = (count: (table: WorkTable) => number) =>
+      [...sharePartitions.values()].reduce((total, { table }) => total + count(table), 0);
+    const byState = { waiting: 0, delayed: 0, taken: 0, dead: 0 };
+    for (const { table } of sharePartitions.values()) {
+      const progress = table.progressAt(logTimeMs);
+      for (const state of ["waiting", "delayed", "taken", "dead"] as const) {
+        byState[state] += progress[state];
+      }
+    }
+    for (const [state, value] of Object.entries(byState)) {
+      collector.add("trilog_work_jobs", [name, state], value);
+    }
+    const finished = sum((table) => table.count("finished"));
+    collector.add("trilog_work_finished_jobs_total", [name], finished);
+    collector.add("trilog_work_lost_jobs_total", [name], sum((table) => table.lost));
+    collector.add("trilog_work_workers", [name], workers);
+  }
+  return collector.families();
 }

@@ -1,18 +1,11 @@
 /**
  * PURE. This module finds the jobs of a group that match a query, ordered by topic, partition and
- * offset.
- *
- * The code uses these terms for jobs:
- *
- * - A `waiting` job may be delivered once its due time has come.
- * - A `taken` job has been delivered to a worker, which runs it or is about to.
- * - A `lent` job has been delivered to an SQS client, and is hidden until a deadline.
- * - A `blocked` job waits for an earlier job with the same key.
- * - A `dead` job has failed and is not retried automatically.
- * - A `copied` job is dead, has been copied to the dead-letter topic, and is still listed.
+ * offset. It also turns an operator's request to retry or cancel the jobs that were found into
+ * changes.
  */
 
 import {
+  type changeJobsMethod,
   type ExpectedJobs,
   type FailedAttempt,
   type JOB_STATES,
@@ -24,6 +17,8 @@ import {
 import type { SharePartition, WorkGroup } from "../machine.ts";
 import { type FailureLog, RECORD_BYTES } from "./failures/failure_log.ts";
 import type { JobRange, JobState } from "./table/job_states.ts";
+import type { RequestOf, ResponseOf } from "../../protocol/method.ts";
+import type { ChangeKind, JobChanges } from "./table/changes.ts";
 
 export type VisibleState = typeof JOB_STATES[number];
 
@@ -173,4 +168,38 @@ type Partition = Omit<JobPosition, "offset">;
 function compare(left: Partition, right: Partition): number {
   if (left.topic === right.topic) return left.partition - right.partition;
   return left.topic < right.topic ? -1 : 1;
+}
+
+const RETRY_KINDS: Readonly<Record<string, ChangeKind>> = { dead: "revive", delayed: "defer" };
+
+/**
+ * Adds the changes for the jobs whose state has not changed since the caller listed them, and
+ * counts them. It runs at the start of a dispatch round, so the states that it checks are those to
+ * which its changes apply.
+ */
+export function applyAction(
+  { settings, sharePartitions }: WorkGroup,
+  { action, jobs: expectedJobs }: Pick<RequestOf<typeof changeJobsMethod>, "action" | "jobs">,
+  nowMs: number,
+  changes: JobChanges,
+): ResponseOf<typeof changeJobsMethod> {
+  // The numbers are looked up within the group, because the caller is authorized only for it.
+  const tables = new Map(sharePartitions.values().map(({ number, table }) => [number, table]));
+  const counts = { changed: 0, refused: 0 };
+  for (const expected of expectedJobs) {
+    const { sharePartition } = expected;
+    for (const jobs of tables.get(sharePartition)?.list(expected.from, expected.to) ?? []) {
+      const state = visibleStateOf(jobs, nowMs);
+      const isAsExpected = expected.state === null ||
+        (state === expected.state && jobs.mark === expected.stamp);
+      if (state === null || !isAsExpected) continue;
+      const kind = action === "cancel" ? "cancel" : RETRY_KINDS[state];
+      if (kind === undefined) continue;
+      // Finishing the job would give its key to the next job while a worker still runs this one.
+      const isRefused = state === "running" && settings.ordered;
+      counts[isRefused ? "refused" : "changed"] += jobs.to - jobs.from;
+      if (!isRefused) changes.add(sharePartition, kind, jobs.from, jobs.to);
+    }
+  }
+  return counts;
 }

@@ -14,6 +14,7 @@
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import type { Delivery, WorkJob, WorkResponse } from "../../../protocol/work.ts";
 import type { SharePartition } from "../../machine.ts";
+import type { Receiver } from "../../../protocol/mod.ts";
 
 export interface LeasedJob extends Delivery {
   readonly worker: Worker;
@@ -211,5 +212,39 @@ export class Workers {
   remove(worker: Worker): void {
     for (const job of [...worker.jobs.values()]) this.unassign(job);
     this.workers.delete(worker.id);
+  }
+}
+
+const MAX_RECENT_DELIVERIES = 10_000;
+
+type Job = Pick<Delivery, "sharePartition" | "offset">;
+
+interface RecentDelivery extends Job, Pick<Receiver, "client" | "host"> {
+  readonly atMs: number;
+}
+
+/**
+ * Remembers which workers received the most recent jobs, so that operators can see the earlier
+ * deliveries of a job.
+ */
+export class RecentDeliveries {
+  /** A ring buffer. Once it is full, the oldest entry is at `next`. */
+  private readonly entries: RecentDelivery[] = [];
+  private next = 0;
+
+  record(
+    { sharePartition, offset }: Job,
+    { client, host }: Pick<Receiver, "client" | "host">,
+    atMs: number,
+  ) {
+    this.entries[this.next] = { sharePartition, offset, client, host, atMs };
+    this.next = (this.next + 1) % MAX_RECENT_DELIVERIES;
+  }
+
+  /** Returns the recorded deliveries of a job, oldest first. */
+  of({ sharePartition, offset }: Job): Receiver[] {
+    return [...this.entries.slice(this.next), ...this.entries.slice(0, this.next)]
+      .filter((entry) => entry.sharePartition === sharePartition && entry.offset === offset)
+      .map(({ client, host, atMs }) => ({ client, host, fromMs: atMs, toMs: atMs }));
   }
 }

@@ -11,11 +11,11 @@ import { toTrilogError } from "../../../../base/errors.ts";
 import { JOB_MANAGEMENT_LEVEL } from "../../../../base/levels.ts";
 import type { CoordinatorCommand } from "../../commands.ts";
 import type { JobChanges } from "../table/changes.ts";
-import { dropOldCopies, hasOldCopies } from "./copied_jobs.ts";
-import type { JobRange } from "../table/job_states.ts";
+import { classesOf, type JobRange } from "../table/job_states.ts";
 import { endOf, type MessageSource } from "../message_source.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { SharePartition } from "../../machine.ts";
+import type { WorkSettings } from "../../../protocol/work.ts";
 
 export interface DeadLettersOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
@@ -145,5 +145,37 @@ export class DeadLetters {
     for (const { from, to } of unchanged) changes.add(number, kind, from, to);
     if (kind === "finish" || machine.group(group)?.settings.keepDeadMs !== 0) return;
     for (const { from, to } of unchanged) changes.add(number, "drop", from, to);
+  }
+}
+
+/** The number of copied jobs that one share partition keeps. */
+export const MAX_COPIED_JOBS = 100_000;
+/** The number of ranges that one round drops. */
+const MAX_DROPPED_RANGES = 2_000;
+const COPIED = classesOf("copied");
+
+/** Returns whether {@link dropOldCopies} would drop any job. */
+function hasOldCopies(
+  { table }: SharePartition,
+  { keepDeadMs }: WorkSettings,
+  nowMs: number,
+): boolean {
+  return table.count("copied") > MAX_COPIED_JOBS || table.lowestMark(COPIED) + keepDeadMs <= nowMs;
+}
+
+/** Drops the copied jobs that are too old, and the oldest of those beyond the limit. */
+function dropOldCopies(
+  { number, table }: SharePartition,
+  { keepDeadMs }: WorkSettings,
+  nowMs: number,
+  changes: JobChanges,
+): void {
+  let excess = table.count("copied") - MAX_COPIED_JOBS;
+  const oldest = table.oldest({ classes: COPIED, maxMark: Infinity }, MAX_DROPPED_RANGES);
+  for (const { from, to, mark } of oldest) {
+    const count = mark + keepDeadMs <= nowMs ? to - from : Math.min(to - from, excess);
+    if (count <= 0) return;
+    changes.add(number, "drop", from, from + count);
+    excess -= count;
   }
 }

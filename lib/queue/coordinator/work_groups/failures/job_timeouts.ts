@@ -8,7 +8,7 @@ import { formatDuration } from "../../../../base/units.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { WorkGroup } from "../../machine.ts";
 import type { JobChanges } from "../table/changes.ts";
-import { changeForOutcome } from "../work_rules.ts";
+import { changeForOutcome } from "./retries.ts";
 import type { LeasedJob, Worker, Workers } from "../dispatch/workers.ts";
 
 export interface JobTimeoutsOptions extends CoordinatorLeadership {

@@ -19,7 +19,7 @@ import { LEASE_EXPIRED } from "./failure_batch.ts";
 import type { CoordinatorCommand } from "../../commands.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import { longestLeaseMs, type WorkGroup } from "../../machine.ts";
-import { changeForOutcome } from "../work_rules.ts";
+import { changeForOutcome } from "./retries.ts";
 import type { Worker, Workers } from "../dispatch/workers.ts";
 
 export interface LeaseExpiryOptions extends CoordinatorLeadership {

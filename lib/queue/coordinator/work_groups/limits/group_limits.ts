@@ -12,9 +12,7 @@ import type { Timer } from "../../../../base/clock.ts";
 import type { Delivery, WorkSettings } from "../../../protocol/work.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { WorkGroup } from "../../machine.ts";
-import { CancelledRuns } from "./cancelled_runs.ts";
 import { classesOf } from "../table/job_states.ts";
-import { RateLimit } from "./rate_limit.ts";
 import type { LeasedJob, Worker } from "../dispatch/workers.ts";
 
 export interface GroupLimitsOptions
@@ -135,5 +133,100 @@ export class GroupLimits {
 
   private get nowMs(): number {
     return this.options.clock.monotonicMs();
+  }
+}
+
+/**
+ * The running jobs that have been cancelled, until their workers learn of the cancellation. The
+ * tables show such jobs as finished, but they still count towards the concurrency limit.
+ */
+class CancelledRuns {
+  /** For each group and delivery, the time at which the job's lease would have expired. */
+  private readonly groups = new Map<string, Map<string, number>>();
+
+  count(group: string): number {
+    return this.groups.get(group)?.size ?? 0;
+  }
+
+  add(group: string, job: Delivery, expiresMs: number): void {
+    const runs = this.groups.get(group) ?? new Map<string, number>();
+    this.groups.set(group, runs.set(keyOf(job), expiresMs));
+  }
+
+  /** Removes jobs that their worker no longer runs. Returns whether any was tracked. */
+  remove(group: string, jobs: readonly Delivery[]): boolean {
+    const runs = this.groups.get(group);
+    if (runs === undefined) return false;
+    const removed = jobs.filter((job) => runs.delete(keyOf(job)));
+    if (runs.size === 0) this.forget(group);
+    return removed.length > 0;
+  }
+
+  /** Removes the jobs whose leases have expired. Returns whether there were any. */
+  expire(nowMs: number): boolean {
+    let hasExpired = false;
+    for (const [group, runs] of this.groups) {
+      for (const [key, expiresMs] of runs) if (expiresMs <= nowMs) hasExpired = runs.delete(key);
+      if (runs.size === 0) this.forget(group);
+    }
+    return hasExpired;
+  }
+
+  forget(group: string): void {
+    this.groups.delete(group);
+  }
+}
+
+function keyOf({ sharePartition, offset, delivery }: Delivery): string {
+  return `${sharePartition}/${offset}/${delivery}`;
+}
+
+/** Job starts are counted in time slots. One period has at most this many slots. */
+const SLOTS = 100;
+
+interface Rate {
+  readonly rateLimit: number;
+  readonly ratePeriodMs: number;
+}
+
+/**
+ * A token bucket that holds one period's tokens. A bucket alone would allow twice the limit within
+ * one period, because jobs could use both a full bucket and its refill. It therefore also counts
+ * the starts of the last period.
+ */
+class RateLimit {
+  /** The recent starts, oldest first. Each slot counts until one period after its last start. */
+  private readonly slots: { readonly firstMs: number; lastMs: number; count: number }[] = [];
+  private recentCount = 0;
+
+  constructor(private tokens: number, private refilledMs: number) {}
+
+  /** Returns the number of jobs that may start now. */
+  available({ rateLimit, ratePeriodMs }: Rate, nowMs: number): number {
+    const refill = (nowMs - this.refilledMs) * rateLimit / ratePeriodMs;
+    this.tokens = Math.min(rateLimit, this.tokens + refill);
+    this.refilledMs = nowMs;
+    while (this.slots.length > 0 && this.slots[0].lastMs + ratePeriodMs <= nowMs) {
+      this.recentCount -= this.slots.shift()!.count;
+    }
+    return Math.max(0, Math.min(Math.floor(this.tokens), rateLimit - this.recentCount));
+  }
+
+  /** Records that jobs have started. */
+  spend({ ratePeriodMs }: Rate, count: number, nowMs: number): void {
+    this.tokens -= count;
+    this.recentCount += count;
+    const last = this.slots.at(-1);
+    if (last !== undefined && nowMs - last.firstMs < ratePeriodMs / SLOTS) {
+      last.lastMs = nowMs;
+      last.count += count;
+    } else this.slots.push({ firstMs: nowMs, lastMs: nowMs, count });
+  }
+
+  /** Returns how long to wait, after `available` has returned 0, before it may return more. */
+  waitMs({ rateLimit, ratePeriodMs }: Rate, nowMs: number): number {
+    const refillMs = (1 - this.tokens) * ratePeriodMs / rateLimit;
+    const slotMs = this.recentCount < rateLimit ? 0 : this.slots[0].lastMs + ratePeriodMs - nowMs;
+    return Math.max(1, Math.ceil(refillMs), Math.ceil(slotMs));
   }
 }

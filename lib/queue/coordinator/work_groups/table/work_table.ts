@@ -28,6 +28,7 @@ import { VarintReader, writeVarlong } from "../../../batch/varint.ts";
 import {
   type JobTotals,
   jobTotals,
+  type SavedJobs,
   type SavedSharePartition,
   type SharePartitionStatus,
 } from "../../../protocol/work.ts";
@@ -37,6 +38,7 @@ import {
   CLASS_OF_TAG,
   classesOf,
   DELIVERABLE,
+  type JobProperties,
   type JobRange,
   jobRangeOf,
   type JobState,
@@ -47,7 +49,6 @@ import {
   tagFromStored,
   tagOf,
 } from "./job_states.ts";
-import { restoredJob, savedJobsOf } from "./saved_jobs.ts";
 import { type Span, type SpanFilter, SpanMap } from "./span_map.ts";
 import { type ChangeContext, changedJob } from "./transitions.ts";
 
@@ -408,4 +409,44 @@ function* readJobs(first: number, bytes: Uint8Array): Generator<Span, void, void
     yield { from, to, tag, mark };
     from = to;
   }
+}
+
+/** Feature level 2 keeps only the lowest 30 bits of the attempts in a backup. */
+const ATTEMPTS_MODULUS = 2 ** 30;
+
+/**
+ * Returns jobs in the form of a backup, which has only the states `finished`, `waiting` and `dead`,
+ * because deliveries and key locks do not outlast a restore.
+ */
+function savedJobsOf(jobs: JobRange): SavedJobs {
+  const { from, to, state, attempts, mark, priority, isSuspect } = jobs;
+  const isCopied = state === "copied";
+  // An attempt implies a delivery, so most jobs need no details for that.
+  const wasDelivered = jobs.wasDelivered && attempts === 0;
+  const hasDetails = priority !== "normal" || isSuspect || wasDelivered || isCopied;
+  const common = {
+    count: to - from,
+    details: hasDetails ? { priority, isSuspect, wasDelivered, isCopied } : null,
+  };
+  // The outcome of a running job is unknown, so its current attempt does not count.
+  if (state === "taken") {
+    return { ...common, state: "waiting", attempts: attempts - 1, timestampMs: 0 };
+  }
+  const savedState = isCopied
+    ? "finished"
+    : state === "blocked" || state === "lent"
+    ? "waiting"
+    : state;
+  return { ...common, state: savedState, attempts, timestampMs: mark };
+}
+
+function restoredJob({ state, attempts, details }: SavedJobs): JobProperties {
+  return {
+    ...NEW_JOB,
+    state: details?.isCopied ? "copied" : state,
+    attempts: attempts % ATTEMPTS_MODULUS,
+    priority: details?.priority ?? "normal",
+    isSuspect: details?.isSuspect ?? false,
+    wasDelivered: details?.wasDelivered ?? false,
+  };
 }
