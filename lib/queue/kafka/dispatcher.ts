@@ -11,6 +11,7 @@ import type { ClientOrigin } from "../../consensus/net/client_origin.ts";
 import { CLUSTER } from "../access/access.ts";
 import type { ManagerRequests } from "../access/delegation.ts";
 import type { AnyApi } from "./api.ts";
+import type { AbortMarkers } from "./abort_markers.ts";
 import { canBumpEpochInAbort } from "./client_software.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import { featuresAt } from "./features.ts";
@@ -47,6 +48,8 @@ export interface KafkaPeer {
   responsePath?: ResponsePath;
   /** Whether the client can obtain a new epoch during an abort. ApiVersions sets it. */
   canBumpEpochInAbort?: boolean;
+  /** It is created by the first fetch that meets offsets without a message. */
+  abortMarkers?: AbortMarkers;
   /**
    * Sends requests to the managers on behalf of the client. The managers check the client's
    * permissions and record its operations in the audit log.

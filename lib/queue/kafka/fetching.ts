@@ -8,6 +8,7 @@ import { limits } from "../../base/limits.ts";
 import { emptyBatch, patchLeaderEpoch } from "../batch/batch_header.ts";
 import { BatchReader, FetchService, type Isolation, needsReadBarrier } from "../broker/fetching.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
+import { AbortMarkers, isEmptyBatch } from "./abort_markers.ts";
 import { type Handler, type RequestContext, requireLogin } from "./dispatcher.ts";
 import { kafkaError, readErrorCodeOf } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
@@ -200,7 +201,7 @@ function topicResponse(
 function partitionResponse(
   host: KafkaHost,
   { request, outcome }: RequestedPartition,
-  { clientId, peer, buffersToRelease }: RequestContext,
+  { clientId, peer, version, buffersToRelease }: RequestContext,
 ): PartitionResponse {
   const { partition: partitionIndex, fetchOffset } = request;
   if (typeof outcome === "number" || outcome.failure !== null) {
@@ -216,15 +217,21 @@ function partitionResponse(
   }
   for (const batch of batches) buffersToRelease?.push(batch);
   const { endOffset } = machine;
+  let records = isGap(outcome, fetchOffset)
+    ? [emptyBatch(fetchOffset, endOffset, replica.raft.term)]
+    : batches;
+  // This step comes last, because `readBatchHeader` refuses the control batches that it adds.
+  if (records.some(isEmptyBatch)) {
+    const position = { partition: outcome.partition, fetchOffset, version };
+    records = (peer.abortMarkers ??= new AbortMarkers()).replaceEmptyBatches(records, position);
+  }
   return {
     partitionIndex,
     errorCode: kafkaError.none,
     highWatermark: endOffset,
     lastStableOffset: machine.stableOffset,
     logStartOffset: startOffset,
-    records: isGap(outcome, fetchOffset)
-      ? [emptyBatch(fetchOffset, endOffset, replica.raft.term)]
-      : batches,
+    records,
   };
 }
 

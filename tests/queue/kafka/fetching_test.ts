@@ -1,16 +1,12 @@
 /** These tests check the Fetch handler's treatment of offset gaps, memory and pooled buffers. */
 
 import { assert, assertEquals } from "@std/assert";
-import { viewOf } from "../../../lib/base/bytes.ts";
-import {
-  BATCH_HEADER_BYTES,
-  CRC_START,
-  field,
-  readBatchHeader,
-} from "../../../lib/queue/batch/batch_header.ts";
+import { int64At } from "../../../lib/base/bytes.ts";
+import { field, readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { crc32c } from "../../../lib/base/crc32c.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { isMarker } from "../../../lib/queue/kafka/abort_markers.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetching.ts";
 import { sleep } from "../../e2e/waiting.ts";
@@ -36,12 +32,8 @@ Deno.test("a client reaches the end offset when an unclean recovery has skipped 
   world.applier.command({ kind: "advance", offset: 10 });
   const fetch = fetcherOf(world, 1);
   assertEquals((await fetch(2)).map((batch) => readBatchHeader(batch).baseOffset), [2]);
-  const [empty] = await fetch(3);
-  const view = viewOf(empty);
-  const { baseOffset, lastOffsetDelta, count, crc } = field;
-  assertEquals(empty.length, BATCH_HEADER_BYTES);
-  assertEquals(Number(view.getBigInt64(baseOffset)) + view.getInt32(lastOffsetDelta), 9);
-  assertEquals([view.getInt32(count), view.getUint32(crc)], [0, crc32c(empty, CRC_START)]);
+  const [marker] = await fetch(3);
+  assertEquals([isMarker(marker), int64At(marker, field.baseOffset)], [true, 9]);
   assertEquals(await fetch(10), []);
 });
 

@@ -1,13 +1,15 @@
 /**
  * This module implements a Kafka consumer with `isolation.level=read_committed`. It reports each
  * message of one output partition to the ledger (the record of all transactions, see `ledger.ts`),
- * and checks that leader epochs never decrease while it reads forwards.
+ * and checks that leader epochs never decrease while it reads forwards. It also checks that it
+ * receives no empty batch, which kafkajs and kafka-go cannot pass.
  */
 
-import { textOf } from "../../../base/bytes.ts";
+import { int32At, int64At, textOf } from "../../../base/bytes.ts";
 import { sleep } from "../../../base/clock.ts";
-import { readBatchHeader } from "../../../queue/batch/batch_header.ts";
-import { batchesIn, recordsOf } from "../../../queue/batch/batch_reader.ts";
+import { BATCH_PREFIX_BYTES, field } from "../../../queue/batch/batch_header.ts";
+import { recordsOf } from "../../../queue/batch/batch_reader.ts";
+import { isEmptyBatch, isMarker } from "../../../queue/kafka/abort_markers.ts";
 import { kafkaError } from "../../../queue/kafka/error_codes.ts";
 import type { ClientProcess } from "../deployment/clients.ts";
 import { KafkaSession, responseOrNull } from "./kafka_session.ts";
@@ -43,7 +45,7 @@ export class KafkaReader {
       if (this.rereads && random.chance(0.3)) [this.offset, this.leaderEpoch] = [0, -1];
       const records = await this.fetch();
       if (records === null) await this.session.backOff();
-      else for (const batch of batchesIn(records)) this.handleBatch(batch);
+      else for (const batch of fetchedBatchesIn(records)) this.handleBatch(batch);
     }
   }
 
@@ -59,14 +61,29 @@ export class KafkaReader {
   }
 
   private handleBatch(batch: Uint8Array): void {
-    const { baseOffset, offsets, leaderEpoch } = readBatchHeader(batch);
+    const baseOffset = int64At(batch, field.baseOffset);
+    const leaderEpoch = int32At(batch, field.leaderEpoch);
+    this.ledger.assertInvariant(
+      !isEmptyBatch(batch),
+      `${OUTPUT}/${this.partition} returned an empty batch at offset ${baseOffset}`,
+    );
     this.ledger.assertInvariant(
       leaderEpoch >= this.leaderEpoch,
       `the leader epoch of ${OUTPUT}/${this.partition} fell from ${this.leaderEpoch} to ` +
         `${leaderEpoch} at offset ${baseOffset}`,
     );
     this.leaderEpoch = leaderEpoch;
-    this.offset = baseOffset + offsets;
+    this.offset = baseOffset + int32At(batch, field.lastOffsetDelta) + 1;
+    if (isMarker(batch)) return;
     for (const { key } of recordsOf(batch)) this.ledger.recordRead(textOf(key!));
+  }
+}
+
+/** Splits the records of a response. Unlike `batchesIn`, it accepts control batches. */
+export function* fetchedBatchesIn(records: Uint8Array): Iterable<Uint8Array> {
+  for (let at = 0; at < records.length;) {
+    const end = at + BATCH_PREFIX_BYTES + int32At(records, at + field.length);
+    yield records.subarray(at, end);
+    at = end;
   }
 }

@@ -25,7 +25,7 @@ func init() {
 	Accept(Accepted{
 		API:    "Fetch, ListOffsets, Produce",
 		Field:  "Topics.Partitions.HighWatermark, Topics.Partitions.LastStableOffset, Topics.Partitions.RecordBatches, Topics.Partitions.Offset, Topics.Partitions.BaseOffset",
-		When:   "The end of a transaction takes no offset, and no control batch is returned. Later offsets are lower than Kafka's.",
+		When:   "The end of a transaction takes no offset, and no control batch is returned for it. Later offsets are lower than Kafka's.",
 		Reason: "The outcome is an entry of the Raft log, not a message. Clients skip control batches, and must not rely on gaps in offsets.",
 		Applies: func(d Difference) bool {
 			batch, isBatch := d.Values[Kafka].(Batch)
@@ -35,11 +35,11 @@ func init() {
 		},
 	}, Accepted{
 		API: "Fetch", Field: "Topics.Partitions.AbortedTransactions, Topics.Partitions.RecordBatches",
-		When:   "With `read_committed`, an aborted batch is replaced by an empty one, and no aborted transactions are listed.",
-		Reason: "Clients need markers to filter aborted messages, so the broker filters them. Applications receive the same messages.",
+		When:   "With `read_committed`, aborted batches are omitted, and their transactions are not listed. An abort marker without a producer may end the response.",
+		Reason: "Clients need stored markers to filter aborted messages, so the broker filters them. The marker moves a client past the omitted offsets.",
 		Applies: func(d Difference) bool {
 			batch, isBatch := d.Values[Trilog].(Batch)
-			return d.Note == abortedNote && (d.Values[Trilog] == nil || isBatch && len(batch.Records) == 0)
+			return d.Note == abortedNote && (d.Values[Trilog] == nil || isBatch && batch.Attributes&ControlFlag != 0)
 		},
 	}, Accepted{
 		API:    "AddPartitionsToTxn, AddOffsetsToTxn, EndTxn, Produce, TxnOffsetCommit",
