@@ -5,6 +5,7 @@
  */
 
 import { join } from "@std/path";
+import { skipIf } from "./skipping.ts";
 
 const cache = new Map<string, string | null>();
 
@@ -17,13 +18,16 @@ export function findProgram(
   names: readonly string[] = [what],
   probe: readonly string[] = ["--version"],
 ): string | null {
-  const known = cache.get(what);
-  if (known !== undefined) return known;
+  const path = cache.getOrInsertComputed(what, () => search(what, names, probe));
+  skipIf(path === null, `not installed: ${what}`);
+  return path;
+}
+
+function search(what: string, names: readonly string[], probe: readonly string[]): string | null {
   const directories = (Deno.env.get("PATH") ?? "").split(":").filter((path) => path !== "");
   const places = names.flatMap((name) => directories.map((directory) => join(directory, name)));
   const path = places.find((commandOptions) => succeeds(commandOptions, probe)) ?? null;
   if (path === null) console.log(`not installed: ${what}`);
-  cache.set(what, path);
   return path;
 }
 

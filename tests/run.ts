@@ -1,165 +1,93 @@
 /**
- * This script runs tests by kind and prints a summary line. The path of a test file determines its
- * kind:
- *
- *     promises   tests/promises/, which checks each promise of the README once on real processes
- *     processes  tests/{chaos,clients,e2e,releases}/, all other tests that start servers. Tests
- *                that need optional programs are in clients/, and are skipped without them.
- *     slow       names that end in `_slow_test.ts`, and the folders and files in SLOW below
- *     fast       everything else
+ * This script runs tests, and prints the slowest files, the skipped tests and a summary line. Each
+ * argument is a kind of test (see README.md), a folder or a file.
  *
  *     deno run -A tests/run.ts fast promises     is `deno task test`; deno.json has the others
  *
- * An argument may also be the path of one test file.
- *
- * `deno test` evaluates every module again for each test file, which takes a third of a second of
- * CPU time. To avoid that, a few generated modules import the fast files and are run instead.
+ *     --shard 2/4     runs the second of four parts that take about equally long
+ *     --remaining     omits the files that the previous run has run without skipping anything
+ *     --jobs N        runs N processes at a time
+ *     --list          prints the files with their kinds and expected seconds, and runs nothing
+ *     --save          copies the durations of the latest runs to durations.txt
  */
 
-import { walkSync } from "@std/fs";
-import { join, relative, toFileUrl } from "@std/path";
+import { parseArgs } from "@std/cli/parse-args";
+import { existsSync } from "@std/fs";
+import { dirname, join, relative, resolve } from "@std/path";
+import {
+  COMMITTED_DURATIONS,
+  MEASURED_DURATIONS,
+  readDurations,
+  ROOT,
+  updateDurations,
+} from "./runner/durations.ts";
+import { batchesOf, shardsOf } from "./runner/plan.ts";
+import { summaryOf } from "./runner/report.ts";
+import { runFiles } from "./runner/schedule.ts";
+import { allTestFiles, KINDS, type TestFile } from "./runner/test_files.ts";
+import { enterWorkspace } from "./runner/workspace.ts";
 
-const ROOT = join(import.meta.dirname!, "..");
-const GROUP_COUNT = 6;
-/**
- * At most four cores are used, because there are only ten port ranges and one test runs other
- * tests.
- */
-const CORES = Math.min(navigator.hardwareConcurrency, 4);
+/** The files that the previous run has run without skipping anything, one on each line. */
+const COMPLETED = join(ROOT, "dist", "tests", "completed.txt");
 
-/**
- * The folders and files that take seconds. The longest come first, so that no core is idle at the
- * end.
- */
-const SLOW = [
-  "verify/sim",
-  "queue/job_model",
-  "queue/client/failover_slow_test.ts",
-  "queue/metadata/simulation_test.ts",
-  "scenarios",
-  "apps",
-  "consensus/multiraft/many_groups_test.ts",
-  "consensus/storage/corruption_test.ts",
-  "consensus/storage/crash_test.ts",
-  "consensus/storage/journal_crash_test.ts",
-  "consensus/storage/random_test.ts",
-  "course/lab/command_test.ts",
-  "crashpoints",
-  "monitor/explain/jobs_cluster_test.ts",
-  "queue/access/held_calls_test.ts",
-  "queue/broker",
-  "queue/consumer_groups/commands_test.ts",
-  "queue/kafka/floods_test.ts",
-  "queue/kafka/leader_epochs_test.ts",
-  "queue/manager/manager_test.ts",
-  "queue/metadata/model_test.ts",
-  "queue/sqs_queues/fifo_test.ts",
-  "queue/sqs_queues/redrive_test.ts",
-  "queue/transactions/client_states_test.ts",
-  "queue/transactions/tickets_test.ts",
-];
-
-/** The kinds of tests, in the order in which they start. */
-const KINDS = ["promises", "slow", "processes", "fast"] as const;
-type Kind = typeof KINDS[number];
-
-/**
- * The number of files that run concurrently. It exceeds the core count by one because some tests
- * wait. With more, the servers under test would lose their leaders for lack of CPU time.
- */
-const CONCURRENCY = CORES + 1;
-
-/** Returns the index of the first entry of `SLOW` that is or contains the file, or -1. */
-function slowIndex(file: string): number {
-  return SLOW.findIndex((entry) => file === entry || file.startsWith(`${entry}/`));
+function refuse(reason: string): never {
+  console.error(`Cannot run tests: ${reason}`);
+  Deno.exit(2);
 }
 
-/** Returns the kind of a file, whose path is relative to tests/. */
-function kindOf(file: string): Kind | null {
-  if (file.startsWith("bench/")) return null;
-  if (file.startsWith("promises/")) return "promises";
-  if (/^(chaos|clients|e2e|releases)\//.test(file)) return "processes";
-  return file.endsWith("_slow_test.ts") || slowIndex(file) >= 0 ? "slow" : "fast";
-}
-
-/** Returns all test files, relative to tests/. Those in `SLOW` come first, in its order. */
-function allFiles(): string[] {
-  const rank = (file: string) => (slowIndex(file) + SLOW.length + 1) % (SLOW.length + 1);
-  return [...walkSync(import.meta.dirname!, { match: [/_test\.ts$/], includeDirs: false })]
-    .map(({ path }) => relative(import.meta.dirname!, path))
-    .sort((left, right) => rank(left) - rank(right) || (left < right ? -1 : 1));
-}
-
-/** Writes modules that import these files into a directory, and returns their paths. */
-function grouped(files: readonly string[], directory: string): string[] {
-  return Array.from({ length: Math.min(GROUP_COUNT, files.length) }, (_, group) => {
-    const imports = files.filter((_, at) => at % GROUP_COUNT === group)
-      .map((file) => `import "${toFileUrl(join(import.meta.dirname!, file))}";\n`);
-    const path = join(directory, `group_${group + 1}_test.ts`);
-    Deno.writeTextFileSync(path, imports.join(""));
-    return path;
+function filesNamed(names: readonly string[]): TestFile[] {
+  const all = allTestFiles();
+  const selections = names.map((name) => {
+    const place = `${relative(ROOT, resolve(name))}/`;
+    const files = all.filter(({ path, kind }) => kind === name || `${path}/`.startsWith(place));
+    if (files.length > 0) return files;
+    refuse(`${name} is no test file, no folder with tests, and none of ${KINDS.join(", ")}`);
   });
+  return [...new Set(selections.flat())];
 }
 
-interface FileResult {
-  readonly path: string;
-  readonly passed: number;
-  readonly failed: number;
-  readonly skipped: number;
+function shardOf(files: readonly TestFile[], shard: string): TestFile[] {
+  const [index, count] = /^(\d+)\/(\d{1,3})$/.exec(shard)?.slice(1).map(Number) ?? [0, 0];
+  if (index < 1 || index > count) refuse(`--shard needs a value such as 2/4, not ${shard}`);
+  return shardsOf(files, count)[index - 1];
 }
 
-/** Runs one file, and prints its output when it has finished. */
-async function run(path: string): Promise<FileResult> {
-  const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["test", "-A", "--no-check", "--config", join(ROOT, "deno.json"), path],
-    cwd: ROOT,
-    env: { NO_COLOR: "1" },
-    stdin: "null",
-  }).output();
-  await Deno.stdout.write(stdout);
-  await Deno.stderr.write(stderr);
-  // Find deno's summary lines, such as `ok | 12 passed | 0 failed | 1 ignored (1s)`.
-  const lines = new TextDecoder().decode(stdout).match(/^(?:ok|FAILED) \| \d+ passed.*\)$/gm) ??
-    [""];
-  const sum = (what: string) =>
-    lines.reduce((all, line) => all + Number(new RegExp(`(\\d+) ${what}`).exec(line)?.[1] ?? 0), 0);
-  // A file that fails to load has no summary line.
-  const failed = sum("failed") || (success ? 0 : 1);
-  return { path, passed: sum("passed"), failed, skipped: sum("ignored") };
+function withoutCompleted(files: readonly TestFile[]): TestFile[] {
+  const completed = existsSync(COMPLETED) ? Deno.readTextFileSync(COMPLETED).split("\n") : [];
+  return files.filter(({ path }) => !completed.includes(path));
 }
 
-async function runAll(files: readonly string[]): Promise<readonly FileResult[]> {
-  const directory = Deno.makeTempDirSync({ prefix: "trilog-tests-" });
-  const paths = KINDS.flatMap((kind) => {
-    const ofKind = files.filter((file) => kindOf(file) === kind);
-    return kind === "fast" ? grouped(ofKind, directory) : ofKind.map((file) => join("tests", file));
-  });
-  const results: FileResult[] = [];
-  const runNext = async () => {
-    while (paths.length > 0) results.push(await run(paths.shift()!));
-  };
-  await Promise.all(Array.from({ length: CONCURRENCY }, runNext));
-  Deno.removeSync(directory, { recursive: true });
-  return results;
+async function run(files: readonly TestFile[], concurrency: number | undefined): Promise<void> {
+  enterWorkspace();
+  Deno.mkdirSync(dirname(COMPLETED), { recursive: true });
+  Deno.writeTextFileSync(COMPLETED, "");
+  const results = await runFiles(files, ({ output }) => console.log(output.trimEnd()), concurrency);
+  const completed = results.filter(({ skipped, reasons }) => skipped.length + reasons.length === 0);
+  Deno.writeTextFileSync(COMPLETED, completed.map(({ path }) => `${path}\n`).join(""));
+  console.log(summaryOf(results, performance.now() / 1_000));
+  if (results.some(({ failed }) => failed.length > 0)) Deno.exitCode = 1;
 }
 
-if (import.meta.main) {
-  const files = allFiles();
-  const selections = Deno.args.map((name) =>
-    files.filter((file) => name === kindOf(file) || name === join("tests", file))
-  );
-  if (selections.length === 0 || selections.some(({ length }) => length === 0)) {
-    console.error(`usage: tests/run.ts (KIND | FILE)..., where KIND is one of ${KINDS.join(", ")}`);
-    Deno.exit(2);
+const options = parseArgs(Deno.args, {
+  string: ["shard", "jobs"],
+  boolean: ["remaining", "list", "save"],
+  unknown: (word) => !word.startsWith("-") || refuse(`${word} is unknown; see tests/run.ts`),
+});
+if (options._.length === 0 && !options.save) {
+  refuse(`name a file, a folder, or some of ${KINDS.join(", ")}`);
+}
+const concurrency = options.jobs === undefined ? undefined : Number(options.jobs);
+if (concurrency !== undefined && !(concurrency >= 1)) refuse("--jobs needs a positive number");
+const named = filesNamed(options._.map(String));
+const inShard = shardOf(named, String(options.shard ?? "1/1"));
+const files = options.remaining ? withoutCompleted(inShard) : inShard;
+if (options.list) {
+  for (const { path, kind, wallSeconds } of batchesOf(files).flat()) {
+    console.log(`${path} ${kind} ${wallSeconds}`);
   }
-  const startMs = performance.now();
-  const results = await runAll([...new Set(selections.flat())]);
-  const sum = (what: Exclude<keyof FileResult, "path">) =>
-    results.reduce((total, result) => total + result[what], 0);
-  for (const { path, failed } of results) if (failed > 0) console.log(`failed: ${path}`);
-  const seconds = Math.round((performance.now() - startMs) / 1_000);
-  console.log(
-    `${sum("passed")} passed, ${sum("failed")} failed, ${sum("skipped")} skipped in ${seconds} s`,
-  );
-  if (sum("failed") > 0) Deno.exit(1);
+} else if (named.length > 0) await run(files, concurrency);
+if (options.save) {
+  const measured = readDurations(MEASURED_DURATIONS);
+  updateDurations(COMMITTED_DURATIONS, measured);
+  console.log(`Saved the durations of ${measured.size} files in tests/durations.txt.`);
 }

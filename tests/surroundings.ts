@@ -4,12 +4,11 @@
  */
 
 import { join } from "@std/path";
+import { currentWorkspace } from "./runner/workspace.ts";
 
 /** Returns a new, empty directory, which is removed after the last test of the file. */
 export function temporaryDirectory(): string {
-  const path = Deno.makeTempDirSync({ prefix: "trilog-test-" });
-  addEventListener("unload", () => Deno.removeSync(path, { recursive: true }));
-  return path;
+  return Deno.makeTempDirSync({ dir: currentWorkspace(), prefix: "trilog-test-" });
 }
 
 /** Returns the path of a temporary file that does not exist yet. */

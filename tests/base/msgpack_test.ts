@@ -5,7 +5,6 @@
 
 import { encode as libraryEncode } from "@msgpack/msgpack";
 import { assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
-import { existsSync } from "@std/fs";
 import { decode as witnessDecode, encode as witnessEncode } from "@std/msgpack";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { limits } from "../../lib/base/limits.ts";
@@ -19,6 +18,7 @@ import {
 } from "../../lib/base/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import { throwsWith } from "../refusals.ts";
+import { skipWithoutData } from "../skipping.ts";
 
 const SUITE = `${import.meta.dirname}/../../../shared/data/msgpack/msgpack-test-suite.json`;
 
@@ -46,7 +46,7 @@ function expectedOf(test: Case): Packable | undefined {
 
 Deno.test({
   name: "every encoding of the MessagePack test suite is read right or refused",
-  ignore: !existsSync(SUITE),
+  ignore: skipWithoutData(SUITE),
   fn: () => {
     const suite: Record<string, Case[]> = JSON.parse(Deno.readTextFileSync(SUITE));
     let read = 0;

@@ -7,6 +7,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { VERSION, VERSION_TEXT } from "../../lib/base/version.ts";
 import { findProgram } from "../programs.ts";
+import { skipUnlessLinux } from "../skipping.ts";
 
 const ROOT = join(import.meta.dirname!, "../..");
 
@@ -80,7 +81,7 @@ Deno.test("the program exits quietly with the status of SIGPIPE when its reader 
 Deno.test({
   name: "a stream that cannot be read or written is reported without a stack trace",
   // Other systems have no /dev/full.
-  ignore: Deno.build.os !== "linux",
+  ignore: skipUnlessLinux(),
   async fn() {
     const shell = async (redirection: string, ...words: string[]) => {
       const program = [Deno.execPath(), "run", "--no-check", "-A", join(ROOT, "main.ts"), ...words];

@@ -10,6 +10,7 @@ import { type Harness, ROOT, type RunningProcess, skippedIf } from "../e2e/harne
 import { isFree } from "../e2e/ports.ts";
 import { findProgram, outputOf } from "../programs.ts";
 import { partsOf, readPage } from "./docs/page.ts";
+import { skipIf } from "../skipping.ts";
 
 const git = findProgram("git");
 const npx = findProgram("npx");
@@ -62,7 +63,8 @@ async function serveOnce(harness: Harness, directory: string, command: string): 
   assertMatch(await run(harness, directory, script), /^listening on 127\.0\.0\.1:9001$/m);
 }
 
-const { test } = skippedIf(git === null || npx === null || !isFree(DEFAULT_PORT));
+const isPortTaken = skipIf(!isFree(DEFAULT_PORT), `port ${DEFAULT_PORT} is in use`);
+const { test } = skippedIf(git === null || npx === null || isPortTaken);
 
 test("the README's commands build trilog and install its library in a clean copy", async (harness) => {
   const [first, install, demo] = blocksOf("README.md");

@@ -7,7 +7,10 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
 import { join } from "@std/path";
+import { WORKSPACE_VARIABLE } from "../runner/processes.ts";
+import { currentWorkspace } from "../runner/workspace.ts";
 import { eventually, nowMs, TIMEOUT_MS } from "./waiting.ts";
+import { skipUnlessLinux } from "../skipping.ts";
 
 export { eventually, nowMs, sleep, TIMEOUT_MS } from "./waiting.ts";
 export { freeAddress, freePort, portBlock } from "./ports.ts";
@@ -93,7 +96,7 @@ export class RunningProcess {
   constructor(command: string, readonly args: readonly string[]) {
     const options = { stdin: "piped", stdout: "piped", stderr: "piped" } as const;
     // Disable the terminal history, so that tests do not write to the user's history file.
-    const env = { TRILOG_HISTORY: "" };
+    const env = { TRILOG_HISTORY: "", [WORKSPACE_VARIABLE]: currentWorkspace() };
     this.child = new Deno.Command(command, { args: [...args], ...options, env }).spawn();
     this.input = this.child.stdin.getWriter();
     this.logs = { stdout: new LineLog(this.child.stdout), stderr: new LineLog(this.child.stderr) };
@@ -273,7 +276,7 @@ export class Harness {
   }
 
   temporaryDirectory(): string {
-    const directory = Deno.makeTempDirSync({ prefix: "trilog-e2e-" });
+    const directory = Deno.makeTempDirSync({ dir: currentWorkspace(), prefix: "trilog-e2e-" });
     this.directories.push(directory);
     return directory;
   }
@@ -293,7 +296,9 @@ export class Harness {
    * path.
    */
   saveLogs(): string {
-    const path = Deno.makeTempFileSync({ prefix: "trilog-failed-", suffix: ".log" });
+    const dir = join(ROOT, "dist", "tests");
+    Deno.mkdirSync(dir, { recursive: true });
+    const path = Deno.makeTempFileSync({ dir, prefix: "failed-", suffix: ".log" });
     const logs = this.running.map((one) => `== ${one.args.join(" ")}\n${one.text("stderr")}`);
     Deno.writeTextFileSync(path, logs.join("\n"));
     return path;
@@ -335,7 +340,7 @@ export function skippedIf(ignore: boolean) {
 }
 
 export const processes = skippedIf(false);
-export const onLinux = skippedIf(Deno.build.os !== "linux");
+export const onLinux = skippedIf(skipUnlessLinux());
 
 /** Declares tests that each receive the result of calling `start`. */
 export function startingWith<T>(start: (harness: Harness) => Promise<T>) {

@@ -4,8 +4,6 @@
  * range of ports, below the system's ephemeral ports.
  */
 
-import { join } from "@std/path";
-
 /**
  * The first port of the block that the servers in tests/releases/RELEASE/stored used. When their
  * data is opened at other addresses, they briefly connect to the old ones, so no test may listen
@@ -18,10 +16,11 @@ const RANGE_PORTS = 2_000;
 const RANGES = 10;
 /** The number of consecutive ports that `trilog up` may use. */
 const BLOCK_PORTS = 400;
+const RETRY_MS = 200;
 
 // The range is locked when the test file is loaded, and stays locked until the file finishes.
 const first = takeRange();
-let next = first;
+let next = first + 1;
 let end = first + RANGE_PORTS;
 
 /** Returns a free loopback port that has not been returned before. */
@@ -45,20 +44,26 @@ export function portBlock(): number {
   return end;
 }
 
+/**
+ * Locks a range by listening on its first port. Unlike a lock file, that works between the users of
+ * a machine and leaves nothing behind. If all ranges are taken, this waits for one.
+ */
 function takeRange(): number {
-  const directory = join(Deno.env.get("TMPDIR") ?? "/tmp", "trilog-test-ports");
-  Deno.mkdirSync(directory, { recursive: true });
-  const open = (range: number) =>
-    Deno.openSync(join(directory, String(range)), { create: true, write: true });
-  for (let range = 0; range < RANGES; range += 1) {
-    const file = open(range);
-    if (file.tryLockSync(true)) return FIRST_PORT + range * RANGE_PORTS;
-    file.close();
+  for (;;) {
+    for (let range = RANGES - 1; range >= 0; range -= 1) {
+      const port = FIRST_PORT + range * RANGE_PORTS;
+      try {
+        Deno.listen({ hostname: "127.0.0.1", port });
+        return port;
+      } catch (thrown) {
+        // A script that has just entered a network namespace has no loopback address yet, and no
+        // other test to compete with.
+        if (thrown instanceof Deno.errors.AddrNotAvailable) return port;
+        if (!(thrown instanceof Deno.errors.AddrInUse)) throw thrown;
+      }
+    }
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_MS);
   }
-  // All ranges are in use, which happens on a machine with many cores. Wait for one of them.
-  const range = Deno.pid % RANGES;
-  open(range).lockSync(true);
-  return FIRST_PORT + range * RANGE_PORTS;
 }
 
 export function isFree(port: number): boolean {

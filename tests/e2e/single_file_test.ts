@@ -8,6 +8,7 @@ import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { binary, processes, skippedIf, sleep } from "./harness.ts";
+import { skipIf } from "../skipping.ts";
 
 const FILE = await binary();
 
@@ -15,7 +16,7 @@ const FILE = await binary();
 const UNPRIVILEGED = 65_534;
 
 const selfExtracting = firstBytes(FILE) === "#!";
-const unpacking = skippedIf(!selfExtracting);
+const unpacking = skippedIf(skipIf(!selfExtracting, "dist/trilog is not self-extracting"));
 
 function firstBytes(path: string): string {
   using file = Deno.openSync(path);
@@ -189,7 +190,7 @@ unpacking.test("attack: files that lie in the cache already are run", async (har
   }
 });
 
-const asRoot = skippedIf(!selfExtracting || Deno.uid() !== 0);
+const asRoot = skippedIf(!selfExtracting || skipIf(Deno.uid() !== 0, "this user is not root"));
 
 asRoot.test("attack: another user's cache directory is taken", async (harness) => {
   const cache = harness.temporaryDirectory();

@@ -7,6 +7,7 @@
 import { join } from "@std/path";
 import { temporaryDirectory } from "../surroundings.ts";
 import { findProgram, outputOf } from "../programs.ts";
+import { skipIf } from "../skipping.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 
@@ -27,7 +28,9 @@ export function hasSources(commit: string): boolean {
   const args = ["cat-file", "-e", `${commit}^{commit}`];
   const options = { cwd: ROOT, stdout: "null", stderr: "null" } as const;
   const git = findProgram("git");
-  return git !== null && new Deno.Command(git, { args, ...options }).outputSync().success;
+  if (git === null) return false;
+  const { success } = new Deno.Command(git, { args, ...options }).outputSync();
+  return !skipIf(!success, `this clone lacks the commit ${commit}`);
 }
 
 /** A text in a source file and its replacement. */

@@ -3,8 +3,9 @@
 import { assertEquals } from "@std/assert";
 import { Child } from "../../lib/terminal/children.ts";
 import { stubEnv } from "../surroundings.ts";
+import { skipUnlessLinux } from "../skipping.ts";
 
-const ignore = Deno.build.os !== "linux";
+const ignore = skipUnlessLinux();
 
 /** Starts a shell script as a server. */
 function serverOf(script: string, logFile: string): Child {

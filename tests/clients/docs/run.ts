@@ -9,6 +9,8 @@ import { existsSync } from "@std/fs";
 import { dirname, join } from "@std/path";
 import { binary } from "../../e2e/harness.ts";
 import { execute, findProgram, findPython, outputOf } from "../../programs.ts";
+import { WORKSPACE_VARIABLE } from "../../runner/processes.ts";
+import { currentWorkspace } from "../../runner/workspace.ts";
 import { readPage, ROOT } from "./page.ts";
 import { scriptOf } from "./script.ts";
 
@@ -70,8 +72,9 @@ async function installLibrary(folder: string): Promise<void> {
 
 /** Creates the reader's directories in `folder`, and returns the reader's environment. */
 async function prepare(folder: string, script: string): Promise<Record<string, string>> {
-  const [home, bin, logs] = ["home", "bin", "logs"].map((name) => join(folder, name));
-  for (const directory of [home, bin, logs]) Deno.mkdirSync(directory);
+  const directories = ["home", "bin", "logs", "tmp"].map((name) => join(folder, name));
+  for (const directory of directories) Deno.mkdirSync(directory);
+  const [home, bin, logs, temporary] = directories;
   Deno.symlinkSync(await binary(), join(bin, "trilog"));
   Deno.symlinkSync(Deno.execPath(), join(bin, "deno"));
   if (/["']trilog(\/client)?["']|REPOSITORY/.test(script)) await installLibrary(folder);
@@ -87,6 +90,8 @@ async function prepare(folder: string, script: string): Promise<Record<string, s
     NO_COLOR: "1",
     DENO_NO_UPDATE_CHECK: "1",
     REPOSITORY: ROOT,
+    [WORKSPACE_VARIABLE]: currentWorkspace(),
+    TMPDIR: temporary,
     _logs: logs,
   };
 }
@@ -99,7 +104,7 @@ export async function runScript(
   script: string,
   { patienceSeconds = 60, timeoutMs = PAGE_TIMEOUT_MS } = {},
 ): Promise<string | null> {
-  const folder = Deno.makeTempDirSync({ prefix: "trilog-docs-" });
+  const folder = Deno.makeTempDirSync({ dir: currentWorkspace(), prefix: "trilog-docs-" });
   try {
     const environment = await prepare(folder, script);
     const functions = Deno.readTextFileSync(join(import.meta.dirname!, "reader.sh"));

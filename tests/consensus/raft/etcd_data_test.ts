@@ -5,7 +5,6 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import {
   enterMembership,
@@ -17,9 +16,10 @@ import {
 import { quorumValue, quorumVote } from "../../../lib/consensus/raft/quorum.ts";
 import type { Membership, ReplicaId } from "../../../lib/consensus/raft/types.ts";
 import { membershipOf, targetOf } from "./disks.ts";
+import { skipWithoutData } from "../../skipping.ts";
 
 const DATA = join(import.meta.dirname!, "../../../../shared/data/etcd-raft");
-const MISSING = !existsSync(DATA);
+const MISSING = skipWithoutData(DATA);
 
 interface Case {
   readonly command: string;

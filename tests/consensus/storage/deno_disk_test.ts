@@ -10,6 +10,7 @@ import { DenoDisk, lockHolder, writeFully } from "../../../lib/consensus/storage
 import { rejectsWith, throwsWith } from "../../refusals.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
 import { allEntries, commands, directory, openLog, storeSnapshot, trim } from "./fixtures.ts";
+import { skipIf } from "../../skipping.ts";
 
 Deno.test("a file system that cannot sync directories causes one warning and is still used", () => {
   const root = temporaryDirectory();
@@ -163,7 +164,7 @@ Deno.removeSync(probe);
 Deno.test({
   name: "a full file system refuses entries but accepts term and vote, and recovers when space " +
     "is freed",
-  ignore: unmountProbe === null,
+  ignore: skipIf(unmountProbe === null, "this user cannot mount a file system"),
   fn: () => {
     const root = temporaryDirectory();
     const unmount = mountSmall(root)!;

@@ -1,11 +1,11 @@
 /** These tests check that the requests listed in docs/kafka.md are the ones that brokers offer. */
 
 import { assertEquals } from "@std/assert";
-import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { apis } from "../../../lib/queue/kafka/messages/mod.ts";
 import { readReadmeTable } from "../../readme_table.ts";
 import { KafkaWorld } from "./world.ts";
+import { skipWithoutData } from "../../skipping.ts";
 
 const ROOT = join(import.meta.dirname!, "../../..");
 const requests = readReadmeTable("kafka", join(ROOT, "docs/kafka.md"))
@@ -26,7 +26,7 @@ const SCHEMAS = join(ROOT, "../shared/data/kafka-messages-4.4");
 
 Deno.test({
   name: "docs/kafka.md names every request that clients of Kafka 4.4 send",
-  ignore: !existsSync(SCHEMAS),
+  ignore: skipWithoutData(SCHEMAS),
   fn() {
     const sent = [...Deno.readDirSync(SCHEMAS)].map(({ name }) => name)
       .filter((name) => name.endsWith("Request.json")).map((name) => name.slice(0, -12));

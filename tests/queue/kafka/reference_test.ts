@@ -9,6 +9,7 @@ import { join } from "@std/path";
 import type { AnyApi } from "../../../lib/queue/kafka/api.ts";
 import { apis } from "../../../lib/queue/kafka/messages/mod.ts";
 import type { Fields } from "../../../lib/queue/kafka/schema.ts";
+import { skipWithoutData } from "../../skipping.ts";
 
 /**
  * The schema folders of an earlier Kafka release, which still has the old message versions, and of
@@ -16,8 +17,7 @@ import type { Fields } from "../../../lib/queue/kafka/schema.ts";
  */
 const FOLDERS = ["kafka-messages", "kafka-messages-4.4"]
   .map((folder) => join(import.meta.dirname!, "../../../../shared/data", folder));
-const MISSING = !FOLDERS.every((folder) => existsSync(folder));
-if (MISSING) console.log("Kafka's own schemas are not here: the comparison with them is skipped");
+const MISSING = skipWithoutData(...FOLDERS);
 
 interface ReferenceField {
   readonly name: string;

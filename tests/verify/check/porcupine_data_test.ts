@@ -4,15 +4,14 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { readHistory } from "../../../lib/verify/check/history.ts";
 import { checkHistory } from "../../../lib/verify/check/linearizability.ts";
 import type { ModelName } from "../../../lib/verify/check/models/models.ts";
+import { skipWithoutData } from "../../skipping.ts";
 
 const DATA = join(import.meta.dirname!, "../../../../shared/data/porcupine");
-const ignore = !existsSync(DATA);
-const skipped = ignore ? ` (SKIPPED: there is no ${DATA})` : "";
+const ignore = skipWithoutData(DATA);
 
 const LINEARIZABLE = new Set([2, 5, 7, 18, 25, 31, 38, 45, 48, 49]);
 
@@ -28,7 +27,7 @@ function verdictOf(file: string, model: ModelName): string {
   return report.verdict;
 }
 
-Deno.test(`all 51 registers of etcd get the right verdict${skipped}`, { ignore }, () => {
+Deno.test("all 51 registers of etcd get the right verdict", { ignore }, () => {
   for (let number = 0; number <= 50; number += 1) {
     const file = `etcd_${String(number).padStart(3, "0")}.log`;
     const expected = LINEARIZABLE.has(number) ? "linearizable" : "not_linearizable";
@@ -36,7 +35,7 @@ Deno.test(`all 51 registers of etcd get the right verdict${skipped}`, { ignore }
   }
 });
 
-Deno.test(`all four key-value histories get the right verdict${skipped}`, { ignore }, () => {
+Deno.test("all four key-value histories get the right verdict", { ignore }, () => {
   assertEquals(verdictOf("kv_c01-ok.txt", "kv"), "linearizable");
   assertEquals(verdictOf("kv_c01-bad.txt", "kv"), "not_linearizable");
   assertEquals(verdictOf("kv_c10-ok.txt", "kv"), "linearizable");

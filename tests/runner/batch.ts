@@ -1,0 +1,98 @@
+/** This module runs one batch of test files in a workspace of its own, and reads its results. */
+
+import { existsSync } from "@std/fs";
+import { join, resolve, toFileUrl } from "@std/path";
+import { type Duration, ROOT } from "./durations.ts";
+import { END_OF_FILE, type FileRecord } from "./recorder.ts";
+import { Workspace } from "./workspace.ts";
+
+export interface FileResult {
+  readonly path: string;
+  readonly passed: number;
+  /** The names of the tests that failed. */
+  readonly failed: readonly string[];
+  /** The names of the tests that were skipped. */
+  readonly skipped: readonly string[];
+  readonly reasons: readonly string[];
+  /** This is null if the process ended before the file did. */
+  readonly duration: Duration | null;
+}
+
+export interface BatchResult {
+  readonly files: readonly FileResult[];
+  readonly output: string;
+}
+
+const END_LINE = new RegExp(`^${END_OF_FILE}.* \\.\\.\\. ok .*\\n`, "gm");
+
+function moduleOf(paths: readonly string[], recordsPath: string): string {
+  const url = (path: string) => JSON.stringify(toFileUrl(resolve(ROOT, path)).href);
+  const loaders = paths.map((path) => `${JSON.stringify(path)}: () => import(${url(path)})`);
+  return `import { declareFiles } from ${url("tests/runner/recorder.ts")};\n` +
+    `await declareFiles({ ${loaders.join(",\n")} }, ${JSON.stringify(recordsPath)});\n`;
+}
+
+/** Finds lines such as `a log is replayed ... ok (2ms)`. Those of steps are indented. */
+function testsWith(outcome: string, output: string): string[] {
+  const line = new RegExp(`^(\\S.*) \\.\\.\\. ${outcome} (?:\\(.*\\) )?\\(\\w*[\\dµm]s\\)$`, "gm");
+  return [...output.matchAll(line)].map(([, name]) => name);
+}
+
+function resultsOf(
+  paths: readonly string[],
+  output: string,
+  records: readonly FileRecord[],
+  success: boolean,
+): FileResult[] {
+  const parts = output.split(END_LINE);
+  const results = paths.map((path, at): FileResult => {
+    const [part, record] = [parts[at] ?? "", records.find((record) => record.path === path)];
+    const unfinished = record === undefined ? ["the process ended before this file did"] : [];
+    return {
+      path,
+      passed: testsWith("ok", part).length,
+      failed: [...testsWith("FAILED", part), ...unfinished],
+      skipped: testsWith("ignored", part),
+      reasons: record?.reasons ?? [],
+      duration: record ?? null,
+    };
+  });
+  // A test may print the lines of another run of tests, which are not its own failures.
+  if (success && records.length === paths.length) {
+    return results.map((result) => ({ ...result, failed: [] }));
+  }
+  if (results.some(({ failed }) => failed.length > 0)) return results;
+  return results.with(-1, { ...results.at(-1)!, failed: ["the process failed after its tests"] });
+}
+
+export async function runBatch(paths: readonly string[]): Promise<BatchResult> {
+  const workspace = new Workspace();
+  const [module, recordsPath] = ["batch_test.js", "records"].map((name) =>
+    join(workspace.path, name)
+  );
+  Deno.writeTextFileSync(module, moduleOf(paths, recordsPath));
+  const child = new Deno.Command(Deno.execPath(), {
+    args: ["test", "-A", "--no-check", "--config", join(ROOT, "deno.json"), module],
+    cwd: ROOT,
+    env: { NO_COLOR: "1", ...workspace.env },
+    stdin: "null",
+    stdout: "piped",
+    stderr: "piped",
+  }).spawn();
+  const streams = Promise.all([child.stdout.text(), child.stderr.text()]);
+  const { success } = await child.status;
+  const lines = existsSync(recordsPath) ? Deno.readTextFileSync(recordsPath).split("\n") : [];
+  // A process that a test has left behind would keep the streams open.
+  workspace[Symbol.dispose]();
+  const [stdout, stderr] = await streams;
+  const records = lines.filter((line) => line !== "").map((line) => JSON.parse(line));
+  // Deno's own first and last lines name the generated module and count the empty tests.
+  const output = stdout.replace(/^running \d+ tests? from .*batch_test\.js\n/m, "")
+    .replace(/\n(ok|FAILED) \| \d+ passed.*\n+$/, "");
+  let at = 0;
+  const heading = () => at < paths.length ? `== ${paths[at++]}\n` : "";
+  return {
+    files: resultsOf(paths, stdout, records, success),
+    output: heading() + output.replace(END_LINE, heading) + stderr,
+  };
+}

@@ -1,0 +1,51 @@
+/** These tests run small test files, and check what the runner reports about them. */
+
+import { assertEquals, assertGreater, assertMatch, assertStringIncludes } from "@std/assert";
+import { join } from "@std/path";
+import { temporaryDirectory } from "../surroundings.ts";
+import { runBatch } from "./batch.ts";
+import { summaryOf } from "./report.ts";
+
+function writeFiles(...texts: string[]): string[] {
+  const folder = temporaryDirectory();
+  return texts.map((text, at) => {
+    Deno.writeTextFileSync(join(folder, `${at}.js`), text);
+    return join(folder, `${at}.js`);
+  });
+}
+
+Deno.test("each file of a batch has its own results, reasons and processor time", async () => {
+  const compute = "while (process.cpuUsage().user < 200_000);";
+  const paths = writeFiles(
+    `Deno.test("computes", () => {
+       new Deno.Command(Deno.execPath(), { args: ["eval", "${compute}"] }).outputSync();
+     });`,
+    `import { skipIf } from "${import.meta.resolve("../skipping.ts")}";
+     Deno.test("needs a tool", { ignore: skipIf(true, "there is no tool") }, () => {});
+     Deno.test("is wrong", () => { console.log("text"); throw new Error("the cause"); });
+     Deno.test("has steps", async (test) => { await test.step("step", () => {}); });`,
+  );
+  const { files, output } = await runBatch(paths);
+  assertEquals(
+    files.map(({ passed, failed, skipped, reasons }) => [passed, failed, skipped, reasons]),
+    [[1, [], [], []], [1, ["is wrong"], ["needs a tool"], ["there is no tool"]]],
+  );
+  if (Deno.build.os === "linux") assertGreater(files[0].duration!.processorSeconds, 0.15);
+  assertStringIncludes(output, "the cause");
+  const summary = summaryOf(files, 5);
+  assertStringIncludes(summary, `${paths[1]}: there is no tool\n    needs a tool\n`);
+  assertMatch(summary, /\n2 passed, 1 failed, 1 skipped in 5 s$/);
+});
+
+const BROKEN_FILES = {
+  "cannot be loaded": "throw new Error();",
+  "has an uncaught error": `Deno.test("a", () => new Promise(() => Promise.reject(new Error())));`,
+  "exits before its tests": `Deno.test("a", () => {}); Deno.exit(0);`,
+};
+
+for (const [what, text] of Object.entries(BROKEN_FILES)) {
+  Deno.test(`a file that ${what} fails`, async () => {
+    const { files } = await runBatch(writeFiles(text));
+    assertGreater(files[0].failed.length, 0);
+  });
+}

@@ -1,0 +1,42 @@
+/**
+ * This module reads and writes the measured durations of test files. The runner plans with those in
+ * tests/durations.txt. Every run adds its own to an ignored file in dist, from which `--save`
+ * refreshes the committed one.
+ */
+
+import { existsSync } from "@std/fs";
+import { dirname, join } from "@std/path";
+
+export const ROOT = join(import.meta.dirname!, "..", "..");
+export const COMMITTED_DURATIONS = join(ROOT, "tests", "durations.txt");
+export const MEASURED_DURATIONS = join(ROOT, "dist", "tests", "durations.txt");
+
+const HEADER = "# The seconds of wall time and of processor time that each test file takes.\n" +
+  "# `deno task test:save` writes this file from the latest runs.\n";
+
+export interface Duration {
+  readonly wallSeconds: number;
+  /** This includes the processes that the tests have started and waited for. */
+  readonly processorSeconds: number;
+}
+
+/** Durations by the path of the test file, which is relative to the repository. */
+export type Durations = ReadonlyMap<string, Duration>;
+
+export function readDurations(path: string): Durations {
+  const text = existsSync(path) ? Deno.readTextFileSync(path) : "";
+  return new Map([...text.matchAll(/^(\S+) ([\d.]+) ([\d.]+)$/gm)].map((
+    [, file, wall, processor],
+  ) => [file, { wallSeconds: Number(wall), processorSeconds: Number(processor) }]));
+}
+
+/** Adds or replaces durations in a file, and drops those of test files that no longer exist. */
+export function updateDurations(path: string, durations: Durations): void {
+  const lines = [...new Map([...readDurations(path), ...durations])]
+    .filter(([file]) => existsSync(join(ROOT, file)))
+    .map(([file, { wallSeconds, processorSeconds }]) =>
+      `${file} ${wallSeconds.toFixed(1)} ${processorSeconds.toFixed(1)}\n`
+    );
+  Deno.mkdirSync(dirname(path), { recursive: true });
+  Deno.writeTextFileSync(path, HEADER + lines.sort().join(""));
+}

@@ -1,0 +1,43 @@
+/**
+ * This module divides test files into batches and shards, and orders them. A batch is the files
+ * that one `deno test` process runs.
+ */
+
+import { sumOf, type TestFile } from "./test_files.ts";
+
+export type Batch = readonly TestFile[];
+
+/**
+ * Loading the modules of a cluster takes about half a second of processor time, so fast files share
+ * a process until they add up to this.
+ */
+const BATCH_SECONDS = 12;
+
+export function secondsOf(batch: Batch): number {
+  // A measurement of 0.0 stands for up to 0.05 seconds.
+  return sumOf(batch, (file) => Math.max(file.wallSeconds, file.processorSeconds, 0.05));
+}
+
+/** Returns the batches with the longest first, so that no core is idle at the end. */
+export function batchesOf(files: readonly TestFile[]): Batch[] {
+  const shared: TestFile[][] = [];
+  // Files of one folder import the same modules, so they stay together.
+  const sorted = files.toSorted((left, right) => left.path < right.path ? -1 : 1);
+  for (const file of sorted.filter(({ kind }) => kind === "fast")) {
+    const last = shared.at(-1);
+    if (last !== undefined && secondsOf(last) < BATCH_SECONDS) last.push(file);
+    else shared.push([file]);
+  }
+  const single = sorted.filter(({ kind }) => kind !== "fast").map((file) => [file]);
+  return [...single, ...shared].sort((left, right) => secondsOf(right) - secondsOf(left));
+}
+
+/** Divides the files into `count` shards that take about equally long. */
+export function shardsOf(files: readonly TestFile[], count: number): TestFile[][] {
+  const shards = Array.from({ length: count }, (): TestFile[] => []);
+  for (const batch of batchesOf(files)) {
+    const seconds = shards.map(secondsOf);
+    shards[seconds.indexOf(Math.min(...seconds))].push(...batch);
+  }
+  return shards;
+}

@@ -1,0 +1,87 @@
+/** These tests check how test files are classified, ordered, divided and chosen for a change. */
+
+import { assertEquals } from "@std/assert";
+import { chooseTests, distancesFrom } from "./affected.ts";
+import { batchesOf, secondsOf, shardsOf } from "./plan.ts";
+import { classify, FAST_BUDGET_SECONDS, type TestFile } from "./test_files.ts";
+
+/** Classifies files that compute for so many seconds. Those with null have not been measured. */
+function filesOf(seconds: Record<string, number | null>): TestFile[] {
+  const durations = Object.entries(seconds).flatMap(([path, value]) =>
+    value === null ? [] : [[path, { wallSeconds: value, processorSeconds: value }] as const]
+  );
+  return classify(Object.keys(seconds), new Map(durations));
+}
+
+const pathsOf = (files: readonly TestFile[]) => files.map(({ path }) => path);
+
+Deno.test("a measurement decides whether a file is slow, and its name only until there is one", () => {
+  const files = filesOf({
+    "tests/a/quick_slow_test.ts": 0.1,
+    "tests/a/long_test.ts": 20,
+    "tests/a/new_test.ts": null,
+    "tests/a/new_slow_test.ts": null,
+    "tests/e2e/quick_test.ts": 0.1,
+    "tests/promises/new_test.ts": null,
+  });
+  const kinds = files.map(({ kind }) => kind);
+  assertEquals(kinds, ["fast", "slow", "fast", "slow", "processes", "promises"]);
+});
+
+Deno.test("a file that has moved keeps its duration", () => {
+  const durations = new Map([["tests/a/x_test.ts", { wallSeconds: 20, processorSeconds: 1 }]]);
+  assertEquals(classify(["tests/b/x_test.ts"], durations)[0].kind, "slow");
+});
+
+Deno.test("the longest fast files become slow when all together exceed the budget", () => {
+  const filling = Array.from({ length: FAST_BUDGET_SECONDS }, (_, at) => [`tests/${at}`, 1]);
+  const files = filesOf({ "tests/longest": 2, ...Object.fromEntries(filling) });
+  assertEquals(pathsOf(files.filter(({ kind }) => kind === "slow")), ["tests/longest"]);
+});
+
+Deno.test("fast files share a process, and the longest batch starts first", () => {
+  const batches = batchesOf(filesOf({ a: 2.5, b: 4, c: 2.5, d: 60 }));
+  assertEquals(batches.map(pathsOf), [["d"], ["a", "c"], ["b"]]);
+});
+
+Deno.test("shards take equally long, and hold each file once", () => {
+  const shards = shardsOf(filesOf({ a: 10, b: 50, c: 20, d: 30, e: 10 }), 2);
+  assertEquals(shards.map(secondsOf), [60, 60]);
+  assertEquals(pathsOf(shards.flat()).sort(), ["a", "b", "c", "d", "e"]);
+});
+
+// The keyword is inserted so that the rules on imports do not apply to these samples.
+const importing = (path: string) => `${"import"} "${path}";`;
+const SOURCES = Object.entries({
+  "lib/a/outer.ts": importing("./inner.ts"),
+  "tests/x/near_test.ts": importing("../../lib/a/inner.ts"),
+  "tests/x/far_test.ts": importing("../../lib/a/outer.ts"),
+  "tests/e2e/server_test.ts": importing("../../lib/a/inner.ts"),
+  "tests/x/page_test.ts": `read("../../pages/one.md")`,
+  "tests/x/pages_test.ts": `walkSync(join(ROOT, "pages"))`,
+}).map(([path, text]) => ({ path, text }));
+
+function choose(changed: string, budgetSeconds: number): string[][] {
+  const tests = SOURCES.map(({ path }) => path).filter((path) => path.endsWith("_test.ts"));
+  const files = filesOf(Object.fromEntries(tests.map((path) => [path, 1])));
+  const choice = chooseTests(files, distancesFrom([changed], SOURCES), budgetSeconds);
+  return [choice.chosen, choice.omitted].map((files) =>
+    pathsOf(files).map((path) => /(\w+)_test/.exec(path)![1]).sort()
+  );
+}
+
+Deno.test("the tests that import a change are chosen, with the nearest first", () => {
+  assertEquals(choose("lib/a/inner.ts", 10), [["far", "near"], ["server"]]);
+  assertEquals(choose("lib/a/inner.ts", 1), [["near"], ["far", "server"]]);
+  assertEquals(choose("lib/a/outer.ts", 10), [["far"], []]);
+  assertEquals(choose("lib/a/unused.ts", 10), [[], []]);
+});
+
+Deno.test("a test that starts servers is chosen if it has changed itself", () => {
+  assertEquals(choose("tests/e2e/server_test.ts", 10), [["server"], []]);
+});
+
+Deno.test("the tests that read a changed file or its folder are chosen", () => {
+  assertEquals(choose("pages/one.md", 10), [["page", "pages"], []]);
+  assertEquals(choose("pages/two.md", 10), [["pages"], []]);
+});

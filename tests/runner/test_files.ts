@@ -1,0 +1,81 @@
+/** This module lists the test files, each with its kind and its expected duration. */
+
+import { walkSync } from "@std/fs";
+import { basename, join, relative } from "@std/path";
+import {
+  COMMITTED_DURATIONS,
+  type Duration,
+  type Durations,
+  readDurations,
+  ROOT,
+} from "./durations.ts";
+
+/** tests/README.md describes the kinds. */
+export const KINDS = ["fast", "slow", "promises", "processes"] as const;
+export type Kind = typeof KINDS[number];
+
+/** A file is slow if it reaches either of these. */
+const SLOW: Duration = { wallSeconds: 8, processorSeconds: 3 };
+
+/**
+ * The processor time of all fast files together. When new tests exceed it, the longest fast files
+ * become slow, so that `deno task test` does not grow with the project.
+ */
+export const FAST_BUDGET_SECONDS = 150;
+
+/** The durations that are assumed for files that have not been measured. */
+const UNMEASURED_FAST: Duration = { wallSeconds: 1, processorSeconds: 1 };
+const UNMEASURED_SLOW: Duration = { wallSeconds: 30, processorSeconds: 20 };
+
+export interface TestFile extends Duration {
+  /** The path relative to the repository. */
+  readonly path: string;
+  readonly kind: Kind;
+}
+
+function kindByFolder(path: string): Kind | null {
+  if (path.startsWith("tests/promises/")) return "promises";
+  return /^tests\/(chaos|clients|e2e|releases)\//.test(path) ? "processes" : null;
+}
+
+/** A file that has moved keeps its duration, if no other file without a successor had its name. */
+function durationBeforeMove(path: string, orphans: Durations): Duration | undefined {
+  const namesakes = [...orphans].filter(([other]) => basename(other) === basename(path));
+  return namesakes.length === 1 ? namesakes[0][1] : undefined;
+}
+
+export function classify(paths: readonly string[], durations: Durations): TestFile[] {
+  const present = new Set(paths);
+  const orphans = new Map([...durations].filter(([path]) => !present.has(path)));
+  const files = paths.map((path) => {
+    const isLong = kindByFolder(path) !== null || path.endsWith("_slow_test.ts");
+    const assumed = isLong ? UNMEASURED_SLOW : UNMEASURED_FAST;
+    return { path, ...durations.get(path) ?? durationBeforeMove(path, orphans) ?? assumed };
+  });
+  const candidates = files.filter(({ path, wallSeconds, processorSeconds }) =>
+    kindByFolder(path) === null && wallSeconds < SLOW.wallSeconds &&
+    processorSeconds < SLOW.processorSeconds
+  ).sort((left, right) => left.processorSeconds - right.processorSeconds);
+  let seconds = 0;
+  const fast = new Set(
+    candidates.filter((file) => (seconds += file.processorSeconds) <= FAST_BUDGET_SECONDS),
+  );
+  return files.map((file) => ({
+    ...file,
+    kind: kindByFolder(file.path) ?? (fast.has(file) ? "fast" : "slow"),
+  }));
+}
+
+export function allTestFiles(): TestFile[] {
+  const options = { match: [/_test\.ts$/], skip: [/node_modules/], includeDirs: false };
+  const paths = [...walkSync(join(ROOT, "tests"), options)].map(({ path }) => relative(ROOT, path));
+  return classify(paths.sort(), readDurations(COMMITTED_DURATIONS));
+}
+
+export function startsServers({ kind }: TestFile): boolean {
+  return kind === "promises" || kind === "processes";
+}
+
+export function sumOf<Item>(items: readonly Item[], value: (item: Item) => number): number {
+  return items.reduce((sum, item) => sum + value(item), 0);
+}

@@ -1,0 +1,29 @@
+/** This module collects the reasons for which tests are skipped, so that the runner can list them. */
+
+import { existsSync } from "@std/fs";
+import { resolve } from "@std/path";
+
+const reasons = new Set<string>();
+
+/** Returns `condition`, for the option `ignore` of a test, and records the reason if it holds. */
+export function skipIf(condition: boolean, reason: string): boolean {
+  if (condition) reasons.add(reason);
+  return condition;
+}
+
+export function skipUnlessLinux(): boolean {
+  return skipIf(Deno.build.os !== "linux", "this system is not Linux");
+}
+
+/** Skips tests that read data of other projects, which is not part of this repository. */
+export function skipWithoutData(...paths: readonly string[]): boolean {
+  return paths.filter((path) => skipIf(!existsSync(path), `there is no ${resolve(path)}`)).length >
+    0;
+}
+
+/** Returns the reasons that have been recorded since the last call. */
+export function takeReasons(): string[] {
+  const taken = [...reasons];
+  reasons.clear();
+  return taken;
+}
