@@ -26,7 +26,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   {
     name: "retry-ignores-the-stamp",
     file: `${FOLDER}/job_search.ts`,
-    find: " && jobs.mark === expected.stamp",
+    find: " && spanValueOf(jobs) === expected.stamp",
     put: "",
     breaks: "A repeated request revives a job that has died again.",
     killers: FAILURES,
@@ -34,7 +34,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   {
     name: "letter-finishes-a-retried-job",
     file: `${FOLDER}/failures/dead_letters.ts`,
-    find: 'return job?.state === "dead" && job.mark === mark;',
+    find: 'return job?.state === "dead" && job.diedAtMs === diedAtMs;',
     put: "return true;",
     breaks: "A job that is retried while its letter is sent never runs.",
     killers: FAILURES,

@@ -65,8 +65,8 @@ export const jobSupplyMutants: readonly Mutant[] = [
   {
     name: "prefetched-job-loses-an-attempt",
     file: `${CODE}/dispatch/job_picker.ts`,
-    find: 'jobs.length < immediate ? "take" : "prefetch"',
-    put: '"take"',
+    find: 'jobs.length < immediate ? "lease" : "prefetch"',
+    put: '"lease"',
     breaks: "Jobs that never started die with a poison job.",
     killers: [`${TESTS}/suspects_test.ts`],
   },
@@ -143,11 +143,11 @@ export const jobSupplyMutants: readonly Mutant[] = [
     killers: [`${TESTS}/scan_test.ts`],
   },
   {
-    name: "lend-ignores-the-attempts",
+    name: "hide-ignores-the-attempts",
     file: `${CODE}/table/transitions.ts`,
-    find: " && mark <= timeMs && attempts === delivery",
-    put: " && mark <= timeMs",
-    breaks: "A repeated change lends a job twice.",
+    find: " && dueAtMs <= timeMs && attempts === delivery",
+    put: " && dueAtMs <= timeMs",
+    breaks: "A repeated change counts one receive of a job twice.",
     killers: [`${TESTS}/third_level_table_test.ts`],
   },
   {

@@ -429,8 +429,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "late-retry-takes-a-job-back",
     file: "lib/queue/coordinator/work_groups/table/transitions.ts",
-    find: 'const isCurrentDelivery = state === "taken" && mark === delivery;',
-    put: 'const isCurrentDelivery = state === "taken";',
+    find: 'const isCurrentDelivery = state === "leased" && deliveryId === delivery;',
+    put: 'const isCurrentDelivery = state === "leased";',
     breaks:
       "A late retry from a worker that has lost a job requeues it while another worker holds " +
       "it.",
@@ -440,8 +440,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "released-job-counts-as-a-try",
     file: "lib/queue/coordinator/work_groups/table/transitions.ts",
-    find: 'moved(job, "waiting", attempts - 1, dueMs)',
-    put: 'moved(job, "waiting", attempts, dueMs)',
+    find: 'moved(job, "waiting", attempts - 1, newDueTime)',
+    put: 'moved(job, "waiting", attempts, newDueTime)',
     breaks: "Releasing an unprocessed job uses up one of its attempts.",
     killers: ["tests/queue/work_groups/work_table_test.ts"],
     seeds: [{ system: "cluster", first: 400, count: 100 }],
@@ -474,7 +474,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "any-response-shortens-leases",
     file: "lib/queue/coordinator/work_groups/coordinator.ts",
-    find: "sequence === 0 ? held ?? [] : []",
+    find: "sequence === 0 ? leased ?? [] : []",
     put: "[...worker.jobs.values()]",
     breaks: "A job's lease expires earlier than the time that its worker was given.",
     killers: ["tests/queue/work_groups/leases_test.ts"],

@@ -17,7 +17,7 @@ export const sqsDeliveryMutants: readonly Mutant[] = [
   {
     name: "sqs-delay-forgotten-in-failover",
     file: DUE_TIMES,
-    find: "job.mark > nowMs",
+    find: "job.dueAtMs > nowMs",
     put: "false",
     breaks: "A message that is sent after a failover overtakes the delayed ones.",
     killers,

@@ -1,4 +1,4 @@
-/** These mutants affect how a coordinator lends the messages of SQS queues. */
+/** These mutants affect how a coordinator delivers the messages of SQS queues. */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -8,10 +8,10 @@ const FIFO_TEST = "tests/queue/sqs_queues/fifo_test.ts";
 
 export const sqsQueueMutants: readonly Mutant[] = [
   {
-    name: "unconfirmed-loan-delivered",
-    file: `${QUEUES}/lending.ts`,
-    find: "poll.loans.filter(isConfirmed)",
-    put: "poll.loans",
+    name: "unconfirmed-message-delivered",
+    file: `${QUEUES}/sqs_dispatcher.ts`,
+    find: "poll.picked.filter(isConfirmed)",
+    put: "poll.picked",
     breaks: "A message goes to a second consumer although the first has just hidden it again.",
     killers: [RECEIVE_TEST],
   },
@@ -32,9 +32,9 @@ export const sqsQueueMutants: readonly Mutant[] = [
     killers: [FIFO_TEST],
   },
   {
-    name: "lent-follower-loses-turn",
+    name: "invisible-follower-loses-turn",
     file: `${QUEUES}/message_picker.ts`,
-    find: "order!.recordLentFollower(offset);",
+    find: "order!.recordInvisibleFollower(offset);",
     put: "",
     breaks: "Deleting the first message of a FIFO group reveals the group while others are hidden.",
     killers: [FIFO_TEST],

@@ -334,7 +334,7 @@ export class JobPrefetcher {
   private async sendRequest(
     request: Pick<WorkRequest, "sequence" | "maxJobs" | "maxWaitMs" | "immediate">,
     results: readonly PendingOutcome[],
-    leasedJobs: WorkRequest["held"] = null,
+    leasedJobs: WorkRequest["leased"] = null,
     timeoutMs: number = REQUEST_TIMEOUT_MS,
   ): Promise<WorkResponse | null> {
     const { group, name: client = "" } = this.options;
@@ -355,7 +355,7 @@ export class JobPrefetcher {
       worker,
       client,
       results,
-      held: leasedJobs,
+      leased: leasedJobs,
     };
     const deadlineMs = request.maxWaitMs + timeoutMs;
     if (leasedJobs !== null) this.lastRenewalMs = this.clock.monotonicMs();

@@ -10,8 +10,8 @@ import {
   changeMessagesMethod,
   configureQueueMethod,
   countMessagesMethod,
+  type DeliveredMessage,
   endReceiveMethod,
-  type LentMessage,
   listMovesMethod,
   type MessageChange,
   type MessageCounts,
@@ -48,7 +48,7 @@ export interface ReceiveOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface ReceivedMessage extends LentMessage {
+export interface ReceivedMessage extends DeliveredMessage {
   /**
    * The data that determines the message's id and send time. Both stay the same when the message
    * moves to a dead-letter queue.
@@ -96,7 +96,7 @@ export class SqsQueue {
     const end = () =>
       void this.call(endReceiveMethod, { name: this.settings.name, requestId }).catch(() => {});
     signal?.addEventListener("abort", end, { once: true });
-    let messages: readonly LentMessage[];
+    let messages: readonly DeliveredMessage[];
     try {
       messages = await this.poll(requestId, options);
     } catch (thrown) {
@@ -167,7 +167,10 @@ export class SqsQueue {
     return (await this.withTopic((fields) => this.call(cancelMoveMethod, { ...fields, id }))).task;
   }
 
-  private async poll(requestId: string, options: ReceiveOptions): Promise<readonly LentMessage[]> {
+  private async poll(
+    requestId: string,
+    options: ReceiveOptions,
+  ): Promise<readonly DeliveredMessage[]> {
     const { maxMessages, visibilityMs, waitMs, attemptId = null, signal } = options;
     const { clock } = this.client;
     const endMs = clock.monotonicMs() + waitMs;
@@ -234,7 +237,7 @@ export class SqsQueue {
   }
 }
 
-function receivedMessageOf(message: LentMessage): ReceivedMessage {
+function receivedMessageOf(message: DeliveredMessage): ReceivedMessage {
   const { partitionId, offset, attempt } = message.receipt;
   const origin = originOf(partitionId, offset, message);
   const deadLetterSource = deadLetterSourceOf(message.headers);

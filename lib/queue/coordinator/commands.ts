@@ -61,7 +61,7 @@ const commandTypes = {
   work: defineCommand(3, {
     sharePartitions: t.list(sharePartitionChanges),
     failures: t.since(JOB_ERRORS_LEVEL, t.nullable(entryFailures), null),
-    /** The SQS receive requests to which the changes lend messages. */
+    /** The SQS receive requests for which the changes hide messages. */
     receives: t.since(SQS_LEVEL, t.nullable(t.list(servedReceive)), null),
   }),
   /** Restores the errors of jobs from a backup. It requires feature level 3. */

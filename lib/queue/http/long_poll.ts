@@ -66,7 +66,7 @@ export class LongPoll {
     const { queue, exchange, worker } = this;
     const maxWaitMs = Math.max(0, Math.min(ROUND_MS, Math.ceil(waitMs)));
     const remainingMs = () => Math.min(limits.responseMs, exchange.remainingMs());
-    const work = { worker, sequence: ++this.sequence, maxJobs, held: null, maxWaitMs };
+    const work = { worker, sequence: ++this.sequence, maxJobs, leased: null, maxWaitMs };
     return sendWorkRequest(queue, { ...exchange, remainingMs }, work);
   }
 

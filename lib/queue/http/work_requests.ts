@@ -20,7 +20,7 @@ const MAX_RESPONSE_BYTES = 1024 * 1024;
 
 type WorkFields =
   & Pick<WorkRequest, "worker">
-  & Partial<Pick<WorkRequest, "results" | "sequence" | "maxJobs" | "held" | "maxWaitMs">>;
+  & Partial<Pick<WorkRequest, "results" | "sequence" | "maxJobs" | "leased" | "maxWaitMs">>;
 
 /**
  * Sends a request on behalf of the exchange's caller. By default it asks for no jobs and lists no
@@ -37,7 +37,7 @@ export function sendWorkRequest(
     results: [],
     sequence: 0,
     maxJobs: 0,
-    held: [],
+    leased: [],
     maxWaitMs: 0,
     ...work,
     group,

@@ -85,8 +85,8 @@ async function renew(queue: Queue, exchange: Exchange, input: JobsInput): Promis
   const items = itemsOf(input);
   const leasesMs: number[] = [];
   const results = await perWorker(items, async (worker, own) => {
-    const held = own.map(({ delivery }) => delivery);
-    const { lost, leaseMs } = await sendWorkRequest(queue, exchange, { worker, held });
+    const leased = own.map(({ delivery }) => delivery);
+    const { lost, leaseMs } = await sendWorkRequest(queue, exchange, { worker, leased });
     leasesMs.push(leaseMs);
     const lostNames = new Set(lost.map((delivery) => formatJobName(worker, delivery)));
     return ({ delivery }) => lostNames.has(formatJobName(worker, delivery)) ? lostError() : {};

@@ -5,7 +5,7 @@
  * the coordinator reads the messages.
  *
  * The coordinator calls a member a worker, a message a job, and Kafka's acquisition lock a lease.
- * In a work request, `held` lists the deliveries that the worker still has, and is null if the
+ * In a work request, `leased` lists the deliveries that the worker still has, and is null if the
  * request does not report them.
  */
 
@@ -103,7 +103,7 @@ class ShareRequests {
     ];
     const { signal } = new AbortController();
     const context = { version: 0, clientId: null, peer: { ...peer, signal } };
-    await this.requestWork(session, group, { ...NO_JOBS, results, held: [] }, context);
+    await this.requestWork(session, group, { ...NO_JOBS, results, leased: [] }, context);
   }
 
   readonly fetch: Handler<"ShareFetch"> = async (request, context) => {
@@ -256,7 +256,7 @@ class ShareRequests {
     const isClosing = request.shareSessionEpoch === CLOSE_EPOCH;
     if (isClosing) results.push(...takeExpired(session, Infinity, DELIVERY_ENDS.returned));
     if (results.length + renewed.length === 0 && !isClosing) return errorCodes;
-    const held = isClosing ? [] : renewed.length === 0 ? null : renewed;
+    const leased = isClosing ? [] : renewed.length === 0 ? null : renewed;
     try {
       const { topicIds } = this.host;
       const names = await topicIds.namesOf([...new Set([...errorCodes.keys()].map(topicIdIn))]);
@@ -267,7 +267,7 @@ class ShareRequests {
       const response = await this.requestWork(
         session,
         group,
-        { ...NO_JOBS, results, held },
+        { ...NO_JOBS, results, leased },
         context,
       );
       if (response !== null) {
@@ -317,7 +317,7 @@ class ShareRequests {
       );
     const work = {
       results: [],
-      held: session.needsResync ? [...acquiredDeliveries(), ...session.unconfirmed] : null,
+      leased: session.needsResync ? [...acquiredDeliveries(), ...session.unconfirmed] : null,
       sequence: session.sequence,
       maxJobs: Math.min(maxRecords, MAX_RECORDS),
       maxBytes: Math.min(maxBytes, MAX_BYTES),
@@ -348,7 +348,7 @@ class ShareRequests {
     }
     const isInSession = ({ topic }: WorkJob) => session.partitions.has(ids.get(topic) ?? "");
     // If a topic was deleted and created again, the client does not know the new topic id yet. The
-    // messages of that topic are omitted here, and the next request does not list them in `held`,
+    // messages of that topic are omitted here, and the next request does not list them in `leased`,
     // which gives them back to the group.
     if (!response.jobs.every(isInSession)) session.needsResync = true;
     const jobs = Map.groupBy(
@@ -373,7 +373,10 @@ class ShareRequests {
   private async requestWork(
     session: ShareSession,
     group: string,
-    work: Pick<WorkRequest, "results" | "held" | "sequence" | "maxJobs" | "maxBytes" | "maxWaitMs">,
+    work: Pick<
+      WorkRequest,
+      "results" | "leased" | "sequence" | "maxJobs" | "maxBytes" | "maxWaitMs"
+    >,
     context: RequestContext,
   ): Promise<WorkResponse | null> {
     // A member may acknowledge messages of a partition that it no longer fetches.

@@ -117,8 +117,8 @@ export async function changeShareGroup(
     immediate: null,
   };
   // The settings are sent in the request of a temporary worker. That worker holds no deliveries
-  // (`held`) and requests none, so it leaves the group immediately.
-  const request = { ...worker, ...NO_JOBS, fromEnd: true, settings, results: [], held: [] };
+  // (`leased`) and requests none, so it leaves the group immediately.
+  const request = { ...worker, ...NO_JOBS, fromEnd: true, settings, results: [], leased: [] };
   await callCoordinatorPartition(
     coordinatorAccess(host),
     coordinatorPartitionOf(group),

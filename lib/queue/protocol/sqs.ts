@@ -51,7 +51,7 @@ const receipt = t.record({
 });
 export type Receipt = t.Decoded<typeof receipt>;
 
-const lentMessage = t.record({
+const deliveredMessage = t.record({
   receipt,
   timestampMs: t.packed as t.Codec<number>,
   firstReceivedAtMs: t.whole,
@@ -59,7 +59,7 @@ const lentMessage = t.record({
   value: t.nullable(t.binary),
   headers: t.list(t.record({ key: t.text, value: t.nullable(t.binary) })),
 });
-export type LentMessage = t.Decoded<typeof lentMessage>;
+export type DeliveredMessage = t.Decoded<typeof deliveredMessage>;
 
 export const configureQueueMethod = method("groups.configure_queue", queueFields, {}, SQS);
 
@@ -94,7 +94,7 @@ export const receiveMessagesMethod = method(
      */
     attemptId: t.nullable(t.token),
   },
-  { messages: t.list(lentMessage) },
+  { messages: t.list(deliveredMessage) },
   SQS,
 );
 

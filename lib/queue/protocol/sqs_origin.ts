@@ -4,9 +4,9 @@
  */
 
 import { displayText, utf8 } from "../../base/bytes.ts";
-import type { LentMessage } from "./sqs.ts";
+import type { DeliveredMessage } from "./sqs.ts";
 
-type RecordHeader = LentMessage["headers"][number];
+type RecordHeader = DeliveredMessage["headers"][number];
 
 /** Its value is `PARTITION_ID OFFSET SENT_AT_MS RECEIVES`. */
 export const ORIGIN_HEADER = "trilog-dead-origin";

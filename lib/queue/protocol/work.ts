@@ -221,7 +221,7 @@ export const workMethod = omittingLaterFields(method("groups.work", {
    * Reporting them preserves their leases when the coordinator changes. A worker that holds no
    * deliveries and requests no jobs leaves the group.
    */
-  held: t.nullable(t.list(delivery)),
+  leased: t.nullable(t.list(delivery)),
   /** How long the coordinator may wait for a job before it responds. */
   maxWaitMs: t.whole,
   /**
@@ -233,8 +233,8 @@ export const workMethod = omittingLaterFields(method("groups.work", {
   jobs: t.list(job),
   leaseMs: t.whole,
   /**
-   * The deliveries in `held` that have ended, because the lease expired or the job timed out or was
-   * cancelled. Other workers may now have those jobs.
+   * The deliveries in `leased` that have ended, because the lease expired or the job timed out or
+   * was cancelled. Other workers may now have those jobs.
    */
   lost: t.list(delivery),
   /** The time for which a job may run, or 0 if there is no limit. */
@@ -392,7 +392,7 @@ const sharePartitionStatus = t.record({
   waiting: t.whole,
   /** The number of jobs that are scheduled for later or waiting for a retry. */
   delayed: t.whole,
-  /** The number of jobs that are leased to workers. */
+  /** The number of jobs that are leased or invisible. Released JSON has this key. */
   taken: t.whole,
   dead: t.whole,
   lost: t.whole,

@@ -67,7 +67,7 @@ export class UserSession {
         results: [],
       },
       ...{ settings: protocol.UNCHANGED_SETTINGS, sequence: 0, maxJobs: 0, maxBytes: 1_000 },
-      ...{ held: [], maxWaitMs: 0, ...more },
+      ...{ leased: [], maxWaitMs: 0, ...more },
     });
   }
 

@@ -180,7 +180,7 @@ export const workerRequest = {
   sequence: 0,
   maxJobs: 0,
   maxBytes: 0,
-  held: null,
+  leased: null,
   maxWaitMs: 0,
 };
 

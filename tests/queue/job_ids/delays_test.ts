@@ -22,7 +22,7 @@ Deno.test("delays: a retry in 90 days is stored in full, and an endless one is r
   const { machine, replica } = coordinatorOf(world, "g")!.served;
   const nowMs = replica.logTimeMs();
   await world.settle(job.retry({ in: 90 * DAY_MS + 0.5 }));
-  const { mark: dueAtMs } = machine.sharePartitionsOf("g")[0].table.at(0)!;
+  const { dueAtMs } = machine.sharePartitionsOf("g")[0].table.at(0)!;
   assertEquals(Math.floor((dueAtMs - nowMs) / DAY_MS), 90);
 });
 
@@ -33,8 +33,8 @@ Deno.test("delays: an extreme delay from an old client does not break other outc
   await ask(world, "w", { results: [endless, resultOf(second, "done")] });
   const snapshot = world.machine.snapshot().slice();
   world.machine.restore(snapshot);
-  assertEquals([world.table().count("waiting"), world.table().count("taken")], [1, 0]);
-  assert(Number.isSafeInteger(world.table().at(0)!.mark));
+  assertEquals([world.table().count("waiting"), world.table().count("leased")], [1, 0]);
+  assert(Number.isSafeInteger(world.table().at(0)!.dueAtMs));
 });
 
 Deno.test("delays: a fractional or huge time in a header does not make a job run at once", async () => {

@@ -9,8 +9,10 @@ import { bodiesOf, TestQueue } from "./queue_world.ts";
 
 const LONG = { waitMs: 20_000 };
 
-/** Runs the cluster until the coordinator has sent the entry that lends a message to a new poll. */
-async function pollUntilLent(queue: TestQueue, waitMs: number) {
+/**
+ * Runs the cluster until the coordinator has sent the entry that hides a message for a new poll.
+ */
+async function pollUntilHidden(queue: TestQueue, waitMs: number) {
   const { cluster } = queue.world;
   await queue.counts();
   const { broker, served: { replica } } = queue.coordinator();
@@ -33,7 +35,7 @@ for (const isFifo of [false, true]) {
   Deno.test(`SQS polls: the next coordinator repeats a lost response of a ${kind} queue`, async () => {
     const queue = await TestQueue.start({ isFifo });
     await queue.send("a1", "b1", "a2");
-    const { broker, poll } = await pollUntilLent(queue, 20_000);
+    const { broker, poll } = await pollUntilHidden(queue, 20_000);
     broker.stop("kill");
     const messages = await queue.world.settle(poll);
     assertEquals(bodiesOf(messages), isFifo ? ["a1", "a2", "b1"] : ["a1", "b1", "a2"]);
@@ -47,7 +49,7 @@ Deno.test("SQS polls: a receive that times out during an outage leaves no messag
   const queue = await TestQueue.start();
   const { cluster } = queue.world;
   await queue.send("a");
-  const { poll } = await pollUntilLent(queue, 0);
+  const { poll } = await pollUntilHidden(queue, 0);
   for (const { process } of cluster.deployment.brokers) process.pause();
   assertEquals(await cluster.settle(poll.catch(({ code }) => code), 10_000), "outcome_unknown");
   for (const { process } of cluster.deployment.brokers) process.resume();

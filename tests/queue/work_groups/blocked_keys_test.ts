@@ -86,7 +86,7 @@ Deno.test("a new coordinator rereads neither finished jobs nor the backlog", asy
   await world.run(10_000);
   world.newLeader();
   const { reads } = world;
-  assertEquals(offsetsOf(await worker.take(1, { held: [running] })), [72]);
+  assertEquals(offsetsOf(await worker.take(1, { leased: [running] })), [72]);
   assert(world.reads - reads <= 4, `${world.reads - reads}`);
 });
 

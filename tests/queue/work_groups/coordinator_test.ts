@@ -32,7 +32,7 @@ Deno.test("each job goes to one worker; a failed job is retried after its delay 
   ]);
   await ask(world, "a", { results: [resultOf(again, "retry")] });
   const table = world.table();
-  assertEquals([table.count("dead"), table.count("finished"), table.count("taken")], [1, 2, 2]);
+  assertEquals([table.count("dead"), table.count("finished"), table.count("leased")], [1, 2, 2]);
 });
 
 Deno.test("jobs of an unresponsive worker go to others; those of a live one survive a leader change", async () => {
@@ -42,7 +42,7 @@ Deno.test("jobs of an unresponsive worker go to others; those of a live one surv
   world.newLeader();
   for (let at = 0; at < 4; at += 1) {
     await world.run(3_000);
-    await ask(world, "alive", { held: [kept] });
+    await ask(world, "alive", { leased: [kept] });
   }
   const jobs = await ask(world, "other", { sequence: 1, maxJobs: 5, maxWaitMs: 5_000 });
   assertEquals(jobs.map(({ offset, attempt }) => [offset, attempt]), [[1, 2]]);
@@ -67,7 +67,7 @@ Deno.test("a worker that holds no jobs and requests none has left, and gets no m
   );
   await world.run(100);
   assertEquals(world.leader.workersOf("g").length, 1);
-  await ask(world, "a", { held: [] });
+  await ask(world, "a", { leased: [] });
   assertEquals(world.leader.workersOf("g").length, 0);
   world.produce(0);
   await world.run(10_000);
@@ -156,8 +156,8 @@ async function runWithFailures(seed: number, ordered: boolean, raiseAt = 0): Pro
     // The outcomes that the worker has reported and no leader has confirmed.
     const results: WorkResult[] = [];
     for (let sequence = 1; sequence < 1_000 && !stopped; sequence += 1) {
-      const held = [...running.entries()].filter(([, one]) => one.worker === name);
-      for (const [partitionRef, { job }] of held) {
+      const leased = [...running.entries()].filter(([, one]) => one.worker === name);
+      for (const [partitionRef, { job }] of leased) {
         const isDone = random.chance(calm ? 1 : 0.7);
         results.push(resultOf(job, isDone ? "done" : random.chance(0.5) ? "retry" : "release"));
         if (isDone) done.add(partitionRef);
@@ -168,7 +168,7 @@ async function runWithFailures(seed: number, ordered: boolean, raiseAt = 0): Pro
         try {
           const maxJobs = 1 + random.below(4);
           const { jobs } = await world.call(name, {
-            held: [],
+            leased: [],
             sequence,
             maxJobs,
             immediate: 1,

@@ -194,7 +194,7 @@ Deno.test("failures: a request cannot change the jobs of another group", async (
     await act(world, "cancel", [{ sharePartition, from: 0, to: 1, state: null, stamp: 0 }]),
     0,
   );
-  assertEquals(world.table("other").count("taken"), 1);
+  assertEquals(world.table("other").count("leased"), 1);
 });
 
 /** Returns a world whose only job has been rejected, in a group with a dead-letter topic. */
@@ -243,7 +243,7 @@ Deno.test("failures: only the latest 100,000 dead-lettered jobs stay listed", as
   const changes = new JobChanges();
   const end = MAX_COPIED_JOBS + 11;
   const details = { delivery: world.index + 1 };
-  for (const kind of ["take", "reject", "copy"] as const) changes.add(1, kind, 1, end, details);
+  for (const kind of ["lease", "reject", "copy"] as const) changes.add(1, kind, 1, end, details);
   world.apply({ kind: "work", sharePartitions: changes.encode(), failures: null, receives: null });
   await world.run(1_100);
   assertEquals(world.table().count("copied"), MAX_COPIED_JOBS);

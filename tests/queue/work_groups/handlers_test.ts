@@ -213,7 +213,7 @@ Deno.test("a worker declares which jobs it only prefetches, and stops prefetchin
   await finish(1);
   await world.run(100);
   assert(world.results.some(({ outcome }) => outcome === "release"));
-  assertEquals(world.table().count("taken"), 0);
+  assertEquals(world.table().count("leased"), 0);
   fetches();
   await finish(30);
   assertEquals(new Set(fetches().map(({ maxJobs }) => maxJobs)), new Set([1]));

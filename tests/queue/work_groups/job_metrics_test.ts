@@ -15,7 +15,7 @@ import { VirtualClock } from "../../virtual_time.ts";
 function groupOf(name: string, ...topics: string[]): CoordinatedGroup {
   const sharePartitions = topics.map((topic, number) => {
     const table = WorkTable.beginAt(0);
-    for (const [kind, from] of [["take", 0], ["reject", 0], ["lose", 1]] as const) {
+    for (const [kind, from] of [["lease", 0], ["reject", 0], ["lose", 1]] as const) {
       const change = { kind, from, to: from + 1, delivery: 1, untilMs: 0 };
       if (topic === "bad") table.apply(change, { index: 1, timeMs: 1_000, level: 3 });
     }

@@ -27,7 +27,7 @@ Deno.test("a lease keeps the length that its worker received, and new deliveries
   await setLease(world, SHORT_MS);
   const [fresh] = await ask(world, "b", POLL);
   await world.run(LONG_MS - 1_000);
-  assertEquals(statesOf(world, [old, fresh]), ["taken", "waiting"]);
+  assertEquals(statesOf(world, [old, fresh]), ["leased", "waiting"]);
   await world.run(2_000);
   assertEquals(statesOf(world, [old]), ["waiting"]);
 });
@@ -36,10 +36,10 @@ Deno.test("a shorter lease applies only to the job that is renewed, as HTTP clie
   const world = filled(3, { leaseMs: LONG_MS });
   const [done, renewed, untouched] = await ask(world, "a", TAKE);
   await setLease(world, SHORT_MS);
-  await ask(world, "a", { results: [resultOf(done, "done")], held: [] });
-  assertEquals((await world.settle(world.call("a", { held: [renewed] }))).leaseMs, SHORT_MS);
+  await ask(world, "a", { results: [resultOf(done, "done")], leased: [] });
+  assertEquals((await world.settle(world.call("a", { leased: [renewed] }))).leaseMs, SHORT_MS);
   await world.run(2 * SHORT_MS);
-  assertEquals(statesOf(world, [renewed, untouched]), ["waiting", "taken"]);
+  assertEquals(statesOf(world, [renewed, untouched]), ["waiting", "leased"]);
   await world.run(LONG_MS);
   assertEquals([statesOf(world, [untouched]), world.leader.workersOf("g")], [["waiting"], []]);
 });
@@ -50,14 +50,14 @@ Deno.test("a longer lease in any response applies to all jobs of the worker", as
   await setLease(world, LONG_MS);
   await ask(world, "a", { results: [resultOf(done, "done")] });
   await world.run(LONG_MS - 1_000);
-  assertEquals(statesOf(world, [running]), ["taken"]);
+  assertEquals(statesOf(world, [running]), ["leased"]);
 });
 
 Deno.test("a retried request is answered with the current lease length", async () => {
   const world = filled(1, { leaseMs: LONG_MS });
   const jobs = await ask(world, "a", TAKE);
   await setLease(world, SHORT_MS);
-  await ask(world, "a", { held: jobs });
+  await ask(world, "a", { leased: jobs });
   assertEquals(await world.settle(world.call("a", TAKE)), {
     jobs,
     leaseMs: SHORT_MS,
@@ -78,7 +78,7 @@ Deno.test("every new coordinator waits for the longest lease that a running job 
     world.newLeader();
   }
   await world.run(LONG_MS - 1_000);
-  assertEquals(statesOf(world, jobs), ["taken"]);
+  assertEquals(statesOf(world, jobs), ["leased"]);
   await world.run(2_000);
   assertEquals(statesOf(world, jobs), ["waiting"]);
 });
@@ -87,7 +87,7 @@ Deno.test("a group forgets a former lease length once no running job has it", as
   const world = filled(1, { leaseMs: LONG_MS });
   const jobs = await ask(world, "a", TAKE);
   await setLease(world, SHORT_MS);
-  await ask(world, "a", { held: jobs });
+  await ask(world, "a", { leased: jobs });
   await world.run(1_500);
   world.newLeader();
   await world.run(SHORT_MS + 500);
@@ -100,7 +100,7 @@ Deno.test("below level 3 a group stores no former lease length", async () => {
   const jobs = await ask(world, "a", TAKE);
   await setLease(world, SHORT_MS);
   await world.run(2 * SHORT_MS);
-  assertEquals([statesOf(world, jobs), world.machine.group("g")!.formerLeaseMs], [["taken"], 0]);
+  assertEquals([statesOf(world, jobs), world.machine.group("g")!.formerLeaseMs], [["leased"], 0]);
   assertEquals(world.apply({ kind: "lower_longest_lease", group: "g", leaseMs: 0 }), false);
 });
 
@@ -181,11 +181,11 @@ Deno.test("a worker that leaves in the round in which its request is served gets
   const world = filled(2);
   await ask(world, "a", { ...TAKE, maxJobs: 1 });
   await ask(world, "b", { sequence: 1 });
-  const taken = world.call("b", { ...TAKE, sequence: 2 });
-  const left = world.call("b", { sequence: 3, held: [] });
-  const [{ jobs }] = await world.settle(Promise.all([taken, left]));
+  const request = world.call("b", { ...TAKE, sequence: 2 });
+  const left = world.call("b", { sequence: 3, leased: [] });
+  const [{ jobs }] = await world.settle(Promise.all([request, left]));
   assertEquals(jobs, []);
-  assertEquals(world.table().count("taken"), 1);
+  assertEquals(world.table().count("leased"), 1);
 });
 
 Deno.test("a worker that waits for longer than a lease is listed until it disconnects", async () => {

@@ -75,7 +75,7 @@ Deno.test("limits: a pause is idempotent, outlasts a worker's settings, and rest
   world.newLeader();
   const waiting = world.call("a", { ...TAKE, maxWaitMs: 10_000 });
   await world.run(3_000);
-  assertEquals([world.table().count("taken"), world.machine.group("g")!.settings.retries], [0, 3]);
+  assertEquals([world.table().count("leased"), world.machine.group("g")!.settings.retries], [0, 3]);
   await setPaused(false);
   await setPaused(false);
   assertEquals((await world.settle(waiting, 100)).jobs.length, 2);
@@ -114,11 +114,11 @@ Deno.test("limits: a cancelled job keeps its slot for as long as its worker may 
     await world.settle(world.leader.changeJobs(sharePartition, "cancel", 0, 1));
     const waiting = world.call("b", { ...TAKE, maxWaitMs: 20_000 });
     await world.run(3_000);
-    assertEquals(world.table().count("taken"), 0, ending);
-    if (ending === "renewal") await ask(world, "a", { held: [job] });
+    assertEquals(world.table().count("leased"), 0, ending);
+    if (ending === "renewal") await ask(world, "a", { leased: [job] });
     if (ending === "outcome") await ask(world, "a", { results: [resultOf(job, "done")] });
     await world.run(ending === "silence" ? 2_200 : 20);
-    assertEquals(world.table().count("taken"), 1, ending);
+    assertEquals(world.table().count("leased"), 1, ending);
     assertEquals((await world.settle(waiting)).jobs.map(({ offset }) => offset), [1]);
   }
 });
@@ -158,7 +158,7 @@ Deno.test("limits: the coordinator fails an attempt that outlasts the timeout de
   await configure(world, { timeoutMs: 5_000 });
   const holdFor = async (jobs: readonly WorkJob[], forMs: number) => {
     await world.run(forMs);
-    return (await world.settle(world.call("a", { held: jobs }))).lost.length;
+    return (await world.settle(world.call("a", { leased: jobs }))).lost.length;
   };
   const { jobs, timeoutMs } = await world.settle(world.call("a", TAKE));
   assertEquals(timeoutMs, 5_000);

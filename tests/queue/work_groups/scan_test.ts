@@ -139,7 +139,7 @@ Deno.test("a backlog is scanned at 20 MB/s, but workers never wait for that limi
   assert(ready > 900 && ready < 1_100 && ready + unscanned === 20_000, `${ready}`);
   const worker = new TestWorker(world, "a");
   const startMs = world.nowMs;
-  for (let taken = 0; taken < 3_000;) taken += (await worker.take(100)).length;
+  for (let delivered = 0; delivered < 3_000;) delivered += (await worker.take(100)).length;
   assert(world.nowMs - startMs < 3_000, `${world.nowMs - startMs}`);
 });
 

@@ -6,16 +6,16 @@ import { Prng } from "../../../lib/base/prng.ts";
 
 /** A model that stores one value per offset. */
 class Plain {
-  readonly values: { tag: number; mark: number }[] = [];
+  readonly values: { tag: number; value: number }[] = [];
   from = 0;
 
   spans(from = this.from, to = this.values.length) {
-    const spans: { from: number; to: number; tag: number; mark: number }[] = [];
+    const spans: { from: number; to: number; tag: number; value: number }[] = [];
     for (let at = Math.max(from, this.from); at < Math.min(to, this.values.length); at += 1) {
       const last = spans.at(-1);
-      const { tag, mark } = this.values[at];
-      if (last?.tag === tag && last.mark === mark) last.to = at + 1;
-      else spans.push({ from: at, to: at + 1, tag, mark });
+      const { tag, value } = this.values[at];
+      if (last?.tag === tag && last.value === value) last.to = at + 1;
+      else spans.push({ from: at, to: at + 1, tag, value });
     }
     return spans;
   }
@@ -29,19 +29,19 @@ Deno.test("after any changes, the spans match a model with one value per offset"
     const width = run % 3 === 0 ? 2_000 : 40;
     for (let step = 0; step < 400; step += 1) {
       const tag = random.below(3);
-      const mark = random.below(2);
+      const value = random.below(2);
       const present = plain.values.length - plain.from;
       const kind = random.below(10);
       if (kind < 3 || present === 0) {
         const count = 1 + random.below(width);
-        map.append(plain.values.length + count, tag, mark);
-        for (let at = 0; at < count; at += 1) plain.values.push({ tag, mark });
+        map.append(plain.values.length + count, tag, value);
+        for (let at = 0; at < count; at += 1) plain.values.push({ tag, value });
       } else if (kind < 9) {
         // Many changes of single offsets fill the chunks.
         const from = plain.from + random.below(present);
         const count = 1 + random.below(Math.min(plain.values.length - from, kind < 8 ? 3 : width));
-        map.set(from, from + count, tag, mark);
-        plain.values.fill({ tag, mark }, from, from + count);
+        map.set(from, from + count, tag, value);
+        plain.values.fill({ tag, value }, from, from + count);
       } else {
         plain.from += random.below(Math.min(present, 10) + 1);
         map.dropBefore(plain.from);
@@ -61,7 +61,7 @@ Deno.test("a million offsets that differ from their neighbours are changed one b
   assertEquals(map.size, 1_000_000);
   assertEquals([...map.spans(700_000, 700_002)].map(({ tag }) => tag), [1, 2]);
   map.set(5, 1_000_005, 3, 1);
-  assertEquals([...map.spans()], [{ from: 5, to: 1_000_005, tag: 3, mark: 1 }]);
+  assertEquals([...map.spans()], [{ from: 5, to: 1_000_005, tag: 3, value: 1 }]);
   map.dropBefore(2_000_000);
   assertEquals([map.from, map.to, map.size], [2_000_000, 2_000_000, 0]);
 });
@@ -69,24 +69,24 @@ Deno.test("a million offsets that differ from their neighbours are changed one b
 /** The classes of the tags 0 to 2 are the tags themselves. */
 const CLASS_OF_TAG = Uint8Array.from({ length: 256 }, (_, tag) => tag % 3);
 
-Deno.test("searches by class and mark match the model while chunks split and merge", () => {
+Deno.test("searches by class and value match the model while chunks split and merge", () => {
   const random = new Prng(11);
   const map = new SpanMap(0, CLASS_OF_TAG);
   const plain = new Plain();
-  const values = () => ({ tag: random.below(3), mark: random.below(50) });
+  const values = () => ({ tag: random.below(3), value: random.below(50) });
   for (let step = 0; step < 150; step += 1) {
     for (let left = random.below(80); left > 0; left -= 1) {
-      const { tag, mark } = values();
-      map.append(plain.values.push({ tag, mark }), tag, mark);
+      const { tag, value } = values();
+      map.append(plain.values.push({ tag, value }), tag, value);
     }
     const from = random.below(plain.values.length);
     const to = Math.min(plain.values.length, from + 1 + random.below(step % 10 === 0 ? 900 : 3));
-    const { tag, mark } = values();
-    map.set(from, to, tag, mark);
-    plain.values.fill({ tag, mark }, from, to);
-    const filter = { classes: random.between(1, 7), maxMark: random.below(50) };
+    const { tag, value } = values();
+    map.set(from, to, tag, value);
+    plain.values.fill({ tag, value }, from, to);
+    const filter = { classes: random.between(1, 7), maxValue: random.below(50) };
     const matching = plain.values.map((value, offset) => ({ ...value, offset }))
-      .filter(({ tag, mark }) => (filter.classes >> tag & 1) === 1 && mark <= filter.maxMark);
+      .filter(({ tag, value }) => (filter.classes >> tag & 1) === 1 && value <= filter.maxValue);
     assertEquals(map.measure(filter).count, matching.length);
     const next = matching.find(({ offset }) => offset >= from);
     assertEquals(map.find(filter, from, Infinity)?.from, next?.offset);
@@ -94,7 +94,7 @@ Deno.test("searches by class and mark match the model while chunks split and mer
     const oldest = map.lowest(filter, limit).flatMap(({ from, to }) =>
       Array.from({ length: to - from }, (_, at) => from + at)
     );
-    matching.sort((left, right) => left.mark - right.mark);
+    matching.sort((left, right) => left.value - right.value);
     const expected = matching.slice(0, Math.max(limit, oldest.length));
     assertEquals(oldest, expected.map(({ offset }) => offset));
   }

@@ -13,15 +13,16 @@ import {
   encodeChanges,
 } from "../../../lib/queue/coordinator/work_groups/table/changes.ts";
 import { jobCounts } from "../../../lib/queue/coordinator/work_groups/job_counts.ts";
+import { spanValueOf } from "../../../lib/queue/coordinator/work_groups/table/job_states.ts";
 import { STATES, WorkTable } from "../../../lib/queue/coordinator/work_groups/table/work_table.ts";
 import { PRIORITIES, savedSharePartition } from "../../../lib/queue/protocol/work.ts";
 
 const SECOND_LEVEL_KINDS: readonly ChangeKind[] = [
-  ...["take", "finish", "lose", "retry", "release", "reject", "defer", "revive", "pass"] as const,
+  ...["lease", "finish", "lose", "retry", "release", "reject", "defer", "revive", "pass"] as const,
 ];
 const THIRD_LEVEL_KINDS: readonly ChangeKind[] = [
   ...["admit", "prefetch", "suspect", "block", "unblock", "copy", "drop", "cancel"] as const,
-  ...["expire", "lend", "extend", "give_up"] as const,
+  ...["expire", "hide", "extend", "give_up"] as const,
 ];
 
 /** Applies changes through their encoding. The index of each entry equals its time. */
@@ -38,8 +39,8 @@ class Log {
   }
 
   job(offset: number): (string | number)[] {
-    const { state = "finished", attempts = 0, mark = 0 } = this.table.at(offset) ?? {};
-    return [state, attempts, mark];
+    const job = this.table.at(offset);
+    return job === null ? ["finished", 0, 0] : [job.state, job.attempts, spanValueOf(job)];
   }
 
   counts(nowMs: number) {
@@ -47,27 +48,27 @@ class Log {
   }
 }
 
-Deno.test("a lent job is hidden until its deadline, and only its current receiver changes it", () => {
-  const log = new Log().at(1, "admit", 0, 1, { untilMs: 1 }).at(2, "lend", 0, 1, { untilMs: 100 });
+Deno.test("an invisible job stays so until it is due, and only its current receiver changes it", () => {
+  const log = new Log().at(1, "admit", 0, 1, { untilMs: 1 }).at(2, "hide", 0, 1, { untilMs: 100 });
   assertEquals([log.job(0), log.counts(99).running, log.counts(100).ready], [
-    ["lent", 1, 100],
+    ["invisible", 1, 100],
     1,
     1,
   ]);
-  log.at(50, "lend", 0, 1, { delivery: 1, untilMs: 300 }).at(51, "take", 0, 1);
+  log.at(50, "hide", 0, 1, { delivery: 1, untilMs: 300 }).at(51, "lease", 0, 1);
   log.at(52, "give_up", 0, 1, { delivery: 1 }).at(53, "extend", 0, 1, { untilMs: 900 });
-  assertEquals(log.job(0), ["lent", 1, 100]);
-  log.at(60, "extend", 0, 1, { delivery: 1, untilMs: 200 }).at(200, "lend", 0, 1, { untilMs: 300 });
-  assertEquals(log.job(0), ["lent", 1, 200]);
-  log.at(201, "lend", 0, 1, { delivery: 1, untilMs: 300 }).at(300, "give_up", 0, 1, {
+  assertEquals(log.job(0), ["invisible", 1, 100]);
+  log.at(60, "extend", 0, 1, { delivery: 1, untilMs: 200 }).at(200, "hide", 0, 1, { untilMs: 300 });
+  assertEquals(log.job(0), ["invisible", 1, 200]);
+  log.at(201, "hide", 0, 1, { delivery: 1, untilMs: 300 }).at(300, "give_up", 0, 1, {
     delivery: 1,
   });
-  assertEquals(log.job(0), ["lent", 2, 300]);
+  assertEquals(log.job(0), ["invisible", 2, 300]);
   assertEquals(log.at(301, "give_up", 0, 1, { delivery: 2 }).job(0), ["dead", 2, 301]);
 });
 
 Deno.test("a copied job stays listed and can be revived, but released counts show it as finished", () => {
-  const log = new Log().at(1, "admit", 0, 3, { priority: "low" }).at(2, "take", 0, 3);
+  const log = new Log().at(1, "admit", 0, 3, { priority: "low" }).at(2, "lease", 0, 3);
   log.at(3, "reject", 0, 3, { delivery: 2 }).at(4, "copy", 0, 3);
   const { first, dead, finished } = log.table.progressAt(4);
   assertEquals([first, dead, finished, log.table.first, log.counts(4).dead], [3, 0, 3, 0, 3]);
@@ -78,11 +79,11 @@ Deno.test("a copied job stays listed and can be revived, but released counts sho
 });
 
 Deno.test("a repeated admission changes no job, and no change creates a job that was not scanned", () => {
-  const log = new Log().at(1, "admit", 0, 2, { untilMs: 1 }).at(2, "take", 0, 1);
+  const log = new Log().at(1, "admit", 0, 2, { untilMs: 1 }).at(2, "lease", 0, 1);
   log.at(3, "admit", 0, 3, { untilMs: 3 }).at(4, "admit", 5, 6);
   for (const kind of THIRD_LEVEL_KINDS.slice(1)) log.at(5, kind, 3, 4);
   assertEquals([0, 1, 2].map((offset) => log.job(offset)), [
-    ["taken", 1, 2],
+    ["leased", 1, 2],
     ["waiting", 0, 1],
     ["waiting", 0, 3],
   ]);
@@ -93,7 +94,7 @@ Deno.test("feature level 2 refuses the new changes, and stores the same bytes as
   for (const kind of THIRD_LEVEL_KINDS) {
     assertThrows(() => new Log(SECOND_LEVEL).at(1, kind, 0, 1), TrilogError, "a kind is unknown");
   }
-  const log = new Log(SECOND_LEVEL).at(1, "take", 0, 8).at(2, "finish", 1, 2).at(3, "lose", 2, 3);
+  const log = new Log(SECOND_LEVEL).at(1, "lease", 0, 8).at(2, "finish", 1, 2).at(3, "lose", 2, 3);
   log.at(4, "retry", 3, 4, { delivery: 1 }).at(5, "release", 4, 5, { delivery: 1 });
   log.at(6, "reject", 5, 7, { delivery: 1 }).at(7, "revive", 6, 7);
   log.at(8, "defer", 8, 9, { untilMs: 500 }).at(9, "pass", 9, 11);
@@ -106,15 +107,15 @@ Deno.test("feature level 2 refuses the new changes, and stores the same bytes as
 
 Deno.test("after any changes, counts match the jobs, and snapshots and backups keep them", () => {
   const random = new Prng(5);
-  const kinds = [...SECOND_LEVEL_KINDS, ...THIRD_LEVEL_KINDS, "admit", "admit", "take"] as const;
+  const kinds = [...SECOND_LEVEL_KINDS, ...THIRD_LEVEL_KINDS, "admit", "admit", "lease"] as const;
   const seen = new Set<string>();
   const log = new Log();
   const { table } = log;
   for (let timeMs = 1; timeMs < 1_500; timeMs += 1) {
     const kind = random.pick(kinds);
     const from = Math.max(0, table.next - (kind === "admit" ? 0 : random.below(12)));
-    const { state, attempts = 0, mark = 0 } = table.at(from) ?? {};
-    const delivery = state === "taken" ? mark : attempts;
+    const { state, attempts = 0, deliveryId = 0 } = table.at(from) ?? {};
+    const delivery = state === "leased" ? deliveryId : attempts;
     const details = { delivery, untilMs: timeMs + random.below(3) * 5 };
     const to = from + 1 + random.below(4);
     log.at(timeMs, kind, from, to, { ...details, priority: random.pick(PRIORITIES) });

@@ -11,44 +11,48 @@ import {
   type JobRange,
   WorkTable,
 } from "../../../lib/queue/coordinator/work_groups/table/work_table.ts";
+import type { SpanValues } from "../../../lib/queue/coordinator/work_groups/table/job_states.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 
 function change(kind: ChangeKind, from: number, to: number, more: Partial<Change> = {}): Change {
   return { kind, from, to, delivery: 0, untilMs: 0, ...more };
 }
 
-/** Lists the jobs of a table with the fields that feature level 2 has. */
+/** Lists the jobs of a table with the fields that their states have at feature level 2. */
 function rangesOf(table: WorkTable, from?: number, to?: number) {
-  return [...table.list(from, to)].map(({ from, to, state, attempts, mark }) => (
-    { from, to, state, attempts, mark }
-  ));
+  return [...table.list(from, to)].map(({ from, to, state, attempts, ...job }) => {
+    const range = { from, to, state, attempts };
+    if (state === "leased") return { ...range, deliveryId: job.deliveryId };
+    if (state === "dead") return { ...range, diedAtMs: job.diedAtMs };
+    return { ...range, dueAtMs: job.dueAtMs };
+  });
 }
 
 Deno.test("a failed job is retried, and a later report from its former worker is ignored", () => {
   const table = WorkTable.beginAt(10);
-  table.apply(change("take", 10, 13), { index: 7, timeMs: 1 });
+  table.apply(change("lease", 10, 13), { index: 7, timeMs: 1 });
   table.apply(change("finish", 10, 11), { index: 8, timeMs: 2 });
   table.apply(change("retry", 11, 12, { delivery: 7, untilMs: 50 }), { index: 9, timeMs: 3 });
   assertEquals(rangesOf(table), [
-    { from: 11, to: 12, state: "waiting", attempts: 1, mark: 50 },
-    { from: 12, to: 13, state: "taken", attempts: 1, mark: 7 },
+    { from: 11, to: 12, state: "waiting", attempts: 1, dueAtMs: 50 },
+    { from: 12, to: 13, state: "leased", attempts: 1, deliveryId: 7 },
   ]);
-  table.apply(change("take", 11, 12), { index: 10, timeMs: 60 });
+  table.apply(change("lease", 11, 12), { index: 10, timeMs: 60 });
   table.apply(change("reject", 11, 13, { delivery: 7 }), { index: 11, timeMs: 61 });
   assertEquals(rangesOf(table), [
-    { from: 11, to: 12, state: "taken", attempts: 2, mark: 10 },
-    { from: 12, to: 13, state: "dead", attempts: 1, mark: 61 },
+    { from: 11, to: 12, state: "leased", attempts: 2, deliveryId: 10 },
+    { from: 12, to: 13, state: "dead", attempts: 1, diedAtMs: 61 },
   ]);
   table.apply(change("release", 11, 12, { delivery: 10 }), { index: 12, timeMs: 62 });
   assertEquals([...table.list(11, 12)].map(({ attempts }) => attempts), [1]);
   table.apply(change("finish", 11, 12), { index: 13, timeMs: 63 });
   table.apply(change("revive", 12, 13), { index: 14, timeMs: 64 });
-  assertEquals(rangesOf(table), [{ from: 12, to: 13, state: "waiting", attempts: 0, mark: 0 }]);
+  assertEquals(rangesOf(table), [{ from: 12, to: 13, state: "waiting", attempts: 0, dueAtMs: 0 }]);
   table.apply(change("lose", 12, 20), { index: 15, timeMs: 65 });
   assertEquals([table.first, table.next, table.count("finished"), table.lost], [20, 20, 2, 8]);
 });
 
-type Job = Pick<JobRange, "state" | "attempts" | "mark">;
+type Job = Pick<JobRange, "state" | "attempts"> & Partial<SpanValues>;
 
 /** Applies a change to a single job. This is the model with which the table is compared. */
 function changed(
@@ -57,26 +61,30 @@ function changed(
   index: number,
   timeMs: number,
 ): Job {
-  const held = job.state === "taken" && job.mark === delivery;
+  const isCurrentDelivery = job.state === "leased" && job.deliveryId === delivery;
   switch (kind) {
-    case "take":
+    case "lease":
       return job.state === "waiting"
-        ? { state: "taken", attempts: job.attempts + 1, mark: index }
+        ? { state: "leased", attempts: job.attempts + 1, deliveryId: index }
         : job;
     case "finish":
     case "lose":
     case "pass":
-      return { state: "finished", attempts: 0, mark: 0 };
+      return { state: "finished", attempts: 0, dueAtMs: 0 };
     case "retry":
-      return held ? { ...job, state: "waiting", mark: untilMs } : job;
+      return isCurrentDelivery
+        ? { state: "waiting", attempts: job.attempts, dueAtMs: untilMs }
+        : job;
     case "release":
-      return held ? { state: "waiting", attempts: job.attempts - 1, mark: untilMs } : job;
+      return isCurrentDelivery
+        ? { state: "waiting", attempts: job.attempts - 1, dueAtMs: untilMs }
+        : job;
     case "reject":
-      return held ? { ...job, state: "dead", mark: timeMs } : job;
+      return isCurrentDelivery ? { state: "dead", attempts: job.attempts, diedAtMs: timeMs } : job;
     case "defer":
-      return job.state === "waiting" ? { ...job, mark: untilMs } : job;
+      return job.state === "waiting" ? { ...job, dueAtMs: untilMs } : job;
     case "revive":
-      return job.state === "dead" ? { state: "waiting", attempts: 0, mark: 0 } : job;
+      return job.state === "dead" ? { state: "waiting", attempts: 0, dueAtMs: 0 } : job;
     default:
       throw new Error(`Feature level 2 has no change ${kind}`);
   }
@@ -84,17 +92,17 @@ function changed(
 
 Deno.test("a table that is restored from a backup redelivers the jobs that were running", () => {
   const table = WorkTable.beginAt(10);
-  table.apply(change("take", 10, 15), { index: 7, timeMs: 1 });
+  table.apply(change("lease", 10, 15), { index: 7, timeMs: 1 });
   table.apply(change("finish", 11, 12), { index: 8, timeMs: 2 });
   table.apply(change("reject", 12, 13, { delivery: 7 }), { index: 9, timeMs: 3 });
   table.apply(change("retry", 13, 14, { delivery: 7, untilMs: 50 }), { index: 10, timeMs: 4 });
   const copy = WorkTable.of(table.save());
   assertEquals(rangesOf(copy), [
-    { from: 10, to: 11, state: "waiting", attempts: 0, mark: 0 },
-    { from: 11, to: 12, state: "finished", attempts: 0, mark: 0 },
-    { from: 12, to: 13, state: "dead", attempts: 1, mark: 3 },
-    { from: 13, to: 14, state: "waiting", attempts: 1, mark: 50 },
-    { from: 14, to: 15, state: "waiting", attempts: 0, mark: 0 },
+    { from: 10, to: 11, state: "waiting", attempts: 0, dueAtMs: 0 },
+    { from: 11, to: 12, state: "finished", attempts: 0, dueAtMs: 0 },
+    { from: 12, to: 13, state: "dead", attempts: 1, diedAtMs: 3 },
+    { from: 13, to: 14, state: "waiting", attempts: 1, dueAtMs: 50 },
+    { from: 14, to: 15, state: "waiting", attempts: 0, dueAtMs: 0 },
   ]);
   assertEquals([copy.next, copy.count("finished"), copy.count("dead")], [15, 1, 1]);
   table.apply(change("release", 10, 15, { delivery: 7 }), { index: 11, timeMs: 5 });
@@ -104,19 +112,27 @@ Deno.test("a table that is restored from a backup redelivers the jobs that were 
 Deno.test("after any changes, the table matches a model that tracks each job separately", () => {
   const random = new Prng(3);
   const ofDelivery: ChangeKind[] = ["retry", "release", "reject"];
-  const kinds: ChangeKind[] = ["take", "take", "finish", "lose", ...ofDelivery, "defer", "revive"];
+  const kinds: ChangeKind[] = [
+    "lease",
+    "lease",
+    "finish",
+    "lose",
+    ...ofDelivery,
+    "defer",
+    "revive",
+  ];
   for (let run = 0; run < 20; run += 1) {
     let table = WorkTable.beginAt(0);
     const jobs: Job[] = [];
     for (let index = 1; index < 300; index += 1) {
       const kind = kinds[random.below(kinds.length)];
       const from = Math.min(jobs.length, Math.max(0, jobs.length - random.below(30)));
-      const delivery = ofDelivery.includes(kind) ? jobs[from]?.mark ?? 0 : 0;
+      const delivery = ofDelivery.includes(kind) ? jobs[from]?.deliveryId ?? 0 : 0;
       const untilMs = ["retry", "release", "defer"].includes(kind) ? random.below(3) * 10 : 0;
       const made = { kind, from, to: from + 1 + random.below(6), delivery, untilMs };
       assertEquals(decodeChanges(encodeChanges([made, made])), [made, made]);
       table.apply(made, { index, timeMs: index * 2 });
-      while (jobs.length < made.to) jobs.push({ state: "waiting", attempts: 0, mark: 0 });
+      while (jobs.length < made.to) jobs.push({ state: "waiting", attempts: 0, dueAtMs: 0 });
       for (let at = from; at < made.to; at += 1) {
         jobs[at] = changed(jobs[at], made, index, index * 2);
       }
@@ -125,9 +141,9 @@ Deno.test("after any changes, the table matches a model that tracks each job sep
       const listed = rangesOf(table).flatMap(({ from, to, ...job }) =>
         Array.from({ length: to - from }, () => job)
       );
-      assertEquals(listed, jobs.slice(table.first));
+      assertEquals<Job[]>(listed, jobs.slice(table.first));
       const count = (state: string) => jobs.filter((job) => job.state === state).length;
-      for (const state of ["waiting", "taken", "dead"] as const) {
+      for (const state of ["waiting", "leased", "dead"] as const) {
         assertEquals(table.count(state), count(state));
       }
       assertEquals(table.count("finished") + table.lost, count("finished"));

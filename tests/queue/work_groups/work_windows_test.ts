@@ -20,7 +20,7 @@ Deno.test("a stall of the leader expires no lease", async () => {
   await world.run(60_000);
   world.process.resume();
   await world.run(1_000);
-  assertEquals(world.table().count("taken"), 2);
+  assertEquals(world.table().count("leased"), 2);
   await world.run(2_000);
   assertEquals(world.table().count("waiting"), 2, "their silence counts from then on");
 });
@@ -29,7 +29,7 @@ Deno.test("a leader that is cut off renews no lease, and its decisions are ignor
   const world = filled(1);
   const [job] = await ask(world, "a", TAKE);
   world.isCutOff = true;
-  assertEquals(await refusal(ask(world, "a", { held: [job] })), "not_leader");
+  assertEquals(await refusal(ask(world, "a", { leased: [job] })), "not_leader");
   const unknown = resultOf({ ...job, offset: 9 }, "done");
   assertEquals(await refusal(ask(world, "a", { results: [unknown] })), "not_leader");
   world.newLeader();
@@ -39,13 +39,13 @@ Deno.test("a leader that is cut off renews no lease, and its decisions are ignor
     world.apply({ kind: "work", sharePartitions, failures: null, receives: null }, world.term - 1),
     false,
   );
-  assertEquals(world.table().count("taken"), 1);
+  assertEquals(world.table().count("leased"), 1);
 });
 
 Deno.test("jobs in a lost response are released without counting an attempt", async () => {
   const world = filled(2);
   const [kept] = await ask(world, "a", TAKE);
-  const again = await ask(world, "a", { ...TAKE, sequence: 2, held: [kept] });
+  const again = await ask(world, "a", { ...TAKE, sequence: 2, leased: [kept] });
   assertEquals(again.map(({ offset, attempt }) => [offset, attempt]), [[1, 1]]);
 });
 
@@ -88,7 +88,7 @@ Deno.test("a recreated topic starts afresh, and outcomes for the old one are ign
   await world.run(6_000);
   const [job] = await ask(world, "b", TAKE);
   await ask(world, "a", { results: [resultOf(old, "done")] });
-  assertEquals([job.offset, job.attempt, world.table().count("taken")], [0, 1, 1]);
+  assertEquals([job.offset, job.attempt, world.table().count("leased")], [0, 1, 1]);
 });
 
 Deno.test("a dead letter whose completion is not recorded is copied again by the next leader, without workers", async () => {

@@ -200,7 +200,7 @@ export class WorkWorld extends VirtualTime {
       sequence: 0,
       maxJobs: 0,
       maxBytes: 1_000_000,
-      held: null,
+      leased: null,
       maxWaitMs: 0,
       immediate: null,
       ...more,

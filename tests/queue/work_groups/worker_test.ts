@@ -23,7 +23,7 @@ Deno.test("a stopped worker keeps the lease of the job that it has started, and 
   const job = await world.settle(worker.next());
   await world.settle(worker.stop());
   await world.run(20_000);
-  assertEquals(world.table().count("taken"), 1);
+  assertEquals(world.table().count("leased"), 1);
   await world.settle(job!.done());
   await world.run(100);
   assertEquals([world.table().first, world.leader.workersOf("g")], [1, []]);
@@ -35,7 +35,7 @@ Deno.test("a worker whose jobs take long does not prefetch", async () => {
   for (let at = 0; at < 5; at += 1) {
     const job = await world.settle(worker.next());
     await world.run(500);
-    assertEquals(world.table().count("taken"), 1);
+    assertEquals(world.table().count("leased"), 1);
     await world.settle(job!.done());
   }
 });
@@ -46,9 +46,9 @@ Deno.test("prefetched jobs go to other workers when one job takes long, without 
   for (let at = 0; at < 20; at += 1) void (await world.settle(worker.next()))!.done();
   await world.settle(worker.next());
   await world.run(100);
-  assert(world.table().count("taken") > 1);
+  assert(world.table().count("leased") > 1);
   await world.run(2_000);
-  assertEquals(world.table().count("taken"), 1);
+  assertEquals(world.table().count("leased"), 1);
   const other = startWorker(world, "b");
   let job = await world.settle(other.next());
   // New jobs may arrive first, while the coordinator reads the released ones again.
@@ -95,5 +95,5 @@ Deno.test("a worker repeats a renewal whose response was lost: it may have named
     throw new TrilogError("unavailable", "Cannot get the response: test");
   };
   await world.run(60_000);
-  assertEquals(world.table().at(0)?.state, "taken");
+  assertEquals(world.table().at(0)?.state, "leased");
 });

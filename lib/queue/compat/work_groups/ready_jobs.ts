@@ -3,10 +3,6 @@
  * 2. These are retries that are due, and prefetched messages that were never delivered. The buffer
  * is not replicated, so a new leader rebuilds it from the replicated table of job states
  * (`work_table.ts`).
- *
- * In that table, the state `taken` means running, and the `mark` of a waiting job is the time at
- * which it is due. In an ordered group, only one job at a time may use each key (see
- * `key_order.ts`). `changes.ts` describes the kinds of changes.
  */
 
 import { BinaryHeap } from "@std/data-structures/binary-heap";
@@ -101,9 +97,9 @@ export class ReadyJobs {
     this.keys = ordered ? new KeyOrder() : null;
     this.keyRecoveryEnd = table.next;
     this.keysRecoveredTo = ordered ? table.first : this.keyRecoveryEnd;
-    for (const { state, from, to, mark } of table.list()) {
-      if (state === "waiting") this.due.push({ untilMs: mark, from, to });
-      if (state !== "taken" || !ordered) continue;
+    for (const { state, from, to, dueAtMs } of table.list()) {
+      if (state === "waiting") this.due.push({ untilMs: dueAtMs, from, to });
+      if (state !== "leased" || !ordered) continue;
       for (let offset = from; offset < to; offset += 1) this.unknownKeys.add(offset);
     }
   }
@@ -136,7 +132,7 @@ export class ReadyJobs {
 
   private isUnknownKeyRunning(): boolean {
     for (const offset of this.unknownKeys) {
-      if (this.options.table.at(offset)?.state === "taken") return true;
+      if (this.options.table.at(offset)?.state === "leased") return true;
       this.unknownKeys.delete(offset);
     }
     return false;
@@ -177,14 +173,14 @@ export class ReadyJobs {
       return false;
     }
     const isFirst = this.keys?.enter(offset, key) ?? true;
-    recordChange(isFirst ? "take" : "defer", offset, offset + 1);
+    recordChange(isFirst ? "lease" : "defer", offset, offset + 1);
     return isFirst;
   }
 
   private isWaiting(offset: number, nowMs: number): boolean {
     if (this.changedInRound.has(offset)) return false;
     const jobs = this.options.table.at(offset);
-    return jobs?.state === "waiting" && jobs.mark <= nowMs;
+    return jobs?.state === "waiting" && jobs.dueAtMs <= nowMs;
   }
 
   /** Updates the buffer after a change has been committed. */
@@ -196,7 +192,7 @@ export class ReadyJobs {
       // A `defer` without a time means that the job waits for its key.
       (kind === "defer" && untilMs > 0);
     if (becomesWaiting) this.due.push({ untilMs, from, to });
-    if (becomesWaiting || kind === "take" || kind === "defer" || this.keys === null) return;
+    if (becomesWaiting || kind === "lease" || kind === "defer" || this.keys === null) return;
     for (const unblockedOffset of this.keys.leave(from, to)) {
       this.due.push({ untilMs: 0, from: unblockedOffset, to: unblockedOffset + 1 });
     }
@@ -263,8 +259,8 @@ export class ReadyJobs {
   }
 
   private dueJobsIn({ from, to }: Pick<DueRange, "from" | "to">, nowMs: number) {
-    return this.options.table.list(from, to).filter(({ state, mark }) =>
-      state === "waiting" && mark <= nowMs
+    return this.options.table.list(from, to).filter(({ state, dueAtMs }) =>
+      state === "waiting" && dueAtMs <= nowMs
     );
   }
 
@@ -299,7 +295,7 @@ export class ReadyJobs {
       const { state, attempts } = table.at(record.offset) ?? {};
       // If the producer delayed a message, the job does not lock its key until the first attempt.
       const isDelayed = attempts === 0 && timeIn(record, NOT_BEFORE_HEADER) > 0;
-      if (state === "taken") this.keys!.enterRunning(record.offset, record.key);
+      if (state === "leased") this.keys!.enterRunning(record.offset, record.key);
       if (state === "waiting" && !isDelayed) this.keys!.enter(record.offset, record.key);
       this.unknownKeys.delete(record.offset);
     }

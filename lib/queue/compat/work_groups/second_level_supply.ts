@@ -1,8 +1,7 @@
 /**
  * This module supplies the dispatch rounds of a coordinator with jobs at feature level 2, where the
  * log cannot record a job before it is delivered or delayed. It reads messages only for waiting
- * workers, and supports neither priorities nor suspects, which are jobs that may have crashed a
- * worker (see `job_picker.ts`).
+ * workers, and supports neither priorities nor suspects.
  */
 
 import type { SharePartition, WorkGroup } from "../../coordinator/machine.ts";

@@ -33,10 +33,10 @@ export class FifoDueTimes {
     const { table } = this.sharePartition;
     const offset = table.next - 1;
     const job = table.at(offset);
-    if (job?.state === "waiting" && !job.wasDelivered && job.mark > nowMs) {
+    if (job?.state === "waiting" && !job.wasDelivered && job.dueAtMs > nowMs) {
       const { records } = await messages.read(this.sharePartition, offset);
       const record = records.find((one) => one.offset === offset);
-      if (record !== undefined) this.dueTimeOf(record, job.mark, nowMs);
+      if (record !== undefined) this.dueTimeOf(record, job.dueAtMs, nowMs);
     }
     this.isRecovered = true;
   }

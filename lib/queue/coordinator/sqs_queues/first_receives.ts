@@ -14,7 +14,7 @@ export class FirstReceives {
 
   /** Returns the time of a message's first receive, or null if it is unknown. */
   of(sharePartition: SharePartition, offset: number): number | null {
-    return this.times.get(sharePartition)?.at(offset)?.mark || null;
+    return this.times.get(sharePartition)?.at(offset)?.value || null;
   }
 
   record(sharePartition: SharePartition, offset: number, nowMs: number): void {

@@ -3,8 +3,6 @@
  * from a dead-letter queue to other queues. It receives messages, sends them to their destination,
  * deletes them and records its progress. If a failover interrupts these steps, the messages become
  * visible and are sent again, and their destination detects the duplicates.
- *
- * A loan is a received message, which stays hidden from other receivers until a deadline.
  */
 
 import { sleep } from "../../../base/clock.ts";
@@ -18,7 +16,7 @@ import { deadLetterSourceOf } from "../../protocol/sqs_origin.ts";
 import { NOT_BEFORE_HEADER } from "../../protocol/work.ts";
 import { isTopicDeletedError } from "../leadership.ts";
 import type { SharePartition } from "../machine.ts";
-import type { Loan } from "./message_picker.ts";
+import type { PickedMessage } from "./message_picker.ts";
 import type { QueueContext } from "./queue_groups.ts";
 
 const BATCH_MESSAGES = 10;
@@ -78,7 +76,7 @@ export class MessageMover {
 
   /** Moves the next messages, and returns the task as it is afterwards. */
   private async moveBatch(source: SharePartition, task: MoveTask): Promise<MoveTask> {
-    const { lending } = this.context.coordinator;
+    const { sqs } = this.context.coordinator;
     const { group, topic, raftGroupId: partitionId } = source;
     // The task stops after `toMove` messages. It cannot continue until the queue is empty, because
     // messages that fail again return to this queue.
@@ -88,27 +86,29 @@ export class MessageMover {
       task.toMove - task.moved,
     );
     if (maxMessages <= 0) return { ...task, status: "completed" };
-    const loans = await lending.receive({
+    const picked = await sqs.receive({
       ...{ group, topic, partitionId, requestId: task.id, maxMessages },
       ...{ visibilityMs: VISIBILITY_MS, retentionMs: 0, maxWaitMs: 0, isCancelled: () => false },
     });
-    if (loans.length === 0) return this.isDrained(source) ? { ...task, status: "completed" } : task;
+    if (picked.length === 0) {
+      return this.isDrained(source) ? { ...task, status: "completed" } : task;
+    }
     this.emptySinceMs.delete(source.number);
     let sent = 0;
     let failure: MoveTask["failure"] = null;
     try {
       // One message at a time keeps the order of a FIFO queue.
-      while (sent < loans.length && (failure = await this.send(task, loans[sent])) === null) {
+      while (sent < picked.length && (failure = await this.send(task, picked[sent])) === null) {
         sent += 1;
       }
     } catch (thrown) {
       if (toTrilogError(thrown).code === "not_leader") throw thrown;
       this.logger.warn("Cannot move a message yet", { reason: toTrilogError(thrown).message });
     }
-    await lending.change(
+    await sqs.change(
       group,
-      loans.map((loan, at) => (
-        { receipt: lending.messageOf(loan, 0).receipt, visibilityMs: at < sent ? null : 0 }
+      picked.map((message, at) => (
+        { receipt: sqs.messageOf(message, 0).receipt, visibilityMs: at < sent ? null : 0 }
       )),
     );
     if (sent === 0 && failure === null) return task;
@@ -134,7 +134,8 @@ export class MessageMover {
   /** Sends a message as a new one. Returns the reason if that is never going to succeed. */
   private async send(
     { id, destination, origins }: MoveTask,
-    { sharePartition, record: { key, value, offset, headers: original, compression } }: Loan,
+    { sharePartition, record: { key, value, offset, headers: original, compression } }:
+      PickedMessage,
   ): Promise<MoveTask["failure"]> {
     const { queue } = this.context;
     const origin = deadLetterSourceOf(original);

@@ -1,8 +1,7 @@
 /**
- * This module picks the messages of one SQS queue for the receive requests of one dispatch round,
- * whose changes form one log entry. To lend a message means to deliver it and to hide it until a
- * deadline. The module also discards the messages that have expired or have reached their maximum
- * receive count.
+ * This module picks the messages of one SQS queue for the receive requests of one dispatch round.
+ * It also discards the messages that have expired, and gives up on those that have reached their
+ * maximum receive count, which become dead jobs.
  */
 
 import type { BatchRecord } from "../../batch/batch_reader.ts";
@@ -15,10 +14,10 @@ import { isFull, type Round } from "../work_groups/dispatch/round.ts";
 import { contentBytes, needsOwnResponse } from "../work_groups/dispatch/message_cache.ts";
 
 /**
- * A message that a round lends. It may be delivered only if the partition's table of jobs shows it
- * in the state `lent` (delivered and hidden) after the round has been committed.
+ * A message that a round has picked for a poll. It may be delivered only if the table shows it as
+ * invisible after the round has been committed.
  */
-export interface Loan {
+export interface PickedMessage {
   readonly sharePartition: SharePartition;
   readonly record: BatchRecord;
   /** The number of this receive, starting at 1. */
@@ -72,8 +71,8 @@ export class MessagePicker {
     return this.partitions.every(({ areKeysChecked }) => areKeysChecked);
   }
 
-  pick(options: PickOptions): Loan[] {
-    const runs: Loan[][] = [];
+  pick(options: PickOptions): PickedMessage[] {
+    const runs: PickedMessage[][] = [];
     let left = options.maxMessages;
     this.bytes = 0;
     while (left > 0 && this.bytes < ENOUGH_BYTES && !isFull(this.round)) {
@@ -81,14 +80,14 @@ export class MessagePicker {
       if (next === null) break;
       const { owner, record } = next;
       if (this.discard(owner.sharePartition, record, options)) continue;
-      const run = [this.lend(owner.sharePartition, record, options)];
-      if (owner.order !== null) this.lendFollowers(owner, run, left, options);
+      const run = [this.hide(owner.sharePartition, record, options)];
+      if (owner.order !== null) this.pickFollowers(owner, run, left, options);
       runs.push(run);
       left -= run.length;
     }
     // Amazon lists the message groups that are redelivered after those that are delivered for the
     // first time.
-    const rank = ([{ attempt }]: Loan[]) => attempt > 1 ? 1 : 0;
+    const rank = ([{ attempt }]: PickedMessage[]) => attempt > 1 ? 1 : 0;
     if (this.settings.ordered) {
       runs.sort((one, other) =>
         rank(one) - rank(other) || one[0].record.offset - other[0].record.offset
@@ -119,29 +118,38 @@ export class MessagePicker {
   }
 
   /** Adds the next messages of the same message group, up to the first that is not visible. */
-  private lendFollowers(owner: PartitionJobs, run: Loan[], max: number, options: PickOptions) {
+  private pickFollowers(
+    owner: PartitionJobs,
+    run: PickedMessage[],
+    max: number,
+    options: PickOptions,
+  ) {
     const { sharePartition, order } = owner;
     const { changes, nowMs } = this.round;
     for (const offset of order!.followersOf(run[0].record.offset, max - 1)) {
       const record = owner.cachedMessage(offset);
       // A message is not in the table yet if this round has only just found it and put it behind an
       // earlier message of its group. Such a message counts as visible.
-      const isVisible = (sharePartition.table.at(offset)?.mark ?? 0) <= nowMs;
+      const isVisible = (sharePartition.table.at(offset)?.dueAtMs ?? 0) <= nowMs;
       if (record === null || !isVisible || this.bytes >= ENOUGH_BYTES) return;
       if (needsOwnResponse(record)) return;
       if (this.reasonToDiscard(sharePartition, record, options) !== null) return;
       changes.add(sharePartition.number, "unblock", offset, offset + 1);
-      run.push(this.lend(sharePartition, record, options));
-      order!.recordLentFollower(offset);
+      run.push(this.hide(sharePartition, record, options));
+      order!.recordInvisibleFollower(offset);
     }
   }
 
-  private lend(sharePartition: SharePartition, record: BatchRecord, options: PickOptions): Loan {
+  private hide(
+    sharePartition: SharePartition,
+    record: BatchRecord,
+    options: PickOptions,
+  ): PickedMessage {
     const { offset } = record;
     const delivery = attemptsAt(sharePartition, offset);
     const untilMs = this.round.nowMs + options.visibilityMs;
     const details = { delivery, untilMs };
-    this.round.changes.add(sharePartition.number, "lend", offset, offset + 1, details);
+    this.round.changes.add(sharePartition.number, "hide", offset, offset + 1, details);
     this.bytes += contentBytes([record]);
     return { sharePartition, record, attempt: delivery + 1, untilMs };
   }

@@ -1,17 +1,13 @@
 /**
  * This module counts and purges the messages of an SQS queue. The caller must first have created or
  * updated the queue's work group with `QueueGroups.prepare`.
- *
- * Each message is a job of that group. A `waiting` job may be delivered once its due time has come.
- * A `blocked` job waits for an earlier job with the same key. A `lent` job has been delivered to an
- * SQS client, and is hidden until a deadline.
  */
 
 import { TrilogError } from "../../../base/errors.ts";
 import { type MessageCounts, type QueueSettings, sqsGroupOf } from "../../protocol/sqs.ts";
 import type { SharePartition } from "../machine.ts";
 import type { JobChanges } from "../work_groups/table/changes.ts";
-import { queuePartitions } from "./lending.ts";
+import { queuePartitions } from "./sqs_dispatcher.ts";
 import type { QueueContext } from "./queue_groups.ts";
 
 /** The maximum number of offset ranges that one log entry marks as expired. */
@@ -35,7 +31,7 @@ export async function countMessages(
 
 /**
  * Deletes the messages before an offset in each partition, including those that the coordinator has
- * not scanned (read into its table of jobs) yet.
+ * not scanned yet.
  */
 export async function purgeMessages(
   { coordinator, partition: { machine } }: QueueContext,
@@ -66,13 +62,13 @@ async function expireOldMessages(
 ): Promise<void> {
   const nowMs = replica.logTimeMs();
   const limitMs = nowMs - retentionMs;
-  if (limitMs <= 0 || table.lowestMark() > nowMs) return;
+  if (limitMs <= 0 || table.earliestMs() > nowMs) return;
   const end = await queue.offset(topic, partition, "time", limitMs + 1);
   // A message without a timestamp may seem too old. A message that was never delivered therefore
-  // expires only if its due time (`mark`) is also older than the retention time.
+  // expires only if its due time is also older than the retention time.
   const expired = (from: number) =>
-    table.listIn(["waiting", "blocked", "lent"], from, end, nowMs)
-      .filter(({ wasDelivered, mark }) => wasDelivered || mark <= limitMs);
+    table.listIn(["waiting", "blocked", "invisible"], from, end, nowMs)
+      .filter(({ wasDelivered, dueAtMs }) => wasDelivered || dueAtMs <= limitMs);
   let from = 0;
   const expirePage = (changes: JobChanges) => {
     for (const jobs of expired(from).take(MAX_EXPIRED_RANGES)) {

@@ -63,7 +63,7 @@ export class QueueGroups {
     return this.lock.run(name, async () => {
       const current = await this.forgetDeleted(name);
       this.lastChecks.delete(name);
-      coordinator.lending.check();
+      coordinator.sqs.check();
       const group = sqsGroupOf(name);
       if (current.length > 0 || machine.sharePartitionsOf(group).length > 0) return;
       await coordinator.delete(group).catch((thrown) => {

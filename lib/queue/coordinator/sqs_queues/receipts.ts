@@ -2,10 +2,6 @@
  * PURE. This module decides whether an SQS receipt handle allows its holder to delete a message or
  * to change its visibility. It runs while the coordinator builds the log entry of a dispatch round,
  * so a message's state cannot be changed by another entry between the check and the change.
- *
- * Each message is a job of a work group. A `lent` job has been delivered to an SQS client, and is
- * hidden until a deadline. Its `mark` is that deadline. A `finished` job has been deleted from the
- * queue, and a `copied` job has been moved to the dead-letter queue.
  */
 
 import type { MessageChange, ReceiptResult } from "../../protocol/sqs.ts";
@@ -30,10 +26,10 @@ export function applyReceipt(
     return visibilityMs === null ? "done" : "missing";
   }
   const isLatest = job.attempts === attempt;
-  const isLent = isLatest && job.state === "lent";
+  const isInvisible = isLatest && job.state === "invisible";
   // A FIFO queue accepts a receipt only while its message is hidden. Once the message is visible,
   // this round may deliver it again together with the rest of its message group.
-  if (group.settings.ordered && !(isLent && job.mark > nowMs)) {
+  if (group.settings.ordered && !(isInvisible && job.dueAtMs > nowMs)) {
     // A request to make a message visible may be a retry of one that has succeeded.
     return isLatest && visibilityMs === 0 ? "done" : "expired";
   }
@@ -42,7 +38,7 @@ export function applyReceipt(
     changes.add(sharePartition.number, "finish", offset, offset + 1);
     return "done";
   }
-  if (!isLent) return "expired";
+  if (!isInvisible) return "expired";
   if (visibilityMs > 0 && nowMs + visibilityMs > receivedAtMs + MAX_HIDDEN_MS) return "too_long";
   const details = { delivery: attempt, untilMs: nowMs + visibilityMs };
   changes.add(sharePartition.number, "extend", offset, offset + 1, details);

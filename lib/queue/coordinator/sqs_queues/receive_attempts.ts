@@ -2,36 +2,33 @@
  * This module repeats the response of a receive request that names the same attempt id again, as
  * Amazon's `ReceiveRequestAttemptId` does. The ids are in memory, so a failover forgets them. It
  * also repeats a response that was lost between two servers, even after a failover.
- *
- * A loan is a received message. Its job is in the state `lent`, which means that the message is
- * hidden until a deadline. The job's `mark` is that deadline.
  */
 
 import type { BatchRecord } from "../../batch/batch_reader.ts";
-import type { LentMessage } from "../../protocol/sqs.ts";
+import type { DeliveredMessage } from "../../protocol/sqs.ts";
 import type { SharePartition } from "../machine.ts";
 import { QueueMessages } from "../service/queue_messages.ts";
-import type { PollRequest } from "./lending.ts";
-import type { Loan } from "./message_picker.ts";
+import type { PollRequest } from "./sqs_dispatcher.ts";
+import type { PickedMessage } from "./message_picker.ts";
 import type { QueueContext } from "./queue_groups.ts";
 
 /**
  * A record of one received message. It omits the contents, which would keep all messages that were
  * read together with it in memory.
  */
-interface RememberedLoan {
+interface RememberedMessage {
   readonly sharePartition: SharePartition;
   readonly offset: number;
   readonly attempt: number;
-  /** The stored deadline, which differs once someone has changed the message's visibility. */
-  mark: number;
+  /** The end of the visibility timeout, which changes with the message's visibility. */
+  dueAtMs: number;
 }
 
 interface Attempt {
   readonly atMs: number;
   /** The time in the receipts, which stay the same in each response. */
   readonly receivedAtMs: number;
-  readonly loans: readonly RememberedLoan[];
+  readonly picked: readonly RememberedMessage[];
 }
 
 const MEMORY_MS = 5 * 60_000;
@@ -43,13 +40,18 @@ export class ReceiveAttempts {
 
   constructor(private readonly context: QueueContext) {}
 
-  remember(group: string, id: string, loans: readonly Loan[], receivedAtMs: number): void {
-    if (loans.length === 0) return;
+  remember(
+    group: string,
+    id: string,
+    picked: readonly PickedMessage[],
+    receivedAtMs: number,
+  ): void {
+    if (picked.length === 0) return;
     this.store(group, id, {
       atMs: this.context.clock.monotonicMs(),
       receivedAtMs,
-      loans: loans.map(({ sharePartition, record: { offset }, attempt }) => {
-        return { sharePartition, offset, attempt, mark: markOf(sharePartition, offset) };
+      picked: picked.map(({ sharePartition, record: { offset }, attempt }) => {
+        return { sharePartition, offset, attempt, dueAtMs: dueTimeOf(sharePartition, offset) };
       }),
     });
   }
@@ -58,12 +60,16 @@ export class ReceiveAttempts {
    * Hides the messages of an earlier attempt again and returns them. Returns null if the id is
    * unknown, or if any of the messages has been deleted, changed or become visible.
    */
-  async repeat(group: string, id: string, visibilityMs: number): Promise<LentMessage[] | null> {
+  async repeat(
+    group: string,
+    id: string,
+    visibilityMs: number,
+  ): Promise<DeliveredMessage[] | null> {
     const known = this.attempts.get(`${group} ${id}`);
     if (known === undefined || this.context.clock.monotonicMs() - known.atMs >= MEMORY_MS) {
       return null;
     }
-    return await this.lendAgain(group, known, visibilityMs);
+    return await this.hideAgain(group, known, visibilityMs);
   }
 
   /**
@@ -73,21 +79,21 @@ export class ReceiveAttempts {
   async recover(
     { group, requestId, visibilityMs }: PollRequest,
     attemptId: string | null,
-  ): Promise<LentMessage[] | null> {
+  ): Promise<DeliveredMessage[] | null> {
     const { clock, partition: { machine, replica } } = this.context;
     const ranges = machine.recentReceives.of(requestId);
     if (ranges === undefined) return null;
-    const loans = ranges.flatMap(({ sharePartition: number, from, to, attempt }) => {
+    const picked = ranges.flatMap(({ sharePartition: number, from, to, attempt }) => {
       const sharePartition = machine.sharePartition(number);
       if (sharePartition?.group !== group) return [];
       return Array.from({ length: to - from }, (_, at) => {
         const offset = from + at;
-        return { sharePartition, offset, attempt, mark: markOf(sharePartition, offset) };
+        return { sharePartition, offset, attempt, dueAtMs: dueTimeOf(sharePartition, offset) };
       });
-    }).filter((loan) => this.isUnchanged(loan));
-    if (loans.length === 0) return null;
-    const attempt = { atMs: clock.monotonicMs(), receivedAtMs: replica.logTimeMs(), loans };
-    const messages = await this.lendAgain(group, attempt, visibilityMs);
+    }).filter((message) => this.isUnchanged(message));
+    if (picked.length === 0) return null;
+    const attempt = { atMs: clock.monotonicMs(), receivedAtMs: replica.logTimeMs(), picked };
+    const messages = await this.hideAgain(group, attempt, visibilityMs);
     if (attemptId !== null) this.store(group, attemptId, attempt);
     return messages;
   }
@@ -101,42 +107,44 @@ export class ReceiveAttempts {
     attempts.set(`${group} ${id}`, attempt);
   }
 
-  private async lendAgain(
+  private async hideAgain(
     group: string,
-    { loans, receivedAtMs }: Attempt,
+    { picked, receivedAtMs }: Attempt,
     visibilityMs: number,
-  ): Promise<LentMessage[] | null> {
-    const { queue, partition: { replica }, coordinator: { lending } } = this.context;
-    const messages: LentMessage[] = [];
+  ): Promise<DeliveredMessage[] | null> {
+    const { queue, partition: { replica }, coordinator: { sqs } } = this.context;
+    const messages: DeliveredMessage[] = [];
     let page: readonly BatchRecord[] = [];
-    for (const [at, { sharePartition, offset, attempt }] of loans.entries()) {
-      if (!loans.every((loan) => this.isUnchanged(loan))) return null;
+    for (const [at, { sharePartition, offset, attempt }] of picked.entries()) {
+      if (!picked.every((message) => this.isUnchanged(message))) return null;
       const find = () => page.find((record) => record.offset === offset);
-      if (sharePartition !== loans[at - 1]?.sharePartition || find() === undefined) {
+      if (sharePartition !== picked[at - 1]?.sharePartition || find() === undefined) {
         page = (await new QueueMessages(queue).read(sharePartition, offset)).records;
       }
       const record = find();
       if (record === undefined) return null;
-      messages.push(lending.messageOf({ sharePartition, record, attempt }, receivedAtMs));
+      messages.push(sqs.messageOf({ sharePartition, record, attempt }, receivedAtMs));
     }
     // This is a receive, so the limit on the total of all extensions does not apply.
     const nowMs = replica.logTimeMs();
     const changes = messages.map(({ receipt }) => (
       { receipt: { ...receipt, receivedAtMs: nowMs }, visibilityMs }
     ));
-    const results = await lending.change(group, changes);
-    for (const loan of loans) loan.mark = markOf(loan.sharePartition, loan.offset);
+    const results = await sqs.change(group, changes);
+    for (const message of picked) {
+      message.dueAtMs = dueTimeOf(message.sharePartition, message.offset);
+    }
     return messages.filter((_, at) => results[at] === "done");
   }
 
-  private isUnchanged({ sharePartition, offset, attempt, mark }: RememberedLoan): boolean {
+  private isUnchanged({ sharePartition, offset, attempt, dueAtMs }: RememberedMessage): boolean {
     const { machine, replica } = this.context.partition;
     const job = sharePartition.table.at(offset);
-    return machine.hasSharePartition(sharePartition.number) && job?.state === "lent" &&
-      job.attempts === attempt && job.mark === mark && mark > replica.logTimeMs();
+    return machine.hasSharePartition(sharePartition.number) && job?.state === "invisible" &&
+      job.attempts === attempt && job.dueAtMs === dueAtMs && dueAtMs > replica.logTimeMs();
   }
 }
 
-function markOf({ table }: SharePartition, offset: number): number {
-  return table.at(offset)?.mark ?? 0;
+function dueTimeOf({ table }: SharePartition, offset: number): number {
+  return table.at(offset)?.dueAtMs ?? 0;
 }

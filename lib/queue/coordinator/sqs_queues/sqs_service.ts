@@ -14,8 +14,8 @@ import {
   changeMessagesMethod,
   configureQueueMethod,
   countMessagesMethod,
+  type DeliveredMessage,
   endReceiveMethod,
-  type LentMessage,
   listMovesMethod,
   purgeQueueMethod,
   type QueueSettings,
@@ -83,10 +83,10 @@ export class SqsService {
       requireMessageCount(changes.length);
       for (const { visibilityMs } of changes) validDelayMs("the visibility", visibilityMs ?? 0);
       await requireRaisedLevel(partition, coordinator);
-      return { results: await coordinator.lending.change(sqsGroupOf(name), changes) };
+      return { results: await coordinator.sqs.change(sqsGroupOf(name), changes) };
     });
     this.handle(endReceiveMethod, ({ coordinator }, { name, requestId }) => {
-      coordinator.lending.end(sqsGroupOf(name), requestId);
+      coordinator.sqs.end(sqsGroupOf(name), requestId);
       return {};
     });
     this.handle(removeQueueMethod, async ({ groups }, { name }) => {
@@ -181,11 +181,11 @@ function receiveInTurn(
   queues: Queues,
   request: RequestOf<typeof receiveMessagesMethod>,
   call: Call,
-): Promise<LentMessage[]> {
-  const { coordinator: { lending }, receiving } = queues;
+): Promise<DeliveredMessage[]> {
+  const { coordinator: { sqs }, receiving } = queues;
   const { queue: { name }, requestId } = request;
   const earlier = receiving.get(requestId);
-  if (earlier !== undefined) lending.end(sqsGroupOf(name), requestId);
+  if (earlier !== undefined) sqs.end(sqsGroupOf(name), requestId);
   const run = () => receive(queues, request, call);
   const messages = earlier === undefined ? run() : earlier.then(run);
   const forget = () => void (receiving.get(requestId) === ended && receiving.delete(requestId));
@@ -195,10 +195,10 @@ function receiveInTurn(
 }
 
 async function receive(
-  { coordinator: { lending }, partition: { replica }, attempts }: Queues,
+  { coordinator: { sqs }, partition: { replica }, attempts }: Queues,
   request: RequestOf<typeof receiveMessagesMethod>,
   call: Call,
-): Promise<LentMessage[]> {
+): Promise<DeliveredMessage[]> {
   const { queue: { name: topic, retentionMs }, partitionIds: [partitionId], attemptId } = request;
   const { requestId, maxMessages, visibilityMs, maxWaitMs } = request;
   if (maxMessages !== 0) requireMessageCount(maxMessages);
@@ -219,10 +219,10 @@ async function receive(
   const repeated = await attempts.recover(poll, attemptId) ??
     (attemptId === null ? null : await attempts.repeat(group, attemptId, visibilityMs));
   if (repeated !== null || maxMessages === 0) return repeated ?? [];
-  const loans = await lending.receive(poll);
+  const picked = await sqs.receive(poll);
   const nowMs = replica.logTimeMs();
-  if (attemptId !== null) attempts.remember(group, attemptId, loans, nowMs);
-  return loans.map((loan) => lending.messageOf(loan, nowMs));
+  if (attemptId !== null) attempts.remember(group, attemptId, picked, nowMs);
+  return picked.map((message) => sqs.messageOf(message, nowMs));
 }
 
 /** Returns the share partition under which the move tasks of a queue are stored. */

@@ -7,14 +7,6 @@
  * A coordinator exists for one term as leader. Its in-memory state (leases and the supply of jobs)
  * can be rebuilt from the replicated tables. The supply is discarded whenever an entry cannot be
  * replicated.
- *
- * A job in the state `taken` is running, and its `mark` is the id of its delivery. The request
- * field `held` lists the jobs that the worker is running. `changes.ts` describes the kinds of
- * changes.
- *
- * A `suspect` is a job that may have crashed a worker, because its lease expired or its worker
- * abandoned it. The supply is the component that reads messages and finds the jobs that can be
- * delivered.
  */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
@@ -35,7 +27,7 @@ import {
 } from "../../protocol/work.ts";
 import { type Change, type ChangeKind, JobChanges } from "./table/changes.ts";
 import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
-import { Lending } from "../sqs_queues/lending.ts";
+import { SqsDispatcher } from "../sqs_queues/sqs_dispatcher.ts";
 import { changeForOutcome, resolveAbandoned } from "./failures/retries.ts";
 import { DeadLetters } from "./failures/dead_letters.ts";
 import { countFitting, countFittingResults } from "./failures/failure_batch.ts";
@@ -108,11 +100,11 @@ const SUSPECTS = classesOfQueues("suspect");
 export class WorkGroupCoordinator {
   readonly recentDeliveries = new RecentDeliveries();
   readonly registration: GroupRegistration;
-  readonly lending: Lending;
+  readonly sqs: SqsDispatcher;
   private readonly workers = new Workers();
   private readonly secondLevelSupply: SecondLevelSupply;
   private readonly thirdLevelSupply: JobSupply;
-  /** The supply for the feature level. It changes only between rounds. */
+  /** Reads messages and finds the jobs that can be delivered. It changes only between rounds. */
   private supply: JobSource;
   private isRaisingLevel = false;
   /** The requests that no round has processed yet. */
@@ -154,7 +146,7 @@ export class WorkGroupCoordinator {
     const supplyOptions: JobSourceOptions = {
       ...options,
       isAwaited: (group) =>
-        this.lending.isAwaited(group) ||
+        this.sqs.isAwaited(group) ||
         this.waitingRequests.some(({ request }) => request.group === group),
       schedule: () => this.schedule(),
       wake: () => this.wake(),
@@ -162,7 +154,7 @@ export class WorkGroupCoordinator {
     };
     this.supply = this.secondLevelSupply = new SecondLevelSupply(supplyOptions);
     this.thirdLevelSupply = new JobSupply(supplyOptions);
-    this.lending = new Lending({
+    this.sqs = new SqsDispatcher({
       ...supplyOptions,
       supply: this.thirdLevelSupply,
       limits: this.limits,
@@ -186,7 +178,7 @@ export class WorkGroupCoordinator {
     this.stopped = true;
     this.checkTimer.cancel();
     this.limits.stop();
-    this.lending.stop(notLeaderError());
+    this.sqs.stop(notLeaderError());
     for (const queue of [this.newRequests, this.waitingRequests, this.queuedChanges]) {
       for (const { reject } of queue.splice(0)) reject(notLeaderError());
     }
@@ -287,7 +279,7 @@ export class WorkGroupCoordinator {
     const isWaitingForJobs = ({ worker, isCancelled }: PendingRequest) =>
       worker.group === group && !worker.hasLeft && !isCancelled();
     const hasJobs = this.workers.of(group).some(({ jobs }) => jobs.size > 0);
-    const isPolled = this.lending.isAwaited(group);
+    const isPolled = this.sqs.isAwaited(group);
     if (!hasJobs && !isPolled && !this.waitingRequests.some(isWaitingForJobs)) return;
     const reason =
       "stop its workers first. A dead worker counts as running until its lease expires";
@@ -353,7 +345,7 @@ export class WorkGroupCoordinator {
         results: request.results.slice(0, count),
         sequence: 0,
         maxJobs: 0,
-        held: null,
+        leased: null,
       };
       await this.enqueueRequest({ ...request, ...first }, worker, isCancelled);
       const remainder = { ...request, results: request.results.slice(count) };
@@ -417,20 +409,20 @@ export class WorkGroupCoordinator {
     this.waitingRequests.push(...requests.filter(({ request }) => request.maxJobs > 0));
     const round = { changes, nowMs: this.options.logTimeMs() };
     this.serveWaitingRequests(round);
-    this.lending.serve(round);
+    this.sqs.serve(round);
     this.supply.endRound(round);
     try {
       const failures = this.options.level() >= JOB_ERRORS_LEVEL ? changes.failures.encode() : null;
-      const receives = this.lending.servedReceives();
+      const receives = this.sqs.servedReceives();
       const index = changes.isEmpty
         ? 0
         : await this.run({ kind: "work", sharePartitions: changes.encode(), failures, receives });
       // Only the leader may renew leases. A round that writes no entry has not confirmed the
       // leadership, so it needs a read barrier.
       if (changes.isEmpty && requests.some(mentionsJobs)) await this.options.barrier();
-      else if (changes.isEmpty && this.lending.hasJudgedReceipts) await this.options.barrier();
+      else if (changes.isEmpty && this.sqs.hasJudgedReceipts) await this.options.barrier();
       this.onCommitted(changes);
-      this.lending.onCommitted();
+      this.sqs.onCommitted();
       for (const { resolve } of queuedChanges) resolve();
       this.respondToAll(requests, index);
       this.supply.onCommitted(changes);
@@ -482,12 +474,12 @@ export class WorkGroupCoordinator {
    * worker, but are missing from the list of running jobs in its request.
    */
   private releaseUndelivered({ request, worker }: PendingRequest, changes: JobChanges): void {
-    const { held, results, sequence } = request;
-    if (held === null || sequence === 0) return;
+    const { leased, results, sequence } = request;
+    if (leased === null || sequence === 0) return;
     // The waiting request of a worker that is leaving must not get a job in this round either.
-    if (request.maxJobs === 0 && held.length === 0) worker.hasLeft = true;
+    if (request.maxJobs === 0 && leased.length === 0) worker.hasLeft = true;
     const reported = new Set(
-      [...held, ...results].map(({ sharePartition, offset }) => `${sharePartition}/${offset}`),
+      [...leased, ...results].map(({ sharePartition, offset }) => `${sharePartition}/${offset}`),
     );
     for (const { sharePartition, offset, delivery, sequence: deliverySequence } of worker.jobs) {
       const key = `${sharePartition}/${offset}`;
@@ -588,7 +580,7 @@ export class WorkGroupCoordinator {
       for (const job of pending.jobs.splice(0)) {
         const existing = tables.get(job.sharePartition)?.at(job.offset);
         // An earlier entry that appeared to have failed may already have delivered this job.
-        if (existing?.state !== "taken" || existing.mark !== index) continue;
+        if (existing?.state !== "leased" || existing.deliveryId !== index) continue;
         delivered.push({ ...job, delivery: index, attempt: existing.attempts });
       }
       const { group, sequence } = pending.request;
@@ -602,14 +594,14 @@ export class WorkGroupCoordinator {
   }
 
   private finish({ request, worker, jobs, resolve }: PendingRequest, nowMs: number): void {
-    const { group, held, maxJobs, sequence } = request;
+    const { group, leased, maxJobs, sequence } = request;
     const sharePartitions = this.options.machine.sharePartitionsOf(group);
-    const lost = (held ?? []).filter((reportedJob) => {
+    const lost = (leased ?? []).filter((reportedJob) => {
       const sharePartition = sharePartitions.find(({ number }) =>
         number === reportedJob.sharePartition
       );
       const job = sharePartition?.table.at(reportedJob.offset);
-      const isCurrentDelivery = job?.state === "taken" && job.mark === reportedJob.delivery;
+      const isCurrentDelivery = job?.state === "leased" && job.deliveryId === reportedJob.delivery;
       if (isCurrentDelivery && !this.workers.isLeased(reportedJob)) {
         const leaseMs = longestLeaseMs(this.options.machine.group(group)!);
         this.workers.assign(worker, reportedJob, { sinceMs: nowMs, sequence: 0, leaseMs });
@@ -617,17 +609,17 @@ export class WorkGroupCoordinator {
       return !isCurrentDelivery;
     });
     this.limits.recordEnded(group, lost);
-    if (maxJobs === 0 && held?.length === 0 && worker.jobs.size === 0) {
+    if (maxJobs === 0 && leased?.length === 0 && worker.jobs.size === 0) {
       this.workers.markLeft(worker);
     }
-    // Only a request with sequence number 0 renews the jobs in `held`. A request for new jobs lists
-    // them only so that lost responses can be detected.
-    const leaseMs = this.announceLease(worker, sequence === 0 ? held ?? [] : []);
+    // Only a request with sequence number 0 renews the jobs in `leased`. A request for new jobs
+    // lists them only so that lost responses can be detected.
+    const leaseMs = this.announceLease(worker, sequence === 0 ? leased ?? [] : []);
     // Suspects go only to workers that start them at once.
     const logTimeMs = this.options.logTimeMs();
     const settings = this.options.machine.group(group)?.settings ?? DEFAULT_WORK_SETTINGS;
     worker.mayPrefetch = mayPrefetch(settings) &&
-      sharePartitions.every(({ table }) => table.lowestMark(SUSPECTS) > logTimeMs);
+      sharePartitions.every(({ table }) => table.earliestMs(SUSPECTS) > logTimeMs);
     resolve({
       jobs,
       leaseMs,
@@ -655,7 +647,7 @@ export class WorkGroupCoordinator {
   private onReplicationFailed(requests: readonly PendingRequest[], thrown: unknown): void {
     this.supply.clear();
     this.leaseExpiry.recordFailedProposal();
-    this.lending.onFailed(thrown);
+    this.sqs.onFailed(thrown);
     for (const { reject } of [...requests, ...this.waitingRequests.splice(0)]) reject(thrown);
   }
 
@@ -667,8 +659,8 @@ export class WorkGroupCoordinator {
     if (!this.busy) this.followLevel();
     if (this.isAtRest) this.leaseExpiry.endRest();
     const isSupplyAtRest = this.supply.check(REST_INTERVAL_MS);
-    this.lending.check();
-    this.isAtRest = isSupplyAtRest && !this.deadLetters.hasWork && this.lending.isAtRest &&
+    this.sqs.check();
+    this.isAtRest = isSupplyAtRest && !this.deadLetters.hasWork && this.sqs.isAtRest &&
       this.workers.isEmpty && this.waitingRequests.length === 0;
     const nowMs = this.options.clock.monotonicMs();
     const hasTimedOutRequest = this.waitingRequests.some(({ deadlineMs }) => deadlineMs <= nowMs);
@@ -676,8 +668,8 @@ export class WorkGroupCoordinator {
   }
 }
 
-function mentionsJobs({ request: { held, results } }: PendingRequest): boolean {
-  return results.length + (held?.length ?? 0) > 0;
+function mentionsJobs({ request: { leased, results } }: PendingRequest): boolean {
+  return results.length + (leased?.length ?? 0) > 0;
 }
 
 function notLeaderError(): TrilogError {

@@ -1,16 +1,7 @@
 /**
  * PURE. This module computes the counts of jobs that every view of a work group shows.
  *
- * The code uses these terms for jobs:
- *
- * - A `waiting` job may be delivered once its due time has come.
- * - A `taken` job has been delivered to a worker, which runs it or is about to.
- * - A `lent` job has been delivered to an SQS client, and is hidden until a deadline.
- * - A `blocked` job waits for an earlier job with the same key.
- * - A `dead` job has failed and is not retried automatically.
- * - A `copied` job is dead, has been copied to the dead-letter topic, and is still listed.
- *
- * A lent job counts as running until its deadline, and as ready after it.
+ * An invisible job counts as running until it is due again, and then as ready.
  */
 
 import type { JobCounts } from "../../protocol/work.ts";
@@ -23,12 +14,11 @@ export interface CountedPartition {
   readonly endOffset: number;
 }
 
-const LENT = classesOf("lent");
+const INVISIBLE = classesOf("invisible");
 
 /**
- * Returns the counts of some share partitions of one group at the time `nowMs`, which is read from
- * the clock that timestamps the entries of the coordinator partition's log. A job whose due time is
- * unknown, for example after a restore, counts as ready since the group was created.
+ * Returns the counts of some share partitions of one group at the log time `nowMs`. A job whose due
+ * time is unknown, for example after a restore, counts as ready since the group was created.
  */
 export function jobCounts(
   partitions: readonly CountedPartition[],
@@ -38,17 +28,17 @@ export function jobCounts(
   const sum = (count: (table: WorkTable, endOffset: number) => number) =>
     partitions.reduce((total, { table, endOffset }) => total + count(table, endOffset), 0);
   const delayed = sum((table) => table.delayedAt(nowMs));
-  const overdue = sum((table) => table.dueAt(LENT, nowMs).count);
+  const overdue = sum((table) => table.dueAt(INVISIBLE, nowMs).count);
   const ready = sum((table) => table.count("waiting")) - delayed + overdue;
   const oldestMs = partitions.reduce(
-    (oldestMs, { table }) => Math.min(oldestMs, table.lowestMark(DELIVERABLE) || createdAtMs),
+    (oldestMs, { table }) => Math.min(oldestMs, table.earliestMs(DELIVERABLE) || createdAtMs),
     nowMs,
   );
   return {
     ready,
     delayed,
     blocked: sum((table) => table.count("blocked")),
-    running: sum((table) => table.count("taken") + table.count("lent")) - overdue,
+    running: sum((table) => table.count("leased") + table.count("invisible")) - overdue,
     dead: sum((table) => table.count("dead") + table.count("copied")),
     unscanned: sum((table, endOffset) => Math.max(0, endOffset - table.next)),
     oldestReadyAgeMs: ready === 0 ? null : Math.round(nowMs - oldestMs),

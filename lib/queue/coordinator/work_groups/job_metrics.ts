@@ -21,13 +21,12 @@ const RECENT_SECONDS = 3_600;
 const OBSERVATION_INTERVAL_MS = 5_000;
 
 const STATES = ["ready", "delayed", "blocked", "running", "dead", "unscanned"] as const;
-const BLOCKED = { classes: classesOf("blocked"), maxMark: Infinity };
+const BLOCKED = { classes: classesOf("blocked") };
 const DEAD = classesOf("dead", "copied");
 
 export interface CoordinatedGroup {
   readonly group: WorkGroup;
   readonly workers: number;
-  /** The timestamp that a new log entry of the group's coordinator partition would get now. */
   readonly logTimeMs: number;
   readonly counts: GroupJobCounts;
 }
@@ -124,7 +123,7 @@ export class JobMetrics {
       fullPartitions: partitions.filter(({ isFull }) => isFull).length,
       oldest: highest(partitions, ({ counts }) => counts.oldestReadyAgeMs ?? 0) / 1_000,
       stuck: Math.round(highest(tables, (table) => this.stuckMs(table))) / 1_000,
-      sinceDeath: secondsSince(highest(tables, (table) => table.dueAt(DEAD, Infinity).highestMark)),
+      sinceDeath: secondsSince(highest(tables, (table) => table.dueAt(DEAD, Infinity).latestMs)),
       sinceLoss: secondsSince(highest(tables, ({ totals }) => totals.lastLossMs)),
     };
   }

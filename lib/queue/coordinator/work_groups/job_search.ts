@@ -16,7 +16,7 @@ import {
 } from "../../protocol/jobs.ts";
 import type { SharePartition, WorkGroup } from "../machine.ts";
 import { type FailureLog, RECORD_BYTES } from "./failures/failure_log.ts";
-import type { JobRange, JobState } from "./table/job_states.ts";
+import { type JobRange, type JobState, spanValueOf } from "./table/job_states.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/method.ts";
 import type { ChangeKind, JobChanges } from "./table/changes.ts";
 
@@ -25,29 +25,27 @@ export type VisibleState = typeof JOB_STATES[number];
 export interface SearchContext {
   readonly group: WorkGroup;
   readonly failures: FailureLog;
-  /**
-   * The current time on the clock that timestamps the entries of the coordinator partition's log.
-   */
+  /** The current log time. */
   readonly nowMs: number;
 }
 
 /** For each state that users see, the stored states that such a job can have. */
 const STORED_STATES: Readonly<Record<VisibleState | "any", readonly JobState[]>> = {
-  ready: ["waiting", "lent"],
+  ready: ["waiting", "invisible"],
   delayed: ["waiting"],
   blocked: ["blocked"],
-  running: ["taken", "lent"],
+  running: ["leased", "invisible"],
   dead: ["dead", "copied"],
-  any: ["waiting", "lent", "blocked", "taken", "dead", "copied"],
+  any: ["waiting", "invisible", "blocked", "leased", "dead", "copied"],
 };
 /** A page ends once its errors have this size, so that the response fits into a frame. */
 const PAGE_ERROR_BYTES = 512 * 1024;
 
 /** Returns the state that users see, or null for a finished job. It agrees with `jobCounts`. */
-export function visibleStateOf({ state, mark }: JobRange, nowMs: number): VisibleState | null {
-  if (state === "waiting") return mark <= nowMs ? "ready" : "delayed";
-  if (state === "lent") return mark <= nowMs ? "ready" : "running";
-  if (state === "taken") return "running";
+export function visibleStateOf({ state, dueAtMs }: JobRange, nowMs: number): VisibleState | null {
+  if (state === "waiting") return dueAtMs <= nowMs ? "ready" : "delayed";
+  if (state === "invisible") return dueAtMs <= nowMs ? "ready" : "running";
+  if (state === "leased") return "running";
   if (state === "copied") return "dead";
   return state === "finished" ? null : state;
 }
@@ -87,7 +85,8 @@ export function selectJobs(context: SearchContext, query: JobQuery) {
   const selected: ExpectedJobs[] = [];
   let room = MAX_CHANGED_JOBS;
   for (const { sharePartition: { number, topic, partition }, jobs } of matches(context, query)) {
-    const { from, mark: stamp } = jobs;
+    const { from } = jobs;
+    const stamp = spanValueOf(jobs);
     const to = Math.min(jobs.to, from + room);
     // Without a state in the query, a job still matches after it has started or failed.
     selected.push({ sharePartition: number, from, to, state: query.state, stamp });
@@ -107,12 +106,12 @@ export function describeJob(
   const job = table.at(offset);
   const state = job && visibleStateOf(job, nowMs);
   if (job === null || state === null) return null;
-  const { mark, priority, attempts } = job;
+  const { dueAtMs, diedAtMs, priority, attempts } = job;
   return {
     ...{ topic, partition, offset, raftGroupId, sharePartition: number },
-    ...{ state, stamp: mark, priority, attempts },
-    readyAtMs: (state === "ready" || state === "delayed") && mark > 0 ? mark : null,
-    diedAtMs: state === "dead" ? mark : null,
+    ...{ state, stamp: spanValueOf(job), priority, attempts },
+    readyAtMs: (state === "ready" || state === "delayed") && dueAtMs > 0 ? dueAtMs : null,
+    diedAtMs: state === "dead" ? diedAtMs : null,
     isDeadLettered: job.state === "copied",
     errors: failures.of(sharePartition, offset),
   };
@@ -127,9 +126,9 @@ function* matches(
     const order = after === null ? 1 : compare(sharePartition, after);
     if (order < 0 || (topic !== null && sharePartition.topic !== topic)) continue;
     const from = order === 0 ? after!.offset + 1 : 0;
-    const maxMark = state === "ready" ? nowMs : Infinity;
+    const dueByMs = state === "ready" ? nowMs : Infinity;
     const candidates = hasText === null
-      ? sharePartition.table.listIn(STORED_STATES[state ?? "any"], from, Infinity, maxMark)
+      ? sharePartition.table.listIn(STORED_STATES[state ?? "any"], from, Infinity, dueByMs)
       : jobsWithError(failures, sharePartition, from, hasText);
     for (const jobs of candidates) {
       const visible = visibleStateOf(jobs, nowMs);
@@ -191,7 +190,7 @@ export function applyAction(
     for (const jobs of tables.get(sharePartition)?.list(expected.from, expected.to) ?? []) {
       const state = visibleStateOf(jobs, nowMs);
       const isAsExpected = expected.state === null ||
-        (state === expected.state && jobs.mark === expected.stamp);
+        (state === expected.state && spanValueOf(jobs) === expected.stamp);
       if (state === null || !isAsExpected) continue;
       const kind = action === "cancel" ? "cancel" : RETRY_KINDS[state];
       if (kind === undefined) continue;

@@ -7,9 +7,9 @@
  * - Jobs with the same key stay in order.
  * - Each job that was rejected or has no retries left is dead, and gets a dead letter.
  *
- * In each request, a worker lists the jobs that it is still running as `held`. The response lists a
- * job as `lost` if the worker no longer has that job's lease. An `open` job is neither finished nor
- * dead.
+ * In each request, a worker lists the jobs that it is still running as `leased`. The response lists
+ * a job as `lost` if the worker no longer has that job's lease. An `open` job is neither finished
+ * nor dead.
  */
 
 import { hexOf } from "../../../base/bytes.ts";
@@ -25,7 +25,7 @@ import { BrokenInvariant } from "../oracle.ts";
 /** One request of a worker to the group coordinator. */
 export interface Call {
   readonly request:
-    & Pick<WorkRequest, "worker" | "results" | "maxJobs" | "held">
+    & Pick<WorkRequest, "worker" | "results" | "maxJobs" | "leased">
     & Partial<Pick<WorkRequest, "immediate">>;
   readonly sentMs: number;
   /** The Raft term of the group coordinator, or null if its partition had no leader. */
@@ -53,7 +53,7 @@ interface Delivery {
   reportedMs: number;
   /** Whether the coordinator received the result before the worker's lease expired. */
   wasInTime: boolean;
-  /** The last call that delivered the job or listed it as held. */
+  /** The last call that delivered the job or listed it as leased. */
   renewedBy: Call;
   /** Whether the lease may have expired, so that another worker may have the job. */
   mayHaveExpired: boolean;
@@ -131,7 +131,7 @@ export class WorkChecker {
   }
 
   recordResponse(call: Call, { jobs, lost }: WorkResponse, nowMs: number): void {
-    const { request: { worker, results, held }, sentMs } = call;
+    const { request: { worker, results, leased }, sentMs } = call;
     this.unanswered.delete(call);
     for (const result of results) {
       const delivery = this.deliveries.get(deliveryKey(worker, result));
@@ -146,7 +146,7 @@ export class WorkChecker {
     for (const delivery of isLate ? this.deliveries.values() : []) {
       if (delivery.worker === worker) delivery.mayHaveExpired = true;
     }
-    const confirmed = new Set(held?.map((one) => deliveryKey(worker, one)));
+    const confirmed = new Set(leased?.map((one) => deliveryKey(worker, one)));
     for (const one of lost) confirmed.delete(deliveryKey(worker, one));
     for (const key of confirmed) {
       const delivery = this.deliveries.get(key);
@@ -232,7 +232,7 @@ export class WorkChecker {
 
   /**
    * Returns the earliest time at which a job's lease may expire. Normally, every call of the worker
-   * renews the lease. After the coordinator has changed, only a call that lists the job as `held`
+   * renews the lease. After the coordinator has changed, only a call that lists the job as `leased`
    * renews it.
    */
   private jobLeaseEndMs({ worker, renewedBy: { term, sentMs } }: Delivery): number {

@@ -251,7 +251,7 @@ const settingsOnly = async (user: UserSession) => ({
   group: await objects.settingsOnlyGroup(user),
 });
 const worker = {
-  ...{ worker: "w", client: "test", partitionRefs: null, fromEnd: false, results: [], held: [] },
+  ...{ worker: "w", client: "test", partitionRefs: null, fromEnd: false, results: [], leased: [] },
   ...{ settings: protocol.UNCHANGED_SETTINGS, sequence: 0, maxJobs: 0, maxBytes: 0, maxWaitMs: 0 },
   immediate: null,
 };

@@ -118,11 +118,13 @@ export class HttpDriver implements Driver {
     const { clock } = this.context.program;
     return poll(clock, options, handle, async (max) => {
       try {
-        const taken = await this.call(`POST ${this.workPath}/take`, {
+        const response = await this.call(`POST ${this.workPath}/take`, {
           max,
           wait_seconds: POLL_MS / 1_000,
         });
-        return taken.jobs.map((job: Fields) => this.leasedJobOf(job, taken.lease_seconds * 1_000));
+        return response.jobs.map((job: Fields) =>
+          this.leasedJobOf(job, response.lease_seconds * 1_000)
+        );
       } catch (thrown) {
         if (thrown instanceof Refusal) throw thrown;
         await sleep(clock, RETRY_MS);

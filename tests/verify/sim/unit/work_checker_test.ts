@@ -31,12 +31,12 @@ class Scenario {
   }
 
   deliver(worker: string, atMs: number, ...jobs: WorkJob[]): void {
-    this.call({ worker, results: [], maxJobs: 9, held: null }, atMs, jobs);
+    this.call({ worker, results: [], maxJobs: 9, leased: null }, atMs, jobs);
   }
 
   report(worker: string, atMs: number, job: WorkJob, outcome: Outcome): void {
     const results = [{ ...job, outcome, delayMs: null, error: null }];
-    this.call({ worker, results, maxJobs: 0, held: null }, atMs, []);
+    this.call({ worker, results, maxJobs: 0, leased: null }, atMs, []);
   }
 
   private call(request: Call["request"], atMs: number, jobs: WorkJob[]): void {

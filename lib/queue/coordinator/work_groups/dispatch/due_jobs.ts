@@ -2,9 +2,6 @@
  * PURE. This module lists the next due jobs of one queue of a share partition, in the order of
  * their delivery. The list is a cache of a search in the table. It may outlast a dispatch round, so
  * each range is checked against the table again before its jobs are delivered.
- *
- * A job is due once the time from which it may be delivered has come. The table stores the state of
- * each job. A dispatch round collects the changes for one log entry.
  */
 
 import type { Round } from "./round.ts";
@@ -66,7 +63,7 @@ export class DueJobs {
 
   /** Replaces the list with the result of a new search. */
   search(round: Round): void {
-    const filter = { classes: this.classes, maxMark: round.nowMs };
+    const filter = { classes: this.classes, dueByMs: round.nowMs };
     const found: OffsetRange[] = this.order === "time"
       ? [...this.table.oldest(filter, MAX_RANGES)]
       : [];
@@ -122,7 +119,7 @@ export class DueJobs {
     for (; this.at < this.ranges.length; this.at += 1) {
       const range = this.ranges[this.at];
       if (range.checkedIn === round && range.from < range.checkedTo) return range.from;
-      const filter = { classes: this.classes, maxMark: round.nowMs };
+      const filter = { classes: this.classes, dueByMs: round.nowMs };
       const due = this.table.find(filter, range.from, range.to);
       if (due === null) continue;
       Object.assign(range, { from: due.from, checkedTo: due.to, checkedIn: round });

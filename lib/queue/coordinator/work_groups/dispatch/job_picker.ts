@@ -3,10 +3,9 @@
  * decides which priority and which kind of job (new, retried or suspect) is delivered next. Among
  * the partitions that have such jobs, the one that was served longest ago comes first.
  *
- * A suspect is a job that may have crashed a worker, because an earlier delivery was abandoned or
- * its lease expired. It is the only job in its response, is never prefetched, and does not go to a
- * worker that holds another suspect. A job that crashes its worker therefore cannot use up the
- * attempts of the jobs around it.
+ * A suspect is the only job in its response, is never prefetched, and does not go to a worker that
+ * holds another suspect. A job that crashes its worker therefore cannot use up the attempts of the
+ * jobs around it.
  */
 
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
@@ -75,7 +74,7 @@ export class JobPicker {
       rotation.advance(queues, number);
       const queue = this.candidates[number].at(-1)!;
       const { sharePartition } = queue.owner;
-      const kind = jobs.length < immediate ? "take" : "prefetch";
+      const kind = jobs.length < immediate ? "lease" : "prefetch";
       this.round.changes.add(sharePartition.number, kind, record.offset, record.offset + 1);
       pending.bytes += sizeOfJob(record);
       jobs.push(jobOf(sharePartition, record, isSuspect));

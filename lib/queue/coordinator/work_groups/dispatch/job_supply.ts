@@ -2,9 +2,6 @@
  * This module supplies the dispatch rounds of a coordinator with jobs, from feature level 3 on. It
  * scans every share partition of the coordinator partition, which means that it reads new messages
  * and records them as jobs. It also assigns due jobs to requests.
- *
- * A dispatch round collects the changes for one log entry. A `suspect` is a job that may have
- * crashed a worker, because its lease expired or its worker abandoned it.
  */
 
 import { ChangeNotifier } from "../../../../base/change_notifier.ts";
@@ -144,7 +141,7 @@ export class JobSupply implements JobSource {
       const partition = this.partitions.get(number);
       if (partition === undefined) continue;
       for (const change of list) partition.onCommitted(change);
-      this.continueWith(partition, partition.sharePartition.table.lowestMark() <= nowMs);
+      this.continueWith(partition, partition.sharePartition.table.earliestMs() <= nowMs);
     }
     this.progress.notify();
   }
@@ -158,7 +155,7 @@ export class JobSupply implements JobSource {
       const { group, table } = partition.sharePartition;
       partition.check();
       if (partition.hasChanges) this.active.add(partition);
-      const dueInMs = table.lowestMark() - nowMs;
+      const dueInMs = table.earliestMs() - nowMs;
       const isWanted = dueInMs <= 0 && isAwaited(group);
       if (isWanted) schedule();
       // A rest may last half as long again, because it ends at a tick that other timers share.
@@ -244,7 +241,7 @@ export class JobSupply implements JobSource {
       for (const sharePartition of group.sharePartitions.values()) {
         this.jobsOf(group, sharePartition).recheckKeys(nowMs);
         const { table } = sharePartition;
-        const isStuck = table.isFull && table.lowestMark() > nowMs;
+        const isStuck = table.isFull && table.earliestMs() > nowMs;
         if (!isStuck || this.reportedAsFull.has(sharePartition)) continue;
         this.reportedAsFull.add(sharePartition);
         warnOfFullTable(this.options, sharePartition);

@@ -10,16 +10,6 @@
  * Feature level 2 does not record that a released job was delivered, and stores a blocked job as
  * waiting without a due time. While such jobs remain, the recovery also reads the delayed jobs
  * before them, and their headers show which ones the producer has delayed.
- *
- * The code uses these terms for jobs:
- *
- * - A `waiting` job may be delivered once its due time has come.
- * - A `taken` job has been delivered to a worker, which runs it or is about to.
- * - A `lent` job has been delivered to an SQS client, and is hidden until a deadline.
- * - A `dead` job has failed and is not retried automatically.
- * - A `copied` job is dead, has been copied to the dead-letter topic, and is still listed.
- * - A `suspect` is a job that may have crashed a worker, because its lease expired or its worker
- *   abandoned it.
  */
 
 import { NOT_BEFORE_HEADER } from "../../../protocol/work.ts";
@@ -37,9 +27,9 @@ export const MAX_BLOCKED_JOBS = 1_000_000;
 /** The maximum number of due jobs in each queue that get their locks before they are delivered. */
 const LOOKAHEAD_JOBS = 1_024;
 
-const RUNNING = classesOf("taken");
-const QUEUED = classesOf("waiting", "blocked", "lent");
-const STARTED = RUNNING | classesOf("blocked", "lent") | classesOfQueues("retry") |
+const RUNNING = classesOf("leased");
+const QUEUED = classesOf("waiting", "blocked", "invisible");
+const STARTED = RUNNING | classesOf("blocked", "invisible") | classesOfQueues("retry") |
   classesOfQueues("suspect");
 
 export class OrderedJobs {
@@ -55,10 +45,10 @@ export class OrderedJobs {
   /** The blocked jobs that have received their lock. */
   private unblocked: number[] = [];
   /**
-   * The jobs that were lent (delivered until a deadline, without a lease) together with the holder
-   * of their key. They keep their places in the queue for the lock.
+   * The jobs that an SQS client received together with the holder of their key. They keep their
+   * places in the queue for the lock.
    */
-  private readonly lentFollowers = new Set<number>();
+  private readonly invisibleFollowers = new Set<number>();
   /** The classes whose locks remain to be recovered. It is null before the first round. */
   private recoveryPasses: number[] | null = null;
   private recoveredTo = 0;
@@ -93,7 +83,7 @@ export class OrderedJobs {
       return false;
     }
     for (const offset of this.unknownKeys) {
-      if (this.sharePartition.table.at(offset)?.state === "taken") return false;
+      if (this.sharePartition.table.at(offset)?.state === "leased") return false;
       this.unknownKeys.delete(offset);
     }
     return true;
@@ -134,8 +124,8 @@ export class OrderedJobs {
     return [...this.locks.waitersOf(holder).filter((offset) => this.isQueued(offset)).take(limit)];
   }
 
-  recordLentFollower(offset: number): void {
-    this.lentFollowers.add(offset);
+  recordInvisibleFollower(offset: number): void {
+    this.invisibleFollowers.add(offset);
   }
 
   /** Unblocks the jobs that have received their lock, and returns those that are due. */
@@ -144,7 +134,7 @@ export class OrderedJobs {
     const jobs = this.unblocked.splice(0).sort((left, right) => left - right)
       .flatMap((offset) => table.at(offset) ?? []).filter(({ state }) => state === "blocked");
     for (const { from, to } of jobs) round.changes.add(number, "unblock", from, to);
-    return jobs.filter(({ mark }) => mark <= round.nowMs);
+    return jobs.filter(({ dueAtMs }) => dueAtMs <= round.nowMs);
   }
 
   /** Releases the locks of the jobs that a committed change has ended. */
@@ -152,14 +142,14 @@ export class OrderedJobs {
     if (kind === "admit" || kind === "block" || kind === "unblock") return;
     this.hasRoom = true;
     if (kind === "revive" || kind === "defer") this.hasUncheckedKeys = true;
-    if (kind === "take" || kind === "prefetch") return;
+    if (kind === "lease" || kind === "prefetch") return;
     const stateAt = (offset: number) => this.sharePartition.table.at(offset)?.state ?? "finished";
     for (const offset of this.locks.holdersIn(from, to)) {
       const state = stateAt(offset);
       if (state !== "finished" && state !== "dead" && state !== "copied") continue;
       const next = this.locks.release(offset, (blocked) => {
-        const wasLent = this.lentFollowers.delete(blocked);
-        return stateAt(blocked) === "blocked" || (wasLent && stateAt(blocked) === "lent");
+        const wasReceived = this.invisibleFollowers.delete(blocked);
+        return stateAt(blocked) === "blocked" || (wasReceived && stateAt(blocked) === "invisible");
       });
       if (next === null) continue;
       this.unblocked.push(next);
@@ -171,12 +161,12 @@ export class OrderedJobs {
   private isQueued(offset: number): boolean {
     const { table } = this.sharePartition;
     const state = offset >= table.next ? "waiting" : table.at(offset)?.state;
-    return state === "waiting" || state === "blocked" || state === "lent";
+    return state === "waiting" || state === "blocked" || state === "invisible";
   }
 
   /** Returns whether a job gets its lock, or null if that cannot be decided in this round. */
   private acquire(offset: number, round: Round): boolean | null {
-    if (this.lentFollowers.has(offset)) return false;
+    if (this.invisibleFollowers.has(offset)) return false;
     const key = this.keyAt(offset, round);
     return key === undefined ? null : this.locks.acquire(offset, key === "missing" ? null : key);
   }
@@ -198,9 +188,9 @@ export class OrderedJobs {
 
   private planRecovery(): number[] {
     const { table } = this.sharePartition;
-    const endOfJobs = (classes: number, maxMark: number) => {
+    const endOfJobs = (classes: number, dueByMs: number) => {
       let end = 0;
-      const next = () => table.find({ classes, maxMark }, end);
+      const next = () => table.find({ classes, dueByMs }, end);
       for (let jobs = next(); jobs !== null; jobs = next()) end = jobs.to;
       return end;
     };
@@ -212,7 +202,7 @@ export class OrderedJobs {
   private recover(passes: number[], round: Round): void {
     const { table } = this.sharePartition;
     while (passes.length > 0) {
-      const filter = { classes: passes[0], maxMark: Infinity };
+      const filter = { classes: passes[0] };
       const jobs = table.find(filter, this.recoveredTo, this.recoveryEnd);
       if (jobs === null) {
         passes.shift();
@@ -236,13 +226,13 @@ export class OrderedJobs {
     if (found === undefined) return false;
     if (seemsDelayed(jobs, round) && this.isDelayedByProducer(offset)) return true;
     const key = found === "missing" ? null : found;
-    if (state === "taken") {
+    if (state === "leased") {
       this.locks.acquireForRunning(offset, key);
       if (found === "missing") this.unknownKeys.add(offset);
     } else if (this.locks.acquire(offset, key)) {
       if (state === "blocked") this.unblocked.push(offset);
-    } else if (state === "lent") {
-      this.lentFollowers.add(offset);
+    } else if (state === "invisible") {
+      this.invisibleFollowers.add(offset);
     } else if (state === "waiting") {
       round.changes.add(this.sharePartition.number, "block", offset, offset + 1);
     }
@@ -256,6 +246,6 @@ export class OrderedJobs {
   }
 }
 
-function seemsDelayed({ state, wasDelivered, mark }: JobRange, { nowMs }: Round): boolean {
-  return state === "waiting" && !wasDelivered && mark > nowMs;
+function seemsDelayed({ state, wasDelivered, dueAtMs }: JobRange, { nowMs }: Round): boolean {
+  return state === "waiting" && !wasDelivered && dueAtMs > nowMs;
 }

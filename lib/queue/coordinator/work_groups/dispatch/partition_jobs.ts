@@ -3,10 +3,6 @@
  * partition, a queue of due jobs for each kind and priority, the cache of their messages, and the
  * key locks of an ordered group. None of this is replicated, and all of it can be rebuilt from the
  * replicated table of job states.
- *
- * There are three kinds of jobs. A `fresh` job has never been delivered, a `suspect` may have
- * crashed a worker, and a `retry` is any other job that was delivered before. A `blocked` job waits
- * for an earlier job with the same key.
  */
 
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
@@ -122,7 +118,7 @@ export class PartitionJobs {
   /** Whether {@link check} has nothing to do until a read ends or a round changes the table. */
   get isAtRest(): boolean {
     const { order, scan, sharePartition: { table } } = this;
-    return scan.isWaiting && (order?.wantedOffset ?? null) === null && table.count("taken") === 0;
+    return scan.isWaiting && (order?.wantedOffset ?? null) === null && table.count("leased") === 0;
   }
 
   /** Prepares the queues for the requests of a round. */
@@ -191,7 +187,7 @@ export class PartitionJobs {
   /** Makes the next round check the keys of the jobs that have become due. */
   recheckKeys(nowMs: number): void {
     const { order, sharePartition: { table } } = this;
-    if (order !== null && table.lowestMark() <= nowMs) order.hasUncheckedKeys = true;
+    if (order !== null && table.earliestMs() <= nowMs) order.hasUncheckedKeys = true;
   }
 
   private prepare(round: Round): void {

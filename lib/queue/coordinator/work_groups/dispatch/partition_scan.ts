@@ -3,13 +3,6 @@
  * workers. It admits each message, which means that it adds a job with a priority and a due time to
  * the table of job states, and records the messages that retention has deleted. It reads one page
  * at a time, and always continues at the end of the table.
- *
- * A `waiting` job may be delivered once its due time has come. A `blocked` job waits for an earlier
- * job with the same key. A `lent` job has been delivered to an SQS client, and is hidden until a
- * deadline.
- *
- * Due times and `logTimeMs` use the log time, which is the clock that timestamps the entries of the
- * coordinator partition's log.
  */
 
 import type { Clock } from "../../../../base/clock.ts";
@@ -59,7 +52,7 @@ export const READ_RETRY_DELAY_MS = 200;
 /** The bytes that each record uses of the scan's read budget, in addition to its content. */
 const RECORD_COST_BYTES = 16;
 const SECOND_MS = 1_000;
-const UNDELIVERED = { classes: classesOf("waiting", "blocked", "lent"), maxMark: Infinity };
+const UNDELIVERED = { classes: classesOf("waiting", "blocked", "invisible") };
 
 export class PartitionScan {
   /** The end offset of the partition, as far as it is known. */
@@ -80,7 +73,7 @@ export class PartitionScan {
 
   constructor(private readonly options: PartitionScanOptions) {
     const { sharePartition: { table }, logTimeMs } = options;
-    this.lastReadyMs = table.dueAt(classesOfQueues("fresh"), logTimeMs()).highestMark;
+    this.lastReadyMs = table.dueAt(classesOfQueues("fresh"), logTimeMs()).latestMs;
   }
 
   private get next(): number {
@@ -238,7 +231,7 @@ export class PartitionScan {
   private mayWaitLong(): boolean {
     const { budget, sharePartition: { table } } = this.options;
     return budget.allowsLongRead && this.reachedEndAtMs > 0 && !this.hasBacklog &&
-      this.admittedTo <= table.next && table.count("taken") === 0 &&
+      this.admittedTo <= table.next && table.count("leased") === 0 &&
       table.find(UNDELIVERED) === null;
   }
 

@@ -1,8 +1,7 @@
 /**
  * PURE. This module decides which queue of a work group supplies the next job. Priorities that have
  * due jobs share the deliveries 16:4:1. Within a priority, jobs that were delivered before take
- * turns with fresh jobs, and among the former, suspects (jobs that may have crashed a worker) take
- * turns with the others.
+ * turns with fresh jobs, and among the former, suspects take turns with the others.
  */
 
 import { PRIORITIES } from "../../../protocol/work.ts";

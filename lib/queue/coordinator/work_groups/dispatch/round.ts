@@ -12,10 +12,7 @@ import type { Worker } from "./workers.ts";
 export interface Round {
   /** The changes so far. The tables do not reflect them until the entry is committed. */
   readonly changes: JobChanges;
-  /**
-   * The time at the start of the round, on the clock that timestamps the entries of the coordinator
-   * partition's log.
-   */
+  /** The log time at the start of the round. */
   readonly nowMs: number;
 }
 

@@ -6,9 +6,6 @@
  *
  * A lease keeps the length that was sent to its worker, because the worker bases its renewals on
  * that length. A shorter setting applies to a running job only when the worker renews that job.
- *
- * A `suspect` is a job that may have crashed a worker, because its lease expired or its worker
- * abandoned it.
  */
 
 import type { BatchRecord } from "../../../batch/batch_reader.ts";

@@ -1,6 +1,6 @@
 /**
- * PURE. This module builds the copy of a dead job that is sent to the dead-letter topic. That copy
- * is called a letter. A job is dead if it was rejected or has used up its retries.
+ * PURE. This module builds a letter, which is the copy of a dead job that is sent to the
+ * dead-letter topic.
  */
 
 import { utf8 } from "../../../../base/bytes.ts";

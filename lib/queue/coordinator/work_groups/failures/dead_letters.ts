@@ -1,10 +1,9 @@
 /**
- * This module copies dead jobs to their group's dead-letter topic. A dead job is a job that was
- * rejected or has used up its retries. From feature level 3 on, the job then enters the state
- * `copied`, in which users can still list and retry it for a while. Below that level, the job is
- * finished once it has been copied. After a crash, the copy is sent again to the same partition
- * under the same producer identity, and that partition detects the duplicate. A job that cannot be
- * copied stays dead and does not block other jobs.
+ * This module copies dead jobs to their group's dead-letter topic. From feature level 3 on, a job
+ * then enters the state `copied`, in which users can still list and retry it for a limited time.
+ * Below that level, the job is finished once it has been copied. After a crash, the copy is sent
+ * again to the same partition under the same producer identity, and that partition detects the
+ * duplicate. A job that cannot be copied stays dead and does not block other jobs.
  */
 
 import { toTrilogError } from "../../../../base/errors.ts";
@@ -117,7 +116,7 @@ export class DeadLetters {
         const target = partitions[record.offset % table.deadLetterPartitions % partitions.length];
         await messages.sendDeadLetter(target, sharePartition, record, {
           attempts: job.attempts,
-          diedAtMs: level() >= JOB_MANAGEMENT_LEVEL ? job.mark : null,
+          diedAtMs: level() >= JOB_MANAGEMENT_LEVEL ? job.diedAtMs : null,
           errors: machine.failures.of(sharePartition, record.offset),
         });
         copied.push(job);
@@ -138,9 +137,9 @@ export class DeadLetters {
     const kind = level() >= JOB_MANAGEMENT_LEVEL ? "copy" : "finish";
     // A job may have been retried while its copy was being sent. If the job has died again, it
     // needs another copy.
-    const unchanged = copied.filter(({ from, mark }) => {
+    const unchanged = copied.filter(({ from, diedAtMs }) => {
       const job = table.at(from);
-      return job?.state === "dead" && job.mark === mark;
+      return job?.state === "dead" && job.diedAtMs === diedAtMs;
     });
     for (const { from, to } of unchanged) changes.add(number, kind, from, to);
     if (kind === "finish" || machine.group(group)?.settings.keepDeadMs !== 0) return;
@@ -160,7 +159,7 @@ function hasOldCopies(
   { keepDeadMs }: WorkSettings,
   nowMs: number,
 ): boolean {
-  return table.count("copied") > MAX_COPIED_JOBS || table.lowestMark(COPIED) + keepDeadMs <= nowMs;
+  return table.count("copied") > MAX_COPIED_JOBS || table.earliestMs(COPIED) + keepDeadMs <= nowMs;
 }
 
 /** Drops the copied jobs that are too old, and the oldest of those beyond the limit. */
@@ -171,9 +170,9 @@ function dropOldCopies(
   changes: JobChanges,
 ): void {
   let excess = table.count("copied") - MAX_COPIED_JOBS;
-  const oldest = table.oldest({ classes: COPIED, maxMark: Infinity }, MAX_DROPPED_RANGES);
-  for (const { from, to, mark } of oldest) {
-    const count = mark + keepDeadMs <= nowMs ? to - from : Math.min(to - from, excess);
+  const oldest = table.oldest({ classes: COPIED }, MAX_DROPPED_RANGES);
+  for (const { from, to, diedAtMs } of oldest) {
+    const count = diedAtMs + keepDeadMs <= nowMs ? to - from : Math.min(to - from, excess);
     if (count <= 0) return;
     changes.add(number, "drop", from, from + count);
     excess -= count;

@@ -33,7 +33,7 @@ export function recordFailures(
     if (sharePartition === undefined) continue;
     const error = textsOf(texts, indexes);
     for (const jobs of sharePartition.table.list(from, to)) {
-      if (jobs.state !== "taken" || jobs.mark !== delivery) continue;
+      if (jobs.state !== "leased" || jobs.deliveryId !== delivery) continue;
       for (let offset = jobs.from; offset < jobs.to; offset += 1) {
         if (recorded.has(`${number}/${offset}`)) continue;
         recorded.add(`${number}/${offset}`);

@@ -1,13 +1,12 @@
 /**
  * This module finds jobs whose leases have expired and makes them available to other workers. That
- * includes orphans, which are running jobs (state `taken`) that are not assigned to any worker that
- * this leader knows. Leases are kept only in memory, so every running job gets a new lease when the
- * leader changes.
+ * includes orphans, which are leased jobs that are not assigned to any worker that this leader
+ * knows. Leases are kept only in memory, so every leased job gets a new lease when the leader
+ * changes.
  *
- * From feature level 3 on, an expiry makes a job a suspect, which is a job that may have crashed
- * its worker and is therefore delivered alone (see `job_picker.ts`). A job that was only prefetched
- * loses no attempt, because it may never have started. A job that was already a suspect waits for
- * the group's backoff, and all others are ready at once.
+ * From feature level 3 on, an expiry makes a job a suspect. A job that was only prefetched loses no
+ * attempt, because it may never have started. A job that was already a suspect waits for the
+ * group's backoff, and all others are ready at once.
  *
  * A group's former lease length is the length that it had before the setting was shortened. Running
  * jobs may still have that length.
@@ -166,7 +165,7 @@ export class LeaseExpiry {
     group: WorkGroup,
   ): Generator<{ sharePartition: number; offset: number }, void, void> {
     for (const { number: sharePartition, table } of group.sharePartitions.values()) {
-      for (const { from, to } of table.listIn(["taken"])) {
+      for (const { from, to } of table.listIn(["leased"])) {
         for (let offset = from; offset < to; offset += 1) {
           if (!this.options.workers.isLeased({ sharePartition, offset })) {
             yield { sharePartition, offset };
@@ -187,18 +186,23 @@ export class LeaseExpiry {
       sharePartition.number === number
     );
     const job = sharePartition?.table.at(offset) ?? null;
-    if (job?.state !== "taken") return;
+    if (job?.state !== "leased") return;
     if (this.options.level() >= SUSPECT_JOBS_LEVEL) {
-      changes.add(number, "suspect", offset, offset + 1, { delivery: job.mark });
+      changes.add(number, "suspect", offset, offset + 1, { delivery: job.deliveryId });
     }
     // Without a backoff, a job that crashes workers would be due again at each of their restarts.
     const delayMs = job.isSuspect ? null : 0;
     const context = { settings: group.settings, nowMs: this.options.logTimeMs(), delayMs };
-    const change = changeForOutcome(job.isPrefetched ? "release" : "retry", job, job.mark, context);
+    const change = changeForOutcome(
+      job.isPrefetched ? "release" : "retry",
+      job,
+      job.deliveryId,
+      context,
+    );
     if (change !== null) changes.add(number, change.kind, offset, offset + 1, change);
     if (job.isPrefetched) return;
     changes.failures.add(
-      { sharePartition: number, offset, delivery: job.mark },
+      { sharePartition: number, offset, delivery: job.deliveryId },
       worker,
       LEASE_EXPIRED,
     );

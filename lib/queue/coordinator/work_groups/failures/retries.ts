@@ -23,10 +23,11 @@ export function changeForOutcome(
   if (outcome === "done") {
     // In an ordered group, a late report is ignored if the job has been redelivered. Finishing the
     // job would unblock its key while another worker still runs the job.
-    const isRunElsewhere = settings.ordered && job.state === "taken" && job.mark !== delivery;
+    const isRunElsewhere = settings.ordered && job.state === "leased" &&
+      job.deliveryId !== delivery;
     return isRunElsewhere ? null : { kind: "finish", delivery: 0, untilMs: 0 };
   }
-  if (job.state !== "taken" || job.mark !== delivery) return null;
+  if (job.state !== "leased" || job.deliveryId !== delivery) return null;
   const isLastAttempt = outcome === "retry" && job.attempts > settings.retries;
   if (outcome === "reject" || isLastAttempt) return { kind: "reject", delivery, untilMs: 0 };
   const untilMs = delayMs !== null
@@ -64,7 +65,7 @@ export function resolveAbandoned(
   changes: JobChanges,
 ): WorkResult {
   const { sharePartition, offset, delivery, outcome, isAbandoned } = result;
-  if (!isAbandoned || job?.state !== "taken" || job.mark !== delivery) return result;
+  if (!isAbandoned || job?.state !== "leased" || job.deliveryId !== delivery) return result;
   if (!job.isSuspect) changes.add(sharePartition, "suspect", offset, offset + 1, { delivery });
   if (outcome !== "release") return result;
   // A job that is abandoned for the first time has not failed, because the cause may be an ordinary

@@ -2,10 +2,6 @@
  * This module enforces the concurrency limit, the rate limit and the pause of work groups. Running
  * jobs are counted from the replicated tables, so the concurrency limit survives a failover. Each
  * rate limit is a token bucket in memory, which a new coordinator starts empty.
- *
- * Two job states count as running. A `taken` job has been delivered to a worker, which runs it or
- * is about to. A `lent` job has been delivered to an SQS client, and is hidden until a deadline. A
- * lent job stops counting when its deadline passes.
  */
 
 import type { Timer } from "../../../../base/clock.ts";
@@ -108,8 +104,8 @@ export class GroupLimits {
     let running = this.uncommitted.get(name) ?? 0;
     running += this.cancelledRuns.count(name);
     for (const { table } of sharePartitions.values()) {
-      const overdue = table.dueAt(classesOf("lent"), this.options.logTimeMs()).count;
-      running += table.count("taken") + table.count("lent") - overdue;
+      const overdue = table.dueAt(classesOf("invisible"), this.options.logTimeMs()).count;
+      running += table.count("leased") + table.count("invisible") - overdue;
     }
     this.wasAtConcurrencyLimit ||= running >= concurrency && concurrency > 0;
     return Math.max(0, concurrency - running);

@@ -2,15 +2,6 @@
  * PURE. This module encodes state changes of jobs for the log. A change consists of its kind, the
  * number of offsets between the previous change and this one, the number of jobs, and any further
  * fields that its kind needs. Most changes take four bytes.
- *
- * The code uses these terms for jobs:
- *
- * - A `waiting` job may be delivered once its due time has come.
- * - A `lent` job has been delivered to an SQS client, and is hidden until a deadline.
- * - A `dead` job has failed and is not retried automatically.
- * - A `copied` job is dead, has been copied to the dead-letter topic, and is still listed.
- * - A `suspect` is a job that may have crashed a worker, because its lease expired or its worker
- *   abandoned it.
  */
 
 import { TrilogError } from "../../../../base/errors.ts";
@@ -22,7 +13,7 @@ import { FailureBatch } from "../failures/failure_batch.ts";
 /** These codes are stored in logs, so a code must never be reused. */
 const codes = {
   /** Waiting or new jobs are delivered. The log index of the entry identifies the delivery. */
-  take: 1,
+  lease: 1,
   /**
    * The jobs are finished. Any worker may report this change, even a worker whose lease has
    * expired.
@@ -47,7 +38,7 @@ const codes = {
    * kinds require feature level 3.
    */
   admit: 10,
-  /** Like `take`, for jobs that their worker does not start at once. */
+  /** Like `lease`, for jobs that their worker does not start at once. */
   prefetch: 11,
   /**
    * The lease of running jobs has expired, or their worker has abandoned them. They are flagged as
@@ -65,12 +56,9 @@ const codes = {
   cancel: 17,
   /** Waiting jobs are finished because their expiry time has passed. */
   expire: 18,
-  /**
-   * Jobs that are due get one more attempt, and are lent to an SQS client. A lent job has no lease,
-   * and is not delivered again before a stored deadline.
-   */
-  lend: 19,
-  /** Lent jobs get a new deadline. */
+  /** Jobs that are due get one more attempt, and become invisible. */
+  hide: 19,
+  /** Invisible jobs get a new due time. */
   extend: 20,
   /** Jobs that are due become dead, because they have used up their attempts. */
   give_up: 21,
@@ -85,13 +73,12 @@ export interface Change {
   readonly to: number;
   /**
    * For `retry`, `release`, `reject` and `suspect`, the id of the delivery that has ended. Jobs
-   * that have since been delivered again are not changed. For `lend`, `extend` and `give_up`, the
+   * that have since been delivered again are not changed. For `hide`, `extend` and `give_up`, the
    * number of attempts that the jobs must have. It is 0 for other kinds.
    */
   readonly delivery: number;
   /**
-   * For `retry`, `release`, `defer`, `admit`, `lend` and `extend`, the time from which the jobs may
-   * be delivered, on the clock that timestamps the entries of the coordinator partition's log. It
+   * For `retry`, `release`, `defer`, `admit`, `hide` and `extend`, the new due time of the jobs. It
    * is 0 for other kinds.
    */
   readonly untilMs: number;
@@ -201,12 +188,12 @@ function readPriority(reader: VarintReader): JobPriority {
 
 function hasDeliveryId(kind: ChangeKind): boolean {
   return kind === "retry" || kind === "release" || kind === "reject" || kind === "suspect" ||
-    kind === "lend" || kind === "extend" || kind === "give_up";
+    kind === "hide" || kind === "extend" || kind === "give_up";
 }
 
 function hasTime(kind: ChangeKind): boolean {
   return kind === "retry" || kind === "release" || kind === "defer" || kind === "admit" ||
-    kind === "lend" || kind === "extend";
+    kind === "hide" || kind === "extend";
 }
 
 function malformed(reason: string): TrilogError {

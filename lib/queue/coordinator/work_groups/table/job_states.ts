@@ -2,6 +2,9 @@
  * PURE. This module defines the states of jobs, and packs the state, attempts, priority and flags of
  * a job into one number, called its tag. It also sorts tags into the classes by which a table is
  * searched (see `span_map.ts`).
+ *
+ * All times of jobs are log times, which are read from the clock that timestamps the entries of the
+ * coordinator partition's log.
  */
 
 import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
@@ -13,41 +16,46 @@ import type { Span } from "./span_map.ts";
  *
  * - `finished` means that the job needs no further delivery.
  * - `waiting` means that the job may be delivered once its due time has come.
- * - `taken` means that the job was delivered to a worker, which runs it or has prefetched it.
+ * - `leased` means that the job was delivered to a worker, which runs it or has prefetched it.
  * - `dead` means that the job has failed and will not be retried.
  * - `blocked` means that the job waits for an earlier job with the same key.
  * - `copied` means that the job is dead and has been copied to the dead-letter topic.
- * - `lent` means that the job was delivered to an SQS client. It is hidden until a stored deadline,
- *   and is due again after it.
+ * - `invisible` means that the job was delivered to an SQS client. It has no lease, and is due again
+ *   when its visibility timeout ends.
  */
 export const STATES = [
   "finished",
   "waiting",
-  "taken",
+  "leased",
   "dead",
   "blocked",
   "copied",
-  "lent",
+  "invisible",
 ] as const;
 export type JobState = typeof STATES[number];
 /** The number of states at feature level 2. */
 export const SECOND_LEVEL_STATES = 4;
 
+/** Each state uses one of these numbers, so a span stores only that one. The others are 0. */
+export interface SpanValues {
+  /** For leased jobs, the log index of the entry that delivered them. */
+  readonly deliveryId: number;
+  /**
+   * For waiting, blocked and invisible jobs, the time from which they may be delivered, or 0 if
+   * that is unknown.
+   */
+  readonly dueAtMs: number;
+  /** For dead and copied jobs, the time at which they became dead. */
+  readonly diedAtMs: number;
+}
+
 /** A range of adjacent jobs with the same state. */
-export interface JobRange {
+export interface JobRange extends SpanValues {
   readonly from: number;
   readonly to: number;
   readonly state: JobState;
   /** The number of deliveries that count as attempts. */
   readonly attempts: number;
-  /**
-   * A value whose meaning depends on the state. For running jobs, it is the id of the delivery. For
-   * waiting, blocked and lent jobs, it is the time at which they become or became due, or 0 if that
-   * is unknown. For dead and copied jobs, it is the time at which they became dead. It is 0 for
-   * finished jobs. Times are read from the clock that timestamps the entries of the coordinator
-   * partition's log.
-   */
-  readonly mark: number;
   readonly priority: JobPriority;
   /**
    * Whether the jobs are suspects, which may have crashed a worker. A job becomes a suspect when
@@ -60,7 +68,7 @@ export interface JobRange {
   readonly wasDelivered: boolean;
 }
 
-export type JobProperties = Omit<JobRange, "from" | "to" | "mark">;
+export type JobProperties = Omit<JobRange, "from" | "to" | keyof SpanValues>;
 
 /** The properties of a job that has never been delivered. */
 export const NEW_JOB: JobProperties = {
@@ -86,18 +94,27 @@ export function tagOf(job: JobProperties): number {
     (job.isPrefetched ? PREFETCHED : 0) + (job.wasDelivered || job.attempts > 0 ? DELIVERED : 0);
 }
 
-export function jobRangeOf({ from, to, tag, mark }: Span): JobRange {
+export function jobRangeOf({ from, to, tag, value }: Span): JobRange {
+  const state = STATES[tag & STATE_BITS];
+  const isDead = state === "dead" || state === "copied";
   return {
     from,
     to,
-    state: STATES[tag & STATE_BITS],
+    state,
     attempts: Math.floor(tag / ATTEMPT),
-    mark,
+    deliveryId: state === "leased" ? value : 0,
+    dueAtMs: state === "leased" || isDead ? 0 : value,
+    diedAtMs: isDead ? value : 0,
     priority: PRIORITIES[tag >>> PRIORITY_SHIFT & 0b11],
     isSuspect: (tag & SUSPECT) !== 0,
     isPrefetched: (tag & PREFETCHED) !== 0,
     wasDelivered: (tag & DELIVERED) !== 0,
   };
+}
+
+/** Returns the one number that the state of a job uses. */
+export function spanValueOf({ deliveryId, dueAtMs, diedAtMs }: SpanValues): number {
+  return deliveryId || dueAtMs || diedAtMs;
 }
 
 /**
@@ -120,16 +137,16 @@ export function tagFromStored(stored: number): number {
 }
 
 /**
- * The kinds of waiting jobs. A `fresh` job has never been delivered, a `suspect` may have crashed a
- * worker, and a `retry` is any other job that was delivered before. Each kind has one queue for
- * each priority, and the number of a queue is also the class of its jobs.
+ * The kinds of waiting jobs. A `fresh` job has never been delivered, and a `retry` is a job that
+ * was delivered before and is not a `suspect`. Each kind has one queue for each priority, and the
+ * number of a queue is also the class of its jobs.
  */
 export const QUEUE_KINDS = ["fresh", "retry", "suspect"] as const;
 export type QueueKind = typeof QUEUE_KINDS[number];
 export const QUEUE_COUNT = QUEUE_KINDS.length * PRIORITIES.length;
-/** Lent jobs have one class for each priority. Every later class belongs to one state. */
-const FIRST_LENT_CLASS = QUEUE_COUNT;
-const FIRST_STATE_CLASS = FIRST_LENT_CLASS + PRIORITIES.length;
+/** Invisible jobs have one class for each priority. Every later class belongs to one state. */
+const FIRST_INVISIBLE_CLASS = QUEUE_COUNT;
+const FIRST_STATE_CLASS = FIRST_INVISIBLE_CLASS + PRIORITIES.length;
 export const CLASS_COUNT = FIRST_STATE_CLASS + STATES.length;
 
 export function queueNumber(kind: QueueKind, priority: JobPriority): number {
@@ -143,14 +160,14 @@ export function queueKindOf({ isSuspect, wasDelivered }: JobProperties): QueueKi
 function classOf(job: JobProperties): number {
   const { state, priority } = job;
   if (state === "waiting") return queueNumber(queueKindOf(job), priority);
-  if (state === "lent") return FIRST_LENT_CLASS + PRIORITIES.indexOf(priority);
+  if (state === "invisible") return FIRST_INVISIBLE_CLASS + PRIORITIES.indexOf(priority);
   return FIRST_STATE_CLASS + STATES.indexOf(state);
 }
 
 /** The class of a tag, indexed by its lowest eight bits. */
 export const CLASS_OF_TAG: Uint8Array = Uint8Array.from(
   { length: ATTEMPT },
-  (_, tag) => classOf(jobRangeOf({ from: 0, to: 0, tag, mark: 0 })),
+  (_, tag) => classOf(jobRangeOf({ from: 0, to: 0, tag, value: 0 })),
 );
 
 /** Returns the set of classes whose jobs are in one of some states. */
@@ -158,15 +175,16 @@ export function classesOf(...states: readonly JobState[]): number {
   let classes = 0;
   for (const state of states) {
     if (state === "waiting") classes |= (1 << QUEUE_COUNT) - 1;
-    else if (state === "lent") classes |= (1 << PRIORITIES.length) - 1 << FIRST_LENT_CLASS;
-    else classes |= 1 << FIRST_STATE_CLASS + STATES.indexOf(state);
+    else if (state === "invisible") {
+      classes |= (1 << PRIORITIES.length) - 1 << FIRST_INVISIBLE_CLASS;
+    } else classes |= 1 << FIRST_STATE_CLASS + STATES.indexOf(state);
   }
   return classes;
 }
 
 /**
- * Returns the set of classes whose jobs belong in the queues of a kind and some priorities. A lent
- * job whose deadline has passed belongs in a `retry` queue.
+ * Returns the set of classes whose jobs belong in the queues of a kind and some priorities. An
+ * invisible job that is due again belongs in a `retry` queue.
  */
 export function classesOfQueues(
   kind: QueueKind,
@@ -175,10 +193,10 @@ export function classesOfQueues(
   let classes = 0;
   for (const priority of priorities) {
     classes |= 1 << queueNumber(kind, priority);
-    if (kind === "retry") classes |= 1 << FIRST_LENT_CLASS + PRIORITIES.indexOf(priority);
+    if (kind === "retry") classes |= 1 << FIRST_INVISIBLE_CLASS + PRIORITIES.indexOf(priority);
   }
   return classes;
 }
 
 /** The classes of the jobs that can be delivered once they are due. */
-export const DELIVERABLE: number = classesOf("waiting", "lent");
+export const DELIVERABLE: number = classesOf("waiting", "invisible");

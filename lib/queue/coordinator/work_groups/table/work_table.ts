@@ -6,19 +6,6 @@
  *
  * At feature level 2 the coordinator does not scan, so the table ends after the last job that was
  * delivered or delayed.
- *
- * The code uses these terms for jobs:
- *
- * - A `waiting` job may be delivered once its due time has come.
- * - A `taken` job has been delivered to a worker, which runs it or is about to.
- * - A `lent` job has been delivered to an SQS client, and is hidden until a deadline.
- * - A `blocked` job waits for an earlier job with the same key.
- * - A `dead` job has failed and is not retried automatically.
- * - A `copied` job is dead, has been copied to the dead-letter topic, and is still listed.
- *
- * A job's `mark` is the id of its delivery if it is taken, and otherwise a time, such as its due
- * time. All times are read from the clock that timestamps the entries of the coordinator
- * partition's log.
  */
 
 import * as t from "../../../../base/codec.ts";
@@ -44,12 +31,13 @@ import {
   type JobState,
   NEW_JOB,
   SECOND_LEVEL_STATES,
+  spanValueOf,
   STATES,
   storedTagOf,
   tagFromStored,
   tagOf,
 } from "./job_states.ts";
-import { type Span, type SpanFilter, SpanMap } from "./span_map.ts";
+import { type Span, SpanMap } from "./span_map.ts";
 import { type ChangeContext, changedJob } from "./transitions.ts";
 
 export { type JobRange, type JobState, STATES } from "./job_states.ts";
@@ -60,7 +48,7 @@ export { type JobRange, type JobState, STATES } from "./job_states.ts";
  */
 export const MAX_SPANS = 1_000_000;
 
-const OPEN = classesOf("waiting", "taken", "blocked", "lent");
+const OPEN = classesOf("waiting", "leased", "blocked", "invisible");
 const NEW_TAGS = {
   high: tagOf({ ...NEW_JOB, priority: "high" }),
   normal: tagOf(NEW_JOB),
@@ -75,8 +63,15 @@ const NO_TOTALS: JobTotals = {
 };
 /** These kinds also apply to offsets that were not scanned, if those directly follow the table. */
 const EXTENDING_KINDS: ReadonlySet<ChangeKind> = new Set(
-  ["take", "finish", "lose", "retry", "release", "reject", "defer", "revive", "pass"],
+  ["lease", "finish", "lose", "retry", "release", "reject", "defer", "revive", "pass"],
 );
+
+/** Selects the jobs of some classes of `job_states.ts`. */
+export interface JobFilter {
+  readonly classes: number;
+  /** Leaves out the jobs that are due later. It applies only to classes that have due times. */
+  readonly dueByMs?: number;
+}
 
 type SavedTable = Omit<SavedSharePartition, "topic" | "partition">;
 
@@ -94,7 +89,9 @@ export class WorkTable {
 
   private constructor(stored: StoredTable) {
     this.jobs = new SpanMap(stored.first, CLASS_OF_TAG);
-    for (const { to, tag, mark } of readJobs(stored.first, stored.jobs)) this.append(to, tag, mark);
+    for (const { to, tag, value } of readJobs(stored.first, stored.jobs)) {
+      this.append(to, tag, value);
+    }
     this.finishedCount = stored.finished;
     this.lostCount = stored.lost;
     this.totalCounts = { ...stored.totals ?? NO_TOTALS };
@@ -188,7 +185,7 @@ export class WorkTable {
 
   /** The offset of the first job that is neither finished nor dead, or `next` if there is none. */
   get oldestOpen(): number {
-    return this.find({ classes: OPEN, maxMark: Infinity })?.from ?? this.next;
+    return this.find({ classes: OPEN })?.from ?? this.next;
   }
 
   /** Returns the number of waiting jobs that are not yet due at the time `nowMs`. */
@@ -196,15 +193,16 @@ export class WorkTable {
     return this.count("waiting") - this.dueAt(classesOf("waiting"), nowMs).count;
   }
 
-  /** Returns the number of jobs in some classes that are due, and their latest due time. */
-  dueAt(classes: number, nowMs: number): { count: number; highestMark: number } {
-    if (this.sizeOf(classes) === 0) return { count: 0, highestMark: 0 };
-    return this.jobs.measure({ classes, maxMark: nowMs });
+  /** Returns the number of jobs in some classes that are due, and their latest time. */
+  dueAt(classes: number, nowMs: number): { count: number; latestMs: number } {
+    if (this.sizeOf(classes) === 0) return { count: 0, latestMs: 0 };
+    const { count, highestValue } = this.jobs.measure({ classes, maxValue: nowMs });
+    return { count, latestMs: highestValue };
   }
 
-  /** Returns the lowest mark of the jobs in some classes, or infinity if there are none. */
-  lowestMark(classes: number = DELIVERABLE): number {
-    return this.sizeOf(classes) === 0 ? Infinity : this.jobs.lowestMark(classes);
+  /** Returns the earliest due time or time of death in some classes, or infinity without jobs. */
+  earliestMs(classes: number = DELIVERABLE): number {
+    return this.sizeOf(classes) === 0 ? Infinity : this.jobs.lowestValue(classes);
   }
 
   /**
@@ -215,10 +213,10 @@ export class WorkTable {
   progressAt(nowMs: number): Omit<SharePartitionStatus, "topic" | "partition"> {
     const { touchedTo: next, oldestOpen, isFull, lost } = this;
     const delayed = this.delayedAt(nowMs);
-    const taken = this.count("taken") + this.count("lent") -
-      this.dueAt(classesOf("lent"), nowMs).count;
+    const taken = this.count("leased") + this.count("invisible") -
+      this.dueAt(classesOf("invisible"), nowMs).count;
     const waiting = this.touchedOpen - delayed - taken;
-    const unfinished = { classes: OPEN | classesOf("dead"), maxMark: Infinity };
+    const unfinished = { classes: OPEN | classesOf("dead") };
     const first = this.count("copied") === 0 ? this.first : this.find(unfinished)?.from ?? next;
     const totals = { dead: this.count("dead"), lost, finished: this.finishedCount };
     return { first, next, oldestOpen, isFull, waiting, delayed, taken, ...totals };
@@ -233,7 +231,7 @@ export class WorkTable {
   at(offset: number): JobRange | null {
     const found = this.jobs.at(offset);
     if (found === null) return null;
-    return jobRangeOf({ from: offset, to: offset + 1, tag: found.tag, mark: found.mark });
+    return jobRangeOf({ from: offset, to: offset + 1, tag: found.tag, value: found.value });
   }
 
   /** Yields the jobs in [from, to) that the table covers. */
@@ -242,31 +240,40 @@ export class WorkTable {
   }
 
   /**
-   * Yields the jobs in [from, to) that are in one of some states and whose mark is at most
-   * `maxMark`. It skips other jobs much faster than a filter on {@link list}, and the table may
-   * change between two steps.
+   * Yields the jobs in [from, to) that are in one of some states and are due by `dueByMs`. It skips
+   * other jobs much faster than a filter on {@link list}, and the table may change between two
+   * steps.
    */
   *listIn(
     states: readonly JobState[],
     from = 0,
     to = Infinity,
-    maxMark = Infinity,
+    dueByMs = Infinity,
   ): Generator<JobRange, void, void> {
-    const filter = { classes: classesOf(...states), maxMark };
+    const filter = { classes: classesOf(...states), dueByMs };
     for (let jobs = this.find(filter, from, to); jobs; jobs = this.find(filter, jobs.to, to)) {
       yield jobs;
     }
   }
 
   /** Returns the first unfinished jobs in [from, to) that match a filter, or null. */
-  find(filter: SpanFilter, from = 0, to = Infinity): JobRange | null {
-    const span = this.sizeOf(filter.classes) === 0 ? null : this.jobs.find(filter, from, to);
+  find(
+    { classes, dueByMs: maxValue = Infinity }: JobFilter,
+    from = 0,
+    to = Infinity,
+  ): JobRange | null {
+    const span = this.sizeOf(classes) === 0
+      ? null
+      : this.jobs.find({ classes, maxValue }, from, to);
     return span === null ? null : jobRangeOf(span);
   }
 
-  /** Returns at most `limit` ranges of the jobs that match a filter, with the lowest marks first. */
-  oldest(filter: SpanFilter, limit: number): readonly Omit<Span, "tag">[] {
-    return this.sizeOf(filter.classes) === 0 ? [] : this.jobs.lowest(filter, limit);
+  /**
+   * Returns at most `limit` ranges of the jobs that match a filter, with the earliest times first.
+   */
+  oldest({ classes, dueByMs: maxValue = Infinity }: JobFilter, limit: number): JobRange[] {
+    if (this.sizeOf(classes) === 0) return [];
+    return this.jobs.lowest({ classes, maxValue }, limit).map(jobRangeOf);
   }
 
   /**
@@ -288,7 +295,7 @@ export class WorkTable {
       const tag = tagOf(changed);
       this.classSizes[CLASS_OF_TAG[span.tag & 0xff]] -= span.to - span.from;
       this.classSizes[CLASS_OF_TAG[tag & 0xff]] += span.to - span.from;
-      this.jobs.set(span.from, span.to, tag, changed.mark);
+      this.jobs.set(span.from, span.to, tag, spanValueOf(changed));
       this.touchedEnd = Math.max(this.touchedEnd, span.to);
       this.addToTotals(kind, jobs, context);
     }
@@ -340,9 +347,9 @@ export class WorkTable {
     if (untilMs > timeMs) this.touchedEnd = to;
   }
 
-  private append(to: number, tag: number, mark: number): void {
+  private append(to: number, tag: number, value: number): void {
     this.classSizes[CLASS_OF_TAG[tag & 0xff]] += to - this.next;
-    this.jobs.append(to, tag, mark);
+    this.jobs.append(to, tag, value);
   }
 
   /** Counts a change that has affected some jobs. `state` is their state before the change. */
@@ -382,18 +389,18 @@ type StoredTable = t.Decoded<typeof storedTable>;
 const SPAN_BYTES = 30;
 
 /**
- * Encodes each span as its length, its tag, and the difference between its mark and the previous
+ * Encodes each span as its length, its tag, and the difference between its value and the previous
  * one.
  */
 function writeJobs(map: SpanMap): Uint8Array {
   const bytes = new Uint8Array(map.size * SPAN_BYTES);
   let at = 0;
-  let previousMark = 0;
-  for (const { from, to, tag, mark } of map.spans()) {
+  let previousValue = 0;
+  for (const { from, to, tag, value } of map.spans()) {
     at = writeVarlong(bytes, at, to - from);
     at = writeVarlong(bytes, at, storedTagOf(tag));
-    at = writeVarlong(bytes, at, mark - previousMark);
-    previousMark = mark;
+    at = writeVarlong(bytes, at, value - previousValue);
+    previousValue = value;
   }
   return bytes.slice(0, at);
 }
@@ -401,12 +408,12 @@ function writeJobs(map: SpanMap): Uint8Array {
 function* readJobs(first: number, bytes: Uint8Array): Generator<Span, void, void> {
   const reader = new VarintReader(bytes, 0, bytes.length);
   let from = first;
-  let mark = 0;
+  let value = 0;
   while (reader.at < bytes.length) {
     const to = from + reader.varlong();
     const tag = tagFromStored(reader.varlong());
-    mark += reader.varlong();
-    yield { from, to, tag, mark };
+    value += reader.varlong();
+    yield { from, to, tag, value };
     from = to;
   }
 }
@@ -419,7 +426,7 @@ const ATTEMPTS_MODULUS = 2 ** 30;
  * because deliveries and key locks do not outlast a restore.
  */
 function savedJobsOf(jobs: JobRange): SavedJobs {
-  const { from, to, state, attempts, mark, priority, isSuspect } = jobs;
+  const { from, to, state, attempts, priority, isSuspect } = jobs;
   const isCopied = state === "copied";
   // An attempt implies a delivery, so most jobs need no details for that.
   const wasDelivered = jobs.wasDelivered && attempts === 0;
@@ -429,15 +436,15 @@ function savedJobsOf(jobs: JobRange): SavedJobs {
     details: hasDetails ? { priority, isSuspect, wasDelivered, isCopied } : null,
   };
   // The outcome of a running job is unknown, so its current attempt does not count.
-  if (state === "taken") {
+  if (state === "leased") {
     return { ...common, state: "waiting", attempts: attempts - 1, timestampMs: 0 };
   }
   const savedState = isCopied
     ? "finished"
-    : state === "blocked" || state === "lent"
+    : state === "blocked" || state === "invisible"
     ? "waiting"
     : state;
-  return { ...common, state: savedState, attempts, timestampMs: mark };
+  return { ...common, state: savedState, attempts, timestampMs: spanValueOf(jobs) };
 }
 
 function restoredJob({ state, attempts, details }: SavedJobs): JobProperties {

@@ -1,19 +1,15 @@
 /**
- * This module serves SQS requests in the dispatch rounds of a work group coordinator. A round
- * writes the changes of many requests as one log entry.
+ * This module serves SQS requests in the dispatch rounds of a work group coordinator. Each message
+ * of a queue is a job, which a receive makes invisible and a deletion finishes.
  *
- * A poll is a receive request that may wait for messages. To lend a message means to deliver it to
- * a poll and to hide it until a deadline. The receiver gets a receipt (Amazon's receipt handle),
- * with which it can delete the message or change the deadline. The deadline is replicated, so this
- * module needs to track only the requests in progress.
- *
- * Each message is a job in the coordinator's table. A delivered message is in the state `lent`, and
- * its `mark` is the deadline. To give up on a message means to move it to the state `dead`, because
- * it was received too often. It is then copied to the dead-letter queue.
+ * A poll is a receive request that may wait for messages. With each message it gets a receipt
+ * (Amazon's receipt handle), with which the receiver can delete the message or change its
+ * visibility timeout. The end of that timeout is replicated, so this module needs to track only the
+ * requests in progress.
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import type { LentMessage, MessageChange, ReceiptResult } from "../../protocol/sqs.ts";
+import type { DeliveredMessage, MessageChange, ReceiptResult } from "../../protocol/sqs.ts";
 import type { CoordinatorLeadership } from "../leadership.ts";
 import type { SharePartition, WorkGroup } from "../machine.ts";
 import type { GroupLimits } from "../work_groups/limits/group_limits.ts";
@@ -22,11 +18,11 @@ import type { JobSupply } from "../work_groups/dispatch/job_supply.ts";
 import type { PartitionJobs } from "../work_groups/dispatch/partition_jobs.ts";
 import type { Round } from "../work_groups/dispatch/round.ts";
 import { FirstReceives } from "./first_receives.ts";
-import { type Loan, MessagePicker, type PickOptions } from "./message_picker.ts";
+import { MessagePicker, type PickedMessage, type PickOptions } from "./message_picker.ts";
 import { applyReceipt } from "./receipts.ts";
-import type { LentRange, ServedReceive } from "./recent_receives.ts";
+import type { ReceivedRange, ServedReceive } from "./recent_receives.ts";
 
-export interface LendingOptions extends Pick<CoordinatorLeadership, "clock" | "machine"> {
+export interface SqsDispatcherOptions extends Pick<CoordinatorLeadership, "clock" | "machine"> {
   readonly supply: JobSupply;
   readonly limits: GroupLimits;
   /** Requests a dispatch round. */
@@ -46,16 +42,13 @@ export interface PollRequest extends PickOptions {
 interface Poll {
   readonly request: PollRequest;
   readonly arrivedMs: number;
-  /**
-   * Whether the scan knows the end offsets that the partitions had when the poll arrived. The scan
-   * is the coordinator's reading of the partitions to find new messages.
-   */
+  /** Whether the scan knows the end offsets that the partitions had when the poll arrived. */
   ends: "unknown" | "requested" | "known";
   /** Whether a round has found that the queue has nothing for the poll. */
   hasSeenAll: boolean;
   hasGivenUp: boolean;
-  loans: Loan[];
-  readonly resolve: (loans: Loan[]) => void;
+  picked: PickedMessage[];
+  readonly resolve: (picked: PickedMessage[]) => void;
   readonly reject: (reason: unknown) => void;
 }
 
@@ -75,7 +68,7 @@ const CATCH_UP_MS = 1_000;
  */
 const MAX_ROUND_REQUESTS = 1_000;
 
-export class Lending {
+export class SqsDispatcher {
   /** The waiting polls of each group, oldest first. No list is empty. */
   private readonly waiting = new Map<string, Poll[]>();
   private readonly queuedChanges: PendingChanges[] = [];
@@ -87,7 +80,7 @@ export class Lending {
   /** Whether every poll at the last check had seen all messages, and so only waits for new ones. */
   isAtRest = true;
 
-  constructor(private readonly options: LendingOptions) {}
+  constructor(private readonly options: SqsDispatcherOptions) {}
 
   /** Whether the current round responds to requests with receipts, which only the leader may do. */
   get hasJudgedReceipts(): boolean {
@@ -99,16 +92,16 @@ export class Lending {
   }
 
   /**
-   * Resolves with the loans (the lent messages) once they are committed, or with an empty list if
-   * the poll ends without a message.
+   * Resolves with the picked messages once they are invisible, or with an empty list if the poll
+   * ends without a message.
    */
-  receive(request: PollRequest): Promise<Loan[]> {
+  receive(request: PollRequest): Promise<PickedMessage[]> {
     if (this.stopReason !== null) return Promise.reject(this.stopReason);
     return new Promise((resolve, reject) => {
       const arrivedMs = this.options.clock.monotonicMs();
       // While one poll is waiting, the scan follows the end of the queue anyway.
       const isFollowed = request.maxWaitMs > 0 && this.waiting.get(request.group)?.[0].hasSeenAll;
-      const state = { hasSeenAll: false, hasGivenUp: false, loans: [] };
+      const state = { hasSeenAll: false, hasGivenUp: false, picked: [] };
       const ends = isFollowed ? "known" : "unknown";
       this.enqueue({ request, arrivedMs, ends, ...state, resolve, reject });
     });
@@ -130,11 +123,11 @@ export class Lending {
     });
   }
 
-  /** Returns a loan in the form of a response. `receivedAtMs` is a time of the log's clock. */
+  /** Returns a picked message in the form of a response. `receivedAtMs` is a log time. */
   messageOf(
-    { sharePartition, record, attempt }: Omit<Loan, "untilMs">,
+    { sharePartition, record, attempt }: Omit<PickedMessage, "untilMs">,
     receivedAtMs: number,
-  ): LentMessage {
+  ): DeliveredMessage {
     const { offset, timestampMs, key, value, headers } = record;
     const receipt = { partitionId: sharePartition.raftGroupId, offset, attempt, receivedAtMs };
     const firstReceivedAtMs = this.firstReceives.of(sharePartition, offset) ??
@@ -160,8 +153,8 @@ export class Lending {
   /** Returns what the entry of the current round records about its polls, or null without any. */
   servedReceives(): ServedReceive[] | null {
     if (this.servedPolls.length === 0) return null;
-    return this.servedPolls.map(({ request: { requestId }, loans }) => (
-      { requestId, ranges: rangesOf(loans) }
+    return this.servedPolls.map(({ request: { requestId }, picked }) => (
+      { requestId, ranges: rangesOf(picked) }
     ));
   }
 
@@ -174,12 +167,12 @@ export class Lending {
     const wallMs = Math.floor(this.options.clock.wallMs());
     for (const poll of this.servedPolls.splice(0)) {
       // An earlier change in the same entry may have deleted or hidden a message.
-      const loans = poll.loans.filter(isConfirmed);
-      for (const { sharePartition, record, attempt } of loans) {
+      const picked = poll.picked.filter(isConfirmed);
+      for (const { sharePartition, record, attempt } of picked) {
         if (attempt === 1) this.firstReceives.record(sharePartition, record.offset, wallMs);
       }
-      poll.loans = [];
-      if (loans.length > 0) poll.resolve(loans);
+      poll.picked = [];
+      if (picked.length > 0) poll.resolve(picked);
       else if (this.stopReason !== null) poll.reject(this.stopReason);
       else this.enqueue(poll);
     }
@@ -190,8 +183,8 @@ export class Lending {
     for (const { reject } of [...this.servedPolls.splice(0), ...this.servedChanges.splice(0)]) {
       reject(thrown);
     }
-    // The coordinator has discarded its cache of deliverable messages (`supply`), so the waiting
-    // polls must examine their partitions again.
+    // The coordinator has discarded its supply of jobs, so the waiting polls must examine their
+    // partitions again.
     for (const poll of [...this.waiting.values()].flat()) poll.hasSeenAll = false;
   }
 
@@ -256,7 +249,7 @@ export class Lending {
     const partitions = queuePartitions(group, polls[0].request.topic)
       .map((sharePartition) => supply.jobsOf(group, sharePartition));
     const isIdle = ({ hasChanges, sharePartition }: PartitionJobs) =>
-      !hasChanges && sharePartition.table.lowestMark() > round.nowMs;
+      !hasChanges && sharePartition.table.earliestMs() > round.nowMs;
     if (partitions.every(isIdle) && polls.every(({ hasSeenAll }) => hasSeenAll)) {
       for (const { scan } of partitions) scan.read(false);
       return;
@@ -276,15 +269,15 @@ export class Lending {
       if (isBehind && !(mayHaveMore && picker.has(request.maxMessages))) continue;
       const maxMessages = Math.min(request.maxMessages, limits.allowance(group));
       if (mayHaveMore && !request.isCancelled()) {
-        poll.loans = picker.pick({ ...request, maxMessages });
-        limits.recordDeliveries(group, poll.loans.length);
+        poll.picked = picker.pick({ ...request, maxMessages });
+        limits.recordDeliveries(group, poll.picked.length);
         poll.hasGivenUp ||= picker.hasGivenUp;
-        mayHaveMore = poll.loans.length > 0;
+        mayHaveMore = poll.picked.length > 0;
       }
-      if (poll.loans.length > 0) this.servedPolls.push(poll);
+      if (poll.picked.length > 0) this.servedPolls.push(poll);
       else poll.hasSeenAll ||= maxMessages === 0 || (!hasBacklog && picker.isExhausted);
     }
-    this.removePolls(group.name, ({ loans }) => loans.length > 0);
+    this.removePolls(group.name, ({ picked }) => picked.length > 0);
     this.endFinishedPolls(group.name);
     this.lookUpEnds(group.name, partitions);
   }
@@ -315,9 +308,9 @@ export function queuePartitions(group: WorkGroup, queue: string): SharePartition
   return currentSharePartitions(group).filter(({ topic }) => topic === queue);
 }
 
-function rangesOf(loans: readonly Loan[]): LentRange[] {
-  const ranges: (LentRange & { to: number })[] = [];
-  for (const { sharePartition: { number }, record: { offset }, attempt } of loans) {
+function rangesOf(picked: readonly PickedMessage[]): ReceivedRange[] {
+  const ranges: (ReceivedRange & { to: number })[] = [];
+  for (const { sharePartition: { number }, record: { offset }, attempt } of picked) {
     const last = ranges.at(-1);
     const isNext = last?.to === offset && last.sharePartition === number &&
       last.attempt === attempt;
@@ -327,7 +320,7 @@ function rangesOf(loans: readonly Loan[]): LentRange[] {
   return ranges;
 }
 
-function isConfirmed({ sharePartition, record, attempt, untilMs }: Loan): boolean {
+function isConfirmed({ sharePartition, record, attempt, untilMs }: PickedMessage): boolean {
   const job = sharePartition.table.at(record.offset);
-  return job?.state === "lent" && job.attempts === attempt && job.mark >= untilMs;
+  return job?.state === "invisible" && job.attempts === attempt && job.dueAtMs >= untilMs;
 }
