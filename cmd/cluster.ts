@@ -211,11 +211,11 @@ const fileArgument = { file: { help: "the backup file", completion: "file" } } a
 const backup = defineCommand({
   name: "backup",
   summary: "write topics, users and, with --with-data, all messages to a file",
-  details: "Without --with-data, the file holds no messages. With it, the file is a\n" +
-    "consistent snapshot of the running cluster. It contains only complete\n" +
-    "transactions, and includes the committed offsets of consumer groups and the job\n" +
-    "states of work groups, and the key-value store. Transaction commits are briefly\n" +
-    "delayed while the snapshot is taken.\n" +
+  details: "Without --with-data, the file holds no messages. With it, the file also holds\n" +
+    "the committed offsets of consumer groups, the job states of work groups, and the\n" +
+    "key-value store. Its transactions are complete, and every finished job and\n" +
+    "committed offset comes with the keys and messages that were written before it.\n" +
+    "Stop all writers for an exact copy. Transaction commits are briefly delayed.\n" +
     "\n" +
     "The backup is written to a temporary file, and renamed to FILE only after it has\n" +
     "passed the same check as `restore --check`. An existing file is kept unless\n" +

@@ -6,6 +6,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const CUT = "tests/cli/backup/cut_slow_test.ts";
+const ORDER = "tests/cli/backup/reading_order_slow_test.ts";
 const RESTORE = "tests/cli/backup/restore_slow_test.ts";
 
 export const backupMutants: readonly Mutant[] = [
@@ -64,6 +65,38 @@ export const backupMutants: readonly Mutant[] = [
     breaks: "A backup succeeds although compaction has removed messages that it needed.",
     killers: [CUT],
     filter: "a pin expires",
+  },
+  {
+    name: "store-read-before-offsets",
+    file: "lib/cli/backup/backup_cut.ts",
+    find: "const committed = await this.readCommittedOffsets(remainingMs);\n" +
+      "    const store = await viewOfStore(this.context.client, remainingMs);",
+    put: "const store = await viewOfStore(this.context.client, remainingMs);\n" +
+      "    const committed = await this.readCommittedOffsets(remainingMs);",
+    breaks: "A backup shows an offset as committed, but lacks a key that was written before.",
+    killers: [ORDER],
+    filter: "seed 1",
+  },
+  {
+    name: "lost-view-replaced-alone",
+    file: "lib/cli/backup/backup.ts",
+    find: "writer.truncate(start);",
+    put: "writer.truncate(start);\n" +
+      "const { store } = await consistentBackup.read();\n" +
+      "writeHeader(context, source.metadata, true);\n" +
+      "if (await writeStore(context, store, formatLevel)) return source;",
+    breaks: "After a failover of the store, a backup has keys that refer to missing messages.",
+    killers: [ORDER],
+    filter: "seed 2",
+  },
+  {
+    name: "late-pin-accepted",
+    file: "lib/cli/backup/backup_cut.ts",
+    find: "|| startOffset === 0) continue;",
+    put: "|| true) continue;",
+    breaks: "A backup has neither a job of a new topic nor the key that the job wrote.",
+    killers: [ORDER],
+    filter: "created during the cut",
   },
   {
     name: "restored-topic-open-early",

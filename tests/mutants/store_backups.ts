@@ -63,7 +63,7 @@ export const storeBackupMutants: readonly Mutant[] = [
   },
   {
     name: "backup-keeps-keys-of-lost-view",
-    file: "lib/cli/backup/backup_store.ts",
+    file: "lib/cli/backup/backup.ts",
     find: "writer.truncate(start);",
     put: "",
     breaks: "A backup fails if the store's leader changes during the copy.",

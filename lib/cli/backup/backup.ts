@@ -5,6 +5,7 @@
 
 import { unlessAborted } from "../../base/abort.ts";
 import { yieldToEventLoop } from "../../base/clock.ts";
+import { TrilogError } from "../../base/errors.ts";
 import {
   CONSISTENT_BACKUPS_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
@@ -38,12 +39,14 @@ import {
   type BackupLimits,
   type BackupSource,
 } from "./backup_source.ts";
-import { viewOfStore, writeStore } from "./backup_store.ts";
+import { writeStore } from "./backup_store.ts";
 import { clusterLevel, managerCaller, optionsByTopic } from "../shared/managers_client.ts";
 import { withClient } from "../shared/queue_client.ts";
 import { type CheckedBackup, checkRestorable, pagesOf } from "./restore_plan.ts";
 
 const REQUEST_MS = 10_000;
+/** The number of views of the store that a backup tries to copy. A change of leader loses a view. */
+const STORE_ATTEMPTS = 5;
 
 type BackupFlags = QueueFlags & {
   readonly overwrite: boolean;
@@ -127,12 +130,14 @@ export async function backUp(
   let topics: number;
   try {
     const formatLevel = Math.min(level, maxLevel);
-    // The store's view precedes the cut, so that a key does not refer to messages beyond the cut.
-    const store = consistentBackup && await viewOfStore(context, formatLevel);
-    const source = await (consistentBackup?.read() ??
-      (withData ? readWithoutCut(context, level) : readSettings(client, readMetadata)));
-    writeHeader(context, source.metadata, withData);
-    if (store !== null) await writeStore(context, writer, store);
+    let source: BackupSource;
+    if (consistentBackup !== null) {
+      source = await cutAndWriteStore(context, writer, consistentBackup, formatLevel);
+    } else {
+      source =
+        await (withData ? readWithoutCut(context, level) : readSettings(client, readMetadata));
+      writeHeader(context, source.metadata, withData);
+    }
     await writeSource(context, source, formatLevel);
     if (level >= SCHEDULES_LEVEL) {
       await writeSchedules(context, source.metadata.topics, formatLevel);
@@ -149,6 +154,27 @@ export async function backUp(
   await yieldToEventLoop(client.clock);
   writer.finish();
   return { topics, messages, ...store && { keys: store.keys } };
+}
+
+/**
+ * Takes a cut, and writes the header and the store. If the view of the store is lost, the whole cut
+ * is repeated, because a later view could have keys that refer to messages beyond the cut.
+ */
+async function cutAndWriteStore(
+  context: BackupContext,
+  writer: BackupWriter,
+  consistentBackup: ConsistentBackup,
+  formatLevel: number,
+): Promise<BackupSource> {
+  const start = writer.position;
+  for (let attempt = 0; attempt < STORE_ATTEMPTS; attempt += 1) {
+    const source = await consistentBackup.read();
+    writeHeader(context, source.metadata, true);
+    if (await writeStore(context, source.store, formatLevel)) return source;
+    writer.truncate(start);
+  }
+  const reason = "leader changes, other backups or a restore kept interrupting the copy. Try again";
+  throw new TrilogError("unavailable", `Cannot back up the key-value store: ${reason}`);
 }
 
 /**

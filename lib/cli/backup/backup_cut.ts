@@ -8,6 +8,9 @@
  * - A *pin* stops a partition from compacting messages, and from deleting messages that all groups
  *   have finished, until the partition has been copied.
  * - A *lease* makes a transaction coordinator delay commits while the cut is taken.
+ *
+ * If one write follows another, the location of the later write is read first. Progress is
+ * therefore read before the key-value store, and the store before the ends of the partitions.
  */
 
 import type { Timer } from "../../base/clock.ts";
@@ -17,6 +20,7 @@ import { every } from "../../base/periodic.ts";
 import { clearTransactional, emptyBatch, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
 import type { PartitionRequest } from "../../queue/client/access.ts";
+import { awaitStore } from "../../queue/client/store_backup.ts";
 import {
   backupFetchMethod,
   type ClusterMetadata,
@@ -41,6 +45,7 @@ import {
   type SavedOffset,
   unlessDeleted,
 } from "./backup_source.ts";
+import { type StoreAtCut, viewOfStore } from "./backup_store.ts";
 import { mapConcurrently } from "./concurrency.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 
@@ -60,6 +65,7 @@ const COORDINATOR_PARTITION_NUMBERS = Array.from(
 interface Cut {
   readonly metadata: ClusterMetadata;
   readonly committedOffsets: readonly SavedOffset[];
+  readonly store: StoreAtCut;
   /**
    * The offset range and the open transactions of each partition at the cut, by Raft group id.
    * Topics that were deleted while the cut was taken are absent.
@@ -87,19 +93,21 @@ export class ConsistentBackup {
     );
   }
 
-  async read(): Promise<BackupSource> {
+  async read(): Promise<BackupSource & Pick<Cut, "store">> {
     const { client } = this.context;
     await client.managers.request(createCoordinatorTopicMethod, { topics: [] }, REQUEST_MS);
     // This first pass sets the pins, and finds unavailable partitions before commits are delayed.
     await this.cutPartitions(await this.readMetadata(), () => REQUEST_MS);
     await this.readCommittedOffsets(() => REQUEST_MS, 1);
-    // Job states are read before the cut is taken. If a job is saved as finished, the cut therefore
-    // includes both the job's message and any messages that the job produced.
+    await awaitStore(client);
+    // Job states are read before the cut is taken. If a job is saved as finished, the backup
+    // therefore includes the job's message, and the messages and keys that the job wrote.
     const workGroupStates = await readWorkGroups(this.context);
-    const { metadata, committedOffsets, partitions } = await this.takeCut();
+    const { metadata, committedOffsets, store, partitions } = await this.takeCut();
     return {
       metadata,
       committedOffsets,
+      store,
       workGroupStates: workGroupStates.map(({ sharePartitions, ...workGroup }) => ({
         ...workGroup,
         sharePartitions: sharePartitions.filter(({ partitionId }) => partitions.has(partitionId)),
@@ -168,11 +176,18 @@ export class ConsistentBackup {
   }
 
   private async readCut(remainingMs: () => number): Promise<Cut> {
-    // Committed offsets are read before end offsets, so that no group is ahead of the messages in
-    // the backup.
+    const pinnedBefore = new Set(this.pinned.keys());
     const committed = await this.readCommittedOffsets(remainingMs);
+    const store = await viewOfStore(this.context.client, remainingMs);
     const currentMetadata = await this.readMetadata();
     const partitions = await this.cutPartitions(currentMetadata, remainingMs);
+    // Deleting a finished message is progress too. A partition that had no pin when the store was
+    // read may have deleted jobs whose keys the view lacks. It has a pin in the next attempt.
+    for (const [raftGroupId, { isPinned, startOffset }] of partitions) {
+      if (!isPinned || pinnedBefore.has(raftGroupId) || startOffset === 0) continue;
+      const message = "Cannot take a cut: a new topic deleted messages before it was pinned";
+      throw new TrilogError("unavailable", message);
+    }
     const topics = currentMetadata.topics.filter((topic) =>
       topic.partitions.every(({ raftGroupId }) => partitions.has(raftGroupId))
     );
@@ -185,7 +200,7 @@ export class ConsistentBackup {
       const topicPartition = topicPartitions.get(raftGroupId);
       return topicPartition === undefined ? [] : [{ ...committedOffset, ...topicPartition }];
     });
-    return { metadata: { ...currentMetadata, topics }, committedOffsets, partitions };
+    return { metadata: { ...currentMetadata, topics }, committedOffsets, store, partitions };
   }
 
   /**

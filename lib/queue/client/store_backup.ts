@@ -25,13 +25,19 @@ const REQUEST_MS = 30_000;
 const REQUEST_OPTIONS = { deadlineMs: REQUEST_MS };
 
 /** Returns whether a cluster of feature level 3 has created its store. */
-export async function hasStore(client: Client): Promise<boolean> {
+export async function hasStore(client: Client, deadlineMs = REQUEST_MS): Promise<boolean> {
   const request = { topics: [COORDINATOR_TOPIC], consistency: "linearizable" } as const;
-  const { topics } = await client.managers.request(metadataMethod, request, REQUEST_MS);
+  const { topics } = await client.managers.request(metadataMethod, request, deadlineMs);
   return topics[0]?.partitions[STORE_PARTITION] !== undefined;
 }
 
-/** A point-in-time view of the store, which its leader keeps. */
+/** Resolves once the store has a leader that responds, or at once if there is no store. */
+export async function awaitStore(client: Client): Promise<void> {
+  // Only a request for the first page would create a view.
+  if (await hasStore(client)) await readPage(client, client.newRequestId(), 1);
+}
+
+/** The keys of the store as of one revision, which its leader keeps. */
 export class StoreView {
   private constructor(
     private readonly client: Client,
@@ -40,9 +46,9 @@ export class StoreView {
   ) {}
 
   /** Creates a view. Returns null if an unfinished restore keeps the store closed. */
-  static async create(client: Client): Promise<StoreView | null> {
+  static async create(client: Client, deadlineMs = REQUEST_MS): Promise<StoreView | null> {
     const viewId = client.newRequestId();
-    const page = await readPage(client, viewId, 0);
+    const page = await readPage(client, viewId, 0, deadlineMs);
     return page.state === "closed" ? null : new StoreView(client, viewId, page);
   }
 
@@ -60,10 +66,15 @@ export class StoreView {
   }
 }
 
-function readPage(client: Client, viewId: string, first: number): Promise<SavedKeys> {
+function readPage(
+  client: Client,
+  viewId: string,
+  first: number,
+  deadlineMs = REQUEST_MS,
+): Promise<SavedKeys> {
   const request = { viewId, first };
   return client
-    .partitionRequest(COORDINATOR_TOPIC, STORE_PARTITION, saveKeysMethod, request, REQUEST_OPTIONS);
+    .partitionRequest(COORDINATOR_TOPIC, STORE_PARTITION, saveKeysMethod, request, { deadlineMs });
 }
 
 /** The store's revision at the time of a backup, and its number of keys. */

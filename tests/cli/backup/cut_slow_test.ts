@@ -12,7 +12,7 @@ import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { dequeueMethod } from "../../../lib/queue/registrations/broker_methods.ts";
 import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { rejectsWith } from "../../refusals.ts";
-import { EAGER_COMPACTION, type Program, tableOf, World } from "./world.ts";
+import { beforeRequests, EAGER_COMPACTION, type Program, tableOf, World } from "./world.ts";
 
 /**
  * A message with these headers fills a batch, so that the next message causes the batch to be sent.
@@ -42,15 +42,6 @@ async function pausedBackup(world: World, pinMs = 300_000) {
   const backup = world.startBackup({ limits: { fetchBytes: 1, pinMs }, onBatch });
   await world.cluster.until("the backup copies", () => !isFirst);
   return backup;
-}
-
-/** Calls `hook` before each request that a program sends to a partition. */
-function beforeRequests({ client }: Program, hook: (method: string, topic: string) => unknown) {
-  const send = client.partitionRequest.bind(client);
-  client.partitionRequest = async (topic, partition, method, ...rest) => {
-    await hook(method.name, topic);
-    return await send(topic, partition, method, ...rest);
-  };
 }
 
 Deno.test("a backup has the messages behind an open transaction, even if that commits during the copy", async () => {

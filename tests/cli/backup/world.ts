@@ -220,3 +220,15 @@ export function tableOf(messages: Iterable<string>): Record<string, string> {
   const last = new Map([...messages].map((text) => text.split("=") as [string, string]));
   return Object.fromEntries([...last].filter(([, value]) => value !== ""));
 }
+
+/** Calls `hook` before each request that a program sends to a partition. */
+export function beforeRequests(
+  { client }: Program,
+  hook: (method: string, topic: string) => unknown,
+) {
+  const send = client.partitionRequest.bind(client);
+  client.partitionRequest = async (topic, partition, method, ...rest) => {
+    await hook(method.name, topic);
+    return await send(topic, partition, method, ...rest);
+  };
+}
