@@ -226,6 +226,7 @@ const RULES: readonly {
       "lib/terminal/x.ts": `const a = await import("../../cmd/atm.ts");`,
       "tests/e2e/x_test.ts": `import "../../lib/base/bytes.ts";`,
       "cmd/x.ts": `import { a } from "../tests/a.ts";`,
+      "cmd/y.ts": `import { a } from "../tools/a.ts";`,
     },
     good: {
       "lib/consensus/storage/x.ts": `import type { Entry } from "../raft/types.ts";`,
@@ -363,7 +364,8 @@ function tree(): SourceFile[] {
     if (/\.(png|svg)$/.test(path)) return;
     files.push({ path: relative(ROOT, path), text: Deno.readTextFileSync(path) });
   };
-  for (const folder of ["lib", "cmd", "tests", "docs", ".ci"].map((name) => join(ROOT, name))) {
+  const names = ["lib", "cmd", "tests", "tools", "docs", ".ci"];
+  for (const folder of names.map((name) => join(ROOT, name))) {
     if (!existsSync(folder)) continue;
     for (const entry of walkSync(folder, { includeDirs: false })) add(entry.path);
   }
@@ -418,7 +420,7 @@ Deno.test("the program itself uses each of the six standard packages", () => {
 
 Deno.test("every source file opens with a comment", () => {
   const sources = files.filter(({ path }) =>
-    /^(lib|cmd|tests)\/(?!.*\/vendor\/).*\.[jt]s$/.test(path)
+    /^(lib|cmd|tests|tools)\/(?!.*\/vendor\/).*\.[jt]s$/.test(path)
   );
   const withoutComment = sources.filter(({ text }) => !/^\/[/*]/.test(text));
   assertEquals(withoutComment.map(({ path }) => path), []);

@@ -1,5 +1,5 @@
 # This workflow builds the binaries and their checksums, and tries each on its own platform. For a
-# tag such as v1.2.3 it also drafts a release, which a maintainer publishes. deploy/release.ts does
+# tag such as v1.2.3 it also drafts a release, which a maintainer publishes. tools/release.ts does
 # the work.
 name: release
 

@@ -2,7 +2,7 @@
  * This module defines the errors that a user or a script can encounter. Each has a message of the
  * form `Cannot <action> <thing>: <reason>`, a stable code, and a flag that indicates whether the
  * same request may be sent again unchanged. A new code needs a description for the manual, in
- * tests/reference/error_descriptions.ts.
+ * `error_descriptions.ts`.
  */
 
 /**

@@ -1,7 +1,7 @@
 /**
  * This module defines all limits in one place and asserts the relations between them. Sizes are in
  * bytes and durations are in milliseconds. Each value is a maximum unless its comment states
- * otherwise. A new limit must be listed in tests/reference/limit_descriptions.ts.
+ * otherwise. A new limit must be listed in tools/reference/limit_descriptions.ts.
  */
 
 import { assert } from "./assert.ts";

@@ -1,5 +1,5 @@
 # This script is the `trilog` command of the npm package. The program's modules are in a directory
-# next to it, and the npm package `deno` provides the runtime. deploy/package_client.ts installs it
+# next to it, and the npm package `deno` provides the runtime. tools/package_client.ts installs it
 # into the package.
 set -u
 self=$0

@@ -33,7 +33,7 @@ async function repository(harness: Harness): Promise<string> {
     JSON.parse(Deno.readTextFileSync(join(ROOT, "package.json"))).version,
   );
   const files = ["deno.json", "deno.lock", "package.json", "main.ts", "compile.sh", "LICENSE"];
-  const folders = ["lib", "cmd", "tests", "docs", "deploy"];
+  const folders = ["lib", "cmd", "tests", "tools", "docs", "deploy"];
   for (const name of [...files, ...folders, "README.md", ".gitignore"]) {
     copySync(join(ROOT, name), join(directory, name));
   }

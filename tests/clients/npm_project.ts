@@ -25,6 +25,6 @@ export function startIn(harness: Harness, directory: string, ...words: string[])
 
 /** Builds the package and returns the path of its archive. */
 export async function archive(harness: Harness): Promise<string> {
-  const made = await runOk(harness, ROOT, Deno.execPath(), "run", "-A", "deploy/package_client.ts");
+  const made = await runOk(harness, ROOT, Deno.execPath(), "run", "-A", "tools/package_client.ts");
   return made.split("\n")[0];
 }

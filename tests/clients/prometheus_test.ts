@@ -6,9 +6,9 @@ import { METRICS } from "../../lib/base/metric_catalog.ts";
 import { eventually, freeAddress, type Harness, ROOT, skippedIf } from "../e2e/harness.ts";
 import { execute, findProgram } from "../programs.ts";
 import { ALERT_CASES, MINUTES, type Situation } from "../reference/alert_cases.ts";
-import { readAlerts, RULES_FILE } from "../reference/alerts.ts";
-import { PROMETHEUS_CONFIGURATION } from "../reference/metrics.ts";
-import { dashboardQueries, labelsOf } from "../reference/queries.ts";
+import { readAlerts, RULES_FILE } from "../../tools/reference/alerts.ts";
+import { PROMETHEUS_CONFIGURATION } from "../../tools/reference/metrics.ts";
+import { dashboardQueries, labelsOf } from "../../tools/reference/queries.ts";
 
 const promtool = findProgram("promtool");
 const { test } = skippedIf(promtool === null);

@@ -62,7 +62,7 @@ Deno.test("a project in an empty folder uses the library as a module", async () 
     "run",
     "-A",
     "--no-check",
-    "deploy/package_client.ts",
+    "tools/package_client.ts",
   );
   assertEquals(made.code, 0, made.output);
   const module = join(ROOT, "dist", "package", "client.js");

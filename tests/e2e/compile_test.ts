@@ -41,7 +41,7 @@ function copiedSources(harness: Harness, script: string) {
     "package.json",
     "README.md",
   ];
-  for (const name of [...files, "lib", "cmd", "tests", "docs", "deploy"]) {
+  for (const name of [...files, "lib", "cmd", "tests", "tools", "docs", "deploy"]) {
     copySync(join(ROOT, name), join(copy, name));
   }
   const deno = join(copy, "deno");
@@ -65,7 +65,7 @@ processes.test("a build for Windows ends in .exe", async (harness) => {
 
 processes.test("the package is built in a folder with a space in its name, and names its types", async (harness) => {
   const { copy } = copiedSources(harness, DENO);
-  const script = join(copy, "deploy/package_client.ts");
+  const script = join(copy, "tools/package_client.ts");
   const made = harness.startCommand(Deno.execPath(), "run", "-A", "--no-check", script);
   assertEquals(await made.status(COMPILE_MS), 0, made.text("stderr"));
   const read = (name: string) => Deno.readTextFileSync(join(copy, "dist/package", name));

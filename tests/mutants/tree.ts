@@ -9,7 +9,7 @@ const ROOT = join(import.meta.dirname!, "../..");
 /** Copies the files that the tests need into a temporary directory. */
 export function copyOfTree(): string {
   const copy = Deno.makeTempDirSync({ prefix: "trilog-mutants-" });
-  const folders = ["lib", "cmd", "tests", "docs", "deploy"];
+  const folders = ["lib", "cmd", "tests", "tools", "docs", "deploy"];
   const files = ["main.ts", "README.md", "LICENSE", "deno.json", "deno.lock"];
   for (const name of [...folders, ...files]) {
     cpSync(join(ROOT, name), join(copy, name), { recursive: true });

@@ -8,8 +8,8 @@ import { labelledMetric } from "../../lib/base/metric_catalog.ts";
 import { metricsMethod } from "../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../virtual_cluster.ts";
 import { ALERT_CASES } from "./alert_cases.ts";
-import { readAlerts } from "./alerts.ts";
-import { dashboardQueries, unknownNames } from "./queries.ts";
+import { readAlerts } from "../../tools/reference/alerts.ts";
+import { dashboardQueries, unknownNames } from "../../tools/reference/queries.ts";
 
 Deno.test("every metric and label of the alert rules and of the dashboard exists", () => {
   const alerts = readAlerts().map((alert) => ({ ...alert, template: alert.summary }));

@@ -6,14 +6,18 @@ import { dirname, join, relative } from "@std/path";
 import { COMMAND_PURPOSES } from "../../cmd/shared/purposes.ts";
 import { METRICS } from "../../lib/base/metric_catalog.ts";
 import { programHelp } from "../../lib/terminal/help.ts";
-import { commandsPage, flagVariables } from "./commands.ts";
-import { INTERNAL_VARIABLES, READ_VARIABLES, SET_VARIABLES } from "./environment.ts";
-import { ERROR_SECTIONS } from "./error_descriptions.ts";
-import { errorsPage } from "./errors.ts";
-import { allCommands, GENERATED_FILES, ROOT } from "./files.ts";
-import { libraryPage, readExports } from "./library.ts";
-import { limitsPage } from "./limits.ts";
-import { anchorOf, escaped, TASK } from "./markdown.ts";
+import { commandsPage, flagVariables } from "../../tools/reference/commands.ts";
+import {
+  INTERNAL_VARIABLES,
+  READ_VARIABLES,
+  SET_VARIABLES,
+} from "../../tools/reference/environment.ts";
+import { ERROR_SECTIONS } from "../../lib/base/error_descriptions.ts";
+import { errorsPage } from "../../tools/reference/errors.ts";
+import { allCommands, GENERATED_FILES, ROOT } from "../../tools/reference/files.ts";
+import { libraryPage, readExports } from "../../tools/reference/library.ts";
+import { limitsPage } from "../../tools/reference/limits.ts";
+import { anchorOf, escaped, TASK } from "../../tools/reference/markdown.ts";
 
 const read = (path: string) => Deno.readTextFileSync(join(ROOT, path));
 
@@ -80,7 +84,7 @@ Deno.test("the reference lists exactly the environment variables of the code", a
   )
     .filter((name) => !INTERNAL_VARIABLES.test(name))
     .map((name) => name.replace(/_$/, "_NAME"));
-  const message = `Update tests/reference/environment.ts, and run ${TASK}`;
+  const message = `Update tools/reference/environment.ts, and run ${TASK}`;
   assertEquals([...documented.symmetricDifference(new Set(used))], [], message);
 });
 

@@ -5,7 +5,7 @@
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { binaryName, build, TARGETS, tryBinary, writeChecksums } from "../../deploy/release.ts";
+import { binaryName, build, TARGETS, tryBinary, writeChecksums } from "../../tools/release.ts";
 import { partsOf, readPage } from "../clients/docs/page.ts";
 import { type Harness, onLinux, processes } from "../e2e/harness.ts";
 

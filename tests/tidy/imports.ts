@@ -250,8 +250,9 @@ function mayImport(from: string, target: string): boolean {
         target,
       );
   }
-  if (from.startsWith("tests/")) return true;
-  return !target.startsWith("tests/");
+  // The benchmarks start their servers with the harness of the tests, and tests check the tools.
+  const development = /^(tests|tools)\//;
+  return development.test(from) || !development.test(target);
 }
 
 /** Reports import cycles, because files in a cycle cannot be read in dependency order. */

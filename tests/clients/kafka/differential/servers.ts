@@ -1,8 +1,8 @@
 /** This module starts the two systems of the differential test: one Kafka node and one trilog. */
 
 import { join } from "@std/path";
-import { classPath } from "../../../bench/peers/kafka_clients.ts";
-import { waitForPorts } from "../../../bench/peers/peer.ts";
+import { classPath } from "../../../../tools/bench/peers/kafka_clients.ts";
+import { waitForPorts } from "../../../../tools/bench/peers/peer.ts";
 import { freePort, type Harness } from "../../../e2e/harness.ts";
 import { findProgram, outputOf } from "../../../programs.ts";
 

@@ -5,8 +5,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { classPath } from "../../../bench/peers/kafka_clients.ts";
-import { waitForPorts } from "../../../bench/peers/peer.ts";
+import { classPath } from "../../../../tools/bench/peers/kafka_clients.ts";
+import { waitForPorts } from "../../../../tools/bench/peers/peer.ts";
 import { eventually, freePort, type Harness, ROOT, skippedIf } from "../../../e2e/harness.ts";
 import { asText, numberedLines } from "../../../e2e/queue_cluster.ts";
 import { findProgram, outputOf } from "../../../programs.ts";

@@ -1,0 +1,171 @@
+/**
+ * This module runs trilog and RabbitMQ as job queues behind one interface, which peers/bullmq.ts
+ * also implements. There are 100 workers, each of which holds 10 jobs and completes them singly.
+ */
+
+import { assertEquals } from "@std/assert";
+import { join } from "@std/path";
+import { Client, type Job } from "../../lib/queue/client/mod.ts";
+import { eventually, type Harness, nowMs, sleep } from "../../tests/e2e/harness.ts";
+import { Servers } from "../../tests/e2e/servers.ts";
+import { outputOf } from "../../tests/programs.ts";
+import { load } from "./load.ts";
+import { rabbitmq } from "./peers/rabbitmq.ts";
+
+export interface JobQueue {
+  readonly pids: readonly number[];
+  fill(count: number): Promise<unknown>;
+  /** Completes `count` jobs and returns the milliseconds from the first job to the last. */
+  finish(count: number): Promise<number>;
+  /**
+   * Sends jobs one at a time. Returns, for each job, the milliseconds until its worker calls `done`
+   * and until that acknowledgement is committed.
+   */
+  measureLatency(
+    count: number,
+  ): Promise<{ readonly acknowledged: number[]; readonly committed?: number[] }>;
+  /** Has the workers receive each job, reject every hundredth with an error, and delay the rest. */
+  failJobs?(count: number): Promise<unknown>;
+  /**
+   * Follows `failJobs`. Returns the milliseconds for each page of the dead jobs, and for a search
+   * that matches the error of only one of them.
+   */
+  listFailedJobs?(count: number): Promise<{ readonly pages: number[]; readonly search: number }>;
+}
+
+// These values match the programs in peers/, and the number of jobs in flight matches load.ts.
+const WORKERS = 100;
+const PREFETCH = 10;
+const JOB_BYTES = 100;
+const SINGLE_EVERY_MS = 5;
+
+const TOPIC = "jobs";
+const GROUP = "workers";
+const REJECT_EVERY = 100;
+const JOB_DELAY_MS = 3_600_000;
+const TIMEOUT_MS = 600_000;
+
+export async function rabbitJobs(harness: Harness): Promise<JobQueue> {
+  const program = join(harness.temporaryDirectory(), "jobs");
+  const cwd = join(import.meta.dirname!, "peers/go/jobs");
+  await outputOf(["go", "build", "-buildvcs=false", "-o", program, "."], { cwd });
+  const { pids, address } = await rabbitmq.start(harness);
+  const run = async (action: string, count: number) =>
+    JSON.parse(await outputOf([program, address!, action, String(count)]));
+  return {
+    pids: pids(),
+    fill: (count) => run("fill", count),
+    finish: (count) => run("finish", count),
+    measureLatency: async (count) => ({ acknowledged: await run("follow", count) }),
+  };
+}
+
+/** Starts three servers. `library` is the client library of the harness's build. */
+export async function trilogJobs(harness: Harness, library = Client): Promise<JobQueue> {
+  const servers = new Servers(harness);
+  const bootstrap = servers.addresses.join(",");
+  const pids = [1, 2, 3].map((number) => servers.start(number, "--join", bootstrap).pid);
+  await servers.waitForSize(3, 3);
+  await servers.cluster.runOk(["topic", "create", TOPIC]);
+  await servers.waitForSize(3, 3);
+  const client = await library.connect({ bootstrap: servers.addresses });
+  harness.defer(() => client.close());
+  return {
+    pids,
+    fill: (count) => load(bootstrap, TOPIC, JOB_BYTES, (sent) => sent >= count, library),
+    finish: (count) => acknowledgeAll(client, count, (job) => job.done()),
+    measureLatency: (count) => measureLatency(client, count),
+    failJobs: (count) => failJobs(client, count),
+    listFailedJobs: (count) => listFailedJobs(client, count),
+  };
+}
+
+function failJobs(client: Client, count: number) {
+  let number = 0;
+  return acknowledgeAll(
+    client,
+    count,
+    (job) =>
+      ++number % REJECT_EVERY === 0
+        ? job.reject({ error: new Error(`Mailbox ${number / REJECT_EVERY} is full`) })
+        : job.release({ in: JOB_DELAY_MS }),
+  );
+}
+
+async function listFailedJobs(client: Client, count: number) {
+  const jobs = client.jobs(GROUP);
+  const dead = Math.floor(count / REJECT_EVERY);
+  const pages: number[] = [];
+  let listed = 0;
+  let after: string | undefined;
+  do {
+    const startMs = nowMs();
+    const page = await jobs.list({ state: "dead", after });
+    pages.push(nowMs() - startMs);
+    listed += page.jobs.length;
+    after = page.next ?? undefined;
+  } while (after !== undefined);
+  assertEquals(listed, dead);
+  const startMs = nowMs();
+  const found = await jobs.list({ state: "dead", error: `mailbox ${dead} is full` });
+  assertEquals(found.jobs.length, 1);
+  return { pages, search: nowMs() - startMs };
+}
+
+/**
+ * Runs workers that acknowledge each job with the given function. Resolves when `count`
+ * acknowledgements are committed and the workers have left the group.
+ */
+async function runWorkers(
+  client: Client,
+  count: number,
+  acknowledge: (job: Job) => Promise<unknown>,
+) {
+  let left = count;
+  const workers = Array.from({ length: WORKERS }, () => {
+    const worker = client.work(TOPIC, { group: GROUP, prefetch: PREFETCH });
+    const run = async () => {
+      for (let job = await worker.next(); job !== null; job = await worker.next()) {
+        void acknowledge(job).then(() => left -= 1);
+      }
+    };
+    void run();
+    return worker;
+  });
+  await eventually("a word of all jobs", () => left <= 0 || null, TIMEOUT_MS);
+  await Promise.all(workers.map((worker) => worker.stop()));
+}
+
+async function acknowledgeAll(
+  client: Client,
+  count: number,
+  acknowledge: (job: Job) => Promise<void>,
+) {
+  let firstMs = 0;
+  let lastMs = 0;
+  await runWorkers(client, count, (job) => {
+    firstMs ||= nowMs();
+    return acknowledge(job).then(() => lastMs = nowMs());
+  });
+  return lastMs - firstMs;
+}
+
+async function measureLatency(client: Client, count: number) {
+  const [sentMs, acknowledged, committed]: number[][] = [[], [], []];
+  const working = runWorkers(client, count, (job) => {
+    const number = Number(job.text());
+    const answer = job.done();
+    acknowledged[number] = nowMs() - sentMs[number];
+    return answer.then(() => committed[number] = nowMs() - sentMs[number]);
+  });
+  await sleep(2_000);
+  const producer = client.producer();
+  for (let at = 0; at < count; at += 1) {
+    sentMs.push(nowMs());
+    void producer.send(TOPIC, { value: String(at).padEnd(JOB_BYTES) });
+    await sleep(SINGLE_EVERY_MS);
+  }
+  await working;
+  await producer.stop();
+  return { acknowledged, committed };
+}

@@ -1,0 +1,124 @@
+/** This module writes the measurements to docs/ as raw results, tables of medians and a chart. */
+
+import { join } from "@std/path";
+import { outputOf } from "../../../tests/programs.ts";
+import { markdownTable, writeReadmeTable } from "../../../tests/readme_table.ts";
+import { barChart } from "./chart.ts";
+import { comparisonTable, type Result } from "./comparison.ts";
+import { type Part, PREVIOUS, type Row, type TableName } from "./part.ts";
+import type { Peer } from "./peer.ts";
+import { median } from "../figures.ts";
+import { formatFigure, PARTS } from "./rows.ts";
+
+const DOCS = join(import.meta.dirname!, "../../../docs");
+const RESULTS = join(DOCS, "figures/peers.jsonl");
+
+/** Returns the median of each system that has results for the row. */
+function mediansOf(results: readonly Result[], { title }: Row): Map<string, number> {
+  const bySystem = Map.groupBy(results.filter(({ row }) => row === title), ({ system }) => system);
+  return new Map(
+    [...bySystem].map(([system, all]) => [system, median(all.map((one) => one.value))]),
+  );
+}
+
+/** Returns the factor by which trilog is better than the best of the other systems. */
+function ratioOf(
+  { unit }: Row,
+  medians: ReadonlyMap<string, number>,
+  [ours, ...peers]: readonly Peer[],
+): string {
+  const others = peers.flatMap(({ name, isOurs }) => isOurs ? [] : medians.get(name) ?? []);
+  const trilogMedian = medians.get(ours.name);
+  if (trilogMedian === undefined || others.length === 0 || unit === "") return "";
+  return (unit === "/s" ? trilogMedian / Math.max(...others) : Math.min(...others) / trilogMedian)
+    .toFixed(1);
+}
+
+function rowsOf({ loads }: Part): Row[] {
+  return loads.flatMap(({ rows }) => rows);
+}
+
+function rowsIn(results: readonly Result[]): Row[] {
+  return PARTS.flatMap(rowsOf).filter(({ title }) => results.some(({ row }) => row === title));
+}
+
+function partsIn(table: TableName): Part[] {
+  return PARTS.filter(({ tables = ["peers"] }) => tables.includes(table));
+}
+
+/** Returns the results for the table of all systems and for its chart. */
+function peerResults(results: readonly Result[]): Result[] {
+  const titles = new Set(partsIn("peers").flatMap(rowsOf).map(({ title }) => title));
+  return results.filter(({ row, system }) => titles.has(row) && system !== PREVIOUS);
+}
+
+/** Returns the tables that have results, by the names of their markers in docs/figures.md. */
+export function tablesOf(results: readonly Result[], peers: readonly Peer[]): Map<string, string> {
+  const besideFirstPeer = (table: TableName) =>
+    comparisonTable(
+      results,
+      partsIn(table).flatMap((part) => rowsOf(part).map((row) => [row, part.peers[0]] as const)),
+    );
+  const previousRows = rowsIn(results.filter(({ system }) => system === PREVIOUS));
+  const ofPeers = peerResults(results);
+  const tables = {
+    targets: besideFirstPeer("targets"),
+    previous: comparisonTable(results, previousRows.map((row) => [row, PREVIOUS] as const)),
+    transactions: besideFirstPeer("transactions"),
+    peers: ofPeers.length === 0 ? null : tableOf(ofPeers, peers),
+  };
+  return new Map(
+    Object.entries(tables).flatMap(([mark, table]) =>
+      table === null ? [] : [[mark, table] as const]
+    ),
+  );
+}
+
+/** Returns the table of medians. The first element of `peers` is trilog. */
+function tableOf(results: readonly Result[], peers: readonly Peer[]): string {
+  const versions = new Map(results.map(({ system, version }) => [system, version]));
+  const present = peers.filter(({ name }) => versions.has(name));
+  const lines = rowsIn(results).map((row) => {
+    const medians = mediansOf(results, row);
+    const cells = present.map(({ name }) =>
+      medians.has(name) ? formatFigure(medians.get(name)!, row.unit) : ""
+    );
+    return [row.title, ...cells, ratioOf(row, medians, peers)];
+  });
+  return markdownTable(
+    ["", ...present.map(({ name }) => `${name} ${versions.get(name)}`), "times the best other"],
+    [["a confirmed write is", ...present.map(({ confirms }) => confirms), ""], ...lines],
+  );
+}
+
+function chartOf(results: readonly Result[], peers: readonly Peer[]): string {
+  const groups = rowsIn(results).filter(({ isInChart }) => isInChart).map((row) => ({
+    title: `${row.title}${row.unit === "/s" ? "" : " (shorter is better)"}`,
+    bars: [...mediansOf(results, row)].map(([system, value]) => ({
+      label: `${system}, ${peers.find(({ name }) => name === system)!.confirms}`,
+      value,
+      text: formatFigure(value, row.unit),
+      isOurs: peers.some(({ name, isOurs }, at) => name === system && (at === 0 || isOurs)),
+    })),
+  }));
+  return barChart("trilog and other systems", groups);
+}
+
+/**
+ * Saves new results. They replace all earlier results of the same rows, and other rows are kept.
+ */
+export async function saveResults(fresh: readonly Result[], peers: readonly Peer[]): Promise<void> {
+  const earlier = Deno.readTextFileSync(RESULTS).split("\n").filter((line) => line !== "")
+    .map((line): Result => JSON.parse(line))
+    .filter(({ row }) => !fresh.some((result) => result.row === row));
+  const all = [...earlier, ...fresh];
+  const results = rowsIn(all).flatMap(({ title }) => all.filter(({ row }) => row === title));
+  Deno.writeTextFileSync(RESULTS, results.map((result) => `${JSON.stringify(result)}\n`).join(""));
+  const chart = join(DOCS, "figures/peers.svg");
+  Deno.writeTextFileSync(chart, chartOf(peerResults(results), peers));
+  await outputOf([Deno.execPath(), "fmt", "--quiet", chart]);
+  const tables = tablesOf(results, peers);
+  // A run without `--previous` may have replaced all rows of this table.
+  if (!tables.has("previous")) tables.set("previous", "");
+  for (const [mark, table] of tables) await writeReadmeTable(mark, table, join(DOCS, "figures.md"));
+}

@@ -1,0 +1,18 @@
+/**
+ * This script (`deno task docs`) writes the reference pages, the tables of docs/permissions.md and
+ * the Grafana dashboard.
+ */
+
+import { join } from "@std/path";
+import { writePage } from "../../tests/queue/access/table/mod.ts";
+import { GENERATED_FILES, ROOT } from "./files.ts";
+
+for (const [path, generate] of Object.entries(GENERATED_FILES)) {
+  try {
+    Deno.writeTextFileSync(join(ROOT, path), await generate());
+  } catch (thrown) {
+    console.error(`${path}: ${(thrown as Error).message}`);
+    Deno.exitCode = 1;
+  }
+}
+await writePage();
