@@ -1,6 +1,6 @@
 /**
- * These tests check that the walkthrough in lib/README.md, from a client's `send` to its response,
- * is short and names existing functions.
+ * These tests check that the walkthroughs in lib/README.md, of a produced message and of a job, are
+ * short and name existing functions.
  */
 
 import { assert, assertEquals } from "@std/assert";
@@ -33,15 +33,28 @@ Deno.test("the walkthrough check distinguishes a declaration from a call", () =>
   assert(!declares("  turn(core);\n    turn(() => {", "turn"));
 });
 
-Deno.test(`the walkthrough names at most ${MAX_FUNCTIONS} functions, each declared in its file`, () => {
-  const map = Deno.readTextFileSync(join(LIB, "README.md"));
-  const [walk] = map.split("\n## The life of a produced message\n")[1].split("\n## ");
-  const stages = [...walk.matchAll(/^\d\. \*\*(\w+)/gm)].map(([, stage]) => stage);
-  assertEquals(stages, ["Client", "Proposal", "Disk", "Follower", "Commit", "Response"]);
-  const steps = stepsOf(walk);
-  assert(steps.length >= stages.length && steps.length <= MAX_FUNCTIONS, `${steps.length} steps`);
-  assertEquals(
-    steps.filter(({ name, file }) => !declares(Deno.readTextFileSync(join(LIB, file)), name)),
-    [],
-  );
-});
+const STAGES = {
+  "The life of a produced message": [
+    "Client",
+    "Proposal",
+    "Disk",
+    "Follower",
+    "Commit",
+    "Response",
+  ],
+  "The life of a job": ["Enqueue", "Scan", "Dispatch", "Lease", "Run", "Retry", "Dead letter"],
+};
+
+for (const [title, stages] of Object.entries(STAGES)) {
+  Deno.test(`"${title}" names at most ${MAX_FUNCTIONS} functions, each declared in its file`, () => {
+    const guide = Deno.readTextFileSync(join(LIB, "README.md"));
+    const [walk] = guide.split(`\n## ${title}\n`)[1].split("\n## ");
+    assertEquals<unknown>(walk.match(/(?<=^\d\. \*\*)[\w ]+/gm), stages);
+    const steps = stepsOf(walk.replaceAll("`…/", "`queue/coordinator/work_groups/"));
+    assert(steps.length >= stages.length && steps.length <= MAX_FUNCTIONS, `${steps.length} steps`);
+    assertEquals(
+      steps.filter(({ name, file }) => !declares(Deno.readTextFileSync(join(LIB, file)), name)),
+      [],
+    );
+  });
+}
