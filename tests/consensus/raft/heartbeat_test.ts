@@ -9,29 +9,29 @@ const RUN_MS = 10 * ELECTION_MS;
 
 interface Run {
   readonly options?: Partial<RaftOptions>;
-  readonly crowdMs?: number;
-  /** The interval between commands, or null for a single command. */
-  readonly everyMs: number | null;
-  /** Whether the followers' disks are stalled. */
-  readonly isStalled?: boolean;
+  /** Whether the leader's process hosts so many Raft groups that it extends its timeouts. */
+  readonly leaderHasManyGroups?: boolean;
+  /** The interval between proposals, or null if the leader is idle. */
+  readonly proposeEveryMs: number | null;
+  readonly areDisksStalled?: boolean;
 }
 
 /** Counts the heartbeats that one follower receives, and checks that the leader does not change. */
 function countHeartbeats(
-  { options = {}, crowdMs: loadExtensionMs = 0, everyMs, isStalled }: Run,
+  { options = {}, leaderHasManyGroups, proposeEveryMs, areDisksStalled }: Run,
 ): number {
+  const loadExtensionMs = leaderHasManyGroups ? 8 * ELECTION_MS : 0;
   const cluster = Cluster.ledBy("1", { options });
   cluster.propose("1", "first");
   cluster.advance(ELECTION_MS / 2);
   const { term } = cluster.status("1");
   let count = 0;
   cluster.onDeliver = ({ kind, to }) => count += Number(kind === "heartbeat_request" && to === "2");
-  if (isStalled) cluster.sync = () => {};
+  if (areDisksStalled) cluster.sync = () => {};
   for (let atMs = 0; atMs < RUN_MS; atMs += 1) {
     cluster.nowMs += 1;
-    if (everyMs !== null && atMs % everyMs === 0) cluster.propose("1", "next");
+    if (proposeEveryMs !== null && atMs % proposeEveryMs === 0) cluster.propose("1", "next");
     cluster.settle();
-    // Only the leader's process has many groups.
     cluster.step("1", {
       kind: "tick",
       starvation: { pausedMs: 0, patienceMs: loadExtensionMs, loadExtensionMs },
@@ -44,36 +44,47 @@ function countHeartbeats(
   return count;
 }
 
-function assertAbout(count: number, pauseMs: number): void {
-  const usual = RUN_MS / pauseMs;
-  assert(count >= 0.8 * usual && count <= usual + 1, `${count} heartbeats, not about ${usual}`);
+function assertOneHeartbeatPer(intervalMs: number, count: number): void {
+  const expected = RUN_MS / intervalMs;
+  assert(
+    count >= 0.8 * expected && count <= expected + 1,
+    `${count} heartbeats, not about ${expected}`,
+  );
 }
 
-Deno.test("entries replace heartbeats, except for one per timeout", () => {
-  assertAbout(countHeartbeats({ everyMs: null }), HEARTBEAT_MS);
-  assertAbout(countHeartbeats({ everyMs: 5 }), ELECTION_MS);
+Deno.test("entries replace heartbeats, except for one per election timeout", () => {
+  assertOneHeartbeatPer(HEARTBEAT_MS, countHeartbeats({ proposeEveryMs: null }));
+  assertOneHeartbeatPer(ELECTION_MS, countHeartbeats({ proposeEveryMs: 5 }));
 });
 
 Deno.test("a busy leader whose followers' disks stall keeps sending heartbeats and remains leader", () => {
   const options = { maxInflightMessages: 1_000 };
-  for (const everyMs of [5, HEARTBEAT_MS - 1]) {
-    const count = countHeartbeats({ options, everyMs, isStalled: true });
+  for (const proposeEveryMs of [5, HEARTBEAT_MS - 1]) {
+    const count = countHeartbeats({ options, proposeEveryMs, areDisksStalled: true });
     assert(count >= RUN_MS / (2 * HEARTBEAT_MS), `${count} heartbeats`);
   }
 });
 
 Deno.test("a heartbeat is not postponed if a lease or check-quorum needs it", () => {
-  assertAbout(
-    countHeartbeats({ options: { leaseMs: 2 * HEARTBEAT_MS }, everyMs: 5 }),
+  assertOneHeartbeatPer(
     HEARTBEAT_MS,
+    countHeartbeats({ options: { leaseMs: 2 * HEARTBEAT_MS }, proposeEveryMs: 5 }),
   );
   const heartbeatMs = ELECTION_MS / 2;
-  const rare = { options: { heartbeatMs }, everyMs: heartbeatMs - 1, isStalled: true };
-  assertAbout(countHeartbeats(rare), heartbeatMs);
+  const rareHeartbeats = {
+    options: { heartbeatMs },
+    proposeEveryMs: heartbeatMs - 1,
+    areDisksStalled: true,
+  };
+  assertOneHeartbeatPer(heartbeatMs, countHeartbeats(rareHeartbeats));
 });
 
 Deno.test("with many groups, heartbeats are less frequent but still in time for a follower with few groups", () => {
-  assertAbout(countHeartbeats({ crowdMs: 8 * ELECTION_MS, everyMs: null }), ELECTION_MS / 3);
+  // The follower's election timeout is not extended, so it needs three heartbeats within it.
+  assertOneHeartbeatPer(
+    ELECTION_MS / 3,
+    countHeartbeats({ leaderHasManyGroups: true, proposeEveryMs: null }),
+  );
 });
 
 Deno.test("heartbeats may stop despite an unresponsive member only if it is known to be down", () => {
@@ -81,8 +92,11 @@ Deno.test("heartbeats may stop despite an unresponsive member only if it is know
   cluster.isolate("3");
   const sinceMs = cluster.nowMs + 1;
   cluster.advance(3 * HEARTBEAT_MS);
-  const level = (isGone: boolean) => cluster.node("1").raft.caughtUpMembers(sinceMs, () => isGone);
-  assertEquals([level(false), level(true)], [null, ["2"]]);
+  // A leader stops its heartbeats only if `caughtUpMembers` returns a list.
+  const caughtUp = ({ isDown }: { isDown: boolean }) =>
+    cluster.node("1").raft.caughtUpMembers(sinceMs, () => isDown);
+  assertEquals(caughtUp({ isDown: false }), null);
+  assertEquals(caughtUp({ isDown: true }), ["2"]);
 });
 
 Deno.test("a new leader that dies before its first heartbeat is replaced without a timeout", () => {
@@ -95,5 +109,5 @@ Deno.test("a new leader that dies before its first heartbeat is replaced without
   assertEquals(["1", "3"].map((id) => cluster.status(id).leader), [null, null]);
   for (const id of ["1", "3"]) cluster.step(id, { kind: "peer_unreachable", peer: "2" });
   cluster.advance(ELECTION_MS * 0.8);
-  assert(cluster.leader() !== undefined);
+  assert(cluster.leader() !== undefined, "a leader is elected before any election timeout");
 });

@@ -5,8 +5,10 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { raftOptions } from "../../../lib/consensus/multiraft/raft_options.ts";
 import { NoDescriptorError, tryWrite } from "../../../lib/consensus/storage/disk.ts";
 import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
+import { PAGE_BYTES } from "../../../lib/consensus/storage/journal_batch.ts";
 import { withJournal } from "../../../lib/consensus/storage/journal_view.ts";
 import { JOURNAL_RESERVE_FILE } from "../../../lib/consensus/storage/layout.ts";
+import { RECORD_HEADER_BYTES } from "../../../lib/consensus/storage/record.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import { BufferedFile, WriteBufferPool } from "../../../lib/consensus/storage/write_buffers.ts";
 import { throwsWith } from "../../refusals.ts";
@@ -20,22 +22,27 @@ import { appendTo, MIB, openAt, start } from "./journaled.ts";
 /** This journal has files of 32 pages, and four buffers of 4 KiB. */
 const JOURNAL_BYTES = MIB / 4;
 const ENTRY_BYTES = 160;
+const RECORD_BYTES = RECORD_HEADER_BYTES + ENTRY_BYTES;
+/** Of the first ten entries, three are written directly, before the log is given a buffer. */
+const BUFFERED_BYTES = (10 - 3) * RECORD_BYTES;
+/** The disk space that is reserved for one buffer, which is its size and one more page. */
+const SLOT_BYTES = 4096 + PAGE_BYTES;
 const SEGMENT = "groups/00000001/00000001-0000000000000001.segment";
 
 /** Returns logs whose entries 4 to 10 are acknowledged, but are not in their segments yet. */
-async function buffering(count = 1) {
+async function logsWithBufferedEntries(count = 1) {
   const disk = new JournalDisk();
   const clock = new VirtualClock(10_000);
-  const fault = { isOn: false };
+  const descriptors = { areExhausted: false };
   onOpened(disk, ".segment", (file, path) =>
     before(file, "writeAt", () => {
-      if (fault.isOn) throw new NoDescriptorError("write", path, null);
+      if (descriptors.areExhausted) throw new NoDescriptorError("write", path, null);
     }));
   const journaled = start(disk, JOURNAL_BYTES, clock);
   const logs = Array.from({ length: count }, (_, at) => openAt(journaled, at + 1));
   for (let index = 1; index <= 10; index += 1) await appendTo(logs, ENTRY_BYTES);
-  assertEquals(unwrittenBytes(disk, logs[0]), 7 * 200);
-  return { disk, clock, fault, journaled, logs, log: logs[0] };
+  assertEquals(unwrittenBytes(disk, logs[0]), BUFFERED_BYTES);
+  return { disk, clock, descriptors, journaled, logs, log: logs[0] };
 }
 
 function unwrittenBytes(disk: JournalDisk, log: LogStore): number {
@@ -43,14 +50,14 @@ function unwrittenBytes(disk: JournalDisk, log: LogStore): number {
   return log.bytes() - disk.open(SEGMENT.replace("groups/00000001", directory), "read").size();
 }
 
-function assertHolds(log: LogStore, last: number): void {
+function assertHasEntriesUpTo(log: LogStore, last: number): void {
   assertEquals(allEntries(log), commands(1, last, 1, ENTRY_BYTES));
 }
 
 /** Checks the first log after a kill and after a power failure. */
-function assertSurvives(disk: JournalDisk, last: number): void {
+function assertCrashKeepsEntriesUpTo(disk: JournalDisk, last: number): void {
   for (const after of [new JournalDisk(disk.image()), disk.afterPowerLoss()]) {
-    assertHolds(openAt(start(after), 1), last);
+    assertHasEntriesUpTo(openAt(start(after), 1), last);
   }
 }
 
@@ -60,8 +67,17 @@ function keepFull(disk: JournalDisk): () => void {
   return () => disk.capacityBytes = Infinity;
 }
 
+/**
+ * Appends entries up to index 21 to the first log, and up to 20 to the second. Each sync takes one
+ * page, so the next one needs a second file of the journal, which a full disk cannot provide.
+ */
+async function fillJournalFile([first, second]: readonly LogStore[]): Promise<void> {
+  while (second.lastIndex() < 20) await appendTo([second], ENTRY_BYTES);
+  while (first.lastIndex() < 21) await appendTo([first], ENTRY_BYTES);
+}
+
 Deno.test("small appends reach their segment in few writes, and recent entries are read from memory", async () => {
-  const { disk, log } = await buffering();
+  const { disk, log } = await logsWithBufferedEntries();
   const { bytesRead } = disk;
   for (let index = 1; index <= 10; index += 1) log.read(index, 0);
   const coldBytes = disk.bytesRead - bytesRead;
@@ -73,9 +89,9 @@ Deno.test("small appends reach their segment in few writes, and recent entries a
     await appendTo([log], ENTRY_BYTES);
     sizes.add(disk.open(SEGMENT, "read").size());
   }
-  assertEquals(sizes.size, 2);
-  assertHolds(log, 30);
-  assertSurvives(disk, 30);
+  assertEquals(sizes.size, 2, "the segment has grown only once");
+  assertHasEntriesUpTo(log, 30);
+  assertCrashKeepsEntriesUpTo(disk, 30);
 });
 
 Deno.test("a buffered file reads like a plain one after any sequence of writes", () => {
@@ -102,13 +118,14 @@ Deno.test("a buffered file reads like a plain one after any sequence of writes",
 });
 
 Deno.test("the number of write buffers is limited, and an idle log returns its buffer", async () => {
-  const { disk, logs } = await buffering(6);
-  const holders = () => logs.map((log) => unwrittenBytes(disk, log) > 0);
-  assertEquals(holders(), [true, true, true, true, false, false]);
+  const { disk, logs } = await logsWithBufferedEntries(6);
+  const haveBuffers = () => logs.map((log) => unwrittenBytes(disk, log) > 0);
+  assertEquals(haveBuffers(), [true, true, true, true, false, false]);
+  // A host calls `mark` when a log becomes idle, which flushes its buffer.
   logs[1].mark();
   await appendTo([logs[5]], ENTRY_BYTES);
-  assertEquals(holders(), [true, false, true, true, false, true]);
-  assertEquals(disk.open(JOURNAL_RESERVE_FILE, "read").size(), 4 * 8192);
+  assertEquals(haveBuffers(), [true, false, true, true, false, true]);
+  assertEquals(disk.open(JOURNAL_RESERVE_FILE, "read").size(), 4 * SLOT_BYTES);
 });
 
 Deno.test("a disk with little free space gets no write buffers", async () => {
@@ -120,7 +137,7 @@ Deno.test("a disk with little free space gets no write buffers", async () => {
 });
 
 Deno.test("on a full disk, buffers use their reserved space, entries are refused and votes are stored", async () => {
-  const { disk, logs, log } = await buffering(3);
+  const { disk, logs, log } = await logsWithBufferedEntries(3);
   disk.fill(0);
   const append = () => log.append(null, [command(log.lastIndex() + 1, 1, ENTRY_BYTES)]);
   while (tryWrite(append)) assert(log.lastIndex() < 100, "the disk is reported as full");
@@ -134,82 +151,79 @@ Deno.test("on a full disk, buffers use their reserved space, entries are refused
   const hardState = { term: 2, vote: "r2", commit: 0 };
   log.append(hardState, []);
   await log.sync();
-  assertSurvives(disk, log.lastIndex());
+  assertCrashKeepsEntriesUpTo(disk, log.lastIndex());
   assertEquals(openAt(start(disk.afterPowerLoss()), 1).recovered.hardState, hardState);
 });
 
 Deno.test("a server that was killed with write buffers starts on a full disk", async () => {
-  const { disk } = await buffering(3);
+  const { disk } = await logsWithBufferedEntries(3);
   // Elections have used up the reserves of the groups.
   const image = [...disk.image()].filter(([path]) => !/^groups.*reserve$/.test(path));
   const next = start(new JournalDisk(new Map(image)).fill(0));
-  for (const number of [1, 2, 3]) assertHolds(openAt(next, number), 10);
+  for (const number of [1, 2, 3]) assertHasEntriesUpTo(openAt(next, number), 10);
 });
 
 Deno.test("if another program takes the reserved space, a sync waits and nothing is lost", async () => {
-  const { disk, clock, logs, log } = await buffering(2);
+  const { disk, clock, logs, log } = await logsWithBufferedEntries(2);
   const freeSpace = keepFull(disk);
-  // The second file of the journal cannot be created, so the first one fills up.
-  while (logs[1].lastIndex() < 20) await appendTo([logs[1]], ENTRY_BYTES);
-  while (log.lastIndex() < 21) await appendTo([log], ENTRY_BYTES);
+  await fillJournalFile(logs);
   let isSynced = false;
   const synced = appendTo([log], ENTRY_BYTES).then(() => isSynced = true);
   await clock.run(1_000);
   assertEquals(isSynced, false);
   for (const each of logs) throwsWith("disk_full", () => each.append(null, [command(21, 2)]));
   log.mark();
-  assertHolds(log, 22);
-  assertSurvives(disk, 21);
+  assertHasEntriesUpTo(log, 22);
+  assertCrashKeepsEntriesUpTo(disk, 21);
   freeSpace();
   await clock.settle(synced);
   await appendTo(logs, ENTRY_BYTES);
-  assertSurvives(disk, 23);
+  assertCrashKeepsEntriesUpTo(disk, 23);
 });
 
 Deno.test("a log that is closed before its buffer can be written is not opened without those entries", async () => {
-  const { disk, clock, fault, journaled, log } = await buffering();
-  fault.isOn = true;
+  const { disk, clock, descriptors, journaled, log } = await logsWithBufferedEntries();
+  descriptors.areExhausted = true;
   log.close();
   throwsWith("disk_full", () => openAt(journaled, 1));
-  assertSurvives(disk, 10);
-  fault.isOn = false;
+  assertCrashKeepsEntriesUpTo(disk, 10);
+  descriptors.areExhausted = false;
   const again = openAt(journaled, 1);
   await clock.run(1_000);
   await appendTo([again], ENTRY_BYTES);
-  assertSurvives(disk, 11);
-  assertEquals(disk.open(JOURNAL_RESERVE_FILE, "read").size(), 8192, "no space was given up");
+  assertCrashKeepsEntriesUpTo(disk, 11);
+  assertEquals(disk.open(JOURNAL_RESERVE_FILE, "read").size(), SLOT_BYTES, "no space was given up");
 });
 
 Deno.test("a replica can be closed while its sync waits for disk space", async () => {
-  const { disk, clock, journaled, logs, log } = await buffering(2);
+  const { disk, clock, journaled, logs, log } = await logsWithBufferedEntries(2);
   const [{ host }] = new TestCluster(1, []).nodes;
   const raft = raftOptions(TIMING);
   host.open({ group: "g", machine: new Register(), store: log, raft, compaction: "previous" });
   const freeSpace = keepFull(disk);
-  while (logs[1].lastIndex() < 20) await appendTo([logs[1]], ENTRY_BYTES);
-  while (log.lastIndex() < 21) await appendTo([log], ENTRY_BYTES);
+  await fillJournalFile(logs);
   const synced = appendTo([log], ENTRY_BYTES);
   await clock.run(1_000);
   host.close("g");
-  assertSurvives(disk, 21);
+  assertCrashKeepsEntriesUpTo(disk, 21);
   freeSpace();
   await clock.settle(synced);
   await clock.run(1_000);
-  assertHolds(openAt(journaled, 1), 22);
+  assertHasEntriesUpTo(openAt(journaled, 1), 22);
 });
 
 Deno.test("the journal keeps entries whose buffer cannot be written, however much others write", async () => {
-  const { disk, clock, journaled, log } = await buffering();
+  const { disk, clock, journaled, log } = await logsWithBufferedEntries();
   const other = openAt(journaled, 2);
   const end = before(WriteBufferPool.prototype, "write", (_file, _position, bytes) => {
-    if (bytes.length === 7 * 200) throw new NoDescriptorError("write", SEGMENT, null);
+    if (bytes.length === BUFFERED_BYTES) throw new NoDescriptorError("write", SEGMENT, null);
   });
   try {
     for (let batch = 0; batch < 100; batch += 1) {
       await appendTo([other], 3_000);
       await clock.run(1);
     }
-    assertSurvives(disk, 10);
+    assertCrashKeepsEntriesUpTo(disk, 10);
   } finally {
     end();
   }
@@ -217,8 +231,8 @@ Deno.test("the journal keeps entries whose buffer cannot be written, however muc
   assertEquals(unwrittenBytes(disk, log), 0);
 });
 
-Deno.test("a crash anywhere while buffers fill, the journal wraps around and a log rolls", async () => {
-  const { disk, clock, logs } = await buffering(2);
+Deno.test("no crash loses an entry while buffers fill, the journal wraps around and a log rolls", async () => {
+  const { disk, clock, logs } = await logsWithBufferedEntries(2);
   const first = disk.count;
   const batchEnds = new Set<number>();
   for (let index = 11; index <= 70; index += 1) {
@@ -239,16 +253,16 @@ Deno.test("a crash anywhere while buffers fill, the journal wraps around and a l
 });
 
 Deno.test("a clean shutdown leaves complete segments, which need no journal", async () => {
-  const { disk, journaled, log } = await buffering();
+  const { disk, journaled, log } = await logsWithBufferedEntries();
   log.close();
   journaled.close();
   const after = disk.afterPowerLoss();
   after.remove("journal");
-  assertHolds(openAt(start(after), 1), 10);
+  assertHasEntriesUpTo(openAt(start(after), 1), 10);
 });
 
 Deno.test("verify finds no fault in a running server, even with an outdated view of the journal", async () => {
-  const { disk, log } = await buffering();
+  const { disk, log } = await logsWithBufferedEntries();
   const view = withJournal(disk);
   await appendTo([log], ENTRY_BYTES);
   log.mark();
@@ -261,13 +275,15 @@ Deno.test("verify finds no fault in a running server, even with an outdated view
 });
 
 Deno.test("verify reads the journal again if a batch was written just behind its reader", async () => {
-  const { disk } = await buffering();
+  const { disk } = await logsWithBufferedEntries();
   const end = onOpened(disk, "journal/1", (file) => {
     end();
     const readAt = file.readAt.bind(file);
     file.readAt = (position, into) => {
       const count = readAt(position, into);
-      if (position === 4096 && count > 7 * 4096) into.fill(0, 6 * 4096, 7 * 4096);
+      // The reader sees one batch as not yet written, although it sees the batches after it.
+      const isReadOfBatches = position === PAGE_BYTES && count > 7 * PAGE_BYTES;
+      if (isReadOfBatches) into.fill(0, 6 * PAGE_BYTES, 7 * PAGE_BYTES);
       return count;
     };
   });
