@@ -15,7 +15,6 @@ export class KeyOrder {
   private readonly queues = new Map<string, KeyQueue>();
   private readonly keys = new Map<number, string>();
 
-  /** The number of jobs that are waiting for their key. */
   waiting = 0;
 
   /**

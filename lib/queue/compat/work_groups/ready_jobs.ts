@@ -60,7 +60,6 @@ export class ReadyJobs {
   private newRecords: BatchRecord[] = [];
   /** The due jobs whose messages no longer exist. */
   private readonly missing: { readonly offset: number; readonly kind: "lose" | "pass" }[] = [];
-  /** The offset of the next read. */
   private nextRead: number;
   /** The first retained offset of the partition. */
   private startOffset = 0;
@@ -183,7 +182,6 @@ export class ReadyJobs {
     return jobs?.state === "waiting" && jobs.dueAtMs <= nowMs;
   }
 
-  /** Updates the buffer after a change has been committed. */
   onCommitted({ kind, from, to, untilMs }: Change): void {
     this.changedInRound.clear();
     if (this.unknownKeys.size > 0 && !this.isUnknownKeyRunning()) this.options.onReady();

@@ -38,7 +38,7 @@ export class MessageMover {
 
   constructor(private readonly context: QueueContext, private readonly logger: Logger) {}
 
-  /** Starts the running tasks that nobody works on. */
+  /** Starts the running tasks that are not being worked on. */
   check(): void {
     const { clock, partition: { machine } } = this.context;
     for (const { sharePartition: number } of machine.moves.running()) {

@@ -109,7 +109,6 @@ export class WorkGroupCoordinator {
   private isRaisingLevel = false;
   /** The requests that no round has processed yet. */
   private readonly newRequests: PendingRequest[] = [];
-  /** The requests that are waiting for jobs. */
   private readonly waitingRequests: PendingRequest[] = [];
   private readonly queuedChanges: QueuedChange[] = [];
   private readonly deadLetters: DeadLetters;

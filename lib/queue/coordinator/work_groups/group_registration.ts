@@ -21,7 +21,6 @@ export interface GroupRegistrationOptions extends CoordinatorLeadership {
   readonly onConfigured: (group: string) => void;
 }
 
-/** The interval at which a topic is checked for new partitions. */
 const TOPIC_CHECK_INTERVAL_MS = 5_000;
 
 export class GroupRegistration {
@@ -68,7 +67,6 @@ export class GroupRegistration {
     await this.begin(name, topics, begins ?? "earliest");
   }
 
-  /** Pauses or resumes an existing group. */
   setPaused(name: string, isPaused: boolean): Promise<void> {
     return this.settingsLock.run(name, async () => {
       const current = this.options.machine.group(name)?.settings;

@@ -1,7 +1,6 @@
 /**
  * This module supplies the dispatch rounds of a coordinator with jobs, from feature level 3 on. It
- * scans every share partition of the coordinator partition, which means that it reads new messages
- * and records them as jobs. It also assigns due jobs to requests.
+ * scans every share partition of the coordinator partition, and assigns due jobs to requests.
  */
 
 import { ChangeNotifier } from "../../../../base/change_notifier.ts";
@@ -50,7 +49,6 @@ export interface JobSource {
 
 /** The interval at which the share partitions are compared with the replicated state. */
 const REVIEW_INTERVAL_MS = 1_000;
-/** The longest time that a caller waits for the scan. */
 const MAX_SCAN_WAIT_MS = 1_000;
 /**
  * A request that lists or counts jobs does not wait for a scan that is behind by more offsets than
@@ -58,7 +56,6 @@ const MAX_SCAN_WAIT_MS = 1_000;
  */
 const MAX_AWAITED_OFFSETS = 10_000;
 
-/** Returns the share partitions from which a request takes jobs. */
 export function requestedPartitions(
   group: WorkGroup,
   { topics, partitionRefs }: WorkRequest,
@@ -85,7 +82,6 @@ export class JobSupply implements JobSource {
   private readonly suspectHolders = new Set<Worker>();
   private readonly reportedAsFull = new WeakSet<SharePartition>();
   private readonly progress: ChangeNotifier;
-  /** The number of callers that wait for the scan. */
   private scanWaiters = 0;
   private isInRound = false;
   private requestCount = 0;

@@ -46,7 +46,6 @@ export class KeyLocks {
     for (let at = lock.at; at < lock.blocked.length; at += 1) yield lock.blocked[at];
   }
 
-  /** Returns the holders among the offsets [from, to). */
   holdersIn(from: number, to: number): number[] {
     const offsets = to - from < this.holders.size
       ? Array.from({ length: to - from }, (_, at) => from + at)

@@ -114,7 +114,6 @@ export class PartitionScan {
     void this.run(table.isFull ? this.readBounds() : this.readPage(isUrgent));
   }
 
-  /** Looks up the end of the partition. */
   async refreshEnd(): Promise<void> {
     const { messages, sharePartition } = this.options;
     const endOffset = await messages.offset(sharePartition, "latest");

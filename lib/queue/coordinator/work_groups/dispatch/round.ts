@@ -16,7 +16,6 @@ export interface Round {
   readonly nowMs: number;
 }
 
-/** A request that waits for jobs. */
 export interface JobRequest {
   readonly request: WorkRequest;
   readonly worker: Worker;

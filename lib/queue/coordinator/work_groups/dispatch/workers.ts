@@ -205,7 +205,6 @@ export class Workers {
     this.remove(worker);
   }
 
-  /** Removes a worker and its leases. */
   remove(worker: Worker): void {
     for (const job of [...worker.jobs.values()]) this.unassign(job);
     this.workers.delete(worker.id);

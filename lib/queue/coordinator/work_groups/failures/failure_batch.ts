@@ -48,7 +48,6 @@ export const entryFailures = t.record({
 });
 export type EntryFailures = t.Decoded<typeof entryFailures>;
 
-/** The fields by which a record names a worker. */
 export interface WorkerName {
   readonly id: string;
   readonly client: string;

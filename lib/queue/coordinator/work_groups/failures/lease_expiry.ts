@@ -160,7 +160,6 @@ export class LeaseExpiry {
     }
   }
 
-  /** Yields the orphans of the group. */
   private *orphansOf(
     group: WorkGroup,
   ): Generator<{ sharePartition: number; offset: number }, void, void> {

@@ -83,7 +83,6 @@ export class GroupLimits {
     if (this.cancelledRuns.expire(this.nowMs)) this.options.onAvailable();
   }
 
-  /** Discards the state of a deleted group. */
   forget(group: string): void {
     this.forgetRate(group);
     this.cancelledRuns.forget(group);

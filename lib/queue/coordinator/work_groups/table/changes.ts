@@ -25,7 +25,7 @@ const codes = {
   retry: 4,
   /** Running jobs return to the waiting state, and the delivery does not count as an attempt. */
   release: 5,
-  /** Running jobs become dead, which means that they are not retried. */
+  /** Running jobs become dead. */
   reject: 6,
   /** Waiting jobs get a new due time. */
   defer: 7,

@@ -33,7 +33,6 @@ export const STATES = [
   "invisible",
 ] as const;
 export type JobState = typeof STATES[number];
-/** The number of states at feature level 2. */
 export const SECOND_LEVEL_STATES = 4;
 
 /** Each state uses one of these numbers, so a span stores only that one. The others are 0. */

@@ -173,7 +173,6 @@ export class SpanMap {
     }
   }
 
-  /** Removes all offsets before `offset`. */
   dropBefore(offset: number): void {
     if (offset >= this.end) {
       this.chunks.length = this.spanCount = 0;

@@ -99,7 +99,6 @@ export class WorkTable {
     this.touchedEnd = this.next - stored.untouched;
   }
 
-  /** Returns an empty table that starts at an offset. */
   static beginAt(first: number): WorkTable {
     return WorkTable.of({ first, finished: 0, lost: 0, jobs: [], totals: null });
   }
