@@ -13,6 +13,7 @@ import { existsSync, walkSync } from "@std/fs";
 import { join, relative } from "@std/path";
 import { execute, findProgram, runDeno } from "./programs.ts";
 import { type Choice, chooseTests, distancesFrom } from "./runner/affected.ts";
+import { positiveNumber, refuse } from "./runner/arguments.ts";
 import { ROOT } from "./runner/durations.ts";
 import { secondsOf } from "./runner/plan.ts";
 import { summaryOf } from "./runner/report.ts";
@@ -25,11 +26,6 @@ import type { SourceFile } from "./tidy/imports.ts";
 const BUDGET_SECONDS = 40;
 const SOURCE = ["main.ts", "cmd", "lib", "tools", "deploy", "docs"];
 const OMITTED_SHOWN = 5;
-
-function refuse(reason: string): never {
-  console.error(`Cannot choose tests: ${reason}`);
-  Deno.exit(2);
-}
 
 async function changedFiles(since: string | undefined): Promise<string[]> {
   const git = findProgram("git") ?? refuse("git is not installed; run `deno task test` instead");
@@ -85,8 +81,7 @@ const options = parseArgs(Deno.args, {
   boolean: ["list"],
   unknown: (word) => refuse(`${word} is unknown; the flags are --since, --budget and --list`),
 });
-const budgetSeconds = Number(options.budget ?? BUDGET_SECONDS);
-if (!(budgetSeconds >= 0)) refuse("--budget needs a number of seconds");
+const budgetSeconds = positiveNumber("--budget", options.budget, BUDGET_SECONDS);
 const changed = await changedFiles(options.since as string | undefined);
 const choice = chooseTests(allTestFiles(), distancesFrom(changed, readSources()), budgetSeconds);
 if (options.list) {

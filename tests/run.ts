@@ -14,6 +14,7 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { existsSync } from "@std/fs";
 import { dirname, join, relative, resolve } from "@std/path";
+import { parseShard, positiveNumber, refuse } from "./runner/arguments.ts";
 import {
   COMMITTED_DURATIONS,
   MEASURED_DURATIONS,
@@ -23,17 +24,12 @@ import {
 } from "./runner/durations.ts";
 import { batchesOf, shardsOf } from "./runner/plan.ts";
 import { summaryOf } from "./runner/report.ts";
-import { runFiles } from "./runner/schedule.ts";
+import { CONCURRENCY, runFiles } from "./runner/schedule.ts";
 import { allTestFiles, KINDS, type TestFile } from "./runner/test_files.ts";
 import { enterWorkspace } from "./runner/workspace.ts";
 
 /** The files that the previous run has run without skipping anything, one on each line. */
 const COMPLETED = join(ROOT, "dist", "tests", "completed.txt");
-
-function refuse(reason: string): never {
-  console.error(`Cannot run tests: ${reason}`);
-  Deno.exit(2);
-}
 
 function filesNamed(names: readonly string[]): TestFile[] {
   const all = allTestFiles();
@@ -46,18 +42,12 @@ function filesNamed(names: readonly string[]): TestFile[] {
   return [...new Set(selections.flat())];
 }
 
-function shardOf(files: readonly TestFile[], shard: string): TestFile[] {
-  const [index, count] = /^(\d+)\/(\d{1,3})$/.exec(shard)?.slice(1).map(Number) ?? [0, 0];
-  if (index < 1 || index > count) refuse(`--shard needs a value such as 2/4, not ${shard}`);
-  return shardsOf(files, count)[index - 1];
-}
-
 function withoutCompleted(files: readonly TestFile[]): TestFile[] {
   const completed = existsSync(COMPLETED) ? Deno.readTextFileSync(COMPLETED).split("\n") : [];
   return files.filter(({ path }) => !completed.includes(path));
 }
 
-async function run(files: readonly TestFile[], concurrency: number | undefined): Promise<void> {
+async function run(files: readonly TestFile[], concurrency: number): Promise<void> {
   enterWorkspace();
   Deno.mkdirSync(dirname(COMPLETED), { recursive: true });
   Deno.writeTextFileSync(COMPLETED, "");
@@ -76,10 +66,10 @@ const options = parseArgs(Deno.args, {
 if (options._.length === 0 && !options.save) {
   refuse(`name a file, a folder, or some of ${KINDS.join(", ")}`);
 }
-const concurrency = options.jobs === undefined ? undefined : Number(options.jobs);
-if (concurrency !== undefined && !(concurrency >= 1)) refuse("--jobs needs a positive number");
+const concurrency = positiveNumber("--jobs", options.jobs, CONCURRENCY);
+const shard = parseShard(options.shard);
 const named = filesNamed(options._.map(String));
-const inShard = shardOf(named, String(options.shard ?? "1/1"));
+const inShard = shardsOf(named, shard.count)[shard.index];
 const files = options.remaining ? withoutCompleted(inShard) : inShard;
 if (options.list) {
   for (const { path, kind, wallSeconds } of batchesOf(files).flat()) {

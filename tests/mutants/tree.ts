@@ -2,17 +2,21 @@
 
 import { cpSync } from "node:fs";
 import { join } from "@std/path";
+import { temporaryDirectory } from "../surroundings.ts";
 import type { Mutant } from "./mutant.ts";
 
 const ROOT = join(import.meta.dirname!, "../..");
 
-/** Copies the files that the tests need into a temporary directory. */
+const NOT_COPIED = [".git", "dist", "node_modules", "trilog-data"];
+
+/**
+ * Copies the repository into a temporary directory. Deno transpiles the modules of each copy anew,
+ * which takes seconds, so one copy should serve many mutants.
+ */
 export function copyOfTree(): string {
-  const copy = Deno.makeTempDirSync({ prefix: "trilog-mutants-" });
-  const folders = ["lib", "cmd", "tests", "tools", "docs", "deploy"];
-  const files = ["main.ts", "README.md", "LICENSE", "deno.json", "deno.lock"];
-  for (const name of [...folders, ...files]) {
-    cpSync(join(ROOT, name), join(copy, name), { recursive: true });
+  const copy = temporaryDirectory();
+  for (const { name } of Deno.readDirSync(ROOT)) {
+    if (!NOT_COPIED.includes(name)) cpSync(join(ROOT, name), join(copy, name), { recursive: true });
   }
   return copy;
 }

@@ -12,7 +12,7 @@ export const CORES = Math.min(navigator.hardwareConcurrency, 4);
  * This exceeds the core count by one because some tests wait. With more, the servers under test
  * would lose their leaders for lack of processor time.
  */
-const CONCURRENCY = CORES + 1;
+export const CONCURRENCY = CORES + 1;
 
 /** A file that has failed or skipped tests has not taken its usual time. */
 function recordDurations(results: readonly FileResult[]): void {
@@ -27,7 +27,7 @@ function recordDurations(results: readonly FileResult[]): void {
 export async function runFiles(
   files: readonly TestFile[],
   onResult: (result: BatchResult) => void,
-  concurrency: number = CONCURRENCY,
+  concurrency: number,
 ): Promise<FileResult[]> {
   const waiting = batchesOf(files);
   const results: FileResult[] = [];

@@ -8,10 +8,11 @@ import { TRANSACTION_FAULT_KINDS } from "../../../lib/verify/sim/transactions/op
 import { MUTANTS } from "../../mutants/mutants.ts";
 import { copyOfTree, mutated } from "../../mutants/tree.ts";
 import { runDeno } from "../../programs.ts";
+import { sweepSize } from "../../sweeps.ts";
 import { cleanRun, cleanRuns, seedsFrom } from "./clean_run.ts";
 import { TRANSACTION_MISTAKES } from "./transaction_mistakes.ts";
 
-const SEEDS = 24;
+const SEEDS = sweepSize({ sample: 24, full: 96 });
 /**
  * The number of seeds that are searched if a code change has altered the run of the listed seed.
  */
@@ -28,22 +29,20 @@ Deno.test(`${SEEDS} seeds of transactions keep every invariant and make progress
   assert(acknowledged > 20 * SEEDS && aborted > 5 * SEEDS, JSON.stringify(operations));
 });
 
+let copy: string | undefined;
+
 for (const { mutant: name, seed, faults } of TRANSACTION_MISTAKES) {
   Deno.test(`seed ${seed} of transactions is clean, and a seed fails with the mutant ${name}`, async () => {
     await cleanRun(seed, { system: "transactions", kinds: faults });
     const mutant = MUTANTS.find((one) => one.name === name)!;
     const words = ["transactions", seed, SEARCHED_SEEDS, Infinity, ...faults].map(String);
     const search = ["run", "-A", "--no-check", "tests/verify/sim/until_found.ts", ...words];
-    const cwd = copyOfTree();
-    try {
-      const { stdout } = await mutated(
-        cwd,
-        mutant,
-        () => runDeno(search, { cwd, timeoutMs: SEARCH_MS }),
-      );
-      assertMatch(String(JSON.parse(stdout).found), /^invariant: transactions: /);
-    } finally {
-      Deno.removeSync(cwd, { recursive: true });
-    }
+    const cwd = copy ??= copyOfTree();
+    const { stdout } = await mutated(
+      cwd,
+      mutant,
+      () => runDeno(search, { cwd, timeoutMs: SEARCH_MS }),
+    );
+    assertMatch(String(JSON.parse(stdout).found), /^invariant: transactions: /);
   });
 }

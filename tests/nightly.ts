@@ -1,0 +1,127 @@
+/**
+ * This script (`deno task nightly`) runs the searches for faults that take too long for CI. Each
+ * argument names a part or one of its steps, and without any it runs all. For a day after its start,
+ * a run resumes: the steps that have passed and the mutants that have been killed are omitted.
+ *
+ *     deno task nightly mutants seeds/kv
+ *
+ *     --list          prints the steps with their commands, and runs nothing
+ *     --restart       forgets what has passed
+ *     --seed N        derives the fresh seeds from N instead of the date
+ *     --shard 2/4     runs the second of four parts of the mutants
+ *     --jobs N        uses N processes for mutants, seeds and sweeps
+ *     --named         tries only the tests and the seeds that each mutant names
+ */
+
+import { parseArgs } from "@std/cli/parse-args";
+import { emptyDirSync } from "@std/fs";
+import { join } from "@std/path";
+import { isDeployment, SYSTEMS } from "../lib/verify/sim/options.ts";
+import { DENSE_FROM } from "../lib/verify/sim/seed_options.ts";
+import { parseShard, positiveNumber, refuse } from "./runner/arguments.ts";
+import { ROOT } from "./runner/durations.ts";
+import { Progress } from "./runner/progress.ts";
+import { CORES } from "./runner/schedule.ts";
+import { allTestFiles } from "./runner/test_files.ts";
+import { enterWorkspace } from "./runner/workspace.ts";
+import { FULL_SWEEPS_VARIABLE } from "./sweeps.ts";
+
+const FOLDER = join(ROOT, "dist", "tests", "nightly");
+const DAY_MS = 86_400_000;
+
+/** `sim:night` runs this many seeds of a bare Raft group, and one in fifty of a deployment. */
+const SEEDS = 2_000;
+const DEPLOYMENT_SEEDS = SEEDS / 50;
+/** The seeds of deployments stay above those of CI and below the dense ones. */
+const FIRST_DEPLOYMENT_SEED = 10_001;
+
+const options = parseArgs(Deno.args, {
+  string: ["seed", "shard", "jobs"],
+  boolean: ["list", "restart", "named"],
+  unknown: (word) => !word.startsWith("-") || refuse(`${word} is unknown; see tests/nightly.ts`),
+});
+const jobs = positiveNumber("--jobs", options.jobs, CORES);
+const shard = parseShard(options.shard);
+
+function sweepFiles(): string[] {
+  return allTestFiles().map(({ path }) => path)
+    .filter((path) => Deno.readTextFileSync(join(ROOT, path)).includes('/sweeps.ts"'));
+}
+
+/** Returns the arguments of deno for each step. A different `seed` gives different seeds. */
+function stepsOf(seed: number): [name: string, words: string[]][] {
+  const steps: Record<string, readonly (string | number)[]> = {
+    [shard.count === 1 ? "mutants" : `mutants/${shard.index + 1}-of-${shard.count}`]: [
+      ...["task", "mutants", "--jobs", jobs, "--shard", `${shard.index + 1}/${shard.count}`],
+      ...["--progress", join(FOLDER, "mutants.txt"), ...options.named ? ["--named"] : []],
+    ],
+    ...Object.fromEntries(SYSTEMS.map((system) => {
+      const from = isDeployment(system)
+        ? FIRST_DEPLOYMENT_SEED + seed * DEPLOYMENT_SEEDS % (DENSE_FROM - 2 * FIRST_DEPLOYMENT_SEED)
+        : DENSE_FROM + seed % 1_000_000 * SEEDS;
+      const words = ["--systems", system, "--from", from, "--seeds", SEEDS, "--cores", jobs];
+      return [`seeds/${system}`, ["task", "sim:night", ...words]];
+    })),
+    "seeds/scenarios": ["task", "scenarios", "--seed", seed],
+    "sweeps": ["run", "-A", "--no-check", "tests/run.ts", "--jobs", jobs, ...sweepFiles()],
+    "crashpoints/crashes": ["task", "crashpoints", "crash points"],
+    "crashpoints/disk-errors": ["task", "crashpoints", "disk errors"],
+    "crashpoints/flipped-bytes": ["task", "crashpoints", "flipped bytes"],
+    "fuzz": ["task", "fuzz", "--seed", seed],
+    "upgrade": ["task", "upgrade"],
+    "suites/kafka": ["task", "kafka"],
+    "suites/kafka-differential": ["task", "kafka:differential"],
+    "suites/sqs": ["task", "sqs"],
+    "suites/localstack": ["task", "sqs:localstack"],
+    "suites/openapi": ["task", "openapi"],
+  };
+  return Object.entries(steps).map(([name, words]) => [name, words.map(String)]);
+}
+
+function chosenSteps(seed: number): ReturnType<typeof stepsOf> {
+  const all = stepsOf(seed);
+  if (options._.length === 0) return all;
+  return options._.flatMap((part) => {
+    const steps = all.filter(([name]) => `${name}/`.startsWith(`${part}/`));
+    return steps.length > 0 ? steps : refuse(`there is no part ${part}; --list names them`);
+  });
+}
+
+function resumeOrStart(): Progress {
+  const path = join(FOLDER, "steps.txt");
+  const earlier = new Progress(path);
+  if (!options.restart && Date.now() - Date.parse(earlier.resultOf("started") ?? "") < DAY_MS) {
+    console.log(`Resuming the run of ${earlier.resultOf("started")}; --restart begins a new one.`);
+    return earlier;
+  }
+  emptyDirSync(FOLDER);
+  const progress = new Progress(path);
+  progress.record("started", new Date().toISOString());
+  return progress;
+}
+
+async function passes(words: readonly string[]): Promise<boolean> {
+  const env = { [FULL_SWEEPS_VARIABLE]: words.includes("tests/run.ts") ? "1" : "0" };
+  const command = new Deno.Command(Deno.execPath(), { args: [...words], cwd: ROOT, env });
+  return (await command.spawn().status).success;
+}
+
+const seed = positiveNumber("--seed", options.seed, Math.floor(Date.now() / DAY_MS));
+const steps = chosenSteps(seed);
+if (options.list) {
+  for (const [name, words] of steps) console.log(`${name.padEnd(26)} deno ${words.join(" ")}`);
+  Deno.exit(0);
+}
+
+enterWorkspace();
+const progress = resumeOrStart();
+for (const [name, words] of steps) {
+  if (progress.resultOf(name) !== undefined) continue;
+  console.log(`== ${name}`);
+  const startMs = performance.now();
+  if (!await passes(words)) continue;
+  progress.record(name, `passed in ${Math.round((performance.now() - startMs) / 1_000)} s`);
+}
+console.log();
+for (const [name] of steps) console.log(`${name}: ${progress.resultOf(name) ?? "FAILED"}`);
+if (steps.some(([name]) => progress.resultOf(name) === undefined)) Deno.exitCode = 1;
