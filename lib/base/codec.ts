@@ -12,9 +12,9 @@ import type { Packable } from "./msgpack.ts";
 
 /**
  * A callback for each field that has a value but is omitted, because the reader's feature level
- * does not support it.
+ * does not support it. `since` is the level that the field needs.
  */
-export type OnOmitted = (field: string) => void;
+export type OnOmitted = (field: string, since: number) => void;
 
 /** Encodes and decodes one type. Some fields may require a feature level; see {@link since}. */
 export interface Codec<T> {
@@ -189,7 +189,8 @@ export function record<T extends object>(fields: Fields<T>): Codec<Readonly<T>> 
     encode(value, level = Infinity, onOmitted) {
       let count = versionedFields.length === 0 ? requiredFieldCount : maxFieldsAt(level);
       for (let at = count; onOmitted !== undefined && at < codecs.length; at += 1) {
-        if (!isAbsent(value, at)) onOmitted(names[at]);
+        if (isAbsent(value, at)) continue;
+        onOmitted(names[at], versionedFields[at - requiredFieldCount].since);
       }
       while (count > requiredFieldCount && isAbsent(value, count - 1)) count -= 1;
       const packed = new Array<Packable>(count);

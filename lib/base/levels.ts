@@ -129,15 +129,36 @@ export function newerLevelError(action: string, level: number): TrilogError {
   return new TrilogError("unsupported_version", `Cannot ${action}: ${reason}. Start the newer one`);
 }
 
+/** What an operator does to raise the feature level of a cluster. */
+export const HOW_TO_RAISE_LEVEL =
+  "Upgrade the servers that `trilog cluster level` lists, and then run `trilog cluster level --raise`";
+
 /**
- * Returns the error for an operation that needs a higher feature level than `subject` (the cluster or a
- * server) has. The message means that `subject` is at a feature level that lacks the operation, and
- * that `trilog cluster level` lists the servers that must be upgraded first.
+ * Returns the error for an operation that needs the feature level `needed`, in a cluster at the
+ * lower `level`. Pass `feature` if `action` does not name what needs the level.
  */
-export function levelTooLowError(action: string, subject: string, level: number): TrilogError {
-  const reason = `${subject} is of level ${level}, which does not have that yet; ` +
-    "`trilog cluster level` says who is missing for the next one";
-  return new TrilogError("unsupported_version", `Cannot ${action}: ${reason}`);
+export function levelTooLowError(
+  action: string,
+  needed: number,
+  level: number,
+  feature = "that",
+): TrilogError {
+  const reason = `${feature} needs feature level ${needed}, but the cluster is at level ${level}`;
+  const message = `Cannot ${action}: ${reason}. ${HOW_TO_RAISE_LEVEL}`;
+  return new TrilogError("unsupported_version", message);
+}
+
+/** Returns the same error for a server that supports the levels only up to `level`. */
+export function serverTooOldError(
+  action: string,
+  needed: number,
+  level: number,
+  feature = "that",
+): TrilogError {
+  const reason =
+    `${feature} needs feature level ${needed}, but the server supports only level ${level}`;
+  const advice = "Upgrade the server, or restart it without --max-level";
+  return new TrilogError("unsupported_version", `Cannot ${action}: ${reason}. ${advice}`);
 }
 
 export function isUnsupportedVersion(thrown: unknown): boolean {

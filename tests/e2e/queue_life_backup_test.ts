@@ -142,7 +142,7 @@ processes.test("settings of topics and work groups are restored, and a cluster a
   const first = ["--max-level", "1"];
   const low = await started(harness, { brokerFlags: first, managerFlags: first });
   const refused = await low.run(["cluster", "restore", file]);
-  assertFails(refused, 1, "the cluster is of level 1, which does not have that yet");
+  assertFails(refused, 1, "its content needs feature level 2, but the cluster is at level 1");
   assertEquals(await low.runOk(["topic", "list"]), "");
 });
 

@@ -96,7 +96,7 @@ for (const build of [LEVEL_1_RELEASE, "this build with --max-level 1"]) {
       for (const [words, refusal] of NEWER_COMMANDS) {
         const { code, stderr } = await run(...words);
         assertStringIncludes(stderr, refusal);
-        assertStringIncludes(stderr, "the server is of level 1, which does not have that yet");
+        assertStringIncludes(stderr, "needs feature level 2, but the server supports only level 1");
         assertEquals(code, 1);
       }
       // Commands that do not need the newer features still work.

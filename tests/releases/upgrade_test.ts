@@ -313,7 +313,9 @@ Deno.test("servers of this and of the next release in one cluster lose no topic 
     const early = await ask(next, "topic", "create", "owned-1");
     assertMatch(
       early.stderr,
-      new RegExp(`Cannot run topics.create with owner: the cluster is of level ${HIGHEST_LEVEL}`),
+      new RegExp(
+        `Cannot run topics.create: owner needs feature level ${NEXT_LEVEL}, but the cluster`,
+      ),
     );
     await waitForLevelOutput(
       new RegExp(`^level ${NEXT_LEVEL};`),

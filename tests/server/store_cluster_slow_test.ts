@@ -141,7 +141,7 @@ Deno.test("store: a cluster of level 2 refuses the store, locks and grants for k
     const startMs = cluster.nowMs;
     const error = await assertRejects(() => cluster.settle(request), TrilogError);
     assertEquals([error.code, error.retryable], ["unsupported_version", false]);
-    assertStringIncludes(error.message, "is of level 2");
+    assertStringIncludes(error.message, "needs feature level 3, but the");
     assert(cluster.nowMs - startMs < 1_000, "the refusal is quick");
   };
   await refusal(client.kv.set("a", "1"));

@@ -272,8 +272,10 @@ function writeGroups(
     warn("the metadata of committed offsets is omitted because it needs feature level 3");
   }
   for (const { group, settings, sharePartitions } of workGroupStates) {
-    const packedSettings = workSettings.encode(settings, formatLevel, (name) => {
-      warn(`the setting ${name} of group ${group} is omitted because it needs feature level 3`);
+    const packedSettings = workSettings.encode(settings, formatLevel, (name, since) => {
+      warn(
+        `the setting ${name} of group ${group} is omitted because it needs feature level ${since}`,
+      );
     });
     writer.add({ kind: "work_group", group, settings: workSettings.decode(packedSettings, group) });
     for (const sharePartition of sharePartitions.filter(isCopied)) {

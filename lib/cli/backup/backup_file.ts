@@ -37,7 +37,6 @@ import {
   FIRST_LEVEL,
   HIGHEST_LEVEL,
   JOB_ERRORS_LEVEL,
-  JOB_LIMITS_LEVEL,
   SCHEDULES_LEVEL,
   STORE_LEVEL,
   TOPIC_OPTIONS_LEVEL,
@@ -116,7 +115,7 @@ function levelFor(part: Part): number {
   if (part.kind === "work_failures") return JOB_ERRORS_LEVEL;
   if (part.kind === "work_group") {
     let level: number = COORDINATOR_LEVEL;
-    workSettings.encode(part.settings, level, () => level = JOB_LIMITS_LEVEL);
+    workSettings.encode(part.settings, level, (_, since) => level = Math.max(level, since));
     return level;
   }
   if (part.kind === "work_page" || (part.kind === "position" && part.metadata)) {

@@ -84,7 +84,7 @@ async function abandon(client: Client, file: string, output: ResultOutput): Prom
   const restoreId = restoreIdOfFile(file);
   const level = await clusterLevel(client.managers);
   if (level < RESUMABLE_RESTORES_LEVEL) {
-    throw levelTooLowError("abandon a restore", "the cluster", level);
+    throw levelTooLowError("abandon a restore", RESUMABLE_RESTORES_LEVEL, level);
   }
   const deleted = await abandonRestore(client, restoreId);
   const keysText = await abandonKeys(client, restoreId) ? " and the restored keys" : "";

@@ -8,7 +8,7 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { levelTooLowError } from "../../base/levels.ts";
+import { levelTooLowError, RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
 import { Retry } from "../../base/retry.ts";
 import { type BatchHeader, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { recordsOf } from "../../queue/batch/batch_reader.ts";
@@ -66,8 +66,12 @@ export async function restoreDirectly(
   progress: Pick<Progress, "add">,
 ): Promise<void> {
   const { file } = backup;
-  if (level < levelOfBackup(file) || backup.maxSpans > MAX_SPANS) {
-    throw levelTooLowError(`restore ${file}`, "the cluster", level);
+  const action = `restore ${file}`;
+  const needed = levelOfBackup(file);
+  if (level < needed) throw levelTooLowError(action, needed, level, "its content");
+  if (backup.maxSpans > MAX_SPANS) {
+    const feature = "a work group with so many unfinished jobs";
+    throw levelTooLowError(action, RESUMABLE_RESTORES_LEVEL, level, feature);
   }
   await refuseExisting(client, backup);
   if (backup.users.length > 1) await refuseAnonymous(client, file);

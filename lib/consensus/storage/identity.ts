@@ -255,8 +255,8 @@ function checkOwnership(found: Identity, options: DataDirectoryOptions): void {
     new TrilogError("invalid_argument", `Cannot start ${subject}: its data directory ${reason}`);
   if (found.name !== name) throw refusal(`node ${name}`, `belongs to node ${found.name}`);
   if (levelOf(found) > maxLevel) {
-    const reason = `already has feature level ${levelOf(found)}; start without the level limit`;
-    throw refusal(`node ${name} up to level ${maxLevel}`, reason);
+    const reason = `is already at feature level ${levelOf(found)}. Start it without that flag`;
+    throw refusal(`node ${name} with --max-level ${maxLevel}`, reason);
   }
   if (found.role !== null && found.role !== role) {
     throw refusal(`${name} as ${role}`, `belongs to a node of role ${found.role}`);

@@ -6,6 +6,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/failures.ts";
+import { CONDITIONAL_WRITES_LEVEL, HOW_TO_RAISE_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { Retry } from "../../base/retry.ts";
@@ -155,9 +156,6 @@ function unknownOutcome({ action }: StoreOperation, reason: string, cause?: unkn
   return new TrilogError("outcome_unknown", message, { cause });
 }
 
-const TOO_OLD =
-  "the nodes run an earlier release, or are of a feature level that lacks the request";
-
 const REFUSALS: Partial<Record<ErrorCode, string>> = {
   no_such_key: "there is no such key",
   revision_differs: "the key does not have the expected revision",
@@ -167,7 +165,8 @@ const REFUSALS: Partial<Record<ErrorCode, string>> = {
     `${formatSize(limits.watchedBytes)}, and none from before a restore or a recovery. List the ` +
     "keys and watch again",
   storage_full: "the store is full. Delete keys or write smaller values",
-  unsupported_version: TOO_OLD,
+  unsupported_version: "the nodes do not support this request. Conditional writes and locks " +
+    `need feature level ${CONDITIONAL_WRITES_LEVEL}. ${HOW_TO_RAISE_LEVEL}`,
 };
 
 /** Returns a response of the given kind, and throws the store's refusal otherwise. */

@@ -5,7 +5,7 @@
  * example, a topic that is only compacted has no retention limit), the string is stored too.
  */
 
-import { HIGHEST_LEVEL, LARGE_BATCHES_LEVEL } from "../../base/levels.ts";
+import { HIGHEST_LEVEL, HOW_TO_RAISE_LEVEL, LARGE_BATCHES_LEVEL } from "../../base/levels.ts";
 import { LARGE_MESSAGES, MAX_MESSAGE_BYTES } from "../protocol/mod.ts";
 import { limits } from "../../base/limits.ts";
 import type { ClusterMetadata, TopicSettings } from "../protocol/metadata.ts";
@@ -153,8 +153,8 @@ function applyMessageLimit(
   }
   if (bytes > limits.batchBytes && level < LARGE_BATCHES_LEVEL) {
     const reason =
-      `a limit above ${limits.batchBytes} needs feature level ${LARGE_BATCHES_LEVEL}; ` +
-      "`trilog cluster level` lists the servers that must be upgraded first";
+      `a limit above ${limits.batchBytes} needs feature level ${LARGE_BATCHES_LEVEL}. ` +
+      HOW_TO_RAISE_LEVEL;
     throw invalidConfigError(MAX_MESSAGE_BYTES, reason);
   }
   if (bytes > limits.batchBytes) options.set(LARGE_MESSAGES, "true");

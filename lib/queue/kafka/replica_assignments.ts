@@ -1,7 +1,7 @@
 /** This module validates the replica assignments of Kafka's requests, and reports their errors. */
 
 import { toTrilogError } from "../../base/errors.ts";
-import { HIGHEST_LEVEL, REPLICA_ASSIGNMENTS_LEVEL } from "../../base/levels.ts";
+import { HIGHEST_LEVEL, HOW_TO_RAISE_LEVEL, REPLICA_ASSIGNMENTS_LEVEL } from "../../base/levels.ts";
 import type { KafkaHost } from "./host.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
@@ -47,7 +47,8 @@ export async function withAssignmentErrors(change: Promise<unknown>): Promise<vo
 /** Throws below the feature level at which the managers accept assignments for new partitions. */
 export function requireAssignmentLevel({ level }: Pick<KafkaHost, "level">, action: string): void {
   if ((level?.() ?? HIGHEST_LEVEL) >= REPLICA_ASSIGNMENTS_LEVEL) return;
-  throw invalidAssignment(action, "replica assignments need feature level 3");
+  const reason = `replica assignments need feature level ${REPLICA_ASSIGNMENTS_LEVEL}`;
+  throw invalidAssignment(action, `${reason}. ${HOW_TO_RAISE_LEVEL}`);
 }
 
 export function invalidAssignment(action: string, reason: string): KafkaRefusal {

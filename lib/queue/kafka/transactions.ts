@@ -5,7 +5,7 @@
  */
 
 import { toTrilogError } from "../../base/errors.ts";
-import { isUnsupportedVersion } from "../../base/levels.ts";
+import { HOW_TO_RAISE_LEVEL, isUnsupportedVersion, TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import type { Random } from "../../base/prng.ts";
 import { FIRST_KAFKA_PRODUCER_ID } from "../batch/batch_header.ts";
 import { coordinatorPartitionOf } from "../client/coordinators.ts";
@@ -156,10 +156,9 @@ export function initProducerIdHandler(host: GroupsHost & KafkaHost): Handler<"In
       if (nowMs - lastWarningMs >= WARN_INTERVAL_MS) {
         lastWarningMs = nowMs;
         logger.warn(
-          "a Kafka client requested transactions, but the cluster's feature level is too low",
-          {
-            client: clientId ?? "",
-          },
+          `a Kafka client requested transactions, which need feature level ${TRANSACTIONS_LEVEL}. ` +
+            HOW_TO_RAISE_LEVEL,
+          { client: clientId ?? "" },
         );
       }
       // All clients treat this code as fatal. After any other code, librdkafka retries forever.

@@ -25,7 +25,12 @@ export class DefaultRetention {
     const { term } = leadership;
     if (term === null) return null;
     if (leadership.level < DEFAULT_RETENTION_LEVEL) {
-      if (!this.hasWarned) logger.warn("--default-retention-time needs feature level 3");
+      if (!this.hasWarned) {
+        logger.warn(
+          "--default-retention-time has no effect until the cluster reaches feature level " +
+            DEFAULT_RETENTION_LEVEL,
+        );
+      }
       this.hasWarned = true;
       return null;
     }

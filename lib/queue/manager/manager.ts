@@ -375,7 +375,10 @@ export class Manager {
     await leadership.barrier(call);
     requireClusterId(this.options.machine.state, "create the internal topic");
     // Brokers of the first release would treat coordinator partitions as ordinary partitions.
-    if (leadership.level < COORDINATOR_LEVEL) throw featureLevelTooLow();
+    if (leadership.level < COORDINATOR_LEVEL) {
+      const action = "use work groups or transactions";
+      throw levelTooLowError(action, COORDINATOR_LEVEL, leadership.level);
+    }
     if (this.options.machine.state.topics.has(protocol.COORDINATOR_TOPIC)) return;
     const settings = { retentionBytes: 0, retentionMs: 0 };
     const topic = {
@@ -398,7 +401,7 @@ export class Manager {
     const { since, act } = protocol.STORE_FEATURE;
     // A new cluster has its final feature level only once it has an id.
     requireClusterId(machine.state, act);
-    if (leadership.level < since) throw levelTooLowError(act, "the cluster", leadership.level);
+    if (leadership.level < since) throw levelTooLowError(act, since, leadership.level);
     await this.createCoordinatorTopic(call);
     const [name, partitions] = [protocol.COORDINATOR_TOPIC, protocol.STORE_PARTITION + 1];
     if (machine.state.topics.get(name)?.partitions.length !== partitions) {
@@ -471,13 +474,6 @@ export class Manager {
       this.options.logger.debug(`cannot ${action}`, { reason: toTrilogError(thrown).message });
     });
   }
-}
-
-function featureLevelTooLow(): TrilogError {
-  const reason =
-    "the cluster has, or recently had, servers of an earlier release; run `trilog cluster " +
-    "level` to list them";
-  return new TrilogError("unsupported_version", `Cannot use work groups yet: ${reason}`);
 }
 
 function internalTopicError(): TrilogError {

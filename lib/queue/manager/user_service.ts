@@ -143,7 +143,9 @@ export class UserService {
     await leadership.barrier(call);
     requireClusterId(machine.state, action);
     const { level } = leadership;
-    if (level < STORE_FEATURE.since) throw levelTooLowError(action, "the cluster", level);
+    if (level < STORE_FEATURE.since) {
+      throw levelTooLowError(action, STORE_FEATURE.since, level);
+    }
   }
 
   private serveAll(): void {

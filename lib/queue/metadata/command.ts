@@ -116,9 +116,9 @@ export function refuseUnsupported<Fields>(
   fields: Fields,
   level: number,
 ): void {
-  if (since > level) throw levelTooLowError(`run ${name}`, "the cluster", level);
-  codec.encode(fields, level, (field) => {
-    throw levelTooLowError(`run ${name} with ${field}`, "the cluster", level);
+  if (since > level) throw levelTooLowError(`run ${name}`, since, level);
+  codec.encode(fields, level, (field, needed) => {
+    throw levelTooLowError(`run ${name}`, needed, level, field);
   });
 }
 

@@ -7,7 +7,7 @@ import {
   HIGHEST_LEVEL,
   isUnsupportedVersion,
   levelOf,
-  levelTooLowError,
+  serverTooOldError,
 } from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { firstReleaseFormat } from "../compat/protocol/first_release_messages.ts";
@@ -44,10 +44,10 @@ export function levelCheckFor<Request>(
   return (level) => {
     if (level >= HIGHEST_LEVEL) return;
     if (later !== undefined && later.since > level) {
-      throw levelTooLowError(later.act, "the server", level);
+      throw serverTooOldError(later.act, later.since, level);
     }
-    codec.encode(request, level, (field) => {
-      throw levelTooLowError(`ask for ${name} with ${field}`, "the server", level);
+    codec.encode(request, level, (field, since) => {
+      throw serverTooOldError(later?.act ?? `send the request ${name}`, since, level, field);
     });
   };
 }

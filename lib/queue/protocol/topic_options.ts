@@ -24,7 +24,9 @@ function levelChecked<T extends { name: string; value: string | null }>(
     ...codec,
     encode(option, level = Infinity, onOmitted) {
       const raisesLimit = option.name === LARGE_MESSAGES && option.value !== null;
-      if (raisesLimit && level < LARGE_BATCHES_LEVEL) onOmitted?.("messages above 1 MiB");
+      if (raisesLimit && level < LARGE_BATCHES_LEVEL) {
+        onOmitted?.("a message limit above 1 MiB", LARGE_BATCHES_LEVEL);
+      }
       return codec.encode(option, level, onOmitted);
     },
   };

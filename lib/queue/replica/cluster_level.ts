@@ -15,7 +15,7 @@ export function requireClusterLevel(
   action: string,
 ): void {
   if (Math.max(replica.level, clusterLevel ?? 0) >= needed) return;
-  if (clusterLevel !== null) throw levelTooLowError(action, "the cluster", clusterLevel);
+  if (clusterLevel !== null) throw levelTooLowError(action, needed, clusterLevel);
   const reason = "this broker has not received the cluster's feature level yet";
   throw new TrilogError("unavailable", `Cannot ${action}: ${reason}`);
 }
