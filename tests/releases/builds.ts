@@ -17,8 +17,8 @@ export const LEVEL_1_RELEASE = "a208c724";
 /** The last release whose servers support only feature levels 1 and 2. */
 export const LEVEL_2_RELEASE = "e70965e8";
 
-/** Release 0.4.0, the first whose servers support feature level 3. */
-export const LEVEL_3_RELEASE = "2f15fe10";
+/** Release 0.4.0, whose servers support the feature levels up to 3. */
+export const LEVEL_3_RELEASE = "20b7281e";
 
 /** All releases, oldest first. Each has a folder with its name in this directory. */
 export const RELEASES = ["2379b67", "a208c72", LEVEL_2_RELEASE, LEVEL_3_RELEASE] as const;

@@ -4,10 +4,11 @@
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
+import { existsSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
 import { temporaryDirectory } from "../surroundings.ts";
 import type { Codec } from "../../lib/base/codec.ts";
-import { FIRST_LEVEL, SECOND_LEVEL } from "../../lib/base/levels.ts";
+import { FIRST_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../lib/base/levels.ts";
 import * as present from "../../lib/queue/protocol/mod.ts";
 import * as brokerRegistrations from "../../lib/queue/registrations/broker_methods.ts";
 import * as managerRegistrations from "../../lib/queue/registrations/manager_methods.ts";
@@ -19,6 +20,7 @@ import {
   hasSources,
   LEVEL_1_RELEASE,
   LEVEL_2_RELEASE,
+  LEVEL_3_RELEASE,
   sourcesOf,
 } from "./builds.ts";
 import { Program } from "./program.ts";
@@ -45,17 +47,29 @@ function countOf(codec: Codec<unknown>, level: number): string {
   }
 }
 
-for (
-  const [release, level] of [[LEVEL_1_RELEASE, FIRST_LEVEL], [
-    LEVEL_2_RELEASE,
-    SECOND_LEVEL,
-  ]] as const
-) {
+const LEVELS = [
+  [LEVEL_1_RELEASE, FIRST_LEVEL],
+  [LEVEL_2_RELEASE, SECOND_LEVEL],
+  [LEVEL_3_RELEASE, THIRD_LEVEL],
+] as const;
+
+/** The modules that declare methods. Early releases have only the first one. */
+const PROTOCOL_MODULES = [
+  "protocol/mod.ts",
+  "registrations/broker_methods.ts",
+  "registrations/manager_methods.ts",
+];
+
+for (const [release, level] of LEVELS) {
   Deno.test(`methods and fields that ${release} does not have are declared with their level`, {
     ignore: !hasSources(release),
   }, async () => {
-    const path = join(await sourcesOf(release), "lib/queue/protocol/mod.ts");
-    const former = methodsOf(await import(toFileUrl(path).href));
+    const folder = join(await sourcesOf(release), "lib/queue");
+    const paths = PROTOCOL_MODULES.map((file) => join(folder, file)).filter((path) =>
+      existsSync(path)
+    );
+    const modules = await Promise.all(paths.map((path) => import(toFileUrl(path).href)));
+    const former = methodsOf(Object.assign({}, ...modules));
     assertEquals(former.size > 40, true);
     const current = methodsOf({ ...present, ...brokerRegistrations, ...managerRegistrations });
     for (const [name, { request, answer, later }] of current) {

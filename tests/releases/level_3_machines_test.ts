@@ -52,3 +52,7 @@ for (const [load, { name }, run] of LOADS) {
     },
   );
 }
+
+Deno.test("a simulated cluster upgrades from feature level 3 under faults, transactions and jobs", async () => {
+  await simulateCluster(2, { isUpgraded: true, oldLevel: level, copiers: 2 });
+});

@@ -4,7 +4,7 @@
  * checkout of any version. `HTTP` is the URL of a manager, such as http://127.0.0.1:9201, in a
  * cluster of that version that has already been used.
  *
- *     deno run -A --no-lock --config SOURCE/deno.json tests/releases/surface.ts SOURCE HTTP
+ *     deno run -A --frozen --config SOURCE/deno.json tests/releases/surface.ts SOURCE HTTP
  */
 
 import { join, toFileUrl } from "@std/path";

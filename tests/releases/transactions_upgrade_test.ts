@@ -1,5 +1,5 @@
 /**
- * This test replaces three `trilog server` processes of the last release one by one and then raises
+ * These tests replace three `trilog server` processes of a release one by one and then raise
  * the feature level. Meanwhile, that release's client library and a Kafka client run transactions
  * and jobs.
  */
@@ -12,7 +12,14 @@ import { temporaryDirectory } from "../surroundings.ts";
 import { kafkaOf } from "../clients/kafka/kafkajs_client.ts";
 import { eventually, type Harness, sleep, withHarness } from "../e2e/harness.ts";
 import { Servers } from "../e2e/servers.ts";
-import { buildCurrent, buildReleased, hasSources, LEVEL_2_RELEASE, sourcesOf } from "./builds.ts";
+import {
+  buildCurrent,
+  buildReleased,
+  hasSources,
+  LEVEL_2_RELEASE,
+  LEVEL_3_RELEASE,
+  sourcesOf,
+} from "./builds.ts";
 import { replace } from "./upgrading.ts";
 
 /** Commits one value to the topics `left` and `right` in one transaction. */
@@ -48,8 +55,12 @@ class Transactions {
   }
 }
 
-async function releasedLibrary(harness: Harness, bootstrap: string[]): Promise<Commit> {
-  const path = join(await sourcesOf(LEVEL_2_RELEASE), "lib/queue/client/mod.ts");
+async function releasedLibrary(
+  harness: Harness,
+  release: string,
+  bootstrap: string[],
+): Promise<Commit> {
+  const path = join(await sourcesOf(release), "lib/queue/client/mod.ts");
   const client: Client = await (await import(toFileUrl(path).href)).Client.connect({ bootstrap });
   harness.defer(() => client.close());
   return (value) =>
@@ -83,7 +94,12 @@ function kafkaClient(harness: Harness, bootstrap: string[]): Commit {
   };
 }
 
-async function upgrade(harness: Harness, old: string, present: string): Promise<void> {
+async function upgrade(
+  harness: Harness,
+  release: string,
+  old: string,
+  present: string,
+): Promise<void> {
   const three = new Servers(harness);
   const { addresses, cluster } = three;
   cluster.bootstrap = addresses.join(",");
@@ -107,7 +123,7 @@ async function upgrade(harness: Harness, old: string, present: string): Promise<
     "1",
   );
   const loads = [
-    new Transactions("library", await releasedLibrary(harness, addresses)),
+    new Transactions("library", await releasedLibrary(harness, release, addresses)),
     new Transactions("kafka", kafkaClient(harness, addresses)),
   ];
   const progress = () => Promise.all(loads.map((load) => load.progress()));
@@ -152,11 +168,13 @@ async function upgrade(harness: Harness, old: string, present: string): Promise<
   });
 }
 
-Deno.test(`servers of ${LEVEL_2_RELEASE} are upgraded under transactions and jobs`, {
-  ignore: !hasSources(LEVEL_2_RELEASE),
-}, async () => {
-  const directory = temporaryDirectory();
-  const old = await buildReleased(directory, LEVEL_2_RELEASE);
-  const present = await buildCurrent(directory, "present");
-  await withHarness((harness) => upgrade(harness, old, present), old);
-});
+for (const release of [LEVEL_2_RELEASE, LEVEL_3_RELEASE]) {
+  Deno.test(`servers of ${release} are upgraded under transactions and jobs`, {
+    ignore: !hasSources(release),
+  }, async () => {
+    const directory = temporaryDirectory();
+    const old = await buildReleased(directory, release);
+    const present = await buildCurrent(directory, "present");
+    await withHarness((harness) => upgrade(harness, release, old, present), old);
+  });
+}
