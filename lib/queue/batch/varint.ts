@@ -135,6 +135,14 @@ export class CorruptBatchError extends TrilogError {
   }
 }
 
+/** The open transaction may contain a delayed batch of an earlier one, so it must be aborted. */
+export class DelayedBatchStored extends TrilogError {
+  constructor(label: string) {
+    const reason = "the transaction may contain a delayed batch of an aborted one; abort it";
+    super("out_of_order_sequence", `Cannot produce to ${label}: ${reason}`);
+  }
+}
+
 /** The batch does not belong to an open transaction. Kafka has a separate error code for this. */
 export class NotInTransaction extends TrilogError {
   constructor(label: string, producerId: number, producerEpoch: number) {

@@ -18,7 +18,7 @@ import { recordsAsStored, validateBatch, validateStored } from "../batch/batch_r
 import type { RequestOf, ResponseOf } from "../protocol/method.ts";
 import type { advanceMethod, produceMethod, restoreMethod } from "../protocol/mod.ts";
 import { produceResponse } from "../partition/commands.ts";
-import { type BatchTicket, requireTicket, requireTrueDuplicate } from "./batch_tickets.ts";
+import type { BatchTicket } from "./batch_tickets.ts";
 import { isTooLarge, type LargeBatchRule } from "./large_batches.ts";
 import { MissingKeysError } from "./missing_keys.ts";
 import { entriesOfLarge } from "../partition/pieces.ts";
@@ -132,7 +132,7 @@ export async function appendChecked(
   // A batch that needs no verification is proposed in the event-loop turn in which it arrived.
   if (verification !== null) {
     await verification;
-    requireTicket(partition, header, ticket);
+    partition.batchTickets.admit(header, ticket);
   }
   const timeMs = partition.replica.logTimeMs();
   partition.machine.requireCapacity(header, timeMs);
@@ -140,11 +140,9 @@ export async function appendChecked(
   const { response } = request.isLarge
     ? await replica.proposeTogether(entriesOfLarge({ kind: "batch", batch: bytes }), timeMs)
     : await replica.propose(bytes, timeMs);
-  const result = produceResponse.decode(response);
-  if (result.duplicate && header.isTransactional) {
-    requireTrueDuplicate(partition, bytes, header, result.baseOffset, ticket);
-  }
-  return result;
+  return header.isTransactional
+    ? partition.batchTickets.resultOf(bytes, header, ticket, response)
+    : produceResponse.decode(response);
 }
 
 /** Skips offsets, so that the next message gets the requested offset. */

@@ -23,6 +23,7 @@ import type { RequestOf, ResponseOf } from "../protocol/method.ts";
 import { TransactionParticipant } from "./transaction_participant.ts";
 import { LargeBatches } from "./large_batches.ts";
 import { type BatchProposal, entriesOfLarge } from "../partition/pieces.ts";
+import { BatchTickets } from "./batch_tickets.ts";
 import { Trace } from "./tracing.ts";
 import { type PartitionIdentity, ServedReplica } from "../replica/served_replica.ts";
 
@@ -66,6 +67,7 @@ export class ServedPartition extends ServedReplica {
   readonly budget: TurnBudget;
   readonly trace: Trace;
   readonly participant: TransactionParticipant;
+  readonly batchTickets: BatchTickets;
   readonly largeBatches: LargeBatches;
 
   constructor(
@@ -78,6 +80,7 @@ export class ServedPartition extends ServedReplica {
     this.budget = new TurnBudget(clock, TURN_BYTES);
     this.trace = new Trace(clock);
     this.participant = new TransactionParticipant(this, clock);
+    this.batchTickets = new BatchTickets(this, clock);
     this.largeBatches = new LargeBatches(this, clock);
     const storedIndex = replica.store.lastIndex();
     let isReplaying = true;

@@ -5,9 +5,9 @@ import { TrilogError } from "../../base/errors.ts";
 import type { Entry } from "../../consensus/raft/types.ts";
 import { batchIn } from "../partition/commands.ts";
 import { entriesBefore, joinPieces, largeHeaderIn } from "../partition/pieces.ts";
-import type { ServedPartition } from "./served_partition.ts";
+import type { ServedReplica } from "../replica/served_replica.ts";
 
-type Partition = Pick<ServedPartition, "replica" | "label">;
+type Partition = Pick<ServedReplica, "replica" | "label">;
 
 /**
  * Returns the batch that is stored in an applied entry, or whose first piece is. The result may be

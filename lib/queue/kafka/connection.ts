@@ -154,9 +154,9 @@ export class KafkaConnection {
   }
 
   private queueRequest(frame: Uint8Array, tickets: RequestTickets): void {
-    const { dispatcher, peer } = this.options;
+    const { clock, dispatcher, peer } = this.options;
     const { length } = frame;
-    if (hasClientSoftwareName(frame)) this.tickets.hasClientName = true;
+    if (hasClientSoftwareName(frame)) this.tickets.recordHandshake(clock.monotonicMs());
     const bytes = length > LARGE_REQUEST_BYTES ? length * PARSED_SIZE_FACTOR : length;
     this.queuedBytes += bytes;
     this.respondInOrder(length, async () => {

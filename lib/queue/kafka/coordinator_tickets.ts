@@ -29,7 +29,7 @@ export function subjectOfId(id: string): string {
 }
 
 export class TicketRejected extends TrilogError {
-  constructor() {
+  constructor(readonly nextTicket: string | null) {
     const reason = "the request may belong to an earlier transaction; send it again";
     super("unavailable", `Cannot continue transaction: ${reason}`);
   }
@@ -37,7 +37,8 @@ export class TicketRejected extends TrilogError {
 
 /**
  * Forwards a request with its ticket, and stores the next ticket from the response. Rejects with
- * {@link TicketRejected} if the ticket is stale.
+ * {@link TicketRejected} if the ticket is stale. If `allowsPipelining` is true and the request is
+ * accepted, the request behind it may present the next ticket without waiting for the response.
  */
 export async function withTicket<Response extends TicketResponse>(
   host: GroupsHost,
@@ -45,12 +46,16 @@ export async function withTicket<Response extends TicketResponse>(
   subject: string,
   operation: string,
   forward: (ticket: string | null) => Promise<Response>,
+  allowsPipelining = false,
 ): Promise<Response> {
   if (tickets === undefined || !usesTickets(host)) return await forward(null);
   const response = await forward(tickets.present(subject, operation));
   const { nextTicket = null, isTicketStale = false } = response;
-  if (nextTicket !== null) tickets.grant(subject, nextTicket, isTicketStale ? operation : null);
-  if (isTicketStale) throw new TicketRejected();
+  if (isTicketStale) {
+    if (nextTicket !== null) tickets.grant(subject, nextTicket, operation);
+    throw new TicketRejected(nextTicket);
+  }
+  if (nextTicket !== null) tickets.grant(subject, nextTicket, null, allowsPipelining);
   return response;
 }
 

@@ -11,8 +11,8 @@ import type { ClientOrigin } from "../../consensus/net/client_origin.ts";
 import { CLUSTER } from "../access/access.ts";
 import type { ManagerRequests } from "../access/delegation.ts";
 import type { AnyApi } from "./api.ts";
+import type { RecentMap } from "../../base/lru.ts";
 import type { AbortMarkers } from "./abort_markers.ts";
-import { canBumpEpochInAbort } from "./client_software.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import { featuresAt } from "./features.ts";
 import {
@@ -24,6 +24,7 @@ import {
 } from "./frames.ts";
 import { type ApiName, apis, type KafkaRequest, type KafkaResponse } from "./messages/mod.ts";
 import type { ResponsePath } from "../broker/fetching.ts";
+import type { OffsetOrder } from "./groups/offset_order.ts";
 import type { TopicPermission } from "./host.ts";
 import type { Login } from "./login.ts";
 import type { ProduceOrder } from "./time_slicing.ts";
@@ -46,10 +47,10 @@ export interface KafkaPeer {
   readonly order: ProduceOrder;
   /** Reports when a response has been sent. The connection sets it when it starts. */
   responsePath?: ResponsePath;
-  /** Whether the client can obtain a new epoch during an abort. ApiVersions sets it. */
-  canBumpEpochInAbort?: boolean;
   /** It is created by the first fetch that meets offsets without a message. */
   abortMarkers?: AbortMarkers;
+  /** The TxnOffsetCommit requests that await a retry, by the subject of their tickets. */
+  offsetOrders?: RecentMap<string, OffsetOrder>;
   /**
    * Sends requests to the managers on behalf of the client. The managers check the client's
    * permissions and record its operations in the audit log.
@@ -144,10 +145,7 @@ export class Dispatcher {
     const { rebootstrapRequired, none } = kafkaError;
     this.handlers = {
       ...handlers,
-      ApiVersions: (request, { peer }) => {
-        peer.canBumpEpochInAbort = canBumpEpochInAbort(request);
-        return this.apiVersions(isMisrouted(request) ? rebootstrapRequired : none);
-      },
+      ApiVersions: (request) => this.apiVersions(isMisrouted(request) ? rebootstrapRequired : none),
     };
   }
 

@@ -3,7 +3,12 @@
  */
 
 import { type ErrorCode, isTemporary, toTrilogError, TrilogError } from "../../base/errors.ts";
-import { CorruptBatchError, NotInTransaction, TimestampOutOfRange } from "../batch/varint.ts";
+import {
+  CorruptBatchError,
+  DelayedBatchStored,
+  NotInTransaction,
+  TimestampOutOfRange,
+} from "../batch/varint.ts";
 
 export const kafkaError = {
   none: 0,
@@ -143,6 +148,8 @@ export function kafkaErrorOf(thrown: unknown): KafkaErrorCode {
   if (thrown instanceof KafkaRefusal) return thrown.kafkaCode;
   if (thrown instanceof CorruptBatchError) return kafkaError.corruptMessage;
   if (thrown instanceof TimestampOutOfRange) return kafkaError.invalidTimestamp;
+  // librdkafka then aborts and obtains a new epoch, whereas error 45 would be fatal to it.
+  if (thrown instanceof DelayedBatchStored) return kafkaError.unknownProducerId;
   if (thrown instanceof NotInTransaction) return kafkaError.invalidTransactionState;
   return codes[toTrilogError(thrown).code] ?? kafkaError.unknown;
 }

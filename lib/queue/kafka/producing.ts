@@ -17,7 +17,7 @@ import {
 } from "../batch/batch_header.ts";
 import { batchOfMessageSet, isMessageSet } from "../batch/message_set.ts";
 import { NotInTransaction } from "../batch/varint.ts";
-import type { BatchTicket } from "../broker/batch_tickets.ts";
+import type { BatchTicket, RejectionCost } from "../broker/batch_tickets.ts";
 import { batchAt } from "../broker/fetching.ts";
 import { MissingKeysError } from "../broker/missing_keys.ts";
 import { ServedPartition } from "../broker/served_partition.ts";
@@ -193,6 +193,8 @@ function reportsStartOffset(errorCode: number, records: Uint8Array): boolean {
   const { outOfOrderSequenceNumber, invalidProducerEpoch, invalidRecord } = kafkaError;
   if (errorCode === outOfOrderSequenceNumber || errorCode === invalidProducerEpoch) return true;
   if (errorCode === kafkaError.invalidTimestamp) return true;
+  // Without the offset, Java's client would retry this error until the batch times out.
+  if (errorCode === kafkaError.unknownProducerId) return true;
   // Kafka refuses anything but a single batch before it looks up the partition.
   return errorCode === invalidRecord && records.length >= BATCH_PREFIX_BYTES &&
     viewOf(records).getInt32(field.length) === records.length - BATCH_PREFIX_BYTES;
@@ -207,16 +209,25 @@ function reportsStartOffset(errorCode: number, records: Uint8Array): boolean {
  * the absence of a client software name.
  */
 function batchTicketOf(
-  { tickets, version }: RequestContext,
+  { tickets, version, peer }: RequestContext,
   { raftGroupId }: ServedPartition,
 ): BatchTicket | null {
   if (tickets === undefined) return null;
   const subjectOf = ({ producerId }: BatchHeader) => `batch ${raftGroupId} ${producerId}`;
   return {
-    isRetrySafe: tickets.hasClientName || version > LAST_KAFKAJS_VERSION,
+    rejectionCost: tickets.hasClientName || version > LAST_KAFKAJS_VERSION
+      ? rejectionCostIn(version)
+      : "lost_messages",
+    connection: peer.signal,
+    wasSentAfter: tickets.wasSentAfter,
     ticketFor: (header) => tickets.present(subjectOf(header), `${header.baseSequence}`),
     grant: (header, ticket) => tickets.grant(subjectOf(header), ticket, `${header.baseSequence}`),
   };
+}
+
+/** librdkafka sends Produce in version 7 or older up to its release 2.3, and then in version 10. */
+function rejectionCostIn(version: number): RejectionCost {
+  return version <= 7 || version === 10 ? "stalled_abort" : "none";
 }
 
 /** Returns the name of a topic, or undefined if this broker has no replica of the id's partition. */

@@ -30,27 +30,41 @@ interface Grant {
    * present the ticket. If this field is null, any request may present the ticket.
    */
   retryOf: string | null;
+  /** Whether a request that is pipelined behind the granting one may present the ticket. */
+  readonly allowsPipelining: boolean;
 }
 
 /** The interface through which one request reads and stores the tickets of its connection. */
 export interface RequestTickets {
   /** Whether the client has sent ApiVersions in version 3 or later (KIP-511). */
   readonly hasClientName: boolean;
+  /** The number of this request on its connection, counted from 1. */
+  readonly requestNumber: number;
+  /** The number of requests that had been answered when this one was read. */
+  readonly responseCount: number;
+  /**
+   * Returns whether the connection's handshake shows that the request was sent after a time on the
+   * broker's monotonic clock. A client sends nothing until it knows the broker's API versions.
+   */
+  wasSentAfter(monotonicMs: number): boolean;
   /**
    * Returns the newest ticket for `subject` that the client could have received before it sent this
    * request. A ticket counts as received once the connection has started to write the response to
-   * the request that obtained the ticket.
+   * the request that obtained the ticket, or at once if its grant allows pipelining.
    */
   present(subject: string, operation: string): string;
   /**
    * Stores a new ticket. `retryOf` names the operation that was rejected, or is null after a
    * success.
    */
-  grant(subject: string, ticket: string, retryOf: string | null): void;
+  grant(subject: string, ticket: string, retryOf: string | null, allowsPipelining?: boolean): void;
+  /** Returns the newest grant for `subject`. Its ticket must not be used to change anything. */
+  lastGrant(subject: string): Readonly<Grant> | undefined;
 }
 
 export class ConnectionTickets {
-  hasClientName = false;
+  /** The first ApiVersions request that named the client's software. */
+  private handshake: { readonly requestNumber: number; readonly atMs: number } | null = null;
   private readonly grants = new RecentMap<string, Grant[]>(MAX_SUBJECTS);
   private requestCount = 0;
   private responseCount = 0;
@@ -61,12 +75,24 @@ export class ConnectionTickets {
    */
   forNextRequest(): RequestTickets {
     const requestNumber = ++this.requestCount;
-    const { responseCount, hasClientName } = this;
+    const { responseCount, handshake } = this;
     return {
-      hasClientName,
+      hasClientName: handshake !== null,
+      requestNumber,
+      responseCount,
+      wasSentAfter: (monotonicMs) =>
+        handshake !== null && handshake.requestNumber <= responseCount &&
+        handshake.atMs > monotonicMs,
       present: (subject, operation) => this.present(subject, operation, responseCount),
-      grant: (subject, ticket, retryOf) => this.grant(subject, { ticket, requestNumber, retryOf }),
+      grant: (subject, ticket, retryOf, allowsPipelining = false) =>
+        this.grant(subject, { ticket, requestNumber, retryOf, allowsPipelining }),
+      lastGrant: (subject) => this.grants.get(subject)?.at(-1),
     };
+  }
+
+  /** Records that the request which has just been read is ApiVersions in version 3 or later. */
+  recordHandshake(monotonicMs: number): void {
+    this.handshake ??= { requestNumber: this.requestCount, atMs: monotonicMs };
   }
 
   /**
@@ -78,8 +104,11 @@ export class ConnectionTickets {
   }
 
   private present(subject: string, operation: string, responseCount: number): string {
-    const grant = this.grants.get(subject)?.findLast(({ requestNumber, retryOf }) =>
-      requestNumber <= responseCount && (retryOf === null || retryOf === operation)
+    const grant = this.grants.get(subject)?.findLast((
+      { requestNumber, retryOf, allowsPipelining },
+    ) =>
+      (requestNumber <= responseCount || allowsPipelining) &&
+      (retryOf === null || retryOf === operation)
     );
     if (grant === undefined) return NO_TICKET;
     // The retry proves that the client still uses this connection. Later requests on this

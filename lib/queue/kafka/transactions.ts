@@ -16,11 +16,12 @@ import {
   COORDINATOR_PARTITIONS,
   endTransactionMethod,
   MAX_TRANSACTION_MS,
+  NO_TICKET,
   type RequestOf,
   type TransactionalId,
   transactionalIdsMethod,
 } from "../protocol/mod.ts";
-import { subjectOfId, usesTickets, withTicket } from "./coordinator_tickets.ts";
+import { subjectOfId, withTicket } from "./coordinator_tickets.ts";
 import type { Handler, Handlers, KafkaPeer, RequestContext } from "./dispatcher.ts";
 import { kafkaError, type KafkaErrorCode, KafkaRefusal } from "./error_codes.ts";
 import {
@@ -34,6 +35,7 @@ import { listingBroker } from "./groups/mod.ts";
 import type { KafkaHost } from "./host.ts";
 import { NamePattern } from "./name_pattern.ts";
 import { mapInSlices } from "./time_slicing.ts";
+import { ADD_OFFSETS, ADD_PARTITIONS, TransactionStarts } from "./transaction_starts.ts";
 
 /**
  * How long a request waits for the previous transaction to complete in all partitions. After that,
@@ -42,16 +44,17 @@ import { mapInSlices } from "./time_slicing.ts";
 const COMPLETION_WAIT_MS = 1_500;
 
 export function transactionHandlers(host: GroupsHost & KafkaHost): Handlers {
+  const starts = new TransactionStarts(host);
   return {
     InitProducerId: initProducerIdHandler(host),
-    AddPartitionsToTxn: addPartitionsHandler(host),
+    AddPartitionsToTxn: addPartitionsHandler(host, starts),
     AddOffsetsToTxn: async ({ transactionalId: id, groupId, ...producer }, context) => {
       const group = storedGroupName(groupId);
       if (group === null) return { errorCode: kafkaError.invalidGroupId };
       const request = { id, ...producer, partitions: [], groups: [group] };
-      return { errorCode: await addParticipants(host, context, request) };
+      return { errorCode: await addParticipants(host, starts, context, request) };
     },
-    EndTxn: endHandler(host),
+    EndTxn: endHandler(host, starts),
     DescribeTransactions: async ({ transactionalIds }, { peer }) => ({
       transactionStates: await Promise.all(
         [...new Set(transactionalIds)].map((id) => describe(host, peer, id)),
@@ -61,12 +64,7 @@ export function transactionHandlers(host: GroupsHost & KafkaHost): Handlers {
   };
 }
 
-/**
- * Returns the handler of EndTxn. After a successful abort, it makes librdkafka obtain a new epoch,
- * in which its batches need no ticket. librdkafka would neither resend nor discard a batch that is
- * rejected for its ticket during the next abort, so that abort would hang.
- */
-function endHandler(host: GroupsHost): Handler<"EndTxn"> {
+function endHandler(host: GroupsHost, starts: TransactionStarts): Handler<"EndTxn"> {
   return async ({ transactionalId: id, committed: commit, ...producer }, context) => {
     const { peer, version } = context;
     const request = { id, ...producer, commit, renew: false };
@@ -76,16 +74,20 @@ function endHandler(host: GroupsHost): Handler<"EndTxn"> {
         ticket,
       });
     const operation = commit ? "commit" : "abort";
-    const response = withTicket(host, context, subjectOfId(id), operation, forward);
-    const errorCode = await codeOf(response, version >= 2);
-    const isAborted = !commit && errorCode === kafkaError.none;
-    const needsNewEpoch = isAborted && peer.canBumpEpochInAbort === true && usesTickets(host);
-    return { errorCode: needsNewEpoch ? kafkaError.unknownProducerId : errorCode };
+    const ended = withTicket(host, context, subjectOfId(id), operation, forward).then(
+      ({ nextTicket = null }) => starts.recordEnd(id, nextTicket),
+      async (thrown) => {
+        const findsNothingToAbort = !commit && toTrilogError(thrown).code === "no_transaction";
+        if (!findsNothingToAbort || !await starts.wasRejected(id, context)) throw thrown;
+      },
+    );
+    return { errorCode: await codeOf(ended, version >= 2) };
   };
 }
 
 function addParticipants(
   host: GroupsHost,
+  starts: TransactionStarts,
   context: RequestContext,
   request: Omit<RequestOf<typeof addParticipantsMethod>, "raftGroupId" | "epoch" | "asker">,
 ): Promise<KafkaErrorCode> {
@@ -94,10 +96,11 @@ function addParticipants(
   const forward = (ticket: string | null) =>
     requestOnBehalfOf(host, peer, coordinatorPartitionOf(id), addParticipantsMethod, {
       ...request,
-      ticket,
+      ticket: ticket === NO_TICKET ? starts.inheritedTicket(id, context) ?? ticket : ticket,
     }, COMPLETION_WAIT_MS);
-  const operation = groups.length > 0 ? "add offsets" : "add partitions";
-  return codeOf(withTicket(host, context, subjectOfId(id), operation, forward), version >= 2);
+  const operation = groups.length > 0 ? ADD_OFFSETS : ADD_PARTITIONS;
+  const added = withTicket(host, context, subjectOfId(id), operation, forward);
+  return codeOf(added.then(() => starts.recordStart(id)), version >= 2);
 }
 
 function codeOf(
@@ -172,7 +175,10 @@ function newProducerId(random: Random): number {
   return FIRST_KAFKA_PRODUCER_ID + random.below(2 ** 25) * 2 ** 26 + random.below(2 ** 26);
 }
 
-function addPartitionsHandler(host: GroupsHost): Handler<"AddPartitionsToTxn"> {
+function addPartitionsHandler(
+  host: GroupsHost,
+  starts: TransactionStarts,
+): Handler<"AddPartitionsToTxn"> {
   return async (request, context) => {
     const { v3AndBelowTransactionalId: id, v3AndBelowTopics: topics } = request;
     const { v3AndBelowProducerId: producerId, v3AndBelowProducerEpoch: producerEpoch } = request;
@@ -195,7 +201,7 @@ function addPartitionsHandler(host: GroupsHost): Handler<"AddPartitionsToTxn"> {
       partitions.map((partition) => ({ topic, partition }))
     );
     const forwarded = { id, producerId, producerEpoch, partitions, groups: [] };
-    const code = await addParticipants(host, context, forwarded);
+    const code = await addParticipants(host, starts, context, forwarded);
     if (code !== kafkaError.unknownTopicOrPartition) return responseWith(() => code);
     const found = await host.topicIds.raftGroupsOf(topicsIn(partitions)).catch(() => null);
     const exists = (topic: string, index: number) => found?.get(topic)?.[index] !== undefined;

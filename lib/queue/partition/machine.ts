@@ -245,7 +245,12 @@ export class PartitionMachine implements StateMachine {
   reusesSequence(header: BatchHeader): boolean {
     return header.isTransactional && this.transactionState.of(header.producerId) === undefined &&
       this.transactionState.followsAbort(header) &&
-      this.senders.producers.remembersSequence(header);
+      this.remembersSequence(header);
+  }
+
+  /** Returns whether one of the producer's last batches has this batch's base sequence number. */
+  remembersSequence(header: BatchHeader): boolean {
+    return this.senders.producers.remembersSequence(header);
   }
 
   /**

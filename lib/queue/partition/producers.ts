@@ -54,7 +54,7 @@ export interface ActiveProducer {
   readonly timeMs: number;
 }
 
-const SEQUENCE_MODULUS = 2 ** 31;
+export const SEQUENCE_MODULUS = 2 ** 31;
 
 /** Upper bounds on the stored size of one batch, and of one producer with all its batches. */
 const BATCH_BYTES = 40;

@@ -115,12 +115,16 @@ export class Connection {
       .errorCode;
   }
 
-  async produce(producer: Producer, baseSequence: number, value: string, version = 9) {
+  batchRequest(producer: Producer, baseSequence: number, value: string) {
     const builder = new BatchBuilder();
     builder.add(null, utf8(value), 1_000);
     const batch = builder.finish({ ...producer, baseSequence, isTransactional: true });
     const { transactionalId } = producer;
-    const request = { ...produceRequest(batch, -1, TOPIC), transactionalId };
+    return { ...produceRequest(batch, -1, TOPIC), transactionalId };
+  }
+
+  async produce(producer: Producer, baseSequence: number, value: string, version = 9) {
+    const request = this.batchRequest(producer, baseSequence, value);
     const { responses } = await this.ask("Produce", version, request);
     return responses[0].partitionResponses[0].errorCode;
   }

@@ -4,7 +4,6 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { canBumpEpochInAbort } from "../../../lib/queue/kafka/client_software.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { ConnectionTickets } from "../../../lib/queue/kafka/tickets.ts";
 import { NO_TICKET } from "../../../lib/queue/protocol/mod.ts";
@@ -15,7 +14,6 @@ const {
   coordinatorLoadInProgress,
   notEnoughReplicas,
   outOfOrderSequenceNumber,
-  unknownProducerId,
   unknownTopicOrPartition,
 } = kafkaError;
 /** The version of Produce that kafkajs sends. */
@@ -172,47 +170,6 @@ Deno.test("kafkajs needs no retry after an abort, and notices a delayed batch", 
   assertEquals(await produce(2, "T4"), outOfOrderSequenceNumber);
   await succeed(() => connection.end(producer, "abort"));
   assertEquals(await cluster.committed(), ["T2"]);
-});
-
-Deno.test("a client that names its software needs a ticket in every version of Produce", async () => {
-  const { old: connection, producer } = await start();
-  const software = { clientSoftwareName: "librdkafka", clientSoftwareVersion: "1.9.2" };
-  await connection.ask("ApiVersions", 3, software);
-  await succeed(() => connection.end(producer, "abort"), () => connection.addPartition(producer));
-  await succeedOnRetry(notEnoughReplicas, () => connection.produce(producer, 1, "T2", KAFKAJS));
-});
-
-Deno.test("an abort gives librdkafka a new epoch, in which none of its batches is rejected", async () => {
-  const { cluster, old, current, producer } = await start();
-  const software = { clientSoftwareName: "librdkafka", clientSoftwareVersion: "2.16.0" };
-  await current.ask("ApiVersions", 3, software);
-  assertEquals(await current.end(producer, "abort"), concurrentTransactions);
-  assertEquals(await current.end(producer, "abort"), unknownProducerId);
-  assertEquals(await current.end(producer, "abort"), unknownProducerId, "a retry");
-  const request = { ...producer, transactionTimeoutMs: 600_000 };
-  const { producerEpoch } = await current.ask("InitProducerId", 4, request);
-  const next = { ...producer, producerEpoch };
-  await succeed(() => current.addPartition(next));
-  assertEquals(await old.produce(producer, 1, "T1 late"), kafkaError.invalidProducerEpoch);
-  await succeed(() => current.produce(next, 0, "T2"), () => current.end(next, "commit"));
-  assertEquals(await cluster.committed(), ["T2"]);
-});
-
-Deno.test("only librdkafka 2 and its bindings are told to obtain a new epoch in an abort", () => {
-  const cases = [
-    ["librdkafka", "2.0.2", true],
-    ["confluent-kafka-go", "2.12.0", true],
-    ["confluent-kafka-python", "2.16.0-rdkafka-2.16.0", true],
-    ["confluent-kafka-javascript", "1.11.1-librdkafka-2.16.0", true],
-    ["confluent-kafka-python", "2.0.0-rdkafka-1.9.2", false],
-    ["librdkafka", "1.9.2", false],
-    ["apache-kafka-java", "4.4.0", false],
-    ["", "", false],
-  ] as const;
-  for (const [clientSoftwareName, clientSoftwareVersion, expected] of cases) {
-    const software = { clientSoftwareName, clientSoftwareVersion };
-    assertEquals(canBumpEpochInAbort(software), expected, JSON.stringify(software));
-  }
 });
 
 Deno.test("as in Kafka, an abort does not excuse a gap in the sequence numbers of an epoch", async () => {

@@ -31,7 +31,7 @@ import { holdOffsetsResponse } from "./pending_offsets.ts";
 import { replicate } from "../leadership.ts";
 import { Markers, type MarkersOptions } from "./markers.ts";
 import { CLASSIC_GROUP_MEMBER } from "../consumer_groups/membership_state.ts";
-import { identityResponse, notClosedError, type Transaction } from "./machine.ts";
+import { identityResponse, isSame, notClosedError, type Transaction } from "./machine.ts";
 
 export interface TransactionCoordinatorOptions extends MarkersOptions {
   readonly random: Random;
@@ -106,7 +106,12 @@ export class TransactionCoordinator {
     const { transactions } = this.options.machine;
     transactions.requireFormer(id, former);
     const existing = transactions.get(id);
-    if (existing?.state === "open") await this.abort(existing);
+    if (existing?.state === "open") {
+      // A delayed copy of the request that assigned this epoch must not abort its transaction.
+      const { producerId, producerEpoch } = existing;
+      if (former !== null && isSame(existing.former, former)) return { producerId, producerEpoch };
+      await this.abort(existing);
+    }
     const closed = await this.whenClosed(id);
     const fresh = this.newProducerId();
     // The abort above has bumped the epoch. The state machine still accepts `former`, the

@@ -331,7 +331,7 @@ function identityOf({ producerId, producerEpoch }: ProducerIdentity): ProducerId
   return { producerId, producerEpoch };
 }
 
-function isSame(left: ProducerIdentity | null, right: ProducerIdentity | null): boolean {
+export function isSame(left: ProducerIdentity | null, right: ProducerIdentity | null): boolean {
   return left?.producerId === right?.producerId && left?.producerEpoch === right?.producerEpoch;
 }
 

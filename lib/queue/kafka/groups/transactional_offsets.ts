@@ -4,10 +4,18 @@
  * distinguishes the group from a deleted group of the same name.
  */
 
+import { utf8 } from "../../../base/bytes.ts";
+import { crc32c } from "../../../base/crc32c.ts";
 import { errorFromWire, toTrilogError, type WireError } from "../../../base/errors.ts";
 import { isValidName } from "../../../base/limits.ts";
+import { RecentMap } from "../../../base/lru.ts";
 import { coordinatorPartitionOf } from "../../client/coordinators.ts";
-import { type TransactionalOffset, transactionOffsetsMethod } from "../../protocol/mod.ts";
+import {
+  type RequestOf,
+  type ResponseOf,
+  type TransactionalOffset,
+  transactionOffsetsMethod,
+} from "../../protocol/mod.ts";
 import { TicketRejected, usesTickets, withTicket } from "../coordinator_tickets.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
@@ -22,6 +30,7 @@ import {
   requestOnBehalfOf,
   transactionErrorOf,
 } from "./host.ts";
+import { OffsetOrder } from "./offset_order.ts";
 import {
   type CommitGenerations,
   commitGenerationsOf,
@@ -34,6 +43,13 @@ import {
 
 type Request = KafkaRequest<"TxnOffsetCommit">;
 type Topic = Request["topics"][number];
+type OffsetsRequest = Omit<
+  RequestOf<typeof transactionOffsetsMethod>,
+  "raftGroupId" | "epoch" | "asker"
+>;
+
+/** The number of producers per connection whose rejected requests are kept in order. */
+const MAX_OFFSET_ORDERS = 16;
 
 /**
  * A partition of the request, with either an error code or the offset that the group's coordinator
@@ -153,18 +169,8 @@ async function storeOffsets(
   if (toStore.length === 0) return;
   const offsets = toStore.map(({ offset }) => offset!);
   const request = { producerId, producerEpoch, group, offsets, memberId };
-  const coordinatorPartition = coordinatorPartitionOf(group);
-  // For the ticket check (see `../tickets.ts`), the operation is identified by the sum of the
-  // offsets, because a retry may list the offsets in another order.
-  const operation = `${offsets.reduce((sum, { offset }) => sum + (offset ?? 0), 0)} ${group}`;
-  const forward = (ticket: string | null) =>
-    requestOnBehalfOf(host, context.peer, coordinatorPartition, transactionOffsetsMethod, {
-      ...request,
-      ticket,
-    });
   try {
-    const subject = `offsets ${coordinatorPartition} ${producerId}`;
-    const response = await withTicket(host, context, subject, operation, forward);
+    const response = await forwardInOrder(host, context, request);
     for (const [index, wireError] of response.errors.entries()) {
       if (wireError === null) continue;
       toStore[index].errorCode = partitionError(errorFromWire(wireError as unknown as WireError));
@@ -175,6 +181,52 @@ async function storeOffsets(
       : errorCodeOf(thrown, context.version);
     for (const commit of toStore) commit.errorCode = errorCode;
   }
+}
+
+/** Forwards offsets with their ticket, in the order in which the client first sent them. */
+async function forwardInOrder(
+  host: GroupsHost,
+  context: RequestContext,
+  request: OffsetsRequest,
+): Promise<ResponseOf<typeof transactionOffsetsMethod>> {
+  const { peer, tickets: { requestNumber = 0, responseCount = 0 } = {} } = context;
+  const { group, offsets, producerId } = request;
+  const coordinatorPartition = coordinatorPartitionOf(group);
+  const subject = `offsets ${coordinatorPartition} ${producerId}`;
+  const operation = operationOf(request);
+  let order = peer.offsetOrders?.get(subject);
+  const rank = order?.takeRank(operation, responseCount) ?? requestNumber;
+  const attempt = { group, offsets, operation, rank };
+  const forward = (ticket: string | null) =>
+    requestOnBehalfOf(host, peer, coordinatorPartition, transactionOffsetsMethod, {
+      ...request,
+      offsets: order?.withLatest(attempt) ?? offsets,
+      ticket,
+    });
+  try {
+    const response = await withTicket(host, context, subject, operation, forward, true);
+    for (const [index, error] of response.errors.entries()) {
+      if (error === null) order?.recordStored(attempt, offsets[index]);
+    }
+    if (order?.isSettled) peer.offsetOrders!.delete(subject);
+    return response;
+  } catch (thrown) {
+    if (!(thrown instanceof TicketRejected)) throw thrown;
+    // Another ticket means that an abort or another connection has overtaken the earlier rejections.
+    if (order?.ticket !== thrown.nextTicket) order = new OffsetOrder(thrown.nextTicket);
+    order.recordRejection(attempt, requestNumber);
+    (peer.offsetOrders ??= new RecentMap(MAX_OFFSET_ORDERS)).set(subject, order);
+    throw thrown;
+  }
+}
+
+/** Identifies a request by a sum of hashes, because a retry may list the offsets in another order. */
+function operationOf({ group, offsets }: OffsetsRequest): string {
+  let sum = 0;
+  for (const { partitionRef, offset } of offsets) {
+    sum += crc32c(utf8(`${partitionRef.raftGroupId} ${offset}`));
+  }
+  return `${sum} ${group}`;
 }
 
 function errorCodeOf(thrown: unknown, version: number): KafkaErrorCode {

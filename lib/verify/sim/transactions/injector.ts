@@ -62,6 +62,8 @@ export class TransactionInjector extends FaultInjector<TransactionFault, Machine
   }
 
   protected override inject(fault: TransactionFault): boolean {
+    const isIneffective = fault.kind === "successor" && this.programs[fault.program].speaksKafka;
+    this.ledger.isUndisturbed &&= isIneffective;
     switch (fault.kind) {
       case "hold_request":
       case "hold_forwarded":

@@ -1,15 +1,17 @@
 /**
  * This module implements a transactional producer that uses Kafka's protocol as the Java client and
  * librdkafka do without KIP-890. It keeps the same epoch across transactions, so a late request
- * looks like a current one.
+ * looks like a current one. It reports the responses that would harm the real client.
  */
 
 import { utf8 } from "../../../base/bytes.ts";
 import { BatchBuilder } from "../../../queue/batch/batch_writer.ts";
 import { kafkaError } from "../../../queue/kafka/error_codes.ts";
+import type { DecodedKafkaResponse, KafkaRequestInput } from "../../../queue/kafka/messages/mod.ts";
 import type { ProducerIdentity } from "../../../queue/protocol/mod.ts";
 import type { ClientProcess } from "../deployment/clients.ts";
 import { type CoordinatorKey, KafkaSession, responseOrNull, RETRIABLE } from "./kafka_session.ts";
+import type { Ledger } from "./ledger.ts";
 import { INPUT, OUTPUT } from "./options.ts";
 
 /**
@@ -28,12 +30,16 @@ interface Batch {
 }
 
 const NO_IDENTITY: ProducerIdentity = { producerId: -1, producerEpoch: -1 };
+const PRODUCE_VERSIONS = { java: 11, librdkafka: 10 } as const;
+const MAX_RANDOM_BACKOFF_MS = 60;
 
 /**
  * A transactional producer. Each step resolves with whether it succeeded, and after a failure the
  * transaction must be aborted.
  */
 export class KafkaTransactionalProducer {
+  /** The client whose requests and states the producer imitates. */
+  readonly client: keyof typeof PRODUCE_VERSIONS;
   private readonly session: KafkaSession;
   private readonly coordinator: CoordinatorKey;
   private readonly transactionTimeoutMs: number;
@@ -52,14 +58,24 @@ export class KafkaTransactionalProducer {
   /** The partitions that the open transaction has added. */
   private readonly added = new Set<number>();
 
-  constructor(private readonly process: ClientProcess, private readonly transactionalId: string) {
+  constructor(
+    private readonly process: ClientProcess,
+    private readonly ledger: Ledger,
+    private readonly transactionalId: string,
+  ) {
     const { random } = process;
-    this.session = new KafkaSession(process, random.pick([300, 1_000, 3_000, 10_000]));
+    const timeoutMs = random.pick([300, 1_000, 3_000, 10_000]);
+    this.session = new KafkaSession(process, timeoutMs, () => ledger.isUndisturbed = false);
     this.coordinator = { key: transactionalId, keyType: 1 };
     this.transactionTimeoutMs = random.pick([3_000, 20_000, 20_000]);
     this.maxInFlight = random.pick([1, 5]);
     this.maxTimeouts = random.pick([1, Infinity]);
     this.reusesSequences = random.chance(0.5);
+    this.client = random.pick(["java", "librdkafka"]);
+  }
+
+  disconnect(): Promise<void> {
+    return this.session.disconnect();
   }
 
   /** Obtains a new epoch, unless the current one is still usable after the last transaction. */
@@ -94,6 +110,7 @@ export class KafkaTransactionalProducer {
       if (codes.length === 0) continue;
       // Only the first failure matters, because it causes the later batches to be refused.
       const [code] = codes;
+      this.checkBatchFailure(codes);
       if (code !== null && !RETRIABLE.includes(code)) return this.check(code);
       await this.session.backOff();
       if (code === null && ++timeouts >= this.maxTimeouts) {
@@ -104,22 +121,55 @@ export class KafkaTransactionalProducer {
     return true;
   }
 
-  /** Adds a group's offset in a partition of the input to the transaction. */
-  async sendOffset(group: GroupMetadata, partitionIndex: number, offset: number): Promise<boolean> {
-    const { transactionalId, identity, coordinator, session } = this;
+  /**
+   * Adds a group's offsets in a partition of the input to the transaction. Like kafkajs, it sends
+   * one request for each without waiting, and retries each after a random delay.
+   */
+  async sendOffsets(
+    group: GroupMetadata,
+    partitionIndex: number,
+    offsets: readonly number[],
+  ): Promise<boolean> {
+    const { transactionalId, identity, coordinator, session, process: { random } } = this;
     const common = { transactionalId, ...identity, ...group };
     const added = await session
       .callCoordinator(coordinator, "AddOffsetsToTxn", 3, common, ({ errorCode }) => errorCode);
     if (!this.check(added.code)) return false;
-    const partitions = [{ partitionIndex, committedOffset: offset, committedMetadata: null }];
-    const { code } = await session.callCoordinator(
-      { key: group.groupId, keyType: 0 },
-      "TxnOffsetCommit",
-      3,
-      { ...common, topics: [{ name: INPUT, partitions }] },
-      ({ topics }) => topics[0].partitions[0].errorCode,
-    );
-    return code === kafkaError.none;
+    const groupCoordinator = { key: group.groupId, keyType: 0 } as const;
+    const send = async (committedOffset: number) => {
+      const partitions = [{ partitionIndex, committedOffset, committedMetadata: null }];
+      const { code } = await session.callCoordinator(
+        groupCoordinator,
+        "TxnOffsetCommit",
+        3,
+        { ...common, topics: [{ name: INPUT, partitions }] },
+        ({ topics }) => topics[0].partitions[0].errorCode,
+        random.between(1, MAX_RANDOM_BACKOFF_MS),
+      );
+      return code === kafkaError.none;
+    };
+    await session.addressOf(groupCoordinator);
+    if ((await Promise.all(offsets.map(send))).includes(false)) return false;
+    // Retries after other errors change the order in Kafka too.
+    return offsets.length === 1 || this.ledger.isUndisturbed || await send(offsets.at(-1)!);
+  }
+
+  /**
+   * Aborts as librdkafka does while its first AddPartitionsToTxn is in flight. It ignores the
+   * response to that request, and any error of the abort is fatal.
+   */
+  async abortWhileAdding(partition: number, disconnects: boolean): Promise<void> {
+    const request = this.addPartitionRequest(partition);
+    await this.callOnce("AddPartitionsToTxn", request);
+    if (disconnects) await this.disconnect();
+    const isAborted = await this.end(false);
+    this.ledger.assertWhileUndisturbed(isAborted, `the abort of ${this.transactionalId} is fatal`);
+  }
+
+  /** Makes one attempt to commit, and resolves with whether it is known to have succeeded. */
+  async commitOnce(): Promise<boolean> {
+    const request = { transactionalId: this.transactionalId, ...this.identity, committed: true };
+    return (await this.callOnce("EndTxn", request))?.errorCode === kafkaError.none;
   }
 
   async end(committed: boolean): Promise<boolean> {
@@ -135,14 +185,51 @@ export class KafkaTransactionalProducer {
    */
   async addPartition(partition: number): Promise<boolean> {
     if (this.added.has(partition)) return true;
-    const { code } = await this.session.callCoordinator(this.coordinator, "AddPartitionsToTxn", 3, {
+    const { code } = await this.session.callCoordinator(
+      this.coordinator,
+      "AddPartitionsToTxn",
+      3,
+      this.addPartitionRequest(partition),
+      (response) => response.resultsByTopicV3AndBelow[0].resultsByPartition[0].partitionErrorCode,
+    );
+    if (code === kafkaError.none) this.added.add(partition);
+    return this.check(code);
+  }
+
+  private addPartitionRequest(partition: number): KafkaRequestInput<"AddPartitionsToTxn"> {
+    return {
       v3AndBelowTransactionalId: this.transactionalId,
       v3AndBelowProducerId: this.identity.producerId,
       v3AndBelowProducerEpoch: this.identity.producerEpoch,
       v3AndBelowTopics: [{ name: OUTPUT, partitions: [partition] }],
-    }, (response) => response.resultsByTopicV3AndBelow[0].resultsByPartition[0].partitionErrorCode);
-    if (code === kafkaError.none) this.added.add(partition);
-    return this.check(code);
+    };
+  }
+
+  private async callOnce<Name extends "AddPartitionsToTxn" | "EndTxn">(
+    name: Name,
+    request: KafkaRequestInput<Name>,
+  ): Promise<DecodedKafkaResponse<Name> | null> {
+    const address = await this.session.addressOf(this.coordinator);
+    const response = await responseOrNull(this.session.cluster.callAt(address, name, 3, request));
+    this.ledger.isUndisturbed &&= response !== null;
+    return response;
+  }
+
+  /** `codes` are the results of the batches in flight, from the first one that failed. */
+  private checkBatchFailure([code, ...later]: readonly (number | null)[]): void {
+    const { ledger, transactionalId: id } = this;
+    // The first batch is sent before the leaders are known.
+    if (this.session.cluster.id === null) return;
+    ledger.isUndisturbed &&= code !== null && code !== kafkaError.notLeaderOrFollower;
+    if (this.client !== "librdkafka") return;
+    const isFatal = code === kafkaError.outOfOrderSequenceNumber ||
+      (code === kafkaError.unknownProducerId && later.includes(kafkaError.none));
+    ledger.assertInvariant(!isFatal, `error ${code} for a batch is fatal to ${id}`);
+    const isRejected = code === kafkaError.notEnoughReplicas;
+    ledger.assertWhileUndisturbed(
+      !isRejected,
+      `a rejected batch would make an abort of ${id} hang`,
+    );
   }
 
   private batchOf(key: string, baseSequence: number): Batch {
@@ -160,7 +247,14 @@ export class KafkaTransactionalProducer {
     const { transactionalId, session: { cluster } } = this;
     const topicData = [{ name: OUTPUT, partitionData: [{ index, records: [bytes] }] }];
     const request = { transactionalId, acks: -1, timeoutMs: 30_000, topicData };
-    const response = await responseOrNull(cluster.callLeader(OUTPUT, index, "Produce", 7, request));
+    const sent = cluster.callLeader(
+      OUTPUT,
+      index,
+      "Produce",
+      PRODUCE_VERSIONS[this.client],
+      request,
+    );
+    const response = await responseOrNull(sent);
     const code = response?.responses[0].partitionResponses[0].errorCode ?? null;
     return code === kafkaError.duplicateSequenceNumber ? kafkaError.none : code;
   }

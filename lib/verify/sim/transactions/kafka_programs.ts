@@ -24,7 +24,11 @@ interface GroupOffset {
 abstract class KafkaProgram extends Program {
   readonly speaksKafka = true;
   protected readonly process = new ClientProcess(this.deployment, this.name, this.random.fork());
-  private readonly producer = new KafkaTransactionalProducer(this.process, `id-${this.name}`);
+  private readonly producer = new KafkaTransactionalProducer(
+    this.process,
+    this.ledger,
+    `id-${this.name}`,
+  );
   private hasEnded = false;
 
   get isDone(): boolean {
@@ -52,15 +56,23 @@ abstract class KafkaProgram extends Program {
       return producer.produce(random.pick(PARTITIONS), keys);
     };
     await producer.begin();
-    // Half of the transactions add all partitions before they write. A late batch of the previous
-    // transaction could then be mistaken for a batch of this one.
+    if (!this.isHealed && random.chance(0.15)) await producer.disconnect();
+    if (!this.isHealed && producer.client === "librdkafka" && random.chance(0.15)) {
+      ledger.recordAborted(transaction);
+      await producer.abortWhileAdding(random.pick(PARTITIONS), random.chance(0.5));
+      return false;
+    }
+    // Half of the transactions add all partitions before they write, which librdkafka cannot do. A
+    // late batch of the previous transaction could then be mistaken for a batch of this one.
     let isOk = true;
-    for (const partition of random.chance(0.5) ? PARTITIONS : []) {
+    for (const partition of producer.client === "java" && random.chance(0.5) ? PARTITIONS : []) {
       isOk &&= await producer.addPartition(partition);
     }
     isOk &&= await write();
     if (isOk && consumed !== null) {
-      isOk = await producer.sendOffset(consumed.metadata, consumed.partition, consumed.offset);
+      const { metadata, partition, offset } = consumed;
+      const earlier = random.chance(0.5) ? [offset - 2, offset - 1].filter((one) => one >= 0) : [];
+      isOk = await producer.sendOffsets(metadata, partition, [...earlier, offset]);
     }
     if (isOk) ledger.recordOpened(name);
     await this.simulateWork();
@@ -71,7 +83,13 @@ abstract class KafkaProgram extends Program {
       return false;
     }
     transaction.outcome = "unknown";
-    if (!await producer.end(true)) return false;
+    if (this.isHealed || random.chance(0.7)) {
+      if (!await producer.end(true)) return false;
+    } else if (!await producer.commitOnce()) {
+      // This application gives up on the commit. If its abort succeeds, nothing may be visible.
+      if (await producer.end(false)) ledger.recordAborted(transaction);
+      return false;
+    }
     transaction.outcome = "committed";
     return true;
   }

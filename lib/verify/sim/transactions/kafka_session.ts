@@ -48,9 +48,13 @@ export class KafkaSession {
 
   /**
    * If a request gets no response within `timeoutMs`, its connection is closed and the request is
-   * retried on a new one.
+   * retried on a new one. `onDisturbance` is called then, and when a coordinator has moved.
    */
-  constructor(readonly process: ClientProcess, timeoutMs: number) {
+  constructor(
+    readonly process: ClientProcess,
+    timeoutMs: number,
+    private readonly onDisturbance: () => void = () => {},
+  ) {
     const { deployment, clock, sockets } = process;
     const bootstrap = deployment.brokers.map(({ address }) => address);
     const anonymous = { user: null, newNonce: () => "", softwareName: "trilog-sim" };
@@ -58,22 +62,41 @@ export class KafkaSession {
     this.cluster = new RemoteCluster({ ...options, ...anonymous });
   }
 
-  /** Retries a request until its coordinator responds with a code that is not retriable. */
+  /** Closes all connections while they are idle, as a load balancer does. */
+  async disconnect(): Promise<void> {
+    this.cluster.close();
+    await sleep(this.process.clock, BACKOFF_MS);
+  }
+
+  /** Returns the address of a coordinator, and looks it up if it is not known. */
+  async addressOf(coordinator: CoordinatorKey): Promise<string> {
+    for (;; await sleep(this.process.clock, BACKOFF_MS)) {
+      const address = this.coordinators.get(coordinator.key) ??
+        await this.findCoordinator(coordinator);
+      if (address === null) continue;
+      this.coordinators.set(coordinator.key, address);
+      return address;
+    }
+  }
+
+  /**
+   * Retries a request, each time after `backoffMs`, until its coordinator responds with a code that
+   * is not retriable.
+   */
   async callCoordinator<Name extends ApiName>(
     coordinator: CoordinatorKey,
     name: Name,
     version: number,
     request: KafkaRequestInput<Name>,
     codeOf: (response: DecodedKafkaResponse<Name>) => number,
+    backoffMs = BACKOFF_MS,
   ): Promise<{ readonly code: number; readonly response: DecodedKafkaResponse<NoInfer<Name>> }> {
-    for (;; await sleep(this.process.clock, BACKOFF_MS)) {
-      const address = this.coordinators.get(coordinator.key) ??
-        await this.findCoordinator(coordinator);
-      if (address === null) continue;
-      this.coordinators.set(coordinator.key, address);
+    for (;; await sleep(this.process.clock, backoffMs)) {
+      const address = await this.addressOf(coordinator);
       const response = await responseOrNull(this.cluster.callAt(address, name, version, request));
       if (response === null || COORDINATOR_MOVED.includes(codeOf(response))) {
         this.coordinators.delete(coordinator.key);
+        this.onDisturbance();
       } else if (!RETRIABLE.includes(codeOf(response))) return { code: codeOf(response), response };
     }
   }

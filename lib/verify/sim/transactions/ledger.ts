@@ -53,6 +53,8 @@ export class Ledger {
   readonly offsets = new Map<string, number>();
   /** The number of messages that readers have seen. */
   reads = 0;
+  /** Whether no fault has fired yet, and no client has met a timeout or a change of leader. */
+  isUndisturbed = true;
   private readonly transactions = new Map<string, RecordedTransaction>();
   private readonly openingWaiters = new Set<
     { program: string; openingsLeft: number; run: () => void }
@@ -137,6 +139,11 @@ export class Ledger {
       committed.push(transaction);
     }
     this.auditOffsets(committed.flatMap(({ progress }) => progress ?? []));
+  }
+
+  /** Checks a property that Kafka, too, has only while the cluster and the network are healthy. */
+  assertWhileUndisturbed(holds: boolean, message: string): void {
+    this.assertInvariant(holds || !this.isUndisturbed, message);
   }
 
   assertInvariant(holds: boolean, message: string): void {

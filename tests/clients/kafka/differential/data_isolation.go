@@ -14,7 +14,6 @@ const (
 	markerNote  = "after a marker"
 	abortedNote = "aborted, with read_committed"
 	ticketNote  = "first attempt on a new connection"
-	epochNote   = "abort by librdkafka"
 )
 
 func init() {
@@ -45,15 +44,10 @@ func init() {
 		API:    "AddPartitionsToTxn, AddOffsetsToTxn, EndTxn, Produce, TxnOffsetCommit",
 		Field:  "ErrorCode, Topics.Partitions.ErrorCode",
 		When:   "After a reconnect, a transactional request may be refused once with a retriable error (51, 14 or 3). So may a batch (19) in an epoch that has had an abort.",
-		Reason: "The retry proves that the request is not a delayed one of an earlier transaction. Clients retry these errors. librdkafka 2 gets a new epoch in each abort, so its batches are not refused.",
+		Reason: "The retry proves that the request is not a delayed one of an earlier transaction. Clients retry these errors. On a healthy connection, the batches of librdkafka and kafkajs are not refused.",
 		Applies: func(d Difference) bool {
 			return strings.HasSuffix(d.Note, ticketNote) && (d.Is(0, 51) || d.Is(0, 14) || d.Is(0, 19) || d.Is(0, 3))
 		},
-	}, Accepted{
-		API: "EndTxn", Field: "ErrorCode",
-		When:    "A successful abort by librdkafka 2 is answered with error 59.",
-		Reason:  "librdkafka then obtains a new epoch and reports success. The epoch fences the delayed requests of the aborted transaction.",
-		Applies: func(d Difference) bool { return d.Note == epochNote && d.Is(0, 59) },
 	})
 }
 
@@ -241,7 +235,7 @@ func tickets(r *Run) {
 	}
 }
 
-// afterAbort checks that a gap in the sequence numbers outlives an abort, and how librdkafka's abort is answered.
+// afterAbort checks that a gap in the sequence numbers outlives an abort, and that librdkafka's abort gets Kafka's answer.
 func afterAbort(r *Run) {
 	t := newTransactional(r, r.CreateTopic("t", 1), "id")
 	t.write()
@@ -250,5 +244,5 @@ func afterAbort(r *Run) {
 	t.write()
 	hello := &kmsg.ApiVersionsRequest{ClientSoftwareName: "librdkafka", ClientSoftwareVersion: "2.16.0"}
 	Send[kmsg.Response](t.Client, Same(hello), Version(3), Unchecked())
-	Send[kmsg.Response](t.Client, t.endRequest(false), retried, Note(epochNote))
+	Send[kmsg.Response](t.Client, t.endRequest(false), retried)
 }
