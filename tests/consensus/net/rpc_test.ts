@@ -2,7 +2,7 @@
 
 import { assertEquals, assertLess, assertRejects, assertStringIncludes } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { levelTooLowError } from "../../../lib/base/levels.ts";
+import { serverTooOldError } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import {
@@ -74,7 +74,7 @@ Deno.test("a request is not sent to a server whose feature level does not suppor
     let asked = 0;
     node.rpc.handle("count", () => ++asked);
     const checkLevel = (level: number) => {
-      if (level < 2) throw levelTooLowError("count", "the server", level);
+      if (level < 2) throw serverTooOldError("count", 2, level);
     };
     // The first call waits for the connection, and the second finds it open.
     for (const _ of [1, 2]) {

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { levelTooLowError } from "../../../lib/base/levels.ts";
+import { serverTooOldError } from "../../../lib/base/levels.ts";
 import { administrationHandlers } from "../../../lib/queue/kafka/administration.ts";
 import { ClusterView } from "../../../lib/queue/kafka/cluster_view.ts";
 import { configHandlers } from "../../../lib/queue/kafka/config_handlers.ts";
@@ -106,7 +106,7 @@ class Administrator {
     const { name } = request as { name?: string };
     if (name === "secret") throw new TrilogError("not_authorized", "Cannot administer topic");
     const isNew = method !== createTopicMethod.name && method.includes("configure");
-    if (this.isOld && isNew) throw levelTooLowError(`call ${method}`, "the server", 1);
+    if (this.isOld && isNew) throw serverTooOldError(`call ${method}`, 2, 1);
     if (command !== undefined) return this.cluster.run(command, request);
     if (method === topicOptionsMethod.name) {
       const topics = [...state.topicOptions].map(([topic, options]) => ({ topic, options }));
