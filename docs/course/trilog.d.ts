@@ -76,6 +76,12 @@ export interface ServerOptions {
    * has responded to. It is 0, which disables leases, in all assignments except that on leases.
    */
   readonly leaseMs: number;
+  /** A follower starts an election after one to two times this silence. No scenario sets it. */
+  readonly electionTimeoutMs?: number;
+  /** The interval between a leader's heartbeats. No scenario sets it. */
+  readonly heartbeatMs?: number;
+  /** The largest relative difference between the rates of two clocks. No scenario sets it. */
+  readonly clockErrorRatio?: number;
 }
 
 /** The durable storage of one server. Each call returns only when its effect is durable. */

@@ -1,12 +1,13 @@
 /**
  * This script lists the public interface of a checkout, one item per line. The items are commands,
- * flags and their values, error codes, module exports, and the interfaces of servers. `SOURCE` is a
+ * flags and their values, error codes, module exports, the course's types, and the interfaces of servers. `SOURCE` is a
  * checkout of any version. `HTTP` is the URL of a manager, such as http://127.0.0.1:9201, in a
  * cluster of that version that has already been used.
  *
  *     deno run -A --frozen --config SOURCE/deno.json tests/releases/surface.ts SOURCE HTTP
  */
 
+import { existsSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
 import { outputOf } from "../programs.ts";
 import {
@@ -92,15 +93,23 @@ async function exportLines(source: string): Promise<string[]> {
   const { exports } = JSON.parse(Deno.readTextFileSync(join(source, "deno.json")));
   const modules = Object.entries<string>(exports).filter(([name]) => name !== ".");
   const lines = modules.map(async ([name, path]) => {
-    const printed = await outputOf([Deno.execPath(), "doc", "--json", path], { cwd: source });
-    const { nodes } = JSON.parse(printed);
-    const [{ symbols }] = Object.values<{ symbols: readonly Documented[] }>(nodes);
-    return [
-      `module ${path}`,
-      ...symbols.flatMap((symbol) => [...symbolLines(symbol, name.slice(2))]),
-    ];
+    return [`module ${path}`, ...await declarationLines(source, path, name.slice(2))];
   });
   return (await Promise.all(lines)).flat();
+}
+
+/** Returns the types that the course gives to students, which the first releases lack. */
+export async function courseLines(source: string): Promise<string[]> {
+  const path = "docs/course/trilog.d.ts";
+  return existsSync(join(source, path)) ? await declarationLines(source, path, "course") : [];
+}
+
+async function declarationLines(source: string, path: string, module: string): Promise<string[]> {
+  const printed = await outputOf([Deno.execPath(), "doc", "--json", path], { cwd: source });
+  const [{ symbols }] = Object.values<{ symbols: readonly Documented[] }>(
+    JSON.parse(printed).nodes,
+  );
+  return symbols.flatMap((symbol) => [...symbolLines(symbol, module)]);
 }
 
 function* symbolLines(symbol: Documented, module: string): Generator<string> {
@@ -134,6 +143,7 @@ export async function surfaceOf(source: string): Promise<string[]> {
     ...commands.flatMap((command) => [...commandLines(command, "")]),
     ...await errorLines(source),
     ...await exportLines(source),
+    ...await courseLines(source),
     ...await httpLines(source),
     ...await kafkaLines(source),
     ...await sqsLines(source),

@@ -20,7 +20,7 @@ export type Server =
   & Pick<RaftServer, "start" | "getState" | "snapshot" | "handle" | "kill">
   & Partial<Pick<RaftServer, "mayRead">>;
 
-/** Starts a server. `docs/course/trilog.d.ts` promises students exactly these options. */
+/** Starts a server. `docs/course/trilog.d.ts` promises students these options. */
 export type Make = (
   peers: readonly Peer[],
   me: number,
