@@ -2,7 +2,9 @@
 
 import { assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
-import { join } from "@std/path";
+import { join, toFileUrl } from "@std/path";
+import { outputOf } from "./programs.ts";
+import { temporaryDirectory } from "./surroundings.ts";
 import { type Patch, RELEASES } from "./releases/builds.ts";
 import { nextRelease } from "./releases/next_build.ts";
 import { surfaceOf } from "./releases/surface.ts";
@@ -20,10 +22,14 @@ function isThere(line: string): boolean {
   return present.has(line) || (kind === "module" && existsSync(join(ROOT, path)));
 }
 
+function surfaceOfRelease(release: string): string[] {
+  const path = join(ROOT, "tests/releases", release, "surface.txt");
+  return Deno.readTextFileSync(path).trimEnd().split("\n");
+}
+
 for (const release of RELEASES) {
   Deno.test(`the public interface of ${release} still exists`, () => {
-    const surface = Deno.readTextFileSync(join(ROOT, "tests/releases", release, "surface.txt"));
-    const lines = surface.trimEnd().split("\n");
+    const lines = surfaceOfRelease(release);
     assertEquals(lines.length > 600, true);
     assertEquals(lines.filter((line) => !isThere(line)), []);
   });
@@ -33,6 +39,19 @@ Deno.test("the module paths of 2379b67 resolve to the current modules", async ()
   const former = [await import("../lib/client/mod.ts"), await import("../lib/module/mod.ts")];
   const modules = [await import("trilog/client"), await import("trilog/raft")];
   assertEquals(former.map(Object.keys), modules.map(Object.keys));
+});
+
+Deno.test("a script without a deno.json or any package imports every released module path", async () => {
+  const paths = new Set(
+    RELEASES.flatMap(surfaceOfRelease).flatMap((line) => /^module (.+)$/.exec(line)?.[1] ?? []),
+  );
+  assertEquals(paths.has("./lib/client/mod.ts"), true);
+  const cwd = temporaryDirectory();
+  const imports = [...paths].map((path) => `import "${toFileUrl(join(ROOT, path))}";\n`);
+  Deno.writeTextFileSync(join(cwd, "script.ts"), `${imports.join("")}console.log("loaded");`);
+  const flags = ["--no-config", "--no-npm", "--no-remote"];
+  const printed = await outputOf([Deno.execPath(), "run", ...flags, "script.ts"], { cwd });
+  assertEquals(printed.trim(), "loaded");
 });
 
 Deno.test("the patches that simulate the next release apply to the sources", () => {

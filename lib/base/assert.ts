@@ -1,17 +1,18 @@
 /**
  * This module checks invariants, also in production: a broken invariant stops the node before it
- * returns a wrong result. An `AssertionError` always indicates a bug in trilog, never a mistake of
- * the user or a fault of the disk.
- *
- * The imports use subpaths because the grader, which tests students' programs (lib/course/grade),
- * replaces the main module of `@std/assert` with its own assertions.
+ * returns a wrong result. It does not use `@std/assert`, because the two libraries import it, and
+ * they must load without an import map.
  */
 
-import { assert as standardAssert } from "@std/assert/assert";
-import { AssertionError } from "@std/assert/assertion-error";
+/** Always indicates a bug in trilog, never a mistake of the user or a fault of the disk. */
+export class AssertionError extends Error {
+  override readonly name = "AssertionError";
+}
 
 /** Throws an `AssertionError` unless `condition` holds. Every invariant must have a message. */
-export const assert: (condition: unknown, message: string) => asserts condition = standardAssert;
+export function assert(condition: unknown, message: string): asserts condition {
+  if (!condition) throw new AssertionError(message);
+}
 
 /** Marks a branch that the types make unreachable. */
 export function unreachable(value: never): never {

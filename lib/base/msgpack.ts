@@ -10,7 +10,6 @@
  * is a third faster.
  */
 
-import { encode, type ValueType } from "@std/msgpack/encode";
 import { charactersOf, textOf, utf8, viewOf } from "./bytes.ts";
 import { TrilogError } from "./errors.ts";
 import { limits } from "./limits.ts";
@@ -28,35 +27,8 @@ export type Packable =
 /** The value that {@link shared} currently holds, and its encoded bytes. */
 let packed: { readonly value: Packable; readonly bytes: Uint8Array } | null = null;
 
-/** Encodes a value with `@std/msgpack`. Use this function unless encoding speed matters. */
+/** Encodes a value into a buffer of its own. */
 export function pack(value: Packable): Uint8Array {
-  return encode(toStandardValue(value, 1));
-}
-
-/**
- * Adapts a value so that `@std/msgpack` produces the same bytes as {@link Writer}, which request
- * digests and snapshots rely on. The library would write integers beyond 32 bits as floats, reject
- * `undefined`, and accept any nesting depth.
- */
-function toStandardValue(value: Packable | undefined, depth: number): ValueType {
-  if (depth > limits.nestingDepth) throw new RangeError("Cannot pack value: it is too deep");
-  if (typeof value === "number") {
-    const isLarge = Number.isSafeInteger(value) && (value >= 2 ** 32 || value < -(2 ** 31));
-    return isLarge ? BigInt(value) : value;
-  }
-  if (typeof value !== "object" || value === null || value instanceof Uint8Array) {
-    return value ?? null;
-  }
-  const adapt = (part: Packable) => toStandardValue(part, depth + 1);
-  if (Array.isArray(value)) return Array.from(value, adapt);
-  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, adapt(part)]));
-}
-
-/**
- * Returns the same bytes as {@link pack}, using trilog's own writer, which is about twenty times as
- * fast. It is meant for frequent commands and snapshot bodies.
- */
-export function packFast(value: Packable): Uint8Array {
   packed = null;
   return shared.overwrite(value).slice();
 }

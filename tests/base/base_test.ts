@@ -4,8 +4,7 @@
  */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { AssertionError } from "@std/assert/assertion-error";
-import { assert as invariant } from "../../lib/base/assert.ts";
+import { assert as invariant, AssertionError } from "../../lib/base/assert.ts";
 import {
   allocateTemporary,
   concatBytes,

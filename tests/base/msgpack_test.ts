@@ -8,15 +8,9 @@ import { assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { decode as witnessDecode, encode as witnessEncode } from "@std/msgpack";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { limits } from "../../lib/base/limits.ts";
-import {
-  pack,
-  type Packable,
-  packFast,
-  packShared,
-  packTemporary,
-  unpack,
-} from "../../lib/base/msgpack.ts";
+import { pack, type Packable, packShared, packTemporary, unpack } from "../../lib/base/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
+import { packStandard } from "../../lib/base/standard_msgpack.ts";
 import { throwsWith } from "../refusals.ts";
 import { skipWithoutData } from "../skipping.ts";
 
@@ -115,17 +109,17 @@ Deno.test("values are packed byte for byte as by the library of earlier releases
   const numbers = [-0, -(2 ** 31), 2 ** 32 + 2 ** 31, 2 ** 53, -(2 ** 53), NaN, Infinity];
   for (const value of [...SAMPLES, ...NUMBERS, ...edges, ...numbers]) {
     assertEquals(pack(value).toHex(), libraryEncode(value).toHex());
-    assertEquals(packFast(value).toHex(), libraryEncode(value).toHex());
+    assertEquals(packStandard(value).toHex(), libraryEncode(value).toHex());
   }
 });
 
 Deno.test("both encoders write undefined as null, and refuse the same nesting depth", () => {
   const nested = (depth: number): Packable => depth === 1 ? 0 : [nested(depth - 1)];
   const withGaps = [undefined, { a: undefined, b: [2 ** 40, -(2 ** 40)] }] as unknown as Packable;
-  assertEquals(pack(withGaps), packFast(withGaps));
+  assertEquals(pack(withGaps), packStandard(withGaps));
   assertEquals(unpack(pack(withGaps)), [null, { a: null, b: [2 ** 40, -(2 ** 40)] }]);
-  assertEquals(pack(nested(limits.nestingDepth)), packFast(nested(limits.nestingDepth)));
-  for (const encoder of [pack, packFast]) {
+  assertEquals(pack(nested(limits.nestingDepth)), packStandard(nested(limits.nestingDepth)));
+  for (const encoder of [pack, packStandard]) {
     assertThrows(() => encoder(nested(limits.nestingDepth + 1)), RangeError);
   }
 });

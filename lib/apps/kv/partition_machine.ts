@@ -4,7 +4,7 @@
  */
 
 import { levelOf, STORE_LEVEL } from "../../base/levels.ts";
-import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import {
   restoreOutcome,
@@ -27,7 +27,7 @@ const RESTORE_TAG = "kv.restore";
 export const CLUSTER_STORE_BYTES = 256 * 1024 * 1024;
 
 export function encodeStoreEntry(commands: readonly Uint8Array[]): Uint8Array {
-  return packFast([TAG, ...commands]);
+  return pack([TAG, ...commands]);
 }
 
 /** Returns the commands of an entry, or null if it is not an entry of the store. */
@@ -41,7 +41,7 @@ export function decodeStoreEntry(entry: Uint8Array): Uint8Array[] | null {
 }
 
 export function encodeRestoreEntry(step: RestoreStep): Uint8Array {
-  return packFast([RESTORE_TAG, restoreSteps.encode(step)]);
+  return pack([RESTORE_TAG, restoreSteps.encode(step)]);
 }
 
 /** Returns the step of a restore that an entry holds, or null if it is another kind of entry. */

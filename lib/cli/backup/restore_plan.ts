@@ -12,7 +12,7 @@
 import { revisionAfterLoss } from "../../apps/kv/commands/skip.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { type Packable, packFast } from "../../base/msgpack.ts";
+import { pack, type Packable } from "../../base/msgpack.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
@@ -355,7 +355,7 @@ function whyOversized<Request>(
   maxBytes: number = limits.entryBytes,
 ): string | null {
   const encoded = codec.encode(request);
-  const fits = packFast(encoded).length + ENVELOPE.bytes <= maxBytes &&
+  const fits = pack(encoded).length + ENVELOPE.bytes <= maxBytes &&
     countValues(encoded) + ENVELOPE.values <= limits.clientFrameValues;
   return fits ? null : `a ${name} request would be larger than servers accept`;
 }

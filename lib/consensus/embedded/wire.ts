@@ -21,7 +21,7 @@
 import { viewOf } from "../../base/bytes.ts";
 import { binary, type Codec, list, nullable, record, token, whole } from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { messageFromWire, messageToWire } from "../raft/message.ts";
 import type { Entry, EntryKind, HardState, Message, ReplicaId, Term } from "../raft/types.ts";
 import { type Base, NumberedLog } from "./numbered_log.ts";
@@ -54,10 +54,10 @@ export type Call =
 export function encodeCall(call: Call, level?: number): Uint8Array {
   if (call.kind === "message") {
     const { message } = call;
-    return packFast([MESSAGE_CALL, message.from, messageToWire(message)]);
+    return pack([MESSAGE_CALL, message.from, messageToWire(message)]);
   }
   const { from, term, base, bytes } = call;
-  return packFast([SNAPSHOT_CALL, from, term, baseCodec.encode(base, level), bytes]);
+  return pack([SNAPSHOT_CALL, from, term, baseCodec.encode(base, level), bytes]);
 }
 
 /** Decodes a call. Throws `malformed` if it is invalid. */
@@ -79,7 +79,7 @@ export function decodeCall(to: ReplicaId, bytes: Uint8Array): Call {
 }
 
 export function encodeResponse(message: Message | undefined): Uint8Array {
-  return packFast(message === undefined ? null : messageToWire(message));
+  return pack(message === undefined ? null : messageToWire(message));
 }
 
 export function decodeResponse(from: ReplicaId, to: ReplicaId, bytes: Uint8Array): Message | null {
@@ -100,7 +100,7 @@ export function encodeRecord(
   for (const { index, term, kind, timeMs, data } of entries) {
     flat.push(index, term, kind, timeMs, data);
   }
-  const body = packFast([
+  const body = pack([
     nullable(baseCodec).encode(base, level),
     nullable(hardStateCodec).encode(hard, level),
     flat,

@@ -13,7 +13,7 @@
 
 import { concatBytes, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import type { StateMachine } from "./state_machine.ts";
 
 const MARK = 0xc1;
@@ -29,7 +29,7 @@ export function* streamOf(
 ): Generator<Uint8Array, void, void> {
   yield new Uint8Array([MARK, version]);
   for (const value of values) {
-    const packed = packFast(value);
+    const packed = pack(value);
     const frame = new Uint8Array(LENGTH_BYTES + packed.length);
     viewOf(frame).setUint32(0, packed.length, true);
     frame.set(packed, LENGTH_BYTES);

@@ -11,7 +11,8 @@ import { errorToWire, type TrilogError } from "../../base/errors.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
 import { isValidName } from "../../base/limits.ts";
-import { pack, type Packable } from "../../base/msgpack.ts";
+import { type Packable } from "../../base/msgpack.ts";
+import { packStandard } from "../../base/standard_msgpack.ts";
 import { isCurrentVerifier, type Principal, type Verifier } from "./credentials.ts";
 import {
   badHandshake,
@@ -115,12 +116,19 @@ export class AcceptHandshake {
     const addressFields = readsAddresses && addresses
       ? [reportedAddressesCodec.encode(addresses())]
       : [];
-    const signed = pack([error, clusterId, replicaId, name, startCounter, ...addressFields]);
+    const signed = packStandard([
+      error,
+      clusterId,
+      replicaId,
+      name,
+      startCounter,
+      ...addressFields,
+    ]);
     if (this.signer !== null) {
       return [signed, this.signer(signedMessage("answer", [...this.transcript, signed]))];
     }
     // A side that has not proved its identity gets as little information as possible.
-    return [refusal === null ? signed : pack([error]), null];
+    return [refusal === null ? signed : packStandard([error]), null];
   }
 
   private selectPolicy(replica: Packable): void {
@@ -142,7 +150,7 @@ export class AcceptHandshake {
     const verifier = user === null ? null : this.admission.users.find(user)?.["sha-256"] ?? null;
     const { salt, iterations } = verifier ?? this.fakeSalt(user);
     const challenge = [MAGIC, PROTOCOL_VERSION, null, nonceOf(this.policy), salt, iterations];
-    this.transcript.push(payload.slice(), pack(challenge));
+    this.transcript.push(payload.slice(), packStandard(challenge));
     this.claimedIdentity = {
       role: roleCode === 0 ? "peer" : "client",
       name,

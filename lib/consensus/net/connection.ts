@@ -16,7 +16,7 @@
  * client that still has more than 64 KiB of queued output, and closes the socket immediately.
  */
 
-import { AssertionError } from "@std/assert/assertion-error";
+import { AssertionError } from "../../base/assert.ts";
 import { releaseBuffer } from "../../base/buffer_pool.ts";
 import { type Clock, TIME_SLICE_MS, type Timer, yieldToEventLoop } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";

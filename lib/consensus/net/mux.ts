@@ -4,7 +4,7 @@
  * methods of the process. Invalid input can only close the connection that sent it.
  */
 
-import { AssertionError } from "@std/assert/assertion-error";
+import { AssertionError } from "../../base/assert.ts";
 import { type Clock, sleep, type Timer } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { LARGE_BATCHES_LEVEL, levelOf } from "../../base/levels.ts";

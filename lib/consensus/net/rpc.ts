@@ -4,7 +4,7 @@
  * timer or table entry.
  */
 
-import { AssertionError } from "@std/assert/assertion-error";
+import { AssertionError } from "../../base/assert.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { type ErrorCode, errorToWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";

@@ -5,7 +5,7 @@
  */
 
 import { binary, flag, record } from "../../base/codec.ts";
-import { type Packable, packFast } from "../../base/msgpack.ts";
+import { pack, type Packable } from "../../base/msgpack.ts";
 import type { Handler, RpcServer } from "../net/rpc.ts";
 import type { Node } from "./node.ts";
 import { MEMBER_METHOD, STATUS_METHOD, timeoutCodec } from "./protocol.ts";
@@ -28,15 +28,15 @@ export function serveFirstReleaseClients(
 ): void {
   rpc.handle("group.command", async (params) => {
     const { command, deadlineMs } = commandCodec.decode(params, "command");
-    return packFast(responseOf(await service.commands([command], deadlineMs)));
+    return pack(responseOf(await service.commands([command], deadlineMs)));
   });
   rpc.handle("group.query", async (params) => {
     const { query, stale, deadlineMs } = queryCodec.decode(params, "question");
-    return packFast(responseOf(await service.queries([query], stale, deadlineMs)));
+    return pack(responseOf(await service.queries([query], stale, deadlineMs)));
   });
   adapt(rpc, STATUS_METHOD, unchanged, (status) => (status as Packable[]).slice(0, STATUS_FIELDS));
   adapt(rpc, MEMBER_METHOD, (change) => (change as Packable[]).toSpliced(REPLACES_AT, 0, null));
-  for (const method of packedMethods) adapt(rpc, method, unchanged, packFast);
+  for (const method of packedMethods) adapt(rpc, method, unchanged, pack);
 }
 
 const unchanged = (packed: Packable) => packed;

@@ -11,7 +11,7 @@ import { binary, type Decoded, list, packed, record, whole } from "../../base/co
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { mix, mixOf, mixValue } from "../../base/mix.ts";
-import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { Invitations } from "./invitations.ts";
 import type { ApplyContext, StateMachine } from "../multiraft/state_machine.ts";
 import { frozenState, restoreState, StateReader, streamOf } from "../multiraft/state_stream.ts";
@@ -46,7 +46,7 @@ const oneCommandCodec = record({ ...requestHeaderFields, command: binary });
 export type SessionRequest = Decoded<typeof requestCodec>;
 
 export function openSessionCommand(): Uint8Array {
-  return packFast([CommandKind.open, null]);
+  return pack([CommandKind.open, null]);
 }
 
 /**
@@ -54,11 +54,11 @@ export function openSessionCommand(): Uint8Array {
  * `content` comes from `invitations.ts`.
  */
 export function invitationCommand(content: Uint8Array): Uint8Array {
-  return packFast([CommandKind.invitation, content]);
+  return pack([CommandKind.invitation, content]);
 }
 
 export function sessionCommand(request: SessionRequest): Uint8Array {
-  return packFast([CommandKind.runBatch, requestCodec.encode(request)]);
+  return pack([CommandKind.runBatch, requestCodec.encode(request)]);
 }
 
 /** Returns the request in a session command, or null for a command of another kind. */

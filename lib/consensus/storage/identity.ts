@@ -63,7 +63,8 @@ import {
 } from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { type HasFeatureLevel, HIGHEST_LEVEL, levelOf } from "../../base/levels.ts";
-import { pack, unpack } from "../../base/msgpack.ts";
+import { unpack } from "../../base/msgpack.ts";
+import { packStandard } from "../../base/standard_msgpack.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { type Disk, type DiskLock, isDiskFull, tryWrite } from "./disk.ts";
 import {
@@ -506,7 +507,7 @@ export class DataDirectory {
 
   private store(identity: Identity): void {
     if (this.failure !== null) throw this.failure;
-    const payload = pack(identityCodec.encode(identity));
+    const payload = packStandard(identityCodec.encode(identity));
     try {
       const version = versionOfLevel(levelOf(identity));
       const bytes = encodeChecked(Magic.identity, 0, payload, version);

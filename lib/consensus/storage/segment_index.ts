@@ -17,7 +17,7 @@ import { binary, type Decoded, list, record as fields, text, whole } from "../..
 import { viewOf } from "../../base/bytes.ts";
 import { isUnsupportedVersion } from "../../base/levels.ts";
 import type { Logger } from "../../base/logger.ts";
-import { packFast, unpack } from "../../base/msgpack.ts";
+import { pack, unpack } from "../../base/msgpack.ts";
 import { decodeMembership } from "../raft/membership.ts";
 import {
   type Entry,
@@ -328,7 +328,7 @@ export function encodeIndexFile(
 ): Uint8Array {
   const { cluster, group } = identity;
   const runs = index.runsOf(segment.number).map((run) => ({ ...run, points: packPoints(run) }));
-  const payload = packFast(indexFileCodec.encode({ cluster, group, ...segment, runs }));
+  const payload = pack(indexFileCodec.encode({ cluster, group, ...segment, runs }));
   return encodeChecked(Magic.index, indexSeed(identity, segment.number), payload);
 }
 

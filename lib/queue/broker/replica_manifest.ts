@@ -59,7 +59,8 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { pack, unpack } from "../../base/msgpack.ts";
+import { unpack } from "../../base/msgpack.ts";
+import { packStandard } from "../../base/standard_msgpack.ts";
 import type { LogId } from "../../consensus/raft/types.ts";
 import type { Disk } from "../../consensus/storage/disk.ts";
 import {
@@ -121,7 +122,7 @@ export function writeReplicaManifest(
   directory: string,
   manifest: ReplicaManifest,
 ): void {
-  const bytes = encodeChecked(Magic.hosting, 0, pack(codec.encode(manifest)));
+  const bytes = encodeChecked(Magic.hosting, 0, packStandard(codec.encode(manifest)));
   replaceFile(disk, directory, HOSTING_FILE, bytes);
 }
 

@@ -9,7 +9,8 @@ import * as t from "../../base/codec.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
-import { pack, unpack } from "../../base/msgpack.ts";
+import { unpack } from "../../base/msgpack.ts";
+import { packStandard } from "../../base/standard_msgpack.ts";
 import type { Disk } from "../../consensus/storage/disk.ts";
 import {
   encodeChecked,
@@ -107,7 +108,7 @@ export class UserCache {
     const { access, disk, logger } = this.options;
     access.setUsers(version, users);
     try {
-      const payload = pack(storedUsers.encode({ version, users }));
+      const payload = packStandard(storedUsers.encode({ version, users }));
       replaceFile(disk, "", FILE, encodeChecked(Magic.users, 0, payload));
     } catch (thrown) {
       logger.warn("cannot store the users", { reason: toTrilogError(thrown).message });

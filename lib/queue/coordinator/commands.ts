@@ -11,7 +11,7 @@
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { JOB_ERRORS_LEVEL, SQS_LEVEL, TRANSACTION_TICKETS_LEVEL } from "../../base/levels.ts";
-import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { partitionOffsets, partitionRef } from "../protocol/coordinators.ts";
 import { failurePage } from "../protocol/jobs.ts";
 import { scheduleDefinition } from "../protocol/schedules.ts";
@@ -275,7 +275,7 @@ const kindOf = new Map(
 
 export function encodeCommand(command: CoordinatorCommand, term: number): Uint8Array {
   const { code, codec } = commandTypes[command.kind] as { code: number; codec: t.Codec<unknown> };
-  return packFast([code, term, ...(codec.encode(command) as readonly Packable[])]);
+  return pack([code, term, ...(codec.encode(command) as readonly Packable[])]);
 }
 
 /** Decodes a command. Throws `malformed` for anything that `encodeCommand` cannot produce. */

@@ -20,7 +20,7 @@ import {
   TRANSACTION_OWNERS_LEVEL,
 } from "../../base/levels.ts";
 import { mixOf } from "../../base/mix.ts";
-import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
 import { decodeChanges } from "./work_groups/table/changes.ts";
 import { FailureLog } from "./work_groups/failures/failure_log.ts";
@@ -208,7 +208,7 @@ export class GroupMachine implements StateMachine {
       failures: this.failures.store(),
       moves: this.moves.store(),
     };
-    return packFast([SNAPSHOT_VERSION, storedState.encode(state)]);
+    return pack([SNAPSHOT_VERSION, storedState.encode(state)]);
   }
 
   /**

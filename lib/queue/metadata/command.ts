@@ -13,7 +13,8 @@
 import * as t from "../../base/codec.ts";
 import { errorFromWire, errorToWire, TrilogError, type WireError } from "../../base/errors.ts";
 import { FIRST_LEVEL, levelTooLowError } from "../../base/levels.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { type Packable, unpack } from "../../base/msgpack.ts";
+import { packStandard } from "../../base/standard_msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import { reworded } from "../compat/released_refusals.ts";
 import { type Changed, changed } from "../protocol/method.ts";
@@ -133,15 +134,15 @@ export function encodeCommand<Fields>(
   actor: Actor | null = null,
 ): Uint8Array {
   const parts = [requestId, command.name, command.fields.encode(fields)];
-  return pack(actor === null ? parts : [...parts, [actor.who, actor.from]]);
+  return packStandard(actor === null ? parts : [...parts, [actor.who, actor.from]]);
 }
 
 export function encodeSuccess(response: Packable): Uint8Array {
-  return pack([true, response]);
+  return packStandard([true, response]);
 }
 
 export function encodeRefusal(error: TrilogError): Uint8Array {
-  return pack([false, errorToWire(error)]);
+  return packStandard([false, errorToWire(error)]);
 }
 
 /** Decodes the result that `apply` returned, or throws the refusal. */

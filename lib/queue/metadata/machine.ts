@@ -14,7 +14,7 @@ import { concatBytes } from "../../base/bytes.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { mixOf } from "../../base/mix.ts";
-import { type Packable, packFast, packListHead, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, packListHead, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
 import {
   declareLiveness,
@@ -177,7 +177,7 @@ export class MetadataMachine implements StateMachine {
 
   freeze(): Iterable<Uint8Array> {
     const saved = sections.map(({ name, version, save, isOptional = false }) => ({
-      head: [packListHead(3), packFast(name), packFast(version)],
+      head: [packListHead(3), pack(name), pack(version)],
       items: save(this.current),
       isOptional,
     }));
@@ -246,7 +246,7 @@ function* snapshotPieces(
   for (const { head, items } of saved) {
     yield* head;
     yield packListHead(items.length);
-    for (const item of items) yield packFast(item);
+    for (const item of items) yield pack(item);
   }
 }
 

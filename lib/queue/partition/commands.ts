@@ -24,7 +24,7 @@ import {
   SCHEDULES_LEVEL,
   TRANSACTIONS_LEVEL,
 } from "../../base/levels.ts";
-import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { reworded } from "../compat/released_refusals.ts";
 
 /**
@@ -309,7 +309,7 @@ export function batchIn(data: Uint8Array): Uint8Array {
 
 export function encodeCommand(command: PartitionCommand): Uint8Array {
   const { code, shape } = definitions[command.kind] as { code: number; shape: t.Codec<unknown> };
-  return packFast([code, ...(shape.encode(command) as readonly Packable[])]);
+  return pack([code, ...(shape.encode(command) as readonly Packable[])]);
 }
 
 /**

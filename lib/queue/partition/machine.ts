@@ -8,7 +8,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import { levelOf, TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import { mixOf } from "../../base/mix.ts";
-import { type Packable, packFast, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import {
   type BatchHeader,
   FIRST_SINGLE_BATCH_PRODUCER_ID,
@@ -334,7 +334,7 @@ export class PartitionMachine implements StateMachine {
 
   /** Returns a snapshot. The encoding is canonical, so equal states produce equal bytes. */
   snapshot(): Uint8Array {
-    return packFast([
+    return pack([
       this.isOfFirstRelease ? FIRST_VERSION : SNAPSHOT_VERSION,
       this.index.store(),
       this.timeIndex.store(),

@@ -5,7 +5,7 @@
 
 import * as t from "../../base/codec.ts";
 import type { MetricFamily, MetricType, Sample } from "../../base/metrics.ts";
-import { packFast, unpack } from "../../base/msgpack.ts";
+import { pack, unpack } from "../../base/msgpack.ts";
 import { readMethod } from "./method.ts";
 
 /** The codec for any number, which MessagePack encodes natively. */
@@ -31,7 +31,7 @@ const MAX_VALUES = 4 * 1024 * 1024;
  * has more values than a frame allows.
  */
 const packedFamilies: t.Codec<readonly MetricFamily[]> = {
-  encode: (value) => packFast(families.encode(value)),
+  encode: (value) => pack(families.encode(value)),
   decode: (packed, description) =>
     families.decode(unpack(t.binary.decode(packed, description), MAX_VALUES), description),
 };

@@ -4,7 +4,7 @@
  * entries that have expired by the command's timestamp.
  */
 
-import { assert } from "../../base/assert.ts";
+import { assert } from "@std/assert/assert";
 import { textOf, utf8 } from "../../base/bytes.ts";
 import { silentLogger } from "../../base/logger.ts";
 import type { Prng } from "../../base/prng.ts";

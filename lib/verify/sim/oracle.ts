@@ -11,7 +11,7 @@
  * their wording.
  */
 
-import { AssertionError } from "@std/assert/assertion-error";
+import { AssertionError } from "../../base/assert.ts";
 import { copyTemporary, equalBytes } from "../../base/bytes.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import { MAX_STEP_MS, SLEW } from "../../consensus/multiraft/log_clock.ts";

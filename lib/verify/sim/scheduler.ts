@@ -8,8 +8,8 @@
  * continues during the next event, at the same point in every run of the seed.
  */
 
+import { assert } from "@std/assert/assert";
 import { BinaryHeap } from "@std/data-structures/binary-heap";
-import { assert } from "../../base/assert.ts";
 import type { Timer } from "../../base/clock.ts";
 import { TraceHash } from "./trace.ts";
 

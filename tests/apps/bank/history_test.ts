@@ -1,7 +1,7 @@
 /** These tests check the ring buffer that holds an account's history. */
 
 import { assertEquals, assertThrows } from "@std/assert";
-import { AssertionError } from "@std/assert/assertion-error";
+import { AssertionError } from "../../../lib/base/assert.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import {
   type HistoryRecord,

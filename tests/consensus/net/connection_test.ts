@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { AssertionError } from "@std/assert/assertion-error";
+import { AssertionError } from "../../../lib/base/assert.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { type Packable, unpack } from "../../../lib/base/msgpack.ts";

@@ -1,7 +1,7 @@
 /** These tests check the core's in-memory view of the log, and the send times of rounds. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { AssertionError } from "@std/assert/assertion-error";
+import { AssertionError } from "../../../lib/base/assert.ts";
 import { Log } from "../../../lib/consensus/raft/log.ts";
 import { Rounds } from "../../../lib/consensus/raft/rounds.ts";
 import { commandAt, diskOf, initialOf } from "./disks.ts";

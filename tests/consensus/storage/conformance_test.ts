@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { AssertionError } from "@std/assert/assertion-error";
+import { AssertionError } from "../../../lib/base/assert.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";

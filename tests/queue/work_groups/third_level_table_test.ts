@@ -4,7 +4,7 @@ import { assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { hexOf } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
-import { packFast } from "../../../lib/base/msgpack.ts";
+import { pack } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {
   type Change,
@@ -99,7 +99,7 @@ Deno.test("feature level 2 refuses the new changes, and stores the same bytes as
   log.at(6, "reject", 5, 7, { delivery: 1 }).at(7, "revive", 6, 7);
   log.at(8, "defer", 8, 9, { untilMs: 500 }).at(9, "pass", 9, 11);
   assertEquals(
-    hexOf(packFast(log.table.store())),
+    hexOf(pack(log.table.store())),
     "95000101c41d020c02040001020a00020200020e0c02020b020c020202e6070400e70700",
   );
   assertEquals(log.table.checkedValues(), [0, 11, 1, 4, 2, 1]);

@@ -9,7 +9,7 @@ import { equalBytes } from "../../../base/bytes.ts";
 import * as t from "../../../base/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { mixOf } from "../../../base/mix.ts";
-import { type Packable, packFast } from "../../../base/msgpack.ts";
+import { pack, type Packable } from "../../../base/msgpack.ts";
 import { groupedNumber } from "../../../base/units.ts";
 import { responseCodec } from "../../partition/commands.ts";
 import { partitionRef } from "../../protocol/coordinators.ts";
@@ -191,7 +191,7 @@ export class ScheduleTable {
 
 export function areSameDefinitions(left: ScheduleDefinition, right: ScheduleDefinition): boolean {
   const bytesOf = (definition: ScheduleDefinition) =>
-    packFast(scheduleDefinition.encode(definition)).slice();
+    pack(scheduleDefinition.encode(definition)).slice();
   return equalBytes(bytesOf(left), bytesOf(right));
 }
 
