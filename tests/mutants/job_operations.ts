@@ -17,7 +17,7 @@ export const jobOperationMutants: readonly Mutant[] = [
   },
   {
     name: "one-coordinator-decides-what-is-finished",
-    file: "lib/queue/broker/committed_offsets.ts",
+    file: "lib/queue/broker/finished_offsets.ts",
     find: "common.intersection(next)",
     put: "next",
     breaks: "A message is removed although a group of another coordinator still needs it.",

@@ -66,7 +66,10 @@ import { JournaledDisk } from "../../consensus/storage/journaled_disk.ts";
 import { BrokerMetrics } from "./broker_metrics.ts";
 import { consumerPosition, deleteConsumer, dequeue } from "../registrations/broker_service.ts";
 import { fetchForClient } from "../compat/broker/contiguous_batches.ts";
+import { CoordinatorLink } from "./coordinator_link.ts";
 import { FetchService } from "./fetching.ts";
+import { FinishedOffsets } from "./finished_offsets.ts";
+import { collectOffsetMetrics } from "./offset_metrics.ts";
 import { responsePathOf } from "./response_path.ts";
 import { FinishedMessages } from "./finished_messages.ts";
 import { offsetMethods } from "../coordinator/service/offset_service.ts";
@@ -110,6 +113,7 @@ export class Broker {
    */
   readonly queue: Client;
   private readonly coordinators: CoordinatorService;
+  private readonly coordinatorLink: CoordinatorLink;
   private readonly committedOffsets: CommittedOffsets;
   readonly assignments = new LatestAssignments();
   /**
@@ -170,7 +174,7 @@ export class Broker {
       validations: newValidationMutex(),
       clusterLevel: () => this.knownLevel(),
       coordinators: {
-        prepare: () => this.committedOffsets.prepare(),
+        prepare: () => this.coordinatorLink.prepare(),
         verifyPartition: (query) => verifyPartition(this.queue, query),
       },
     });
@@ -196,7 +200,8 @@ export class Broker {
         this.requireReplica(raftGroupId, epoch, CoordinatorPartition),
       rpc,
     });
-    this.committedOffsets = new CommittedOffsets(queue, () => this.level);
+    this.coordinatorLink = new CoordinatorLink(queue, () => this.level);
+    this.committedOffsets = new CommittedOffsets(this.coordinatorLink);
     this.users = options.access !== undefined
       ? null
       : new UserCache({ access, disk: options.disk, managers, clock, logger });
@@ -204,9 +209,10 @@ export class Broker {
     this.fetching = new FetchService(clock);
     this.metrics = new BrokerMetrics(clock);
     this.retention = new Retention({ clock, logger, random });
-    this.finishedMessages = new FinishedMessages(this.committedOffsets, clock, logger);
+    const finishedOffsets = new FinishedOffsets(this.coordinatorLink);
+    this.finishedMessages = new FinishedMessages(finishedOffsets, clock, logger);
     this.offsetCleaner = new OffsetCleaner(queue, this.coordinators, logger);
-    this.jobIds = new JobIds(this.committedOffsets, () => this.knownLevel(), logger);
+    this.jobIds = new JobIds(this.coordinatorLink, () => this.knownLevel(), logger);
   }
 
   /** Returns the coordinator partitions that have a replica on this broker. */
@@ -377,11 +383,11 @@ export class Broker {
   async leaveFirstLevel(partition: ServedPartition): Promise<void> {
     if (this.level < COORDINATOR_LEVEL || partition.replica.level >= COORDINATOR_LEVEL) return;
     partition.requireLeader("raise the feature level of");
-    await raiseLevel(partition, COORDINATOR_LEVEL, this.committedOffsets);
+    await raiseLevel(partition, COORDINATOR_LEVEL, this.coordinatorLink);
   }
 
   private serveBackups(): void {
-    const backups = new PartitionBackups(this.committedOffsets, this.assignments);
+    const backups = new PartitionBackups(this.coordinatorLink, this.assignments);
     this.handle(
       cutPartitionMethod,
       "admin",
@@ -404,7 +410,7 @@ export class Broker {
     );
     this.handle(restoreMethod, "admin", async (partition, request) => {
       partition.requireLeader("restore");
-      await requireLevel(partition, COORDINATOR_LEVEL, this.committedOffsets, "use");
+      await requireLevel(partition, COORDINATOR_LEVEL, this.coordinatorLink, "use");
       return await restore(partition, request);
     });
   }
@@ -465,7 +471,7 @@ export class Broker {
       // if the managers have not reported it to this broker yet.
       this.level = Math.max(this.level, COORDINATOR_LEVEL);
       const partition = this.requireReplica(request.raftGroupId, request.epoch, ServedPartition);
-      return await offsetsForMigration(partition, request, this.committedOffsets);
+      return await offsetsForMigration(partition, request, this.coordinatorLink);
     }, "peers");
     serve(rpc, closeTransactionsMethod, async ({ raftGroupId, epoch, ended }) => {
       const servedReplica = this.requireReplica(raftGroupId, epoch, ServedReplica);
@@ -523,7 +529,7 @@ export class Broker {
   private async metricFamilies(): Promise<MetricFamily[]> {
     const { fetching: { waiting }, reconciler: { electionsWon }, retention: { compaction } } = this;
     const ledPartitions = this.ledPartitions();
-    const committedOffsets = await this.committedOffsets.forMetrics(ledPartitions);
+    const committedOffsets = await collectOffsetMetrics(this.coordinatorLink, ledPartitions);
     const counts = { waiting, leaderships: electionsWon, ...compaction.totals };
     const brokerFamilies = this.metrics.families(ledPartitions, committedOffsets, counts);
     const dataInfo = labelledMetric("trilog_data_info", [[[this.options.logDirectory ?? ""], 1]]);
@@ -612,11 +618,11 @@ export class Broker {
    * level until the coordinator partitions are ready.
    */
   private targetLevel(raftGroup: string): number {
-    if (this.committedOffsets.partitionLevel === this.level) return this.level;
+    if (this.coordinatorLink.partitionLevel === this.level) return this.level;
     const partition = this.hosting.byRaftGroup(raftGroup)?.partition ?? null;
     const mayRaiseLevel = partition !== null &&
       (!(partition instanceof ServedPartition) || partition.replica.level >= COORDINATOR_LEVEL);
-    return mayRaiseLevel ? this.level : this.committedOffsets.partitionLevel;
+    return mayRaiseLevel ? this.level : this.coordinatorLink.partitionLevel;
   }
 
   private quarantineIfCorrupt(partition: ServedReplica, thrown: unknown): unknown {

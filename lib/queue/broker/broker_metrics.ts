@@ -10,7 +10,7 @@ import { Histogram, type MetricFamily } from "../../base/metrics.ts";
 import { field, readBatchHeader } from "../batch/batch_header.ts";
 import { beyondEnd, lossesAhead, type ProduceResponse } from "../protocol/mod.ts";
 import type { DequeueResponse } from "../registrations/broker_methods.ts";
-import type { OffsetMetrics } from "./committed_offsets.ts";
+import type { OffsetMetrics } from "./offset_metrics.ts";
 import type { ServedPartition } from "./served_partition.ts";
 import { batchAt } from "./fetching.ts";
 import { addRetentionGauges, addUnclaimedGauges } from "./job_gauges.ts";

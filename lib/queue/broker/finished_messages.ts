@@ -13,7 +13,7 @@ import type { Logger } from "../../base/logger.ts";
 import { encodeCommand, type PartitionCommand } from "../partition/commands.ts";
 import { MAX_BATCH_ENTRIES } from "../partition/pieces.ts";
 import { isPinned } from "./backup_pins.ts";
-import type { CommittedOffsets } from "./committed_offsets.ts";
+import type { FinishedOffsets } from "./finished_offsets.ts";
 import { type FinishedRangeSource, OpenJobCompaction } from "./open_job_compaction.ts";
 import { isTrimWorthwhile, segmentsOf } from "./retention.ts";
 import type { ServedPartition } from "./served_partition.ts";
@@ -34,13 +34,13 @@ export class FinishedMessages {
   private readonly compaction: OpenJobCompaction;
 
   constructor(
-    private readonly committedOffsets: Pick<CommittedOffsets, "finishedIn"> & FinishedRangeSource,
+    private readonly finishedOffsets: Pick<FinishedOffsets, "finishedIn"> & FinishedRangeSource,
     clock: Clock,
     private readonly logger: Logger,
   ) {
     this.deletions = new BackgroundTasks(logger, "cannot delete finished messages");
     this.rounds = new BackgroundTasks(logger, "cannot remove finished messages between open jobs");
-    this.compaction = new OpenJobCompaction(committedOffsets, clock, logger);
+    this.compaction = new OpenJobCompaction(finishedOffsets, clock, logger);
   }
 
   /**
@@ -57,7 +57,7 @@ export class FinishedMessages {
   }
 
   private async drop(partition: ServedPartition): Promise<void> {
-    const finished = await this.committedOffsets.finishedIn(partition);
+    const finished = await this.finishedOffsets.finishedIn(partition);
     if (finished === null || isPinned(partition) || this.compaction.current === partition) return;
     const deletion = partition.machine.compactedBatches.isEmpty
       ? segmentDeletion(partition, finished)

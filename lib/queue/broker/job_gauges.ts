@@ -6,7 +6,7 @@
  */
 
 import type { MetricCollector } from "../../base/metric_catalog.ts";
-import type { OffsetMetrics } from "./committed_offsets.ts";
+import type { OffsetMetrics } from "./offset_metrics.ts";
 import { segmentsOf } from "./retention.ts";
 import type { ServedPartition } from "./served_partition.ts";
 

@@ -28,7 +28,7 @@ import { LiveBatches, type MergedBatch, mergeSpanMs, sizeOf } from "../partition
 import { OffsetRanges } from "../partition/offset_ranges.ts";
 import { isWorthATrim } from "../partition/retention_plan.ts";
 import { isPinned } from "./backup_pins.ts";
-import type { CommittedOffsets, FinishedRanges } from "./committed_offsets.ts";
+import type { FinishedOffsets, FinishedRanges } from "./finished_offsets.ts";
 import { CompactionReader } from "./compaction_reader.ts";
 import { requireLevel } from "./feature_level.ts";
 import { segmentsOf } from "./retention.ts";
@@ -51,7 +51,7 @@ const GROWTH_FACTOR = 1.5;
  */
 const TRUST_PER_PAGE_MS = 1_000;
 
-export type FinishedRangeSource = Pick<CommittedOffsets, "finishedRangesIn" | "prepare">;
+export type FinishedRangeSource = Pick<FinishedOffsets, "finishedRangesIn" | "prepare">;
 
 /** A segment start at which the log could begin after a round. */
 interface Boundary {

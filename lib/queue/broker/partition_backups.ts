@@ -22,7 +22,7 @@ import {
 } from "../protocol/mod.ts";
 import { BatchReader, isAborted, notOnDiskError } from "./fetching.ts";
 import type { LatestAssignments } from "./latest_assignments.ts";
-import type { CommittedOffsets } from "./committed_offsets.ts";
+import type { CoordinatorLink } from "./coordinator_link.ts";
 import { isTooLarge } from "./large_batches.ts";
 import {
   proposeBatchCommand,
@@ -44,7 +44,7 @@ function validateUnlessLarge(partition: ServedPartition, batch: Uint8Array): Bat
 
 export class PartitionBackups {
   constructor(
-    private readonly committedOffsets: CommittedOffsets,
+    private readonly coordinators: CoordinatorLink,
     private readonly assignments: LatestAssignments,
   ) {}
 
@@ -61,7 +61,7 @@ export class PartitionBackups {
     await replica.readBarrier();
     // A backup reads committed offsets only from the coordinators, so any offsets that the
     // partition still stores are migrated first.
-    await migrateForBackup(partition, this.committedOffsets);
+    await migrateForBackup(partition, this.coordinators);
     const open = [...machine.transactions.open];
     return { startOffset: partition.startOffset, endOffset: machine.endOffset, open, isPinned };
   }
@@ -142,7 +142,7 @@ export class PartitionBackups {
     commands: readonly CommandOf<"restore_at">[],
   ): Promise<void> {
     if (commands.length === 0) await partition.replica.readBarrier();
-    else await requireLevel(partition, RESUMABLE_RESTORES_LEVEL, this.committedOffsets, "use");
+    else await requireLevel(partition, RESUMABLE_RESTORES_LEVEL, this.coordinators, "use");
     await Promise.all(commands.map((command) => proposeBoundsCommand(partition, command)));
   }
 
@@ -150,7 +150,7 @@ export class PartitionBackups {
     partition: ServedPartition,
     { pinMs, ...pin }: Omit<CommandOf<"pin">, "kind">,
   ): Promise<void> {
-    await requireLevel(partition, CONSISTENT_BACKUPS_LEVEL, this.committedOffsets, "use");
+    await requireLevel(partition, CONSISTENT_BACKUPS_LEVEL, this.coordinators, "use");
     await proposeBoundsCommand(partition, {
       kind: "pin",
       ...pin,

@@ -5,6 +5,7 @@
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { maxRecordBytes, recordsOf } from "../batch/batch_reader.ts";
+import { hasNoGaps, readableFrom } from "../broker/readable_offsets.ts";
 import type {
   consumerPositionMethod,
   deleteConsumerMethod,
@@ -12,7 +13,7 @@ import type {
 } from "./broker_methods.ts";
 import { batchAt } from "../broker/fetching.ts";
 import { deletedResponse, dequeueResponse } from "../partition/commands.ts";
-import { type CommittedOffsetHandler, hasNoGaps } from "../broker/committed_offsets.ts";
+import type { CommittedOffsetHandler } from "../broker/committed_offsets.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 
 export const dequeue: CommittedOffsetHandler<typeof dequeueMethod> = async (
@@ -45,7 +46,9 @@ export const consumerPosition: CommittedOffsetHandler<typeof consumerPositionMet
   committedOffsets,
 ) => {
   partition.requireLeader("read");
-  return await committedOffsets.consumerProgress(partition, consumer);
+  const { next, answeredRequests } = await committedOffsets.lookUp(partition, consumer);
+  const size = readableFrom(partition, next ?? partition.machine.startOffset);
+  return { size, sequence: answeredRequests };
 };
 
 export const deleteConsumer: CommittedOffsetHandler<typeof deleteConsumerMethod> = async (

@@ -9,6 +9,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { Prng } from "../../base/prng.ts";
+import { CoordinatorLink } from "../../queue/broker/coordinator_link.ts";
 import { BatchReader, FetchService } from "../../queue/broker/fetching.ts";
 import { claim, commit } from "../../queue/coordinator/service/offset_service.ts";
 import { PartitionMachine } from "../../queue/partition/machine.ts";
@@ -228,7 +229,10 @@ function withCorruptionHandling(
 /** Returns the handler for the requests that a broker serves for one of its partitions. */
 function serve(partition: ServedPartition, fetchService: FetchService): system.RequestHandler {
   const neverAborted = new AbortController().signal;
-  const offsets = forwardedOffsets(new CommittedOffsets(null, () => FIRST_LEVEL), partition);
+  const offsets = forwardedOffsets(
+    new CommittedOffsets(new CoordinatorLink(null, () => FIRST_LEVEL)),
+    partition,
+  );
   const on = <Request, Answer>(
     method: Method<Request, Answer>,
     run: (request: Request) => Promise<Answer>,

@@ -4,12 +4,13 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
+import { CoordinatorLink } from "../../../lib/queue/broker/coordinator_link.ts";
 import { dequeue } from "../../../lib/queue/registrations/broker_service.ts";
 import { CommittedOffsets } from "../../../lib/queue/broker/committed_offsets.ts";
 import { MESSAGE_BYTES, PartitionWorld } from "./partition_world.ts";
 import { rejectsWith } from "../../refusals.ts";
 
-const positions = new CommittedOffsets(null, () => 1);
+const positions = new CommittedOffsets(new CoordinatorLink(null, () => 1));
 const request = { raftGroupId: "g", epoch: 1, consumer: 1, requestId: "r", sequence: 0 };
 const take = ({ partition }: PartitionWorld) => dequeue(partition, request, positions);
 

@@ -9,6 +9,7 @@ import { limits } from "../../../lib/base/limits.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { field, writeInt64 } from "../../../lib/queue/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
+import { CoordinatorLink } from "../../../lib/queue/broker/coordinator_link.ts";
 import { commitKafkaOffset } from "../../../lib/queue/coordinator/service/offset_service.ts";
 import { listOffsets } from "../../../lib/queue/broker/offsets.ts";
 import { CommittedOffsets } from "../../../lib/queue/broker/committed_offsets.ts";
@@ -58,7 +59,7 @@ Deno.test("attack: small compressed batches with a false late timestamp make a s
 
 Deno.test("attack: a client fills the state of a partition with offset metadata", async () => {
   const kept = forwardedOffsets(
-    new CommittedOffsets(null, () => 1),
+    new CommittedOffsets(new CoordinatorLink(null, () => 1)),
     new PartitionWorld().partition,
   );
   const keep = (bytes: number) => {

@@ -248,9 +248,9 @@ Deno.test("no round runs while a coordinator does not respond", async () => {
   const { brokers } = world.cluster.deployment;
   let isSilent = true;
   for (const { broker } of brokers) {
-    const offsets = broker!["committedOffsets"];
-    const call = offsets.callCoordinator.bind(offsets);
-    offsets.callCoordinator = (at, method, request) =>
+    const link = broker!["coordinatorLink"];
+    const call = link.call.bind(link);
+    link.call = (at, method, request) =>
       isSilent && at === coordinatorPartitionOf("h") &&
         method.name === protocol.finishedRangesMethod.name
         ? Promise.reject(new Error("no response"))

@@ -9,6 +9,7 @@ import { TurnBudget } from "../../../lib/base/turn_budget.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
+import { CoordinatorLink } from "../../../lib/queue/broker/coordinator_link.ts";
 import {
   consumerPosition,
   deleteConsumer,
@@ -55,7 +56,7 @@ import { type Cluster, clusterOf, emptyLeaderMemory } from "../metadata/fixture.
 import { MemoryStore } from "./memory_store.ts";
 
 /** The fake queue has no coordinator partitions. */
-const positions = new CommittedOffsets(null, () => 1);
+const positions = new CommittedOffsets(new CoordinatorLink(null, () => 1));
 
 const handlers = {
   [dequeueMethod.name]: dequeue,

@@ -10,6 +10,7 @@ import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import { raiseLevel, requireLevel } from "../../broker/feature_level.ts";
 import { coordinatorPartitionOfOwner, type Owner } from "../../broker/offset_owners.ts";
 import type { CommittedOffsets } from "../../broker/committed_offsets.ts";
+import type { CoordinatorLink } from "../../broker/coordinator_link.ts";
 import type { ServedPartition } from "../../broker/served_partition.ts";
 import {
   coordinatorPartitionOf,
@@ -33,12 +34,12 @@ import { usesCoordinators } from "./partition_offsets.ts";
 export async function offsetsForMigration(
   partition: ServedPartition,
   { coordinatorPartition }: RequestOf<typeof exportOffsetsMethod>,
-  committedOffsets: CommittedOffsets,
+  coordinators: CoordinatorLink,
 ): Promise<ResponseOf<typeof exportOffsetsMethod>> {
   const { replica, machine, label } = partition;
-  if (!usesCoordinators(partition)) await committedOffsets.prepare();
+  if (!usesCoordinators(partition)) await coordinators.prepare();
   partition.requireLeader("migrate the committed offsets of");
-  await raiseLevel(partition, COORDINATOR_LEVEL, committedOffsets);
+  await raiseLevel(partition, COORDINATOR_LEVEL, coordinators);
   await replica.readBarrier();
   if (!usesCoordinators(partition)) {
     const reason = "the partition has not reached the cluster's feature level yet";
@@ -60,7 +61,7 @@ export async function offsetsForMigration(
  */
 async function migrate(
   partition: ServedPartition,
-  committedOffsets: CommittedOffsets,
+  coordinators: CoordinatorLink,
 ): Promise<void> {
   const { replica, machine: { unmigratedOffsetTables } } = partition;
   if (unmigratedOffsetTables === null || !usesCoordinators(partition)) return;
@@ -73,7 +74,7 @@ async function migrate(
   const request = { partitionRef: partitionRefOf(partition), group: null, consumer: null };
   await Promise.all(
     [...coordinatorPartitions].map((coordinatorPartition) =>
-      committedOffsets.callCoordinator(coordinatorPartition, coordinatorOffsetMethod, request)
+      coordinators.call(coordinatorPartition, coordinatorOffsetMethod, request)
     ),
   );
   await replica.propose(encodeCommand({ kind: "drop_positions" }));
@@ -85,11 +86,11 @@ async function migrate(
  */
 export async function migrateForBackup(
   partition: ServedPartition,
-  committedOffsets: CommittedOffsets,
+  coordinators: CoordinatorLink,
 ): Promise<void> {
   if (partition.machine.unmigratedOffsetTables === null) return;
-  await requireLevel(partition, COORDINATOR_LEVEL, committedOffsets, "use");
-  await migrate(partition, committedOffsets);
+  await requireLevel(partition, COORDINATOR_LEVEL, coordinators, "use");
+  await migrate(partition, coordinators);
 }
 
 /**
@@ -100,10 +101,11 @@ export function unmigratedOffsets(
   ledPartitions: readonly ServedPartition[],
   committedOffsets: CommittedOffsets,
 ): UnmigratedOffsets {
+  const { coordinators } = committedOffsets;
   const unmigrated = ledPartitions.filter(({ machine }) => machine.unmigratedOffsetTables !== null);
   return {
-    prepare: () => ledPartitions.length === 0 ? Promise.resolve() : committedOffsets.prepare(),
-    migrate: () => Promise.all(unmigrated.map((partition) => migrate(partition, committedOffsets))),
+    prepare: () => ledPartitions.length === 0 ? Promise.resolve() : coordinators.prepare(),
+    migrate: () => Promise.all(unmigrated.map((partition) => migrate(partition, coordinators))),
     *storedOffsets() {
       for (const partition of unmigrated) {
         const { unmigratedOffsetTables } = partition.machine;

@@ -5,6 +5,7 @@
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { utf8 } from "../../../../lib/base/bytes.ts";
 import { sleep } from "../../../../lib/base/clock.ts";
+import { CoordinatorLink } from "../../../../lib/queue/broker/coordinator_link.ts";
 import {
   commitKafkaOffset,
   fetchKafkaOffset,
@@ -46,7 +47,7 @@ function partition(): { readonly machine: PartitionMachine; readonly kept: Group
   };
   const served = { machine, replica, requireLeader: () => {} };
   const kept = forwardedOffsets(
-    new CommittedOffsets(null, () => 1),
+    new CommittedOffsets(new CoordinatorLink(null, () => 1)),
     served as unknown as ServedPartition,
   );
   return { machine, kept };

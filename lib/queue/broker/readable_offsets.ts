@@ -1,0 +1,64 @@
+/**
+ * This module finds the offsets of a partition that hold messages. A coordinator needs them to check
+ * a commit and to advance a consumer of the HTTP API, because it cannot read the partition.
+ */
+
+import { type PartitionOffsets } from "../protocol/mod.ts";
+import { firstMessageFrom } from "./fetching.ts";
+import type { ServedPartition } from "./served_partition.ts";
+
+/**
+ * Returns the offset range for a `dequeue` command, which gives a consumer of the HTTP API its
+ * next message. Compaction or an aborted transaction can leave offsets without a message. If the
+ * consumer's position is at such offsets, they are added to the range's `missing` list, so that
+ * the coordinator skips them.
+ */
+export async function rangeForDequeue(
+  partition: ServedPartition,
+  lookUpPosition: () => Promise<{ readonly next: number | null }>,
+): Promise<PartitionOffsets> {
+  if (hasNoGaps(partition)) return await stableRange(partition);
+  const { next } = await lookUpPosition();
+  const range = await stableRange(partition);
+  let from = Math.max(range.startOffset, (next ?? 0) - 1);
+  let to = firstMessageFrom(partition, from);
+  if (to === from) to = firstMessageFrom(partition, from += 1);
+  const missing = [...range.missing, { from, to }].sort((left, right) => left.from - right.from);
+  return to === from ? range : { ...range, missing };
+}
+
+/**
+ * Returns the number of readable messages from `offset` on. Gaps between messages are included in
+ * the count.
+ */
+export function readableFrom(partition: ServedPartition, offset: number): number {
+  const { machine, startOffset } = partition;
+  const from = Math.max(offset, startOffset);
+  const first = hasNoGaps(partition) ? from : firstMessageFrom(partition, from);
+  return Math.max(0, machine.messagesFrom(first) - machine.messagesFrom(machine.stableOffset));
+}
+
+/**
+ * Returns whether every retained offset has a message. Compaction, aborted transactions and
+ * restored backups can leave gaps.
+ */
+export function hasNoGaps({ machine }: ServedPartition): boolean {
+  const { compactedBatches, transactions, backups, startOffset } = machine;
+  return compactedBatches.isEmpty && !transactions.hasAborted && backups.sparseTo <= startOffset;
+}
+
+/** Returns the partition's offset range for consumers, which ends at the first open transaction. */
+async function stableRange(partition: ServedPartition): Promise<PartitionOffsets> {
+  const range = await offsetRange(partition);
+  return { ...range, endOffset: partition.machine.stableOffset };
+}
+
+/** Returns the partition's offset range and its gaps, after a read barrier. */
+export async function offsetRange(
+  { machine, replica }: ServedPartition,
+): Promise<PartitionOffsets> {
+  await replica.readBarrier();
+  const { startOffset, endOffset } = machine;
+  const missing = machine.missingOffsets.filter(({ to }) => to > startOffset);
+  return { startOffset, endOffset, missing };
+}
