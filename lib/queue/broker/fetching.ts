@@ -123,7 +123,7 @@ export class FetchService {
     const endMs = clock.monotonicMs() + Math.min(maxWaitMs, MAX_WAIT_MS);
     let isWaiting = false;
     let isCancelled = false;
-    for (const reader of readers) reader.defersLargeBatch = path !== undefined;
+    if (path !== undefined) { for (const reader of readers) reader.deferLargeBatch(); }
     try {
       for (;;) {
         // One new message may wake thousands of fetches, so the work per event-loop turn is
@@ -163,12 +163,7 @@ export class FetchService {
         await path.ready();
         await this.waitForBudget(fetchLimits);
       } while (this.budget.isExhausted);
-      reader.defersLargeBatch = false;
-      reader.attempt(() => {
-        reader.partition.requireLeader("fetch from");
-        reader.restart();
-        if (reader.partition.replica.divergence.mayExposeState) reader.readAvailable();
-      });
+      reader.attempt(() => reader.readDeferred());
       // Reading and encoding the batch use up this turn of the event loop.
       this.budget.charge(reader.bytes, TIME_SLICE_MS);
     } finally {
@@ -195,7 +190,7 @@ export class FetchService {
         const isCutOff: boolean = reader.isComplete && maxBytes - otherBytes <= reader.maxBytes;
         isFull = isCutOff || reader.deferredBytes > 0 || (bytes > 0 && bytes >= maxBytes);
       } catch (thrown) {
-        reader.failure = thrown;
+        reader.fail(thrown);
       }
     }
     this.budget.charge(bytes);
@@ -250,42 +245,72 @@ export function endOffsetFor(
   return isolation === "all" ? machine.endOffset : machine.stableOffset;
 }
 
-/** Reads and collects the batches of one partition, starting at an offset. */
-export class BatchReader {
-  readonly batches: Uint8Array[] = [];
-  /**
-   * The total size of the batches found so far, including those that {@link discardBatches} has discarded.
-   */
+/** What a reader has found since it started or restarted. */
+class ReadProgress {
+  /** The total size of the batches, including those that were discarded before a wait. */
   bytes = 0;
-  /** The offset at which the next read starts. */
-  nextOffset: number;
-  readonly maxBytes: number;
   hasDiscardedBatches = false;
-  /** The error that ended the fetch from this partition, or null if there was none. */
-  failure: unknown = null;
-  /**
-   * Whether a large batch is returned without other batches. That bounds the memory of callers that
-   * decompress all of them.
-   */
-  isolatesLargeBatch = true;
   hasLargeBatch = false;
-  /** Whether the reader stops at a batch that exceeds the size of a response, instead of reading it. */
-  defersLargeBatch = false;
   /** The size of the first batch if the reader has stopped at it, and 0 otherwise. */
   deferredBytes = 0;
   /** Whether the reader has met a batch that does not fit, so that waiting is of no use. */
   isComplete = false;
+
+  constructor(public nextOffset: number) {}
+}
+
+/** Reads and collects the batches of one partition, starting at an offset. */
+export class BatchReader {
+  readonly batches: Uint8Array[] = [];
+  readonly maxBytes: number;
+  private progress: ReadProgress;
+  private error: unknown = null;
+  private defersLargeBatch = false;
   /** The bytes that other partitions have left of the response, or null if they have no batches. */
   private allowedBytes: number | null = null;
 
+  /**
+   * With `isolatesLargeBatch`, a large batch is returned without other batches. That bounds the
+   * memory of callers that decompress all of them.
+   */
   constructor(
     readonly partition: ServedPartition,
     private readonly offset: number,
     maxBytes: number,
     private readonly isolation: Isolation = "committed",
+    private readonly isolatesLargeBatch = true,
   ) {
-    this.nextOffset = offset;
+    this.progress = new ReadProgress(offset);
     this.maxBytes = Math.min(maxBytes, MAX_RESPONSE_BYTES);
+  }
+
+  /** The error that ended the fetch from this partition, or null if there was none. */
+  get failure(): unknown {
+    return this.error;
+  }
+
+  get bytes(): number {
+    return this.progress.bytes;
+  }
+
+  get nextOffset(): number {
+    return this.progress.nextOffset;
+  }
+
+  get hasDiscardedBatches(): boolean {
+    return this.progress.hasDiscardedBatches;
+  }
+
+  get hasLargeBatch(): boolean {
+    return this.progress.hasLargeBatch;
+  }
+
+  get deferredBytes(): number {
+    return this.progress.deferredBytes;
+  }
+
+  get isComplete(): boolean {
+    return this.progress.isComplete;
   }
 
   get end(): number {
@@ -312,7 +337,7 @@ export class BatchReader {
   discardBatches(): void {
     if (this.bytes === 0) return;
     this.batches.length = 0;
-    this.hasDiscardedBatches = true;
+    this.progress.hasDiscardedBatches = true;
   }
 
   /**
@@ -321,10 +346,8 @@ export class BatchReader {
    */
   restart(): void {
     this.requireInRange();
-    this.hasDiscardedBatches = false;
-    this.hasLargeBatch = this.isComplete = false;
-    this.batches.length = this.bytes = this.deferredBytes = 0;
-    this.nextOffset = this.offset;
+    this.batches.length = 0;
+    this.progress = new ReadProgress(this.offset);
   }
 
   /**
@@ -350,8 +373,25 @@ export class BatchReader {
     try {
       if (this.failure === null) action(this);
     } catch (thrown) {
-      this.failure = thrown;
+      this.fail(thrown);
     }
+  }
+
+  fail(error: unknown): void {
+    this.error = error;
+  }
+
+  /** Makes the reader stop at a batch that exceeds the size of a response, instead of reading it. */
+  deferLargeBatch(): void {
+    this.defersLargeBatch = true;
+  }
+
+  /** Starts again and reads the batch that was deferred. */
+  readDeferred(): void {
+    this.defersLargeBatch = false;
+    this.partition.requireLeader("fetch from");
+    this.restart();
+    if (this.partition.replica.divergence.mayExposeState) this.readAvailable();
   }
 
   /**
@@ -400,7 +440,7 @@ export class BatchReader {
       const largeHeader = largeHeaderIn(entry.data);
       if (largeHeader !== null) return this.hasMore && this.addLarge(entry, location, largeHeader);
       const full = !this.isAtFirstBatch && this.bytes + entry.data.length > this.limitBytes;
-      if (full && this.hasMore && this.allowedBytes !== null) this.isComplete = true;
+      if (full && this.hasMore && this.allowedBytes !== null) this.progress.isComplete = true;
       if (full || !this.hasMore) return false;
       const view = batchWithOffset(this.partition, entry, baseOffset);
       // A view keeps the whole read buffer in memory. In a compacted log most of that buffer may be
@@ -423,23 +463,23 @@ export class BatchReader {
       return false;
     }
     const fits = !this.isolatesLargeBatch && this.bytes + header.sizeBytes <= this.limitBytes;
-    this.isComplete = !fits;
+    this.progress.isComplete = !fits;
     if (!this.isAtFirstBatch && !fits) return false;
     if (this.defersLargeBatch && header.sizeBytes > MAX_RESPONSE_BYTES) {
-      this.deferredBytes = header.sizeBytes;
+      this.progress.deferredBytes = header.sizeBytes;
       return false;
     }
     // Callers that decode the batch may have to decompress this many bytes.
     partition.budget.charge(limits.largeBatchBytes);
     this.add(batchWithOffset(partition, entry, baseOffset), baseOffset + count);
-    this.hasLargeBatch = true;
+    this.progress.hasLargeBatch = true;
     return fits;
   }
 
   private add(batch: Uint8Array, nextOffset: number): void {
     this.batches.push(batch);
-    this.bytes += batch.length;
-    this.nextOffset = nextOffset;
+    this.progress.bytes += batch.length;
+    this.progress.nextOffset = nextOffset;
   }
 }
 

@@ -153,8 +153,14 @@ class PartitionOpener {
         ? barrierFor(partition, fetchOffset)
         : confirmation.then(() => barrierFor(partition, fetchOffset));
       const readerBytes = Math.min(partitionMaxBytes, this.maxBytes);
-      const reader = new BatchReader(partition, fetchOffset, readerBytes, isolation);
-      reader.isolatesLargeBatch = false;
+      const isolatesLargeBatch = false;
+      const reader = new BatchReader(
+        partition,
+        fetchOffset,
+        readerBytes,
+        isolation,
+        isolatesLargeBatch,
+      );
       const requested: RequestedPartition = { request, outcome: reader };
       if (barrier !== null) {
         this.barriers.push(barrier.catch((thrown) => requested.outcome = readErrorCodeOf(thrown)));
