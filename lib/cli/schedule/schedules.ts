@@ -1,10 +1,10 @@
 /** This module implements the subcommands of `trilog schedule`, and formats schedules for display. */
 
 import { displayText, textOf } from "../../base/bytes.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { printable } from "../../base/visible.ts";
 import type { Schedule } from "../../queue/client/schedule_options.ts";
 import { PRIORITIES } from "../../queue/protocol/mod.ts";
+import { noSuchSchedule } from "../../queue/protocol/schedules.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { type QueueFlags, queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
@@ -116,11 +116,6 @@ export function deleteSchedule(
     await printResult(output, { topic, name }, `deleted schedule ${name} of topic ${topic}`);
     return exitStatus.done;
   });
-}
-
-function noSuchSchedule(action: string, topic: string, name: string): TrilogError {
-  const reason = `topic ${topic} has none of that name; see trilog schedule list ${topic}`;
-  return new TrilogError("no_such_schedule", `Cannot ${action} schedule ${name}: ${reason}`);
 }
 
 function timeText(timeMs: number | null): string {

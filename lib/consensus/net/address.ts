@@ -29,11 +29,7 @@ export function formatAddress(address: Address): string {
   return `${host}:${address.port}`;
 }
 
-/** Whether a server that listens on this host listens on all addresses of its machine. */
-export function isWildcardHost(hostname: string): boolean {
-  return hostname === "0.0.0.0" || hostname === "::";
-}
-
+/** Whether a server that listens on this address listens on all addresses of its machine. */
 export function isWildcard(address: string): boolean {
   return address.startsWith("0.0.0.0:") || address.startsWith("[::]:");
 }

@@ -3,6 +3,7 @@
  * cluster, the nodes of `trilog kv`, or a node in this process.
  */
 
+import { unlessAborted } from "../../base/abort.ts";
 import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
@@ -147,7 +148,8 @@ export class StoreRequests implements KeyValueStore {
         ? { changes: [], revision: await this.revision() }
         : await this.changes(prefix, { after, exact, waitMs: WATCH_WAIT_MS });
     while (!signal?.aborted) {
-      const result = await unlessAborted(poll().catch(nullIfRetryable), signal);
+      const polled = poll().catch(nullIfRetryable);
+      const result = await (signal === undefined ? polled : unlessAborted(polled, signal));
       after = result?.revision ?? after;
       for (const change of result?.changes ?? []) {
         if (signal?.aborted) return;
@@ -210,14 +212,4 @@ function requestIdOf({ requestId }: KvWriteOptions): string | undefined {
 function nullIfRetryable(thrown: unknown): null {
   if (toTrilogError(thrown).retryable) return null;
   throw thrown;
-}
-
-/** Returns the result of `work`, or null as soon as `signal` aborts. */
-function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T | null> {
-  if (signal === undefined) return work;
-  return new Promise((resolve, reject) => {
-    const onAbort = () => resolve(null);
-    signal.addEventListener("abort", onAbort, { once: true });
-    work.then(resolve, reject).finally(() => signal.removeEventListener("abort", onAbort));
-  });
 }

@@ -92,8 +92,8 @@ export class Admission {
   }
 }
 
-function usersNotLoadedError(): TrilogError {
-  return requestError("unavailable", "this manager has not received the list of users yet");
+export function usersNotLoadedError(): TrilogError {
+  return requestError("unavailable", "this server has not received the list of users yet");
 }
 
 /** Decodes credentials as UTF-8, or as Latin-1, which some clients send (RFC 7617, appendix B). */

@@ -2,9 +2,9 @@
 
 import type { JobCounts, JobDetails, JobGroupDescription } from "../client/job_types.ts";
 import type { Schedule } from "../client/schedule_options.ts";
-import { contentFields } from "../registrations/consumer_routes.ts";
 import type { groupDetails, jobCounts, listedJob } from "./declarations/groups.ts";
 import type { schedule as scheduleSchema } from "./declarations/schedules.ts";
+import { contentFields } from "./message_fields.ts";
 import type { ValuesOf } from "./object_schema.ts";
 import type { ValueOf } from "./schema.ts";
 

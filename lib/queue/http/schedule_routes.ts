@@ -1,7 +1,7 @@
 /** This module implements the HTTP routes of schedules. */
 
-import { TrilogError } from "../../base/errors.ts";
 import { TopicSchedules } from "../client/schedules.ts";
+import { noSuchSchedule } from "../protocol/schedules.ts";
 import { callerClient } from "./caller_client.ts";
 import type { SCHEDULE_ROUTES } from "./declarations/schedules.ts";
 import type { Exchange, Handlers, Queue } from "./exchange.ts";
@@ -34,9 +34,4 @@ export function scheduleHandlers(queue: Queue): Handlers<typeof SCHEDULE_ROUTES>
       return success({ message: `Schedule ${name} deleted` });
     },
   };
-}
-
-function noSuchSchedule(action: string, topic: string, name: string): TrilogError {
-  const reason = `topic ${topic} has no schedule of that name`;
-  return new TrilogError("no_such_schedule", `Cannot ${action} schedule ${name}: ${reason}`);
 }

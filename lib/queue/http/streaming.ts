@@ -12,9 +12,9 @@ import { toTrilogError } from "../../base/errors.ts";
 import { type Fetched, PartitionReader } from "../client/partition_reader.ts";
 import { PartitionReads } from "../client/partition_reads.ts";
 import type { TopicMetadata } from "../protocol/mod.ts";
-import { recordFields } from "../registrations/consumer_routes.ts";
 import { type Exchange, type Queue, topicOf } from "./exchange.ts";
 import { failureEvent, type HttpResponse } from "./message.ts";
+import { recordFields } from "./message_fields.ts";
 
 /** The long-poll time of a fetch. After an empty fetch, the stream sends a keep-alive comment. */
 const LONG_POLL_MS = 10_000;

@@ -10,13 +10,13 @@ import {
   type Outcome,
   type WorkJob,
 } from "../protocol/mod.ts";
-import { messageFields, recordFields } from "../registrations/consumer_routes.ts";
 import { batchResponse, type ItemResult, singleResponse } from "./batches.ts";
 import { MAX_BATCH } from "./declaration.ts";
 import { MAX_WAIT_SECONDS, type WORKER_ROUTES } from "./declarations/workers.ts";
 import type { Exchange, Handlers, Queue } from "./exchange.ts";
 import { LongPoll } from "./long_poll.ts";
 import { type HttpResponse, type JsonFields, success } from "./message.ts";
+import { messageFields, recordFields } from "./message_fields.ts";
 import { optionalMs } from "./schema.ts";
 import { formatJobName, parseJobName, sendWorkRequest } from "./work_requests.ts";
 

@@ -6,6 +6,7 @@
 
 import { utf8 } from "../../base/bytes.ts";
 import * as t from "../../base/codec.ts";
+import { TrilogError } from "../../base/errors.ts";
 import { SCHEDULES_LEVEL } from "../../base/levels.ts";
 import { groupedNumber } from "../../base/units.ts";
 import { partitionRef } from "./coordinators.ts";
@@ -121,3 +122,8 @@ export const deleteScheduleMethod = method(
   { existed: t.flag },
   SCHEDULES,
 );
+
+export function noSuchSchedule(action: string, topic: string, name: string): TrilogError {
+  const reason = `topic ${topic} has no schedule of that name; see trilog schedule list ${topic}`;
+  return new TrilogError("no_such_schedule", `Cannot ${action} schedule ${name}: ${reason}`);
+}

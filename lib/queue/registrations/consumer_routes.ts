@@ -11,12 +11,12 @@
  * Otherwise the request gets status 503 and consumes nothing.
  */
 
-import { displayText, textOf } from "../../base/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { KeyedMutex } from "../../base/keyed_mutex.ts";
 import { limits } from "../../base/limits.ts";
 import { RecentMap } from "../../base/lru.ts";
-import type { Method, WorkJob } from "../protocol/mod.ts";
+import { messageFields } from "../http/message_fields.ts";
+import type { Method } from "../protocol/mod.ts";
 import {
   consumerPositionMethod,
   deleteConsumerMethod,
@@ -25,11 +25,9 @@ import {
 } from "./broker_methods.ts";
 import { retireConsumerMethod, unregisterMethod } from "./manager_methods.ts";
 import type { PartitionRequest } from "../client/access.ts";
-import type { deliveredContent, deliveredValue } from "../http/declarations/messages.ts";
 import type { Exchange, Queue } from "../http/exchange.ts";
 import { RequestHash } from "../http/identities.ts";
-import { type HttpResponse, type JsonFields, success } from "../http/message.ts";
-import type { ValuesOf } from "../http/object_schema.ts";
+import { type HttpResponse, success } from "../http/message.ts";
 import { type Registered, type Registrations } from "./cache.ts";
 
 /** The state of one request while it tries the partitions. */
@@ -277,40 +275,5 @@ async function ignoreIfDeleted(action: () => Promise<void>): Promise<void> {
   } catch (thrown) {
     const error = toTrilogError(thrown);
     if (error.code !== "no_such_topic" && error.code !== "no_such_consumer") throw error;
-  }
-}
-
-type Content = Pick<WorkJob, "key" | "value" | "headers">;
-
-/** Returns the JSON fields for a message and its metadata. */
-export function recordFields(
-  record: Content & Pick<WorkJob, "offset" | "timestampMs">,
-): JsonFields {
-  const { offset, timestampMs } = record;
-  return { offset, time: new Date(timestampMs).toISOString(), ...contentFields(record) };
-}
-
-/** Returns the JSON fields for the key, the value and the headers of a message. */
-export function contentFields({ key, value, headers }: Content): ValuesOf<typeof deliveredContent> {
-  const headerFields = headers.map(({ key, value }) => [key, messageFields(value).message]);
-  return {
-    key: key === null ? null : messageFields(key).message,
-    ...messageFields(value),
-    ...headers.length === 0 ? {} : { headers: Object.fromEntries(headerFields) },
-  };
-}
-
-/**
- * Returns the JSON fields for a value. A value that is not valid UTF-8 is also included exactly, in
- * base64.
- */
-export function messageFields(value: Uint8Array | null): ValuesOf<typeof deliveredValue> {
-  if (value === null) return { message: "" };
-  try {
-    return { message: textOf(value) };
-  } catch {
-    // The text of a large binary value would triple the size of the response.
-    const message = value.length > limits.messageBytes ? "" : displayText(value);
-    return { message, message_base64: value.toBase64() };
   }
 }

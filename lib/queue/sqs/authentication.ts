@@ -5,7 +5,8 @@ import { RecentMap } from "../../base/lru.ts";
 import type { UserVerifiers } from "../../consensus/net/credentials.ts";
 import type { Access, Principal } from "../access/access.ts";
 import { secretKeyOf, TOKEN_ACCESS_KEY } from "../access/secret_keys.ts";
-import { type HttpRequest, requestError } from "../http/message.ts";
+import { usersNotLoadedError } from "../http/admission.ts";
+import { type HttpRequest } from "../http/message.ts";
 import { SqsError } from "./errors.ts";
 import { checkScope, isSignedWith, type Signature, signingKey } from "./signature.ts";
 
@@ -71,8 +72,4 @@ export class Authentication {
     this.keys.set(credential, { key, verifiers });
     return true;
   }
-}
-
-function usersNotLoadedError(): Error {
-  return requestError("unavailable", "this server has not received the list of users yet");
 }
