@@ -1,7 +1,6 @@
 /**
  * PURE. This module parses a command line against a command's declaration. It refuses unknown flags
- * and arguments, and suggests corrections for typos. As in a shell, a "word" is one command-line
- * argument.
+ * and arguments, and suggests corrections for typos.
  */
 
 import { parseArgs } from "@std/cli/parse-args";

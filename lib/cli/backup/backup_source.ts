@@ -1,6 +1,5 @@
 /**
- * This module defines the interface through which a backup reads a cluster, at any feature level. A
- * *part* is one record of the backup file.
+ * This module defines the interface through which a backup reads a cluster, at any feature level.
  */
 
 import { toTrilogError } from "../../base/errors.ts";

@@ -3,8 +3,8 @@
  * clients from a topic during a restore. The restore writes like an ordinary producer and cannot be
  * resumed, so a backup that could not be restored completely is refused before anything is written.
  *
- * The records of a backup file are called *parts*. A `position` part holds a committed offset, and
- * a `work_lane` part holds a work group's job states in one partition.
+ * A `position` part holds a committed offset, and a `work_lane` part holds a work group's job
+ * states in one partition.
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";

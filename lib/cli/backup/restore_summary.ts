@@ -1,8 +1,6 @@
 /**
  * This module makes the first pass over a backup file. It verifies every *part* (a record of the
- * file) and collects the information that the restore planner needs. A `work_lane` part holds a
- * work group's job states in one partition, and any states that do not fit follow in `work_page`
- * parts.
+ * file) and collects the information that the restore planner needs.
  */
 
 import { validationRefusal } from "../../apps/kv/refusals.ts";

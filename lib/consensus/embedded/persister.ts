@@ -2,8 +2,6 @@
  * This module defines the storage for what a server must recover after a crash: its Raft state and
  * the latest snapshot of its service. The state is a byte sequence that `append` extends and
  * `replace` overwrites.
- *
- * The service is the application that uses Raft to replicate its state.
  */
 
 import { concatBytes, EMPTY_BYTES } from "../../base/bytes.ts";

@@ -3,9 +3,7 @@
  * a network and the service. Each input is handled in one synchronous step. The core processes it,
  * its output is persisted, sent and applied, and only then is the next input accepted.
  *
- * The service is the application that uses Raft to replicate its state. The core is the Raft
- * algorithm without any I/O (`Raft` in lib/consensus/raft/raft.ts). A Ready is one batch of work
- * that the core returns, such as entries to store and messages to send.
+ * The core is the Raft algorithm without any I/O (`Raft` in lib/consensus/raft/raft.ts).
  */
 
 import { assert } from "../../base/assert.ts";

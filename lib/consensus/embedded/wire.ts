@@ -14,8 +14,6 @@
  * Entries are a flat list with five fields per entry (index, term, kind, timeMs, data). They extend
  * the log of the earlier records or replace its tail. A truncated record is ignored, because its
  * write never completed and no server relies on it.
- *
- * The base of a log is the snapshot after which the log starts.
  */
 
 import { viewOf } from "../../base/bytes.ts";

@@ -2,7 +2,7 @@
  * This module writes, restores and trims checkpoints. A checkpoint is the state of the state
  * machine just before the first entry of a log segment. Checkpoints shorten a restart, serve as the
  * snapshot for a follower that has fallen behind the start of the log, and allow whole segments to
- * be deleted ("trimming"). The "base" is the checkpoint after which the log starts.
+ * be deleted ("trimming").
  *
  * A checkpoint is due at the start of a segment when the log since the previous checkpoint is large
  * relative to the state. This keeps the work and space for checkpoints proportional to the log. A

@@ -5,7 +5,7 @@
  *
  * A node name can temporarily have several identities: the voter that holds the name, and empty
  * nodes that request it, of which at most one is a learner. Names are unique in a membership, so
- * the holder's entry is renamed to `NAME~ID` meanwhile. An "empty" node has a new data directory.
+ * the holder's entry is renamed to `NAME~ID` meanwhile.
  *
  * States of a name, and the leader's action in each (H is the holder, B and C are empty nodes):
  * - The name is free and an empty node requests it: The leader admits the node as a learner if it

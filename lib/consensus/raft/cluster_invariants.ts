@@ -4,9 +4,6 @@
  * and node. It recounts elections and commits from the messages that the voters sent, and requires
  * a majority of both the old and the new voters of a joint configuration. The checker keeps the
  * full history, so every action of every node must be reported to it, including crashes.
- *
- * A Ready is one batch of work that the core returns, such as entries to store and messages to
- * send.
  */
 
 import { assert } from "../../base/assert.ts";

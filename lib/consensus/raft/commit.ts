@@ -1,9 +1,6 @@
 /**
  * This module appends to the leader's log and advances its commit index (Raft paper §5.3, 5.4.2). It also
  * starts the second half of a membership change once the first half is committed (Raft paper §6).
- *
- * A Ready is one batch of work that the core returns, such as entries to store and messages to
- * send.
  */
 
 import type { Core, Leadership } from "./core.ts";

@@ -1,9 +1,6 @@
 /**
  * This module holds the state that all parts of the Raft core share, their output since the last
  * Ready, and the transition to follower, which any part may trigger. It is internal to this folder.
- *
- * The host is the code that drives the core and performs its I/O. A Ready is one batch of work that
- * the core returns, such as entries to store and messages to send.
  */
 
 import type { Random } from "../../base/prng.ts";

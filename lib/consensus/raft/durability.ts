@@ -1,9 +1,6 @@
 /**
  * This module tracks what is durable on this node's disk. Every Ready that must be synced is
  * remembered until its `synced` input arrives. Only then do its entries and its vote count.
- *
- * A Ready is one batch of work that the core returns, such as entries to store and messages to
- * send.
  */
 
 import { assert } from "../../base/assert.ts";

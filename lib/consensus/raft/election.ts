@@ -13,8 +13,6 @@
  *   deadline, the last leader contact and check-quorum are shifted by that time. In addition,
  *   `timeoutExtensionMs` extends the election timeout while the host remains short of CPU time.
  *   Neither adjustment applies after a hint, and neither applies to leases, which use real time.
- *
- * The host is the code that drives the core and performs its I/O.
  */
 
 import { assert } from "../../base/assert.ts";

@@ -2,8 +2,6 @@
  * This module sends heartbeats. Each heartbeat carries the commit index and opens a round
  * (rounds.ts), whose responses confirm reads, leases and leadership (Raft paper §5.2, thesis 6.4). In a
  * busy group, AppendEntries messages do most of this work.
- *
- * The host is the code that drives the core and performs its I/O.
  */
 
 import type { Core, Leadership } from "./core.ts";

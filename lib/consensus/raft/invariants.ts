@@ -2,9 +2,6 @@
  * This module checks the invariants of a single Raft core, for every state, every step and every
  * Ready. Tests and the simulator run these checks after each step. They use only the core's public
  * interface.
- *
- * A Ready is one batch of work that the core returns, such as entries to store and messages to
- * send.
  */
 
 import { assert } from "../../base/assert.ts";

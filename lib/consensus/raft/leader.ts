@@ -2,9 +2,6 @@
  * This module implements a leader's term: how it starts, how the leader handles requests from
  * clients and operators, and when it must step down (check-quorum, lease expiry or a stalled disk).
  * See commit.ts for the leader's log and replication.ts for its followers.
- *
- * A Ready is one batch of work that the core returns, such as entries to store and messages to
- * send.
  */
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";

@@ -8,8 +8,7 @@
  *      |--- terms only ---|------- entries in memory -------|
  *              applied <= applying <= commit        (submitted may be above or below commit)
  *
- * The host is the code that drives the core and performs its I/O. The base of a log is the snapshot
- * after which the log starts. A term run is a range of consecutive entries that have the same term.
+ * A term run is a range of consecutive entries that have the same term.
  */
 
 import { binarySearch } from "../../base/binary_search.ts";

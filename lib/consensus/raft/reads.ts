@@ -3,10 +3,6 @@
  * A leader records its commit index when a read arrives, and waits for a quorum to respond to a
  * round that was sent afterwards. A follower requests such an index from its leader. A leader with
  * a valid lease responds at once.
- *
- * A Ready is one batch of work that the core returns, such as entries to store and messages to
- * send. A context is the number by which a follower matches the leader's response to its read
- * request.
  */
 
 import type { Core, Leadership } from "./core.ts";

@@ -2,8 +2,7 @@
  * This module sends entries to each follower and handles the responses (Raft paper §5.3). For pipelining
  * and the three follower states, see thesis 10.2.1 and progress.ts.
  *
- * The host is the code that drives the core and performs its I/O. A probe is an AppendEntries
- * request that tests where a follower's log matches the leader's.
+ * A probe is an AppendEntries request that tests where a follower's log matches the leader's.
  */
 
 import type { Core, Leadership } from "./core.ts";

@@ -1,8 +1,4 @@
-/**
- * This module reports the core's state to its host.
- *
- * The host is the code that drives the core and performs its I/O.
- */
+/** This module reports the core's state to its host. */
 
 import type { Core } from "./core.ts";
 import { electionDueMs } from "./election.ts";

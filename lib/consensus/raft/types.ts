@@ -2,9 +2,6 @@
  * This module defines the types of the Raft core, which takes inputs and produces a {@link Ready}.
  * In this folder, "paper" refers to Ongaro and Ousterhout, "In Search of an Understandable
  * Consensus Algorithm" (extended version), and "thesis" to Ongaro's dissertation of 2014.
- *
- * The host is the code that drives the core and performs its I/O. A Ready is one batch of work that
- * the core returns, such as entries to store and messages to send.
  */
 
 /**

@@ -12,8 +12,6 @@
  *     16  u32      payload length
  *     20  u32      CRC-32 of the payload, seeded
  *     24           payload, up to the end of the file
- *
- * The identity file records the replica id, the cluster and the Raft groups of a data directory.
  */
 
 import { crc32 } from "node:zlib";

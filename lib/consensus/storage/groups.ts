@@ -1,8 +1,6 @@
 /**
  * This module lists the Raft groups in a data directory and compares them with the identity file.
  * Each group has a numbered directory, and its segment headers name the group.
- *
- * The identity file records the replica id, the cluster and the Raft groups of a data directory.
  */
 
 import type { Disk } from "./disk.ts";

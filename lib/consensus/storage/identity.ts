@@ -44,9 +44,8 @@
  * - If there are groups but no identity and no unfinished move, the node refuses to start. Either
  *   the identity was lost or a `recover` was interrupted.
  *
- * A start is one run of a server process on a data directory, and the start counter numbers these
- * runs. A peer is superseded when a replica with a new id has replaced it. Files are set aside by
- * moving them into a subdirectory, where an operator can inspect them.
+ * A peer is superseded when a replica with a new id has replaced it. Files are set aside by moving
+ * them into a subdirectory, where an operator can inspect them.
  */
 
 import { assert } from "../../base/assert.ts";

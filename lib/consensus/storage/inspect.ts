@@ -4,9 +4,6 @@
  * written, and a file may be removed between being listed and being opened. A tail that is being
  * written counts as unsynced bytes. Any other problem counts as a fault only if repeated
  * inspections of the group find it again.
- *
- * A start is one run of a server process on a data directory, and the start counter numbers these
- * runs.
  */
 
 import type { Entry, HardState, Index, LogId, Membership, SnapshotMeta } from "../raft/types.ts";

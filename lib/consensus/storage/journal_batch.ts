@@ -23,9 +23,6 @@
  * The checksum seed includes the replica id, the start counter, the journal file and the position
  * in it. Data from an earlier start or from another position is therefore never mistaken for a
  * batch. The batch numbers identify data from an earlier lap (a pass over one file) as obsolete.
- *
- * A start is one run of a server process on a data directory, and the start counter numbers these
- * runs.
  */
 
 import { crc32 } from "node:zlib";

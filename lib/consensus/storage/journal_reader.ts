@@ -6,11 +6,6 @@
  * is written only after the previous one is durable. A missing number between the oldest and the
  * newest therefore means corruption. Only the batch after the newest can be torn, and that batch
  * was never acknowledged.
- *
- * The journal holds copies of recent writes to many segments, so that one sync makes them all
- * durable. A start is one run of a server process on a data directory, and the start counter
- * numbers these runs. A row is the journal's description of one write: its segment, position and
- * length.
  */
 
 import type { Disk, DiskFile } from "./disk.ts";

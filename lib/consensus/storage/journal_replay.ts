@@ -19,12 +19,6 @@
  * has been incremented, the checksum seed changes, so the journal counts as empty, and the segments
  * are synced by then. On a full disk, the journal is removed before the counter is incremented
  * (start_count.ts).
- *
- * The journal holds copies of recent writes to many segments, so that one sync makes them all
- * durable. A start is one run of a server process on a data directory, and the start counter
- * numbers these runs. The sync mark is a small file that records how many bytes of the newest
- * segment are synced. A row is the journal's description of one write: its segment, position and
- * length.
  */
 
 import { concatBytes } from "../../base/bytes.ts";

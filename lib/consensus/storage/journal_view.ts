@@ -2,10 +2,6 @@
  * This module shows a data directory as the next start would find it, without changing it. Data
  * that only the journal has made durable appears in the segments. `trilog inspect` and `trilog
  * verify` use this view.
- *
- * The journal holds copies of recent writes to many segments, so that one sync makes them all
- * durable. A start is one run of a server process on a data directory, and the start counter
- * numbers these runs.
  */
 
 import { TrilogError } from "../../base/errors.ts";

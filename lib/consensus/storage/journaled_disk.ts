@@ -11,8 +11,7 @@
  * after every segment write that was copied into that lap has been made durable by a direct sync.
  *
  * A write is staged while a copy of it waits in memory for the next journal batch. A direct sync is
- * a sync of the segment file itself. A start is one run of a server process on a data directory,
- * and the start counter numbers these runs.
+ * a sync of the segment file itself.
  */
 
 import { type Clock, sleep } from "../../base/clock.ts";

@@ -13,9 +13,6 @@
  *
  * The file is written after the start counter is durable. It is never synced, because losing it
  * only causes a full check.
- *
- * A start is one run of a server process on a data directory, and the start counter numbers these
- * runs.
  */
 
 import { crc32 } from "node:zlib";

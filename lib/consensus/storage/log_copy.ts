@@ -2,8 +2,6 @@
  * This module copies a log into a new Raft group with a different membership, which is the basis of
  * unclean recovery. Indexes and terms are preserved, so references to them stay valid. Of the old
  * group's memberships, only the feature levels are kept.
- *
- * The base of a log is the snapshot after which the log starts.
  */
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";

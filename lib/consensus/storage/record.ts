@@ -21,8 +21,6 @@
  *
  * The checksum seed includes the cluster, group and segment number, and the record's position is
  * mixed in. A misplaced record therefore fails its checksum just like a corrupt one.
- *
- * The base of a log is the snapshot after which the log starts.
  */
 
 import { crc32 } from "node:zlib";

@@ -19,10 +19,6 @@
  * - Valid records after the boundary may not be durable, but may have been acknowledged. They are
  *   kept and rewritten into a new segment, because after a failed fsync the page cache shows bytes
  *   that are not on the disk and never will be.
- *
- * The sync mark is a small file that records how many bytes of the newest segment are synced. A
- * marker is a record that holds nothing but the number of synced bytes in its segment. The base of
- * a log is the snapshot after which the log starts.
  */
 
 import type { HardState, Index, SnapshotMeta } from "../raft/types.ts";

@@ -4,8 +4,6 @@
  * synced and renamed, and then its directory is synced. Under its final name, its header is
  * therefore always complete. A closed segment is never modified. A repair replaces it with a new
  * file in the same way.
- *
- * The base of a log is the snapshot after which the log starts.
  */
 
 import { assert } from "../../base/assert.ts";

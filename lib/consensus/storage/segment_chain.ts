@@ -1,9 +1,6 @@
 /**
  * This module determines which segment files in a directory make up the log, and which are
  * obsolete.
- *
- * The sync mark is a small file that records how many bytes of the newest segment are synced. A log
- * is reset when a snapshot from the leader replaces all its entries.
  */
 
 import type { Disk } from "./disk.ts";

@@ -8,8 +8,6 @@
  * When a segment is closed, its runs are written to an index file, so that opening a long log scans
  * only its last segment. The index file is only a cache. If it is missing or corrupt, the segment
  * is scanned.
- *
- * The base of a log is the snapshot after which the log starts.
  */
 
 import { binarySearch } from "../../base/binary_search.ts";

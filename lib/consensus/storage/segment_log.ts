@@ -18,10 +18,7 @@
  * Otherwise, a new segment that is marked as a reset takes effect when it is renamed, and older
  * segments are no longer read.
  *
- * The base of a log is the snapshot after which the log starts. The sync mark is a small file that
- * records how many bytes of the newest segment are synced. A run is a range of consecutive entries
- * of one term in one segment. A log is reset when a snapshot from the leader replaces all its
- * entries.
+ * A log is reset when a snapshot from the leader replaces all its entries.
  */
 
 import { assert } from "../../base/assert.ts";

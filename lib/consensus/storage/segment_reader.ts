@@ -1,8 +1,4 @@
-/**
- * This module reads log entries from segments, and keeps a few segment files open.
- *
- * A run is a range of consecutive entries of one term in one segment.
- */
+/** This module reads log entries from segments, and keeps a few segment files open. */
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { type Entry, EntryKind, type Index } from "../raft/types.ts";

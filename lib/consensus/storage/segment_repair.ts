@@ -12,8 +12,7 @@
  * would fail. After the rename, the old index file states the wrong length and is ignored until the
  * new one replaces it.
  *
- * An entry is live if no later record has replaced it with another entry at the same index. The
- * base of a log is the snapshot after which the log starts.
+ * An entry is live if no later record has replaced it with another entry at the same index.
  */
 
 import { TrilogError } from "../../base/errors.ts";

@@ -12,8 +12,7 @@
  * missing, corrupt or from another replica counts as 0.
  *
  * A start is one run of a server process on a data directory, and the start counter numbers these
- * runs. The identity file records the replica id, the cluster and the Raft groups of a data
- * directory.
+ * runs.
  */
 
 import { crc32 } from "node:zlib";

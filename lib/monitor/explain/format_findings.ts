@@ -1,7 +1,4 @@
-/**
- * PURE. This module formats findings as text for a terminal. A finding is one statement in the
- * diagnosis of a cluster.
- */
+/** PURE. This module formats findings as text for a terminal. */
 
 import { bootstrapFlags } from "../../terminal/common_flags.ts";
 import { roundedDuration } from "../../base/units.ts";

@@ -1,6 +1,6 @@
 /**
- * PURE. This module reads the state of job queues from the metrics of servers. A queue is the jobs
- * of one work group in one topic. `job_findings.ts` draws the conclusions.
+ * PURE. This module reads the state of job queues from the metrics of servers. `job_findings.ts`
+ * draws the conclusions.
  */
 
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";

@@ -1,7 +1,6 @@
 /**
- * This module checks whether a backup has pinned a partition. A pin is a mark with an expiry time
- * that a running backup sets on a partition. It prevents compaction and the topic option
- * `--until-done` from deleting messages that the backup still needs.
+ * This module checks whether a backup has pinned a partition. A pin prevents compaction and the
+ * topic option `--until-done` from deleting messages that the backup still needs.
  */
 
 import { encodeCommand } from "../partition/commands.ts";

@@ -3,9 +3,7 @@
  * MessagePack array `[code, term, ...fields]`. A command is a decision of the leader of `term`, and
  * has no effect if it was appended in another term.
  *
- * A share partition is the state of one work group in one topic partition. A participant is a
- * partition that a transaction writes to. A transaction is closed once all of its participants have
- * acknowledged its outcome.
+ * A transaction is closed once all of its participants have acknowledged its outcome.
  */
 
 import * as t from "../../base/codec.ts";

@@ -1,8 +1,7 @@
 /**
- * This module handles ShareFetch and ShareAcknowledge (KIP-932). A share group
- * is Kafka's name for a work group. Its members acquire individual messages of any partition from
- * the group's coordinator, and acknowledge each one. Any broker can serve any partition, because
- * the coordinator reads the messages.
+ * This module handles ShareFetch and ShareAcknowledge (KIP-932). The members of a share group
+ * acquire individual messages of any partition from the group's coordinator, and acknowledge each
+ * one. Any broker can serve any partition, because the coordinator reads the messages.
  *
  * The coordinator calls a member a worker, a message a job, and Kafka's acquisition lock a lease.
  * In a work request, `leased` lists the deliveries that the worker still has, and is null if the

@@ -1,8 +1,8 @@
 /**
  * This module handles the requests with which tools list, describe, reset and delete share groups.
- * A share group is Kafka's name for a work group. Any broker accepts these requests and forwards
- * them to the group's coordinator. In the coordinator's description of a group, `lanes` lists the
- * share partitions, each of which is the group's state in one partition.
+ * Any broker accepts these requests and forwards them to the group's coordinator. In the
+ * coordinator's description of a group, `lanes` lists the share partitions, each of which is the
+ * group's state in one partition.
  */
 
 import {

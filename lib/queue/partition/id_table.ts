@@ -1,7 +1,6 @@
 /**
  * MACHINE. This module holds the job ids that a partition remembers, and the last tick that each
- * schedule has sent to it. A tick is a time at which a schedule is due to send a message. Ids and
- * schedules are identified by 128-bit hashes.
+ * schedule has sent to it. Ids and schedules are identified by 128-bit hashes.
  *
  * While an id is remembered, another message with that id is a duplicate. An id is ignored from its
  * expiry time on, even if it has not been removed from the table yet. Expiry is therefore exact,

@@ -4,8 +4,7 @@
  * is part of the replicated state.
  *
  * The first offsets of a compacted partition are in compacted batches (see `compacted_batches.ts`).
- * All later offsets are in "runs". A run is a sequence of consecutive entries that all contain the
- * same number of messages. Completed runs are packed into "blocks" (see `runs.ts`).
+ * All later offsets are in "runs". Completed runs are packed into "blocks" (see `runs.ts`).
  */
 
 import { assert } from "../../base/assert.ts";

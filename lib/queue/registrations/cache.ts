@@ -1,8 +1,8 @@
 /**
- * This module registers and looks up the producers and consumers of the HTTP API. A registration is
- * a numeric id that belongs to one topic. Once the managers have confirmed a registration, it is
- * cached for half a second, which saves a linearizable read per message. A deletion is acknowledged
- * only after that time, when no server has the registration in its cache any more.
+ * This module registers and looks up the producers and consumers of the HTTP API. Once the managers
+ * have confirmed a registration, it is cached for half a second, which saves a linearizable read
+ * per message. A deletion is acknowledged only after that time, when no server has the registration
+ * in its cache any more.
  */
 
 import { sleep } from "../../base/clock.ts";

@@ -1,7 +1,7 @@
 /**
- * PURE. This module formats the report of a linearizability check as text. A history is the record
- * of clients' operations that was checked. The window of a violation is a minimal set of operations
- * that cannot be ordered. A part is the history of one object, such as one key.
+ * PURE. This module formats the report of a linearizability check as text. The window of a
+ * violation is a minimal set of operations that cannot be ordered. A part is the history of one
+ * object, such as one key.
  */
 
 import type { Operation } from "./history.ts";

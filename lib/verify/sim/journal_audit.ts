@@ -1,9 +1,7 @@
 /**
  * This module checks the invariant of the journal (see lib/consensus/storage/DESIGN.md) from
- * outside the process. The journal holds a copy of recent writes to the segments of all logs, so
- * that one sync makes all those writes durable. The journal reuses a fixed set of files in
- * rotation. When a file is reused, all data that the file held must already be durable in the
- * segments.
+ * outside the process. The journal reuses a fixed set of files in rotation. When a file is reused,
+ * all data that the file held must already be durable in the segments.
  */
 
 import { equalBytes } from "../../base/bytes.ts";

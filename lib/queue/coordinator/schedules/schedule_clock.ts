@@ -1,7 +1,7 @@
 /**
  * This module decides whether a coordinator may trust its clock to send the messages of schedules.
- * A tick is a time at which a schedule sends a message. If the clock jumps forward, ticks wait for
- * a while. Log retention detects such jumps with the same check.
+ * If the clock jumps forward, ticks wait for a while. Log retention detects such jumps with the
+ * same check.
  *
  * The partition that receives a schedule's messages drops any tick that is not later than the last
  * one of the same schedule. A tick that was sent far too early would therefore block its schedule

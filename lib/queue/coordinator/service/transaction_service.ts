@@ -3,8 +3,8 @@
  * the coordinator partitions that this broker leads.
  *
  * The request field `asker` identifies the client on whose behalf another server sends the request.
- * A ticket is a token for the producer's state. Requests for Kafka clients carry a ticket, so that
- * a delayed request cannot affect a later transaction.
+ * Requests for Kafka clients carry a ticket, so that a delayed request cannot affect a later
+ * transaction.
  */
 
 import { TrilogError } from "../../../base/errors.ts";

@@ -1,8 +1,7 @@
 /**
  * This module describes, saves and restores the work groups in the coordinator partitions that this
- * broker leads. A share partition is the state of one work group in one partition (the term is from
- * KIP-932). The protocol calls share partitions `lanes`. A job in the state `taken` is running, and
- * an open job is either waiting or running.
+ * broker leads. The protocol calls share partitions `lanes`. A job in the state `taken` is running,
+ * and an open job is either waiting or running.
  */
 
 import type { Clock } from "../../../base/clock.ts";
