@@ -6,6 +6,7 @@ import { DEPLOYMENT_FAULT_KINDS } from "../lib/verify/sim/deployment/options.ts"
 import { LOCK_FAULT_KINDS } from "../lib/verify/sim/locks/options.ts";
 import { FAULT_KINDS, SYSTEMS } from "../lib/verify/sim/options.ts";
 import type { AnyFaultKind } from "../lib/verify/sim/simulate.ts";
+import { PRODUCER_FAULT_KINDS } from "../lib/verify/sim/producers/options.ts";
 import { TRANSACTION_FAULT_KINDS } from "../lib/verify/sim/transactions/options.ts";
 
 const FAULT_DESCRIPTIONS: Readonly<Record<AnyFaultKind, string>> = {
@@ -58,6 +59,8 @@ const FAULT_DESCRIPTIONS: Readonly<Record<AnyFaultKind, string>> = {
   clock_step: "a wall clock steps by up to a third of a lock's time to live",
   restore: "the whole cluster is lost, and its store is restored from a backup",
   holder: "a program that takes locks dies, closes its client or is paused",
+  refuse: "the leader refuses some batches at one stage of their way into the log",
+  idle: "all processes stop for 25 hours, so that the partition forgets its producers",
 };
 
 const flags = {
@@ -108,6 +111,10 @@ export const command = defineCommand({
     "The system `locks` is a small cluster whose clients make fenced writes under locks.",
     "Its kinds of faults are:",
     ...faultLines(LOCK_FAULT_KINDS),
+    "",
+    "The system `producers` is a small cluster with idempotent Kafka producers.",
+    "Its kinds of faults are:",
+    ...faultLines(PRODUCER_FAULT_KINDS),
     "",
     "--html writes the page of `trilog lab` with one run loaded: the first run that " +
     "failed, or",

@@ -107,6 +107,9 @@ export const TRANSACTION_TICKETS_LEVEL = THIRD_LEVEL;
 /** The fourth level is not released, so its state machines may still change. */
 export const FOURTH_LEVEL = 4;
 
+/** An unknown Kafka producer starts at sequence number 0, unless the leader lets it resume. */
+export const FIRST_SEQUENCE_LEVEL = FOURTH_LEVEL;
+
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 4;
 

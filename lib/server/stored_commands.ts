@@ -94,6 +94,9 @@ function describeOffsetCommand(bytes: Uint8Array): string {
   if (command.kind === "piece") {
     return `piece ${command.number + 1} of a large batch, ${command.bytes.length} bytes`;
   }
+  if (command.kind === "append_resumed") {
+    return `resume with ${describePartitionCommand(command.batch, null)}`;
+  }
   if (command.kind === "large_batch") {
     const { count, sizeBytes } = readDetachedHeader(batchIn(command.entry));
     const messages = count === 1 ? "1 message" : `${count} messages`;

@@ -13,6 +13,7 @@ import { dashboardMutants } from "./dashboard.ts";
 import { gradingMutants } from "./grading.ts";
 import { joinMutants } from "./joins.ts";
 import { eventLoopMutants } from "./event_loop.ts";
+import { firstBatchMutants } from "./first_batches.ts";
 import { followerBatchingMutants } from "./follower_batching.ts";
 import { journalMutants } from "./journal.ts";
 import { lockMutants } from "./locks.ts";
@@ -50,6 +51,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...writeBufferMutants,
   ...pacingMutants,
   ...replicaMutants,
+  ...firstBatchMutants,
   ...followerBatchingMutants,
   ...eventLoopMutants,
   ...joinMutants,

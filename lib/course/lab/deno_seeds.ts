@@ -20,6 +20,7 @@ import {
 } from "../../verify/sim/options.ts";
 import { TRANSACTION_FAULT_KINDS } from "../../verify/sim/transactions/options.ts";
 import { LOCK_FAULT_KINDS } from "../../verify/sim/locks/options.ts";
+import { PRODUCER_FAULT_KINDS } from "../../verify/sim/producers/options.ts";
 import { shrink } from "../../verify/sim/shrink.ts";
 import {
   type AnyFaultKind,
@@ -160,6 +161,7 @@ function kindOf(name: string): AnyFaultKind {
     ...DEPLOYMENT_FAULT_KINDS,
     ...TRANSACTION_FAULT_KINDS,
     ...LOCK_FAULT_KINDS,
+    ...PRODUCER_FAULT_KINDS,
   ]
     .find((kind) => kind === name);
   if (kind !== undefined) return kind;

@@ -17,7 +17,7 @@ import type { Call } from "../../consensus/net/rpc.ts";
 import { recordsAsStored, validateBatch, validateStored } from "../batch/batch_reader.ts";
 import type { RequestOf, ResponseOf } from "../protocol/method.ts";
 import type { advanceMethod, produceMethod, restoreMethod } from "../protocol/mod.ts";
-import { produceResponse } from "../partition/commands.ts";
+import { encodeCommand, produceResponse } from "../partition/commands.ts";
 import type { BatchTicket } from "./batch_tickets.ts";
 import { isTooLarge, type LargeBatchRule } from "./large_batches.ts";
 import { MissingKeysError } from "./missing_keys.ts";
@@ -33,6 +33,17 @@ import {
  * in the leader's log.
  */
 export async function produce(
+  partition: ServedPartition,
+  request: RequestOf<typeof produceMethod>,
+  call?: Pick<Call, "caller" | "from" | "signal">,
+): Promise<ResponseOf<typeof produceMethod>> {
+  // The library's transactions have one batch in flight, so they need neither a retry nor a queue.
+  const sender = { connection: request, mayAskForRetry: false };
+  const append = () => checkAndAppend(partition, request, call);
+  return await partition.firstBatches.admit(request.batch, sender, append);
+}
+
+async function checkAndAppend(
   partition: ServedPartition,
   request: RequestOf<typeof produceMethod>,
   call?: Pick<Call, "caller" | "from" | "signal">,
@@ -137,9 +148,13 @@ export async function appendChecked(
   const timeMs = partition.replica.logTimeMs();
   partition.machine.requireCapacity(header, timeMs);
   const { replica } = partition;
+  const kind = partition.firstBatches.check(header, timeMs) ? "append_resumed" : "batch";
   const { response } = request.isLarge
-    ? await replica.proposeTogether(entriesOfLarge({ kind: "batch", batch: bytes }), timeMs)
-    : await replica.propose(bytes, timeMs);
+    ? await replica.proposeTogether(entriesOfLarge({ kind, batch: bytes }), timeMs)
+    : await replica.propose(
+      kind === "batch" ? bytes : encodeCommand({ kind, batch: bytes }),
+      timeMs,
+    );
   return header.isTransactional
     ? partition.batchTickets.resultOf(bytes, header, ticket, response)
     : produceResponse.decode(response);

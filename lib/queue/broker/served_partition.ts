@@ -21,6 +21,7 @@ import { NO_RETENTION_LIMITS, type RetentionSettings } from "../partition/retent
 import type { ReplicaManifest } from "./replica_manifest.ts";
 import type { RequestOf, ResponseOf } from "../protocol/method.ts";
 import { TransactionParticipant } from "./transaction_participant.ts";
+import { FirstBatches } from "./first_batches.ts";
 import { LargeBatches } from "./large_batches.ts";
 import { type BatchProposal, entriesOfLarge } from "../partition/pieces.ts";
 import { BatchTickets } from "./batch_tickets.ts";
@@ -69,6 +70,7 @@ export class ServedPartition extends ServedReplica {
   readonly participant: TransactionParticipant;
   readonly batchTickets: BatchTickets;
   readonly largeBatches: LargeBatches;
+  readonly firstBatches: FirstBatches;
 
   constructor(
     identity: PartitionIdentity,
@@ -82,6 +84,7 @@ export class ServedPartition extends ServedReplica {
     this.participant = new TransactionParticipant(this, clock);
     this.batchTickets = new BatchTickets(this, clock);
     this.largeBatches = new LargeBatches(this, clock);
+    this.firstBatches = new FirstBatches(this, clock);
     const storedIndex = replica.store.lastIndex();
     let isReplaying = true;
     replica.onApplied((applied) => {

@@ -6,7 +6,7 @@
  */
 
 import { EMPTY_BYTES, viewOf } from "../../base/bytes.ts";
-import { isTemporary, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import {
   BATCH_PREFIX_BYTES,
   type BatchHeader,
@@ -21,9 +21,13 @@ import type { BatchTicket, RejectionCost } from "../broker/batch_tickets.ts";
 import { batchAt } from "../broker/fetching.ts";
 import { MissingKeysError } from "../broker/missing_keys.ts";
 import { ServedPartition } from "../broker/served_partition.ts";
-import { type Handler, type RequestContext, requirePermission } from "./dispatcher.ts";
+import {
+  type Handler,
+  type KafkaPeer,
+  type RequestContext,
+  requirePermission,
+} from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
-import { FirstBatchOrder } from "./first_batches.ts";
 import type { KafkaHost, TopicPermission } from "./host.ts";
 import { LargeBatches } from "./large_batches.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
@@ -45,7 +49,8 @@ export type PartitionResponse = KafkaResponse<
 interface ProduceState {
   readonly host: KafkaHost;
   readonly configs: TopicConfigs;
-  readonly firstBatches: FirstBatchOrder;
+  /** The connections on which a batch was refused before a replica could record its arrival. */
+  readonly unrecorded: WeakSet<KafkaPeer>;
   readonly batches: LargeBatches;
 }
 
@@ -57,7 +62,7 @@ interface ProduceState {
  */
 export function produceHandler(host: KafkaHost, configs: TopicConfigs): Handler<"Produce"> {
   const batches = new LargeBatches(host.clock);
-  const shared = { host, configs, batches, firstBatches: new FirstBatchOrder(host.clock) };
+  const shared = { host, configs, batches, unrecorded: new WeakSet<KafkaPeer>() };
   return async (request, context) => {
     const { acks, topicData } = request;
     const pending: Promise<PartitionResponse>[] = [];
@@ -110,18 +115,17 @@ function servedTopics(host: KafkaHost, topics: KafkaRequest<"Produce">["topicDat
 }
 
 async function append(
-  { host, configs, firstBatches, batches }: ProduceState,
+  { host, configs, unrecorded, batches }: ProduceState,
   context: RequestContext,
   { acks, transactionalId }: Pick<KafkaRequest<"Produce">, "acks" | "transactionalId">,
   topicRef: TopicRef,
   index: number,
   records: Uint8Array | null,
 ): Promise<PartitionResponse> {
-  const incoming = { peer: context.peer, topicRef, index, batch: records ?? EMPTY_BYTES };
   let partition: ServedPartition | undefined;
   try {
     const topic = topicNameOf(host, topicRef, index);
-    partition = partitionFor(host, context, "produce", topic, index);
+    const served = partition = partitionFor(host, context, "produce", topic, index);
     if (acks !== -1 && acks !== 0 && acks !== 1) {
       const message = `Cannot produce: acks must be -1, 0 or 1, not ${acks}`;
       throw new KafkaRefusal(kafkaError.invalidRequiredAcks, message);
@@ -129,18 +133,23 @@ async function append(
     if (records === null) {
       throw new TrilogError("invalid_batch", "Cannot produce: the request contains no records");
     }
-    firstBatches.requireInOrder(incoming, partition);
     const nowMs = host.clock.wallMs();
     const sent = isMessageSet(records) ? batchOfMessageSet(records, nowMs) : records;
-    const settings = configs.settingsOf(topic, index);
-    const { batch, logAppendTimeMs, rule } = applyTopicSettings(settings, topic, sent, nowMs);
-    const ticket = isTransactional(batch) ? batchTicketOf(context, partition) : null;
-    // A client that expects no response may disconnect immediately. Its batches are still stored.
-    const signal = acks === 0 ? null : context.peer.signal;
-    const stored = batches.produce(context.peer, partition, batch, signal, ticket, rule);
-    host.metrics?.recordProduce(batch, stored);
-    partition.trace.recordSender(producerOf(batch), context.clientId ?? "", context.peer.host);
-    const { baseOffset, duplicate } = await stored;
+    let logAppendTimeMs = NO_TIMESTAMP;
+    const mayAskForRetry = isRetrySafe(context) || unrecorded.has(context.peer);
+    const sender = { connection: context.peer, mayAskForRetry };
+    const { baseOffset, duplicate } = await served.firstBatches.admit(sent, sender, () => {
+      const toAppend = applyTopicSettings(configs.settingsOf(topic, index), topic, sent, nowMs);
+      const { batch, rule } = toAppend;
+      logAppendTimeMs = toAppend.logAppendTimeMs;
+      const ticket = isTransactional(batch) ? batchTicketOf(context, served) : null;
+      // A client that expects no response may disconnect immediately. Its batches are still stored.
+      const signal = acks === 0 ? null : context.peer.signal;
+      const stored = batches.produce(context.peer, served, batch, signal, ticket, rule);
+      host.metrics?.recordProduce(batch, stored);
+      served.trace.recordSender(producerOf(batch), context.clientId ?? "", context.peer.host);
+      return stored;
+    });
     const isStampedRetry = duplicate && baseOffset !== null && logAppendTimeMs !== NO_TIMESTAMP;
     return {
       index,
@@ -152,12 +161,13 @@ async function append(
     };
   } catch (thrown) {
     const { message: errorMessage } = toTrilogError(thrown);
-    if (isTemporary(thrown)) firstBatches.recordRefusal(incoming);
+    if (partition === undefined) unrecorded.add(context.peer);
+    const batch = records ?? EMPTY_BYTES;
     const recordErrors = recordErrorsOf(thrown);
     const code = kafkaErrorOf(thrown);
-    const logStartOffset = reportsStartOffset(code, incoming.batch) ? partition?.startOffset : -1;
+    const logStartOffset = reportsStartOffset(code, batch) ? partition?.startOffset : -1;
     const errorCode = thrown instanceof NotInTransaction
-      ? await whyNoTransaction(host, context.peer, transactionalId, readBatchHeader(incoming.batch))
+      ? await whyNoTransaction(host, context.peer, transactionalId, readBatchHeader(batch))
       : code;
     return { index, errorCode, errorMessage, recordErrors, baseOffset: -1, logStartOffset };
   }
@@ -201,23 +211,28 @@ function reportsStartOffset(errorCode: number, records: Uint8Array): boolean {
 }
 
 /**
+ * Returns whether the broker may reject a batch only to see it retried. That is safe for every client
+ * except kafkajs. When kafkajs retries, it assigns all messages of the `send` call to partitions
+ * again, so messages without a key could be lost or duplicated. kafkajs is recognised by its old API
+ * versions and by the absence of a client software name.
+ */
+function isRetrySafe({ tickets, version }: RequestContext): boolean {
+  return tickets?.hasClientName === true || version > LAST_KAFKAJS_VERSION;
+}
+
+/**
  * Returns the functions that read and store the ticket for a batch. A ticket proves that a batch
- * was not delayed from an earlier transaction (see `tickets.ts`). The broker can reject a batch to
- * make the client retry it with a ticket. That is safe for every client except kafkajs. When
- * kafkajs retries, it assigns all messages of the `send` call to partitions again, so messages
- * without a key could be lost or duplicated. kafkajs is recognised by its old API versions and by
- * the absence of a client software name.
+ * was not delayed from an earlier transaction (see `tickets.ts`).
  */
 function batchTicketOf(
-  { tickets, version, peer }: RequestContext,
+  context: RequestContext,
   { raftGroupId }: ServedPartition,
 ): BatchTicket | null {
+  const { tickets, version, peer } = context;
   if (tickets === undefined) return null;
   const subjectOf = ({ producerId }: BatchHeader) => `batch ${raftGroupId} ${producerId}`;
   return {
-    rejectionCost: tickets.hasClientName || version > LAST_KAFKAJS_VERSION
-      ? rejectionCostIn(version)
-      : "lost_messages",
+    rejectionCost: isRetrySafe(context) ? rejectionCostIn(version) : "lost_messages",
     connection: peer.signal,
     wasSentAfter: tickets.wasSentAfter,
     ticketFor: (header) => tickets.present(subjectOf(header), `${header.baseSequence}`),

@@ -17,6 +17,7 @@ import {
   COORDINATOR_LEVEL,
   EXACT_DELETION_LEVEL,
   FIRST_LEVEL,
+  FIRST_SEQUENCE_LEVEL,
   JOB_IDS_LEVEL,
   LARGE_BATCHES_LEVEL,
   LOST_OFFSETS_LEVEL,
@@ -204,6 +205,11 @@ const definitions = {
     { batch: t.binary, idHash: t.binary, tickMs: t.whole },
     SCHEDULES_LEVEL,
   ),
+  /**
+   * Appends a batch that the leader knows to be its Kafka producer's oldest unacknowledged one. If
+   * the producer is unknown, it resumes at this batch's sequence number.
+   */
+  append_resumed: defineCommand(140, { batch: t.binary }, FIRST_SEQUENCE_LEVEL),
   /**
    * Forgets one job id, or all job ids if `idHash` is null. The ids of messages at or after
    * `beforeOffset` are kept.

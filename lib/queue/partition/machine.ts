@@ -6,7 +6,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf, TRANSACTIONS_LEVEL } from "../../base/levels.ts";
+import { FIRST_SEQUENCE_LEVEL, levelOf, TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import { mixOf } from "../../base/mix.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import {
@@ -78,6 +78,8 @@ const IDS_PER_STAMP = 20_000;
  */
 interface BatchContext extends ApplyContext {
   readonly isLarge?: true;
+  /** Whether an unknown Kafka producer may start with this batch, whatever its sequence number. */
+  readonly mayResume?: true;
 }
 
 type SingleEntryCommand = Exclude<PartitionCommand, { kind: "piece" | "large_batch" }>;
@@ -233,8 +235,14 @@ export class PartitionMachine implements StateMachine {
     return this.storedOffsets.isEmpty ? null : this.storedOffsets;
   }
 
-  hasProducer(producerId: number): boolean {
-    return this.senders.producers.has(producerId);
+  get producers(): Pick<ProducerTable, "mayBeForgotten" | "isNext"> {
+    return this.senders.producers;
+  }
+
+  /** Returns whether a batch opens the first transaction after an abort in the same epoch. */
+  mayReuseSequence(header: BatchHeader): boolean {
+    return header.isTransactional && this.transactionState.of(header.producerId) === undefined &&
+      this.transactionState.followsAbort(header);
   }
 
   /**
@@ -243,9 +251,7 @@ export class PartitionMachine implements StateMachine {
    * such a batch is not a duplicate.
    */
   reusesSequence(header: BatchHeader): boolean {
-    return header.isTransactional && this.transactionState.of(header.producerId) === undefined &&
-      this.transactionState.followsAbort(header) &&
-      this.remembersSequence(header);
+    return this.mayReuseSequence(header) && this.remembersSequence(header);
   }
 
   /** Returns whether one of the producer's last batches has this batch's base sequence number. */
@@ -437,6 +443,9 @@ export class PartitionMachine implements StateMachine {
     const { timeMs } = context;
     if (levelOf(context) < TRANSACTIONS_LEVEL) requireNoTransaction(header);
     this.transactionState.requireEpoch(header);
+    if (levelOf(context) >= FIRST_SEQUENCE_LEVEL && !context.mayResume) {
+      this.senders.producers.requireFirstSequence(header);
+    }
     const senders = this.senderTable(header);
     const hasProducerId = header.producerId !== NO_PRODUCER;
     const isReused = this.reusesSequence(header);
@@ -487,6 +496,9 @@ export class PartitionMachine implements StateMachine {
     }
     if (command.kind === "append_tick") {
       return produceResponse.encode(this.appendTick(command, context));
+    }
+    if (command.kind === "append_resumed") {
+      return produceResponse.encode(this.append(command.batch, { ...context, mayResume: true }));
     }
     if (isOffsetCommand(command)) return this.storedOffsets.apply(command, context, this.index);
     if (command.kind === "summary") {

@@ -28,6 +28,7 @@ export const MAX_BATCH_ENTRIES = Math.ceil(limits.largeBatchBytes / PIECE_BYTES)
 export type BatchProposal =
   | { readonly kind: "batch"; readonly batch: Uint8Array }
   | CommandOf<"append_unique">
+  | CommandOf<"append_resumed">
   | CommandOf<"place">
   | (CommandOf<"restore_at"> & { readonly batch: Uint8Array });
 

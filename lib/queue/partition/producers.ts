@@ -4,7 +4,8 @@
  * consecutive, modulo 2^31. The partition remembers the last few batches of each producer, and a
  * retry of one of them gets the original response.
  *
- * An unknown producer must start with sequence number 0, unless it is a Kafka client. Producers
+ * An unknown producer must start with sequence number 0. Kafka clients never restart their
+ * sequences, so a forgotten one may resume at another number (`../broker/first_batches.ts`). Producers
  * expire by age, measured in log append time. If the table reaches its size limit, producers are
  * evicted earlier: first those that have sent only one batch, then the others, and in each class
  * the one that has been inactive longest. A producer that was active within `minProducerMemoryMs`
@@ -18,7 +19,11 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { RecencyMap } from "../../base/lru.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import { type BatchHeader, FIRST_KAFKA_PRODUCER_ID } from "../batch/batch_header.ts";
+import {
+  type BatchHeader,
+  FIRST_KAFKA_PRODUCER_ID,
+  FIRST_SINGLE_BATCH_PRODUCER_ID,
+} from "../batch/batch_header.ts";
 
 const rememberedBatch = t.record({
   baseSequence: t.whole,
@@ -79,8 +84,23 @@ export class ProducerTable {
     return this.single.size + this.continuing.size + this.transactional.size;
   }
 
-  has(producerId: number): boolean {
-    return this.producerOf(producerId) !== undefined;
+  /** Returns whether a producer is unknown, or could be evicted by the log append time `timeMs`. */
+  mayBeForgotten(producerId: number, timeMs: number): boolean {
+    const producer = this.producerOf(producerId);
+    return producer === undefined || isOldEnough(timeMs - lastBatchOf(producer).timeMs);
+  }
+
+  /** Returns whether a batch directly follows its producer's last batch. */
+  isNext({ producerId, producerEpoch, baseSequence }: BatchHeader): boolean {
+    const producer = this.producerOf(producerId);
+    return producer?.epoch === producerEpoch && baseSequence === nextSequenceOf(producer);
+  }
+
+  /** Throws `unavailable` if an unknown Kafka producer does not start with sequence number 0. */
+  requireFirstSequence(header: BatchHeader): void {
+    const { producerId, baseSequence } = header;
+    if (baseSequence === 0 || !isKafkaProducer(producerId)) return;
+    if (this.producerOf(producerId) === undefined) throw earlierBatchFirst(header);
   }
 
   /**
@@ -105,8 +125,7 @@ export class ProducerTable {
       this.requireCapacity(header, timeMs);
       return null;
     }
-    const last = lastBatchOf(producer);
-    const expected = (last.baseSequence + last.count) % SEQUENCE_MODULUS;
+    const expected = nextSequenceOf(producer);
     if (baseSequence === expected) return null;
     for (const batch of producer.batches) {
       if (batch.baseSequence === baseSequence && batch.count === count) return batch;
@@ -238,6 +257,16 @@ function lastBatchOf({ batches }: Producer): RememberedBatch {
   return batches[batches.length - 1];
 }
 
+function nextSequenceOf(producer: Producer): number {
+  const { baseSequence, count } = lastBatchOf(producer);
+  return (baseSequence + count) % SEQUENCE_MODULUS;
+}
+
+/** Returns whether an id belongs to a Kafka client or to a transactional producer. */
+export function isKafkaProducer(producerId: number): boolean {
+  return producerId >= FIRST_KAFKA_PRODUCER_ID && producerId < FIRST_SINGLE_BATCH_PRODUCER_ID;
+}
+
 function isExpired(ageMs: number): boolean {
   return ageMs > limits.producerMemoryMs;
 }
@@ -253,6 +282,16 @@ function tableFullError(producerId: number): TrilogError {
     `Cannot append batch of producer ${producerId}: the partition remembers ${MAX_PRODUCERS} ` +
       `producers that sent something within ${limits.minProducerMemoryMs / 60_000} minutes`,
   );
+}
+
+/**
+ * Returns an error that every Kafka client retries. librdkafka treats OUT_OF_ORDER_SEQUENCE_NUMBER as
+ * fatal for its oldest batch, and UNKNOWN_PRODUCER_ID as fatal after a retry.
+ */
+export function earlierBatchFirst({ producerId, baseSequence }: BatchHeader): TrilogError {
+  const reason = `a batch before sequence ${baseSequence} may be missing; ` +
+    "send the oldest unacknowledged batch again";
+  return new TrilogError("unavailable", `Cannot append batch of producer ${producerId}: ${reason}`);
 }
 
 export function outOfOrder(producerId: number, sequence: number, expected: number): TrilogError {

@@ -13,10 +13,17 @@ const GROUP_SYSTEMS = ["atm", "kv", "queue"] as const;
 export type GroupSystemName = typeof GROUP_SYSTEMS[number];
 
 /**
- * All systems. The last four run complete managers and brokers; see `deployment/`,
- * `transactions/` and `locks/`.
+ * All systems. The last five run complete managers and brokers; see `deployment/`,
+ * `transactions/`, `locks/` and `producers/`.
  */
-export const SYSTEMS = [...GROUP_SYSTEMS, "cluster", "servers", "transactions", "locks"] as const;
+export const SYSTEMS = [
+  ...GROUP_SYSTEMS,
+  "cluster",
+  "servers",
+  "transactions",
+  "locks",
+  "producers",
+] as const;
 export type SystemName = typeof SYSTEMS[number];
 
 /** Returns whether a system is a whole deployment instead of bare Raft groups. */

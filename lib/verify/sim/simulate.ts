@@ -25,6 +25,13 @@ import {
   type SystemName,
 } from "./options.ts";
 import { BrokenInvariant } from "./oracle.ts";
+import { type ProducerFault, producerScheduleOf } from "./producers/faults.ts";
+import {
+  PRODUCER_FAULT_KINDS,
+  type ProducerFaultKind,
+  producerOptionsOf,
+} from "./producers/options.ts";
+import { ProducerSimulation } from "./producers/simulation.ts";
 import { Rejections } from "./rejections.ts";
 import { Scheduler } from "./scheduler.ts";
 import { optionsOf } from "./seed_options.ts";
@@ -59,14 +66,19 @@ export interface SimResult {
   readonly operations: Operations;
 }
 
-export type AnyFault = Fault | DeploymentFault | TransactionFault | LockFault;
-export type AnyFaultKind = FaultKind | DeploymentFaultKind | TransactionFaultKind | LockFaultKind;
+export type AnyFault = Fault | DeploymentFault | TransactionFault | LockFault | ProducerFault;
+export type AnyFaultKind =
+  | FaultKind
+  | DeploymentFaultKind
+  | TransactionFaultKind
+  | LockFaultKind
+  | ProducerFaultKind;
 
 export interface SimOverrides {
   readonly options?: Partial<Omit<SimOptions, "system" | "kinds">> & {
     readonly system?: SystemName;
     readonly kinds?: readonly AnyFaultKind[];
-    /** The feature level at which the systems `transactions` and `locks` run. */
+    /** The feature level at which the systems `transactions`, `locks` and `producers` run. */
     readonly level?: number;
   };
   /** A schedule that replaces the one that the seed would generate. */
@@ -117,6 +129,17 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
     const options = { ...drawn, cluster };
     const schedule = faults as LockFault[] ?? lockScheduleOf(seed, options);
     const start = () => new LockSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
+    return { ...options, faults: schedule, start };
+  }
+  if (system === "producers") {
+    const options = producerOptionsOf(seed, {
+      ...timing,
+      ...selectKinds(PRODUCER_FAULT_KINDS),
+      ...(level === undefined ? {} : { level }),
+    });
+    const schedule = faults as ProducerFault[] ?? producerScheduleOf(seed, options);
+    const start = () =>
+      new ProducerSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
     return { ...options, faults: schedule, start };
   }
   if (isDeployment(system)) {

@@ -5,7 +5,6 @@
 
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { compactionOf } from "../../../lib/queue/protocol/compaction.ts";
 import { batchWith } from "../batch/support.ts";
@@ -55,20 +54,11 @@ Deno.test("topic settings also apply to the first batches of a client that uses 
 });
 
 withClient.test(
-  "a producer's second batch does not overtake a first one that was temporarily refused",
-  async (client, world) => {
-    const send = async (baseSequence: number) =>
-      (await client.produce(sentBy(2 ** 51 + 7, baseSequence), -1, 8))[0];
-    const partition = world.brokers.partition("b1")!;
-    const { requireLeader } = partition;
-    partition.requireLeader = () => {
-      throw new TrilogError("not_leader", "Cannot produce: test");
-    };
-    const { none, notLeaderOrFollower, notEnoughReplicas } = kafkaError;
-    assertEquals(await send(0), notLeaderOrFollower);
-    partition.requireLeader = requireLeader;
-    assertEquals([await send(2), await send(1)], [notEnoughReplicas, notEnoughReplicas]);
-    assertEquals([await send(0), await send(1), await send(2)], [none, none, none]);
+  "a client is asked for a retry once a broker without the replica has refused its batch",
+  async (client) => {
+    await client.ask("Produce", 7, produceRequest(sentBy(2 ** 51 + 7, 0), -1, "missing"));
+    const send = async () => (await client.produce(sentBy(2 ** 51 + 7, 1)))[0];
+    assertEquals([await send(), await send()], [kafkaError.notEnoughReplicas, kafkaError.none]);
   },
 );
 

@@ -4,6 +4,7 @@
  */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import { FIRST_SEQUENCE_LEVEL } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import {
@@ -68,6 +69,18 @@ Deno.test("a Kafka client whose producer has expired continues with its current 
   assertEquals(sender.send(FIRST_KAFKA_PRODUCER_ID, 7, 0), 7);
   assertEquals(sender.send(FIRST_KAFKA_PRODUCER_ID, 9, 0), "out_of_order_sequence");
   assertEquals(sender.send(FIRST_KAFKA_PRODUCER_ID - 1, 7, 0), "out_of_order_sequence");
+});
+
+Deno.test("from level 4, an unknown Kafka producer resumes only if its entry says so", () => {
+  const batch = sentBy(FIRST_KAFKA_PRODUCER_ID, 7);
+  const resume = (applier: Applier) =>
+    resultOrCode(() => produceResponse.decode(applier.command({ kind: "append_resumed", batch })));
+  const stored = { baseOffset: 0, timeMs: 2_000, duplicate: false };
+  const [before, after] = [new Applier(), new Applier()];
+  [before.level, after.level] = [FIRST_SEQUENCE_LEVEL - 1, FIRST_SEQUENCE_LEVEL];
+  assertEquals([resume(before), before.produce(batch)], ["malformed", stored]);
+  assertEquals([after.produce(batch), resume(after)], ["unavailable", stored]);
+  assertEquals(resume(after), { ...stored, duplicate: true });
 });
 
 Deno.test("producers with a single batch do not evict producers with several", () => {

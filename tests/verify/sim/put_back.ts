@@ -51,6 +51,8 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
   "producers-not-in-the-snapshot": { system: "queue" },
   "diverged-replica-goes-on": { system: "kv" },
   "new-leader-answers-unconfirmed": { system: "kv", faults: ["diverge", "transfer"] },
+  "leader-lets-first-batch-be-overtaken": { system: "producers", faults: ["refuse"], seed: 1 },
+  "machine-lets-first-batch-be-overtaken": { system: "producers", faults: ["refuse"], seed: 2 },
   ...Object.fromEntries(
     TRANSACTION_MISTAKES.map((
       { mutant, ...rest },
