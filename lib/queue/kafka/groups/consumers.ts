@@ -7,6 +7,7 @@
  */
 
 import { toTrilogError } from "../../../base/errors.ts";
+import { STATIC_MEMBERS_LEVEL } from "../../../base/levels.ts";
 import { isValidName } from "../../../base/limits.ts";
 import { RecentMap } from "../../../base/lru.ts";
 import {
@@ -26,7 +27,7 @@ import {
   groupErrorOf,
   type GroupsHost,
   heartbeatError,
-  isAtThirdLevel,
+  isAtLevel,
   isServerAssigned,
   isShareGroup,
   mayConsume,
@@ -277,7 +278,7 @@ export class ConsumerMembers {
    * not, so a new member with the same instance id always replaces the existing member.
    */
   private get storesSuspensions(): boolean {
-    return isAtThirdLevel(this.host);
+    return isAtLevel(this.host, STATIC_MEMBERS_LEVEL);
   }
 
   /**

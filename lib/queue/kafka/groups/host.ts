@@ -4,7 +4,6 @@
  */
 
 import type { ClientOrigin } from "../../../consensus/net/client_origin.ts";
-import { STATIC_MEMBERS_LEVEL } from "../../../base/levels.ts";
 import { delegatedPartitions, requesterOf } from "../../access/delegation.ts";
 import type { PartitionRequest } from "../../client/access.ts";
 import {
@@ -170,9 +169,9 @@ export async function isShareGroup({ queue }: GroupsHost, group: string): Promis
   return await settingsOfWork(queue, group).catch(() => null) !== null;
 }
 
-/** Returns whether all coordinators understand the request fields of feature level 3. */
-export function isAtThirdLevel({ level }: Pick<GroupsHost, "level">): boolean {
-  return (level?.() ?? STATIC_MEMBERS_LEVEL) >= STATIC_MEMBERS_LEVEL;
+/** Returns whether all coordinators understand the request fields of a feature level. */
+export function isAtLevel({ level }: Pick<GroupsHost, "level">, needed: number): boolean {
+  return (level?.() ?? needed) >= needed;
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import { STATIC_MEMBERS_LEVEL, SYNC_GROUP_CHECKS_LEVEL } from "../../../base/levels.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
 import { RecentMap } from "../../../base/lru.ts";
 import {
@@ -28,7 +29,7 @@ import type { MembersHost, NamedMember } from "./permissions.ts";
 import {
   groupErrorOf,
   type GroupsHost,
-  isAtThirdLevel,
+  isAtLevel,
   isServerAssigned,
   mayConsume,
   readGroupView,
@@ -143,7 +144,8 @@ export function joinGroupHandler(
       protocolType: request.protocolType,
       protocols: request.protocols,
       maxWaitMs: Math.min(MAX_LONG_POLL_MS, Math.floor(sessionTimeoutMs / 3)),
-      canSkipAssignment: version >= SKIP_ASSIGNMENT_MIN_VERSION && isAtThirdLevel(host),
+      canSkipAssignment: version >= SKIP_ASSIGNMENT_MIN_VERSION &&
+        isAtLevel(host, STATIC_MEMBERS_LEVEL),
     };
     const response = await pollUntilComplete(host, peer.signal, joinKafkaGroupMethod, join);
     if (response === null || response.pending) {
@@ -209,7 +211,9 @@ async function asMember<Reply extends { readonly refusal: KafkaGroupRefusal }>(
 export function syncGroupHandler(host: MembersHost): Handler<"SyncGroup"> {
   return async (request, context) => {
     const { protocolType, protocolName } = request;
-    const expected = isAtThirdLevel(host) ? { protocolType, protocol: protocolName } : {};
+    const expected = isAtLevel(host, SYNC_GROUP_CHECKS_LEVEL)
+      ? { protocolType, protocol: protocolName }
+      : {};
     const { errorCode, response } = await asMember(host, request, context, async (identity) => {
       const assignments = request.assignments
         .map(({ memberId: member, assignment }) => ({ member, assignment }));
