@@ -12,7 +12,7 @@ import type { InputOf } from "./declaration.ts";
 import type { HttpRequest, HttpResponse } from "./message.ts";
 import type { Parameters } from "./parameters.ts";
 
-/** The part of a `Client` that the API uses. Tests replace it with a fake queue. */
+/** The part of a `Client` that the API uses. Tests wrap it to inject faults. */
 export interface Queue extends Pick<PartitionRequests, "clock" | "partitionRequest"> {
   readonly managers: Pick<Managers, "request">;
   /** Returns the metadata of a topic, and fetches it from the managers if it is not cached. */

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
-import type { Grant } from "../../../lib/queue/protocol/users.ts";
+import { addUserMethod, type Grant } from "../../../lib/queue/protocol/users.ts";
 import { Api, type RequestDetails } from "./api_fixture.ts";
 
 const newSalt = () => new Uint8Array(16).fill(1);
@@ -23,6 +23,19 @@ function accessOf(users: Readonly<Record<string, readonly Grant[]>>): Access {
   return access;
 }
 
+/** Starts an API whose users also exist in the cluster, so that the managers check their grants. */
+async function startWithUsers(
+  users: Readonly<Record<string, readonly Grant[]>>,
+  token = "",
+): Promise<Api> {
+  const api = await Api.start({ access: accessOf(users), token });
+  for (const [user, grants] of Object.entries(users)) {
+    const request = { requestId: user, user, grants, verifiers: userOf(user, grants).verifiers };
+    await api.settle(api.queue.managers.request(addUserMethod, request, 10_000));
+  }
+  return api;
+}
+
 /** Signs a user in and returns the headers that its browser sends afterwards. */
 async function signIn(api: Api, user: string): Promise<RequestDetails> {
   const { headers } = await api.ask("POST /session", {}, basic(user));
@@ -30,11 +43,10 @@ async function signIn(api: Api, user: string): Promise<RequestDetails> {
 }
 
 Deno.test("over HTTP a user may do what its permissions allow, and nothing without its password", async () => {
-  const access = accessOf({
+  const api = await startWithUsers({
     root: [{ right: "admin", topics: "*" }],
     shop: [{ right: "produce", topics: "orders" }],
-  });
-  const api = new Api({ access, token: "for-clients" });
+  }, "for-clients");
   const root = basic("root");
   const shop = basic("shop");
   await api.assertFails(401, "unauthorized", "POST /topics", { name: "orders" });
@@ -56,7 +68,9 @@ Deno.test("over HTTP a user may do what its permissions allow, and nothing witho
 });
 
 Deno.test("a password is accepted in UTF-8 and Latin-1, and no other password is", async () => {
-  const api = new Api({ access: accessOf({ "jürgen": [{ right: "admin", topics: "*" }] }) });
+  const api = await Api.start({
+    access: accessOf({ "jürgen": [{ right: "admin", topics: "*" }] }),
+  });
   const login = async (text: string, encode: (text: string) => Uint8Array) => {
     const headers = { authorization: `Basic ${encode(text).toBase64()}` };
     return await api.admits({ headers });
@@ -68,7 +82,7 @@ Deno.test("a password is accepted in UTF-8 and Latin-1, and no other password is
 });
 
 Deno.test("an address that guesses a password is refused, others log in meanwhile", async () => {
-  const api = new Api({ access: accessOf({ root: [{ right: "admin", topics: "*" }] }) });
+  const api = await Api.start({ access: accessOf({ root: [{ right: "admin", topics: "*" }] }) });
   const right = basic("root");
   const ask = async (from: string, authorization: string) => {
     const { http, code } = await api.ask("GET /topics", undefined, { authorization, from });
@@ -90,7 +104,7 @@ Deno.test("an address that guesses a password is refused, others log in meanwhil
 
 Deno.test("a changed password ends a remembered login, and a removed user's too", async () => {
   const access = accessOf({ root: [{ right: "admin", topics: "*" }] });
-  const api = new Api({ access });
+  const api = await Api.start({ access });
   const root = basic("root");
   assertEquals(await api.admits(root), 200);
   assertEquals(await api.admits(root), 200);
@@ -103,7 +117,7 @@ Deno.test("a changed password ends a remembered login, and a removed user's too"
 Deno.test("attack: the session of a browser outlives the user and the password", async () => {
   const grants: readonly Grant[] = [{ right: "admin", topics: "*" }];
   const access = accessOf({ root: grants, ann: grants });
-  const api = new Api({ access });
+  const api = await Api.start({ access });
   const session = await signIn(api, "ann");
   assertEquals(await api.admits(session), 200);
   const root = userOf("root", grants, "r");
@@ -116,7 +130,7 @@ Deno.test("attack: the session of a browser outlives the user and the password",
 });
 
 Deno.test("attack: a user signs in until the sessions of all others have ended", async () => {
-  const api = new Api({ access: accessOf({ root: [], ann: [] }) });
+  const api = await Api.start({ access: accessOf({ root: [], ann: [] }) });
   const [root, first] = [await signIn(api, "root"), await signIn(api, "ann")];
   for (let at = 0; at < 300; at += 1) await signIn(api, "ann");
   assertEquals(await api.admits(root), 200);
@@ -126,10 +140,10 @@ Deno.test("attack: a user signs in until the sessions of all others have ended",
 Deno.test("before the users are loaded, only the token authenticates", async () => {
   const access = new Access(false);
   const shop = basic("shop");
-  const open = new Api({ access });
+  const open = await Api.start({ access });
   await open.assertFails(503, "unavailable", "GET /topics");
   await open.assertFails(503, "unavailable", "GET /topics", undefined, shop);
-  const closed = new Api({ access, token: "for-clients" });
+  const closed = await Api.start({ access, token: "for-clients" });
   await closed.assertFails(401, "unauthorized", "GET /topics");
   await closed.assertFails(503, "unavailable", "GET /topics", undefined, shop);
   const bearer = { authorization: "Bearer for-clients" };
@@ -138,7 +152,7 @@ Deno.test("before the users are loaded, only the token authenticates", async () 
 
 Deno.test("the same request id from two users is not treated as a retry", async () => {
   const admin: Grant = { right: "admin", topics: "*" };
-  const api = new Api({ access: accessOf({ one: [admin], two: [admin] }) });
+  const api = await startWithUsers({ one: [admin], two: [admin] });
   await api.ask("POST /topics", { name: "orders" }, basic("one"));
   for (const kind of ["producer", "consumer"]) {
     const register = async (user: string) => {

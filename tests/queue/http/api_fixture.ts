@@ -1,16 +1,21 @@
-/** This module runs the HTTP API over a fake queue and sends it requests as a client would. */
+/** This module runs the HTTP API in front of a simulated cluster, with injected faults. */
 
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
+import { sleep } from "../../../lib/base/clock.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { LoginAttempts } from "../../../lib/consensus/net/login_attempts.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
+import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
+import { Client } from "../../../lib/queue/client/client.ts";
 import { Admission } from "../../../lib/queue/http/admission.ts";
 import { HttpApi } from "../../../lib/queue/http/api.ts";
 import type { HttpRequest } from "../../../lib/queue/http/message.ts";
 import type { Observation } from "../../../lib/queue/http/observation.ts";
-import { FakeQueue } from "./fake_queue.ts";
-import { alterTopic } from "../../../lib/queue/metadata/topics.ts";
+import { alterTopicMethod } from "../../../lib/queue/protocol/mod.ts";
+import type { DeploymentOptions } from "../../../lib/verify/sim/deployment/options.ts";
+import { VirtualCluster } from "../../virtual_cluster.ts";
+import { FaultyQueue } from "./faulty_queue.ts";
 
 export interface ApiResponse {
   readonly http: number;
@@ -33,32 +38,89 @@ const observation: Observation = {
   metrics: () => Promise.resolve([]),
 };
 
+interface ApiOptions {
+  readonly token?: string;
+  readonly observation?: Partial<Observation>;
+  readonly access?: Access;
+  readonly cluster?: Partial<DeploymentOptions>;
+  /** The highest feature level that the servers support. */
+  readonly level?: number;
+}
+
+/** The requests that are running in each cluster, during which its virtual time advances. */
+const running = new WeakMap<VirtualCluster, { count: number; isAdvancing: boolean }>();
+
 export class Api {
   readonly api: HttpApi;
 
-  /** Two instances with the same queue act as two managers of one cluster. */
-  constructor(
-    options: {
-      readonly token?: string;
-      readonly observation?: Partial<Observation>;
-      readonly access?: Access;
-    } = {},
-    readonly queue: FakeQueue = new FakeQueue(),
+  /** Starts a new cluster with an API in front of it. */
+  static async start(options: ApiOptions = {}): Promise<Api> {
+    const shape = { managers: 1, brokers: 1, ...options.cluster };
+    const cluster = await VirtualCluster.start(1, shape, options.level);
+    const { caller, options: { clock, random, newIdentity } } = cluster.deployment.managers[0]
+      .server!;
+    const bootstrap = cluster.deployment.managers.map(({ address }) => address);
+    const client = Client.unconnected({
+      bootstrap,
+      caller,
+      clock,
+      random,
+      newRequestId: newIdentity,
+    });
+    return new Api(options, cluster, new FaultyQueue(client));
+  }
+
+  private constructor(
+    options: ApiOptions,
+    readonly cluster: VirtualCluster,
+    readonly queue: FaultyQueue,
   ) {
     const { access = new Access(true) } = options;
-    this.queue.access = access;
     this.api = new HttpApi({
-      queue: this.queue,
-      managers: this.queue.managers,
+      queue,
+      managers: queue.managers,
       observation: { ...observation, ...options.observation },
       logger: silentLogger,
       admission: new Admission({
         token: options.token ?? "",
         access,
-        attempts: new LoginAttempts(this.queue.clock),
+        attempts: new LoginAttempts(queue.clock),
       }),
       hostNames: new Set(["queue.example"]),
     });
+  }
+
+  /** Returns the API of another manager of the same cluster. */
+  another(): Api {
+    return new Api({}, this.cluster, this.queue);
+  }
+
+  get metadata() {
+    return this.cluster.deployment.metadata!;
+  }
+
+  /** Returns the replicas of a partition, with the leader first. */
+  replicasOf(topic: string, partition: number): ServedPartition[] {
+    return this.cluster.deployment.brokers
+      .flatMap(({ broker }) => broker!.servedReplica(topic, partition) as ServedPartition ?? [])
+      .sort((left, right) => Number(right.replica.isLeader) - Number(left.replica.isLeader));
+  }
+
+  /** Advances virtual time until `work` settles. Unlike `cluster.settle`, calls may overlap. */
+  settle<T>(work: Promise<T>): Promise<T> {
+    const state = running.getOrInsert(this.cluster, { count: 0, isAdvancing: false });
+    const advance = async () => {
+      state.isAdvancing = true;
+      while (state.count > 0) await this.cluster.until("a response", () => state.count === 0);
+      state.isAdvancing = false;
+    };
+    state.count += 1;
+    if (!state.isAdvancing) void advance();
+    return work.finally(() => state.count -= 1);
+  }
+
+  sleep(delayMs: number): Promise<void> {
+    return this.settle(sleep(this.queue.clock, delayMs));
   }
 
   /** Sends a request such as `GET /path?query` and returns the raw response. */
@@ -68,7 +130,7 @@ export class Api {
   ) {
     const [method, url] = line.split(" ");
     const [path, query = ""] = url.split("?");
-    return await this.api.handle({
+    return await this.settle(this.api.handle({
       from,
       method,
       path,
@@ -76,7 +138,7 @@ export class Api {
       headers: { ...(authorization === undefined ? {} : { authorization }), ...headers },
       body: typeof body === "string" ? utf8(body) : body,
       signal: signal ?? new AbortController().signal,
-    });
+    }));
   }
 
   /** Sends a request with JSON parameters and returns the parsed response. */
@@ -125,9 +187,10 @@ export class Api {
     await this.done("POST /topics", { name, number_of_partitions: partitions });
   }
 
-  addPartitions(name: string, partitions: number): void {
+  async addPartitions(name: string, partitions: number): Promise<void> {
     const unchanged = { retentionBytes: null, retentionMs: null };
-    this.queue.cluster.run(alterTopic, { name, partitions, ...unchanged });
+    const request = { requestId: this.queue.newRequestId(), name, partitions, ...unchanged };
+    await this.settle(this.queue.managers.request(alterTopicMethod, request, 10_000));
   }
 
   async producer(topic: string): Promise<number> {

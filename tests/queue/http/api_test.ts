@@ -3,17 +3,16 @@
  * and servers.
  */
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertAlmostEquals, assertEquals, assertStringIncludes } from "@std/assert";
 import { ClientClosedError, type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
+import { FIRST_LEVEL } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { VirtualClock } from "../../virtual_time.ts";
 import type { Declaration } from "../../../lib/queue/http/declaration.ts";
 import { REFERENCE, type RouteName, ROUTES } from "../../../lib/queue/http/reference.ts";
 import { Api } from "./api_fixture.ts";
-import { FakeQueue } from "./fake_queue.ts";
 
 Deno.test("an unknown path gets 404, and an unsupported method gets 405 with the allowed methods", async () => {
-  const api = new Api();
+  const api = await Api.start();
   await api.assertFails(404, "no_such_route", "GET /nothing");
   await api.assertFails(404, "no_such_route", "GET /topics/");
   await api.assertFails(404, "no_such_route", "GET /__proto__");
@@ -23,7 +22,7 @@ Deno.test("an unknown path gets 404, and an unsupported method gets 405 with the
 });
 
 Deno.test("HEAD is answered like GET if the route changes nothing", async () => {
-  const api = new Api();
+  const api = await Api.start();
   assertEquals((await api.ask("HEAD /topics")).http, 200);
   assertEquals((await api.ask("HEAD /health")).http, 200);
   const consume = await api.ask("HEAD /consumer/consume", { topic: "t", consumer_id: 1 });
@@ -31,7 +30,7 @@ Deno.test("HEAD is answered like GET if the route changes nothing", async () => 
 });
 
 Deno.test("a misspelled parameter is refused before anything happens", async () => {
-  const api = new Api();
+  const api = await Api.start();
   const { producer_id } = await api.ask("POST /producer/register", { topic: "web" });
   const message = { topic: "web", producer_id, message: "pay 5" };
   const wrong = await api.ask("POST /producer/produce", { ...message, requestId: "a1" });
@@ -46,7 +45,7 @@ Deno.test("a misspelled parameter is refused before anything happens", async () 
 });
 
 Deno.test("two messages with different numeric request ids of 19 digits are both stored", async () => {
-  const api = new Api();
+  const api = await Api.start();
   const { producer_id } = await api.ask("POST /producer/register", { topic: "web" });
   const produce = async (id: string) => {
     const body = `{"topic":"web","producer_id":${producer_id},"message":"m","request_id":${id}}`;
@@ -58,12 +57,12 @@ Deno.test("two messages with different numeric request ids of 19 digits are both
 });
 
 Deno.test("the reference lists every route, and each route takes what it says", async () => {
-  const api = new Api();
+  const api = await Api.start();
   const response = await api.ask("GET /");
   const routes = response.routes as unknown as Record<string, { readonly takes: string[] }>;
   assertEquals(routes, JSON.parse(JSON.stringify(REFERENCE)));
   for (const [line, { takes }] of Object.entries(routes)) {
-    // The fake queue cannot serve these routes, so job_routes_test.ts sends requests to them.
+    // These routes need a group or a topic, so job_routes_test.ts sends requests to them.
     const needsNone = takes.every((name) => name.startsWith("[") || name.includes("="));
     const needsOne = (ROUTES[line as RouteName] as Declaration).rules?.needsOneOf !== undefined;
     const isAboutJobs = / \/groups|\/schedules| \/topics\/\{topic\}$/.test(line);
@@ -83,7 +82,7 @@ Deno.test("the reference lists every route, and each route takes what it says", 
 });
 
 Deno.test("with a token every route but /health needs it, and none without", async () => {
-  const api = new Api({ token: "s3cret" });
+  const api = await Api.start({ token: "s3cret" });
   const wrong = ["", "Bearer", "Bearer wrong", "Bearer s3cre", "Basic s3cret", "s3cret"];
   for (const authorization of wrong) {
     for (const line of ["GET /topics", "GET /", "GET /metrics", "GET /nothing"]) {
@@ -101,7 +100,7 @@ Deno.test("with a token every route but /health needs it, and none without", asy
   for (const line of ["GET /health", "GET /health/live", "GET /health/ready"]) {
     assertEquals((await api.ask(line)).http, 200);
   }
-  assertEquals((await new Api().ask("GET /topics")).http, 200);
+  assertEquals((await (await Api.start()).ask("GET /topics")).http, 200);
 });
 
 Deno.test("each error has its HTTP status, and a temporary one has a Retry-After header", async () => {
@@ -118,7 +117,7 @@ Deno.test("each error has its HTTP status, and a temporary one has a Retry-After
     ["message_too_large", 413],
     ["internal", 500],
   ];
-  const api = new Api();
+  const api = await Api.start();
   for (const [code, http] of expected) {
     api.queue.failure = new TrilogError(code, "Cannot test: it fails");
     const response = await api.ask("GET /topics");
@@ -132,43 +131,39 @@ Deno.test("each error has its HTTP status, and a temporary one has a Retry-After
 });
 
 Deno.test("an internal error is answered too", async () => {
-  const api = new Api();
+  const api = await Api.start();
   api.queue.failure = new TypeError("oh") as TrilogError;
   await api.assertFails(500, "internal", "GET /topics");
 });
 
 Deno.test("a request that takes too long is answered, and its work is cancelled", async () => {
-  const clock = new VirtualClock();
-  const queue = new FakeQueue(clock);
-  const api = new Api({}, queue);
-  await clock.settle(api.topic("t"));
-  const consumer = await clock.settle(api.consumer("t"));
-  const { promise: held, resolve: release } = Promise.withResolvers<void>();
-  queue.held = held;
+  const api = await Api.start();
+  await api.topic("t");
+  const consumer = await api.consumer("t");
+  const { release } = api.queue.holdNextDequeue();
   const parameters = { topic: "t", consumer_id: consumer, request_id: "r" };
-  const refused = clock.settle(api.refused("GET /consumer/consume", parameters));
-  assertEquals(await refused, [503, "outcome_unknown"]);
-  assertEquals(clock.monotonicMs(), 1_000 + limits.responseMs + 1_000);
+  const startMs = api.cluster.nowMs;
+  await api.assertFails(503, "outcome_unknown", "GET /consumer/consume", parameters);
+  assertAlmostEquals(api.cluster.nowMs - startMs, limits.responseMs + 1_000, 20);
   release();
-  assertEquals(await clock.settle(api.consume("t", consumer, { request_id: "s" })), null);
-  assertEquals(clock.pendingTimers, 0);
+  assertEquals(await api.consume("t", consumer, { request_id: "s" }), null);
 });
 
 Deno.test("topics are created once, listed and deleted", async () => {
-  const api = new Api();
+  const api = await Api.start();
   assertEquals((await api.done("POST /topics", { name: "b" })).message.includes("b"), true);
   await api.done("POST /topics", { topic_name: "a", number_of_partitions: 3 });
   await api.assertFails(409, "topic_exists", "POST /topics", { name: "a" });
   assertEquals((await api.ask("GET /topics")).topics, ["a", "b"]);
   assertEquals((await api.ask("GET /topics?stale=true")).topics, ["a", "b"]);
-  assertEquals(api.queue.cluster.machine.state.topics.get("a")!.partitions.length, 3);
+  assertEquals(api.metadata.topics.get("a")!.partitions.length, 3);
   await api.done("DELETE /topics", { name: "a" });
   await api.assertFails(404, "no_such_topic", "DELETE /topics?name=a");
   assertEquals((await api.ask("GET /topics")).topics, ["b"]);
 });
 
 Deno.test("invalid names and counts are refused by the managers themselves", async () => {
-  const api = new Api();
+  const api = await Api.start();
   for (const name of ["", "..", "a/b", "x".repeat(250), "a\nb"]) {
     await api.assertFails(400, "invalid_topic", "POST /topics", { name });
     await api.assertFails(400, "invalid_topic", "POST /producer/register", { topic: name });
@@ -181,54 +176,61 @@ Deno.test("invalid names and counts are refused by the managers themselves", asy
 });
 
 Deno.test("brokers are shown with what they lead and host, managers with the leader", async () => {
-  const api = new Api();
+  const api = await Api.start({ cluster: { managers: 3, brokers: 3 } });
   await api.topic("t", 2);
-  const { brokers } = await api.ask("GET /brokers");
-  assertEquals(brokers[0], {
+  await api.sleep(3_000);
+  const { brokers, managers } = api.cluster.deployment;
+  const [{ last_heartbeat_ms, ...broker }] = (await api.ask("GET /brokers")).brokers;
+  assert(last_heartbeat_ms >= 0 && last_heartbeat_ms < 2_000);
+  const isLed = (partition: number) =>
+    brokers[0].broker!.servedReplica("t", partition)!.replica.isLeader;
+  assertEquals(broker, {
     id: "b1",
-    address: "b1:9101",
+    address: brokers[0].address,
     rack: "",
     alive: true,
     draining: false,
     replicas_held: 2,
-    last_heartbeat_ms: 250,
-    partitions_led: [],
+    partitions_led: [0, 1].filter(isLed).map((partition) => `t/${partition}`),
     partitions_hosted: ["t/0", "t/1"],
   });
-  const { writer, managers } = await api.ask("GET /managers");
-  assertEquals(writer, "m1");
-  assertEquals(managers.map((one: { writer: boolean }) => one.writer), [true, false]);
-  assertEquals(managers[1], {
-    id: "m2",
-    address: "h:1",
+  const { writer, managers: shown } = await api.ask("GET /managers");
+  const isWriter = (one: { writer: boolean }) => one.writer;
+  assertEquals(shown.filter(isWriter).map(({ id }: { id: string }) => id), [writer]);
+  const at = shown.findIndex((one: { writer: boolean }) => !isWriter(one));
+  const { last_heartbeat_ms: silentMs, ...follower } = shown[at];
+  assert(silentMs >= 0 && silentMs < 2_000);
+  assertEquals(follower, {
+    id: `m${at + 1}`,
+    address: managers[at].address,
     role: "follower",
     writer: false,
     alive: true,
-    last_heartbeat_ms: 20,
-    entries_behind: 3,
+    entries_behind: 0,
   });
 });
 
 Deno.test("a broker is drained, returned to service and removed by name", async () => {
-  const api = new Api();
-  const { machine } = api.queue.cluster;
+  const three = await Api.start({ cluster: { brokers: 3 } });
+  await three.topic("t");
+  await three.assertFails(404, "no_such_broker", "POST /brokers/drain", { broker: "b9" });
+  await three.assertFails(503, "not_enough_brokers", "POST /brokers/drain", { broker: "b1" });
+  const api = await Api.start({ cluster: { brokers: 4 }, level: FIRST_LEVEL });
   await api.topic("t");
-  await api.assertFails(404, "no_such_broker", "POST /brokers/drain", { broker: "b9" });
-  await api.assertFails(503, "not_enough_brokers", "POST /brokers/drain", { broker: "b1" });
-  api.queue.cluster.register("b4");
   assert((await api.done("POST /brokers/drain", { broker: "b1" })).message.includes("b1"));
-  assert(machine.state.draining.has("b1"));
+  assert(api.metadata.draining.has("b1"));
   assertEquals((await api.ask("GET /brokers")).brokers[0].draining, true);
   await api.done("POST /brokers/drain?cancel", { broker: "b1" });
-  assert(!machine.state.draining.has("b1"));
-  assertEquals((await api.refused("POST /brokers/remove", { broker: "b1" }))[0] >= 400, true);
-  await api.done("POST /brokers/remove", { broker: "b4" });
-  assertEquals(machine.state.brokers.has("b4"), false);
+  assert(!api.metadata.draining.has("b1"));
+  assertEquals((await three.refused("POST /brokers/remove", { broker: "b1" }))[0] >= 400, true);
+  const unused = await Api.start({ cluster: { brokers: 4 }, level: FIRST_LEVEL });
+  await unused.done("POST /brokers/remove", { broker: "b4" });
+  assertEquals(unused.metadata.brokers.has("b4"), false);
 });
 
 Deno.test("a manager without a quorum is live but not ready", async () => {
   const gone = new TrilogError("unavailable", "Cannot reach a quorum: m1 at 10.0.0.1 is silent");
-  const api = new Api({ observation: { name: "m2", ready: () => Promise.reject(gone) } });
+  const api = await Api.start({ observation: { name: "m2", ready: () => Promise.reject(gone) } });
   for (const path of ["/health", "/health/ready"]) {
     const { http, status, live, ready, headers, message } = await api.ask(`GET ${path}`);
     assertEquals([http, status, live, ready], [503, "failure", true, false]);
@@ -237,5 +239,5 @@ Deno.test("a manager without a quorum is live but not ready", async () => {
   }
   const { http, live, manager } = await api.ask("GET /health/live");
   assertEquals([http, live, manager], [200, true, "m2"]);
-  assert((await new Api().ask("GET /health")).ready);
+  assert((await (await Api.start()).ask("GET /health")).ready);
 });

@@ -14,7 +14,7 @@ const form = "application/x-www-form-urlencoded";
 
 /** Returns the HTTP status of a request with these headers, on an API that needs no token. */
 async function statusOf(line: string, headers: Headers, parameters?: object): Promise<number> {
-  return (await new Api().ask(line, parameters, { headers })).http;
+  return (await (await Api.start()).ask(line, parameters, { headers })).http;
 }
 
 Deno.test("a page of another site cannot change anything by a form, a script or an image", async () => {
@@ -72,7 +72,7 @@ Deno.test("pages of this server, and scripts with any content type, work", async
     {},
   ];
   for (const headers of scripts) {
-    const api = new Api();
+    const api = await Api.start();
     const ask = (line: string, parameters: object) => api.ask(line, parameters, { headers });
     assertEquals((await ask("POST /topics", { name: "t" })).http, 200, JSON.stringify(headers));
     const { consumer_id } = await ask("POST /consumer/register", { topic: "t" });

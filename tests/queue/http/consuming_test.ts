@@ -1,14 +1,19 @@
 /** These tests check the HTTP routes of consumers, including retries and concurrent requests. */
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import { FIRST_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
+import { deleteBefore } from "../../../lib/queue/broker/retention.ts";
 import { batchWith } from "../batch/support.ts";
 import { Api } from "./api_fixture.ts";
 
-/** Creates a topic with a producer, a consumer, and messages named by partition and number. */
+/**
+ * Creates a topic with a producer, a consumer, and messages named by partition and number. At the
+ * first feature level, the partitions themselves store the offsets of consumers.
+ */
 async function filled(partitions: number, each: number) {
-  const api = new Api();
+  const api = await Api.start({ level: FIRST_LEVEL, cluster: { brokers: 3 } });
   await api.topic("t", partitions);
   const producer = await api.producer("t");
   for (let partition = 0; partition < partitions; partition += 1) {
@@ -19,8 +24,18 @@ async function filled(partitions: number, each: number) {
   return { api, producer, consumer: await api.consumer("t") };
 }
 
+function leaderOf(api: Api, partition = 0) {
+  return api.replicasOf("t", partition)[0];
+}
+
+/** Appends one batch with these values, as a producer of another protocol would. */
+async function append(api: Api, values: readonly (Uint8Array | null)[]): Promise<void> {
+  await api.sleep(1_000);
+  await api.settle(leaderOf(api).replica.propose(batchWith(values.map((value) => ({ value })))));
+}
+
 Deno.test("a consumer of an unknown topic or partition cannot be registered", async () => {
-  const api = new Api();
+  const api = await Api.start();
   await api.assertFails(404, "no_such_topic", "POST /consumer/register", { topic: "t" });
   await api.topic("t", 2);
   const response = await api.done("POST /consumer/register", { topic: "t", partition: 1 });
@@ -30,7 +45,7 @@ Deno.test("a consumer of an unknown topic or partition cannot be registered", as
 });
 
 Deno.test("a retried registration with a request id gets the original id", async () => {
-  const api = new Api();
+  const api = await Api.start();
   await api.topic("t", 2);
   const register = (more: object) => api.done("POST /consumer/register", { topic: "t", ...more });
   const first = (await register({ request_id: "r" })).consumer_id;
@@ -137,7 +152,7 @@ Deno.test("a retry with the same request id gets the same message, or the same e
 Deno.test("a retry gets its message even if partitions were added", async () => {
   const { api, producer, consumer } = await filled(2, 2);
   const first = await api.consume("t", consumer, { request_id: "r" });
-  api.addPartitions("t", 5);
+  await api.addPartitions("t", 5);
   for (const partition of [2, 3, 4]) await api.produce("t", producer, "new", { partition });
   assertEquals(await api.consume("t", consumer, { request_id: "r" }), first);
   const rest: (string | null)[] = [];
@@ -205,12 +220,11 @@ Deno.test("requests of one consumer run sequentially, and those of different con
 
 Deno.test("an attempt that is delayed while the client continues at another manager consumes nothing", async () => {
   const { api, consumer } = await filled(1, 3);
-  const other = new Api({}, api.queue);
-  const { promise: held, resolve: release } = Promise.withResolvers<void>();
-  api.queue.held = held;
+  const other = api.another();
+  const { isHeld, release } = api.queue.holdNextDequeue();
   const parameters = { topic: "t", consumer_id: consumer, request_id: "a" };
   const late = api.refused("GET /consumer/consume", parameters);
-  while (api.queue.held !== null) await new Promise((resolve) => setTimeout(resolve, 1));
+  await isHeld;
   assertEquals(await other.consume("t", consumer, { request_id: "a" }), "0.0 0@0");
   assertEquals(await other.consume("t", consumer, { request_id: "b" }), "0.1 0@1");
   release();
@@ -220,11 +234,10 @@ Deno.test("an attempt that is delayed while the client continues at another mana
 
 Deno.test("a retry at another manager while the first attempt is in flight gets the same message", async () => {
   const { api, consumer } = await filled(1, 3);
-  const other = new Api({}, api.queue);
-  const { promise: held, resolve: release } = Promise.withResolvers<void>();
-  api.queue.held = held;
+  const other = api.another();
+  const { isHeld, release } = api.queue.holdNextDequeue();
   const first = api.consume("t", consumer, { request_id: "a" });
-  while (api.queue.held !== null) await new Promise((resolve) => setTimeout(resolve, 1));
+  await isHeld;
   assertEquals(await other.consume("t", consumer, { request_id: "a" }), "0.0 0@0");
   release();
   assertEquals(await first, "0.0 0@0");
@@ -255,7 +268,7 @@ Deno.test("a request whose client has disconnected consumes no message", async (
 Deno.test("a consumer that retention has overtaken continues at the first message and gets the skipped count", async () => {
   const { api, consumer } = await filled(1, 6);
   assertEquals(await api.consume("t", consumer, { request_id: "a" }), "0.0 0@0");
-  api.queue.partition("t", 0).trimBefore(4);
+  await api.settle(deleteBefore(leaderOf(api), 4));
   for (let repeat = 0; repeat < 2; repeat += 1) {
     const response = await api.next("t", consumer, { request_id: "b" });
     assertEquals([response.message, response.offset, response.skipped], ["0.4", 4, 3]);
@@ -267,7 +280,7 @@ Deno.test("a consumer that retention has overtaken continues at the first messag
 Deno.test("a retry whose message was deleted gets the next one, and so does a further retry", async () => {
   const { api, consumer } = await filled(1, 4);
   assertEquals(await api.consume("t", consumer, { request_id: "a" }), "0.0 0@0");
-  api.queue.partition("t", 0).trimBefore(2);
+  await api.settle(deleteBefore(leaderOf(api), 2));
   for (let repeat = 0; repeat < 2; repeat += 1) {
     api.queue.repeated = 1;
     const response = await api.next("t", consumer, { request_id: "a" });
@@ -279,8 +292,15 @@ Deno.test("a retry whose message was deleted gets the next one, and so does a fu
 Deno.test("a message that retention deletes before it is read is skipped", async () => {
   for (const more of [{ request_id: "a" }, {}]) {
     const { api, consumer } = await filled(1, 3);
-    const partition = api.queue.partition("t", 0);
-    partition.beforeResponse = () => partition.trimBefore(1);
+    const partition = leaderOf(api);
+    const { replica } = partition;
+    const propose = replica.propose.bind(replica);
+    replica.propose = async (...parameters) => {
+      replica.propose = propose;
+      const applied = await propose(...parameters);
+      await deleteBefore(partition, 1);
+      return applied;
+    };
     const response = await api.next("t", consumer, more);
     assertEquals([response.message, response.skipped], ["0.1", 1]);
   }
@@ -289,14 +309,14 @@ Deno.test("a message that retention deletes before it is read is skipped", async
 Deno.test("messages that other producers put into one batch come one at a time", async () => {
   const { api, consumer } = await filled(1, 0);
   const messages = ["a", "b", "c", "d"];
-  api.queue.partition("t", 0).propose(batchWith(messages.map((text) => ({ value: utf8(text) }))));
+  await append(api, messages.map((text) => utf8(text)));
   assertEquals(await api.drain("t", consumer), messages);
 });
 
 Deno.test("a value that is not text is also returned in base64", async () => {
   const { api, consumer } = await filled(1, 0);
   const values = [new Uint8Array([0xff, 0x41]), utf8("\ufeffé"), null];
-  for (const value of values) api.queue.partition("t", 0).propose(batchWith([{ value }]));
+  for (const value of values) await append(api, [value]);
   const consume = () => api.next("t", consumer);
   const binary = await consume();
   assertEquals([binary.message, binary.message_base64], ["\ufffdA", "/0E="]);
@@ -310,9 +330,9 @@ Deno.test("a deleted consumer leaves nothing behind", async () => {
   const { api, consumer } = await filled(2, 1);
   await api.drain("t", consumer);
   await api.done("DELETE /consumer", { consumer_id: consumer });
-  assertEquals(api.queue.cluster.machine.state.consumers.size, 0);
+  assertEquals(api.metadata.consumers.size, 0);
   for (const partition of [0, 1]) {
-    assertEquals(api.queue.partition("t", partition).machine.describe().consumers, []);
+    assertEquals(leaderOf(api, partition).machine.describe().consumers, []);
   }
   await api.assertFails(404, "no_such_consumer", "DELETE /consumer", { id: consumer });
 });
@@ -326,12 +346,12 @@ Deno.test("after an interrupted deletion the consumer is refused, and the deleti
   const parameters = { topic: "t", consumer_id: consumer };
   await api.assertFails(404, "no_such_consumer", "GET /consumer/consume", parameters);
   await api.done("DELETE /consumer", id);
-  assert(!api.queue.cluster.machine.state.consumers.has(consumer));
+  assert(!api.metadata.consumers.has(consumer));
 });
 
 Deno.test("the next message costs one partition request, and is correct if another manager came between", async () => {
   const { api, consumer } = await filled(1, 4);
-  const other = new Api({}, api.queue);
+  const other = api.another();
   const consume = async (manager: Api) => {
     const from = api.queue.asked.length;
     const { message } = await manager.next("t", consumer);

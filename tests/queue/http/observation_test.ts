@@ -2,7 +2,6 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
 import { metadataMethod } from "../../../lib/queue/protocol/mod.ts";
 import { singleSampleFamily } from "../../base/metric_family.ts";
 import { Api } from "./api_fixture.ts";
@@ -47,7 +46,7 @@ Deno.test("metrics of all servers come as one text, and a server without an answ
       : Promise.resolve([
         singleSampleFamily("counter", "trilog_things_total", "Things.", address.length),
       ]);
-  const api = new Api({ observation: { metrics } });
+  const api = await Api.start({ observation: { metrics } });
   // One broker has the name of the manager.
   showServers(api, ["b1", "b2", "m1"]);
   await api.ask("GET /health");
@@ -85,21 +84,21 @@ Deno.test("other work goes on while the metrics of thousands of partitions are w
     { length: 50 },
     (_, at) => singleSampleFamily("gauge", `trilog_${at}`, "", at),
   );
-  const api = new Api({ observation: { metrics: () => Promise.resolve(families) } });
+  const api = await Api.start({ observation: { metrics: () => Promise.resolve(families) } });
   showServers(api, ["b1", "b2"]);
   let turns = 0;
   const count = () => {
     turns += 1;
-    if (turns < 50) systemClock.nextTurn(count);
+    if (turns < 50) api.queue.clock.nextTurn(count);
   };
-  systemClock.nextTurn(count);
+  api.queue.clock.nextTurn(count);
   const { body } = await api.raw("GET /metrics");
   assert(body.includes("trilog_49"), body);
   assertEquals(turns, 50);
 });
 
 Deno.test("unknown paths do not create new time series", async () => {
-  const api = new Api();
+  const api = await Api.start();
   for (let at = 0; at < 50; at += 1) await api.ask(`GET /nothing/${at}`);
   const [requests] = api.api.counts.families();
   assertEquals(requests.samples.map(({ labels, value }) => [...labels, value]), [

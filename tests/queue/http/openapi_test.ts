@@ -6,7 +6,7 @@ import { base64, millisecondsOf, name, type Schema } from "../../../lib/queue/ht
 import { Api } from "./api_fixture.ts";
 import type { Fields } from "./rest_world.ts";
 
-async function servedDocument(api = new Api()): Promise<Fields> {
+async function servedDocument(api: Api): Promise<Fields> {
   return JSON.parse((await api.raw("GET /openapi.json")).body);
 }
 
@@ -19,7 +19,7 @@ function operationsOf({ paths }: Fields): [string, Fields][] {
 }
 
 Deno.test("/openapi.json has one operation for every route that the server has", async () => {
-  const api = new Api();
+  const api = await Api.start();
   const operations = operationsOf(await servedDocument(api));
   const routes = [...api.api["routes"].values()].flatMap((methods) => [...methods.values()]);
   assertEquals(
@@ -35,7 +35,7 @@ Deno.test("/openapi.json has one operation for every route that the server has",
 });
 
 Deno.test("every reference in /openapi.json resolves, and every type is used", async () => {
-  const document = await servedDocument();
+  const document = await servedDocument(await Api.start());
   const references = JSON.stringify(document).matchAll(/"#\/components\/schemas\/(\w+)"/g);
   assertEquals(
     new Set(references.map(([, title]) => title)),

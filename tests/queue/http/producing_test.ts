@@ -1,6 +1,6 @@
 /** These tests check the HTTP routes of producers, including retries and recreated topics. */
 
-import { assertEquals, assertNotEquals, assertRejects } from "@std/assert";
+import { assertEquals, assertNotEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
@@ -18,7 +18,7 @@ import { sentBy } from "../partition/support.ts";
 import { Api } from "./api_fixture.ts";
 
 Deno.test("each registration gets a new id and creates a missing topic", async () => {
-  const api = new Api();
+  const api = await Api.start();
   const first = await api.done("POST /producer/register", { topic: "t" });
   assertEquals([first.producer_id, first.partition_count], [1, 1]);
   assertEquals(await api.producer("t"), 2);
@@ -28,7 +28,7 @@ Deno.test("each registration gets a new id and creates a missing topic", async (
 });
 
 Deno.test("a retried registration with a request id gets the original id", async () => {
-  const api = new Api();
+  const api = await Api.start();
   const register = (more: object) => api.done("POST /producer/register", { topic: "t", ...more });
   const first = await register({ request_id: "r" });
   assertEquals((await register({ request_id: "r" })).producer_id, first.producer_id);
@@ -39,33 +39,35 @@ Deno.test("a retried registration with a request id gets the original id", async
 });
 
 /** Makes a partition remember as many requests as it can. */
-function fillRequests(machine: PartitionMachine): void {
+function fillRequests(machine: PartitionMachine, nowMs: number): void {
   const table = new RequestTable();
   const header = readBatchHeader(sentBy(0, 0));
   for (let id = 0; id < MAX_REQUESTS; id += 1) {
-    table.accept({ ...header, producerId: FIRST_SINGLE_BATCH_PRODUCER_ID + id }, 0, 1_000);
+    table.accept({ ...header, producerId: FIRST_SINGLE_BATCH_PRODUCER_ID + id }, 0, nowMs);
   }
   const [version, index, times, producers, , ...rest] = unpack(machine.snapshot()) as Packable[];
   machine.restore(pack([version, index, times, producers, table.store(), ...rest]));
 }
 
 Deno.test("if a partition can remember no more requests, new ones get 503 and are not stored", async () => {
-  const api = new Api();
+  const api = await Api.start();
   const producer_id = await api.producer("t");
-  const { machine } = api.queue.partition("t", 0);
-  fillRequests(machine);
+  await api.sleep(1_000);
+  const [{ machine }] = api.replicasOf("t", 0);
+  fillRequests(machine, api.queue.clock.wallMs());
   const parameters = { topic: "t", producer_id, message: "m", request_id: "r" };
   const response = await api.ask("POST /producer/produce", parameters);
   assertEquals([response.http, response.code, response.headers["retry-after"]], [
     503,
-    "overloaded",
+    "unavailable",
     "1",
   ]);
+  assertStringIncludes(response.message, `the partition took ${MAX_REQUESTS} requests`);
   assertEquals(machine.endOffset, 0);
 });
 
 Deno.test("messages go to partitions round robin, or to the one that is named", async () => {
-  const api = new Api();
+  const api = await Api.start();
   await api.topic("t", 3);
   const id = await api.producer("t");
   const other = await api.producer("t");
@@ -80,7 +82,7 @@ Deno.test("messages go to partitions round robin, or to the one that is named", 
 });
 
 Deno.test("a producer id must exist, belong to the topic and be a producer's", async () => {
-  const api = new Api();
+  const api = await Api.start();
   const id = await api.producer("t");
   await api.topic("u");
   await api.consumer("t");
@@ -93,7 +95,7 @@ Deno.test("a producer id must exist, belong to the topic and be a producer's", a
 });
 
 Deno.test("an empty message is accepted, and one that is too large, missing or not a string is refused", async () => {
-  const api = new Api();
+  const api = await Api.start();
   const id = await api.producer("t");
   assertEquals(await api.produce("t", id, ""), "0@0");
   const refused = (message: unknown) =>
@@ -105,21 +107,22 @@ Deno.test("an empty message is accepted, and one that is too large, missing or n
 });
 
 Deno.test("the metadata of a topic that was recreated or has grown is refreshed first", async () => {
-  const api = new Api();
+  const api = await Api.start();
   const { queue } = api;
   await api.topic("t");
-  const picture = async () => new Map([["t", await queue.topic("t")]]);
+  const picture = async () => new Map([["t", await api.settle(queue.topic("t"))]]);
   const old = await picture();
   await api.done("DELETE /topics", { name: "t" });
   await api.topic("t");
   const id = await api.producer("t");
   queue.cachedTopics = old;
+  queue.refreshes = 0;
   assertEquals(await api.produce("t", id, "m"), "0@0");
   assertEquals(queue.refreshes, 1);
   queue.cachedTopics = await picture();
-  api.addPartitions("t", 2);
+  await api.addPartitions("t", 2);
   // The producer's registration is cached for half a second.
-  await new Promise((resolve) => setTimeout(resolve, 510));
+  await api.sleep(510);
   assertEquals(await api.produce("t", id, "n"), "1@0");
   assertEquals(queue.refreshes, 2);
   assertEquals(await api.produce("t", id, "o"), "0@1");
@@ -127,7 +130,7 @@ Deno.test("the metadata of a topic that was recreated or has grown is refreshed 
 });
 
 Deno.test("a response that is lost inside the cluster does not duplicate the message", async () => {
-  const api = new Api();
+  const api = await Api.start();
   const id = await api.producer("t");
   api.queue.repeated = 1;
   assertEquals(await api.produce("t", id, "a"), "0@0");
@@ -135,7 +138,7 @@ Deno.test("a response that is lost inside the cluster does not duplicate the mes
 });
 
 Deno.test("a retry with the same request id returns the same partition and offset", async () => {
-  const api = new Api();
+  const api = await Api.start();
   await api.topic("t", 4);
   const id = await api.producer("t");
   const partitionRefs = new Map<string, string>();
@@ -143,7 +146,7 @@ Deno.test("a retry with the same request id returns the same partition and offse
     const request_id = `r${at}`;
     partitionRefs.set(request_id, await api.produce("t", id, `m${at}`, { request_id }));
   }
-  api.addPartitions("t", 7);
+  await api.addPartitions("t", 7);
   for (const [request_id, partitionRef] of partitionRefs) {
     assertEquals(await api.produce("t", id, "again", { request_id }), partitionRef);
   }
@@ -157,7 +160,7 @@ Deno.test("a retry with the same request id returns the same partition and offse
 });
 
 Deno.test("after a lost response the client's retry does not duplicate the message", async () => {
-  const api = new Api();
+  const api = await Api.start();
   const id = await api.producer("t");
   const parameters = { topic: "t", producer_id: id, message: "m", request_id: "1" };
   api.queue.lostResponses = 1;
@@ -167,7 +170,7 @@ Deno.test("after a lost response the client's retry does not duplicate the messa
 });
 
 Deno.test("a deleted producer is gone, and its id is not reused", async () => {
-  const api = new Api();
+  const api = await Api.start();
   const id = await api.producer("t");
   await api.done(`DELETE /producer?producer_id=${id}`, {});
   await api.assertFails(404, "no_such_producer", "DELETE /producer", { id });
@@ -177,10 +180,10 @@ Deno.test("a deleted producer is gone, and its id is not reused", async () => {
 });
 
 Deno.test("a topic's producers are deleted with it, and do not return when it is recreated", async () => {
-  const api = new Api();
+  const api = await Api.start();
   const id = await api.producer("t");
   await api.done("DELETE /topics", { name: "t" });
-  assertEquals(api.queue.cluster.machine.state.producers.size, 0);
+  assertEquals(api.metadata.producers.size, 0);
   await api.topic("t");
   const parameters = { topic: "t", producer_id: id, message: "m" };
   await api.assertFails(404, "no_such_producer", "POST /producer/produce", parameters);
