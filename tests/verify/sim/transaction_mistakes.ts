@@ -22,6 +22,10 @@ export const TRANSACTION_MISTAKES: readonly TransactionMistake[] = [
   { mutant: "offsets-apply-in-commit-order", seed: 19, faults: ["hold_decision"] },
   { mutant: "fenced-client-forgets-its-identity", seed: 2, faults: ["successor"] },
   { mutant: "refused-retry-means-aborted", seed: 38, faults: ["hold_answer"] },
-  { mutant: "stale-member-epoch-accepted", seed: 13, faults: ["successor"] },
+  // Kafka's programs have no successors, so these runs have no faults.
+  { mutant: "stale-member-epoch-accepted", seed: 25, faults: ["successor"] },
+  { mutant: "batch-of-librdkafka-rejected", seed: 4, faults: ["successor"] },
+  { mutant: "new-connection-inherits-no-ticket", seed: 4, faults: ["successor"] },
+  { mutant: "retried-offsets-reordered", seed: 4, faults: ["successor"] },
   { mutant: "epoch-of-the-entry", seed: 26, faults: ["crash"] },
 ];

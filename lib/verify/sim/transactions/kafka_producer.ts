@@ -156,11 +156,12 @@ export class KafkaTransactionalProducer {
 
   /**
    * Aborts as librdkafka does while its first AddPartitionsToTxn is in flight. It ignores the
-   * response to that request, and any error of the abort is fatal.
+   * response to that request, and any error of the abort is fatal. If `disconnects` is true, both
+   * requests are sent on new connections.
    */
   async abortWhileAdding(partition: number, disconnects: boolean): Promise<void> {
-    const request = this.addPartitionRequest(partition);
-    await this.callOnce("AddPartitionsToTxn", request);
+    if (disconnects) await this.disconnect();
+    await this.callOnce("AddPartitionsToTxn", this.addPartitionRequest(partition));
     if (disconnects) await this.disconnect();
     const isAborted = await this.end(false);
     this.ledger.assertWhileUndisturbed(isAborted, `the abort of ${this.transactionalId} is fatal`);
