@@ -3,6 +3,7 @@
 import { addressMutants } from "./addresses.ts";
 import { kafkaAdministrationMutants } from "./kafka_administration.ts";
 import { backupMutants } from "./backups.ts";
+import { deadLetterMutants } from "./dead_letters.ts";
 import { jobFailureMutants } from "./job_failures.ts";
 import { jobModelMutants } from "./job_model.ts";
 import { jobOperationMutants } from "./job_operations.ts";
@@ -72,6 +73,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...operationsMutants,
   ...dashboardMutants,
   ...jobFailureMutants,
+  ...deadLetterMutants,
   ...jobModelMutants,
   ...jobOperationMutants,
   ...jobSupplyMutants,

@@ -9,11 +9,17 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { KeyedMutex } from "../../base/keyed_mutex.ts";
 import { LARGE_BATCHES_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import { type BatchHeader, correctMaxTimestamp, readBatchHeader } from "../batch/batch_header.ts";
-import { recordsAsStored, type StoredRecord } from "../batch/batch_reader.ts";
+import {
+  type BatchHeader,
+  correctMaxTimestamp,
+  FIRST_SINGLE_BATCH_PRODUCER_ID,
+  readBatchHeader,
+} from "../batch/batch_header.ts";
+import { recordsAsStored, recordsOf, type StoredRecord } from "../batch/batch_reader.ts";
 import { validateLarge } from "../batch/large_validation.ts";
 import { type SizeLimits, sizeLimitsOf, whyTooLarge } from "../batch/size_limits.ts";
 import { howToRaiseLimit } from "../protocol/message_limit.ts";
+import { deadLetterSourceOf } from "../protocol/sqs_origin.ts";
 import { type CoordinatorPreparation, requireLevel } from "./feature_level.ts";
 import { MissingKeysError } from "./missing_keys.ts";
 import type { ServedReplica } from "../replica/served_replica.ts";
@@ -22,6 +28,11 @@ import type { ServedReplica } from "../replica/served_replica.ts";
 const MAX_WAITING = 64;
 /** A limit that was raised just before a batch was sent reaches the broker within this time. */
 const ASSIGNMENT_DELAY_MS = 200;
+/**
+ * A dead letter may exceed the limit of a batch by this much, so that the largest message of a topic
+ * with the same limit fits together with the headers that a letter adds.
+ */
+const DEAD_LETTER_BYTES = 4 * 1024;
 
 /** The parts of a `ServedPartition` that the admission uses. */
 type Partition = ServedReplica & { compaction(): object | null };
@@ -134,6 +145,9 @@ export class LargeBatches {
     }
     const max = sizeLimitsOf(raisedLimit || limits.messageBytes);
     const mayFit = batch.length <= limits.largeBatchBytes;
+    if (mayFit && batch.length <= max.batchBytes + DEAD_LETTER_BYTES && mayBeDeadLetter(batch)) {
+      return null;
+    }
     if (mayFit && readBatchHeader(batch).compression === "none") {
       const reason = whyMessageTooLarge(batch, max);
       if (reason !== null) return reason;
@@ -162,6 +176,17 @@ export class LargeBatches {
     }
     return header;
   }
+}
+
+/**
+ * Returns whether a batch looks like a dead letter. A producer that imitates one gains little, so a
+ * compressed batch is not opened.
+ */
+function mayBeDeadLetter(batch: Uint8Array): boolean {
+  const { producerId, count, compression } = readBatchHeader(batch);
+  if (producerId < FIRST_SINGLE_BATCH_PRODUCER_ID || count !== 1) return false;
+  if (compression !== "none") return true;
+  return recordsOf(batch).take(1).some(({ headers }) => deadLetterSourceOf(headers) !== null);
 }
 
 /** Checks the first message of a batch. trilog's clients send a large message in a batch of its own. */

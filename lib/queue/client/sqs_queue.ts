@@ -26,11 +26,13 @@ import {
   sqsGroupOf,
   startMoveMethod,
   type TopicMetadata,
+  type UnsentLetters,
 } from "../protocol/mod.ts";
 import { deadLetterSourceOf, type MessageOrigin, originOf } from "../protocol/sqs_origin.ts";
 import type { PartitionRequest, RequestOptions } from "./access.ts";
 import type { Client } from "./client.ts";
 import { callCoordinatorPartition, coordinatorPartitionOf } from "./coordinators.ts";
+import { flushDeadLetters } from "./dead_letters.ts";
 import { forgetJobIdsBefore } from "./job_ids.ts";
 
 export type { MessageCounts, MoveTask, QueueSettings, Receipt, ReceiptResult };
@@ -66,6 +68,8 @@ interface QueueFields {
 }
 
 const REQUEST_MS = 5_000;
+/** How long an action waits for dead letters, which leaves it time for its remaining steps. */
+const FLUSH_MS = 4_000;
 /** How long a server tries to reveal the messages that a failed receive may have hidden. */
 const RELEASE_MS = 60_000;
 
@@ -79,6 +83,21 @@ export class SqsQueue {
   /** Creates the queue's work group or updates its settings. The topic must exist. */
   async configure(): Promise<void> {
     await this.withTopic((fields) => this.call(configureQueueMethod, fields));
+  }
+
+  /**
+   * Waits a few seconds for the messages that are on their way to the dead-letter queue, and returns
+   * those that have not arrived.
+   */
+  async flushDeadLetters(): Promise<readonly UnsentLetters[]> {
+    const { client, settings: { name } } = this;
+    const partition = coordinatorPartitionOf(sqsGroupOf(name));
+    const endMs = client.clock.monotonicMs() + FLUSH_MS;
+    for (;;) {
+      const unsent = await flushDeadLetters(client, partition, name, REQUEST_MS);
+      const isSending = unsent.some(({ state }) => state === "sending");
+      if (!isSending || client.clock.monotonicMs() >= endMs) return unsent;
+    }
   }
 
   /** Ends waiting polls and deletes the work group. The topic must have been deleted before. */

@@ -57,6 +57,7 @@ import { RegistrationUses, serveRegistrations } from "../registrations/manager_s
 import { serveRestores } from "./restore_service.ts";
 import { ReplicaMover, type ReplicaMoveSettings } from "./replica_mover.ts";
 import { UserService } from "./user_service.ts";
+import { awaitDeadLetters } from "./topic_deletion.ts";
 
 export interface ManagerOptions {
   readonly node: ManagerNode;
@@ -264,6 +265,13 @@ export class Manager {
     serveCommand(this.options.rpc, this.leadership, method, command, check);
   }
 
+  private async prepareDeletion({ name, requestId }: Named & protocol.WithRequestId, call: Call) {
+    const { machine: { state }, homes: coordinators, logger } = this.options;
+    if (coordinators === undefined || state.requests.has(requestId)) return;
+    if (!state.topics.has(name) || !state.topics.has(protocol.COORDINATOR_TOPIC)) return;
+    await awaitDeadLetters(coordinators, logger, name, call.deadlineMs);
+  }
+
   private serveAll(context: GatedContext): void {
     const { rpc, machine, leadership, gate } = context;
     const { brokers, options: { levels } } = this;
@@ -343,7 +351,12 @@ export class Manager {
     this.serveCommand(protocol.alterTopicMethod, alterTopic, canAlterTopic);
     this.serveCommand(protocol.addAssignedPartitionsMethod, addAssignedPartitions, canAlterTopic);
     this.serveCommand(protocol.configureTopicMethod, configureTopic, canAdministerTopic);
-    this.serveCommand(protocol.deleteTopicMethod, deleteTopic, canAdministerTopic);
+    this.serveCommand(protocol.deleteTopicMethod, deleteTopic, async (request, call) => {
+      canAdministerTopic(request, call);
+      await this.prepareDeletion(request, call);
+      // The caller may have lost its permission during the wait.
+      canAdministerTopic(request, call);
+    });
     serve(rpc, protocol.topicOptionsMethod, async ({ consistency }, call) => {
       await leadership.barrier(call, consistency);
       const { state } = machine;

@@ -14,6 +14,7 @@ export * from "./epoch_offsets.ts";
 export * from "./groups.ts";
 export * from "./history.ts";
 export * from "./coordinators.ts";
+export * from "./dead_letters.ts";
 export * from "./delays.ts";
 export * from "./job_ids.ts";
 export * from "./jobs.ts";

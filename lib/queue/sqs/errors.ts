@@ -100,6 +100,7 @@ const TRANSLATIONS: { readonly [Code in ErrorCode]?: SqsErrorName } = {
   storage_full: "OverLimit",
   unsupported_version: "UnsupportedOperation",
   unknown_method: "UnsupportedOperation",
+  group_not_empty: "UnsupportedOperation",
   unavailable: "ServiceUnavailable",
   // A retry finds the new queue, or uses a new producer.
   topic_replaced: "ServiceUnavailable",

@@ -140,13 +140,14 @@ export class JobCluster {
   }
 
   /** Restarts the servers one by one with a build that supports a level, and raises the level. */
-  async upgrade(level: number): Promise<void> {
+  async upgrade(level: number, beforeRise?: () => Promise<void>): Promise<void> {
     for (const machine of this.deployment.brokers) {
       await this.stopGracefully(machine);
       machine.maxLevel = level;
       machine.start();
       await this.sleep(1_000);
     }
+    await beforeRise?.();
     const request = { raise: true, deadlineMs: 4_000 };
     while ((await this.client.managers.request(levelMethod, request, DEADLINE_MS)).level < level) {
       await this.sleep(200);

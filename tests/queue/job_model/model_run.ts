@@ -315,8 +315,8 @@ export class ModelRun {
     return this.disturb(fault, 1, () => this.cluster.fail(fault));
   }
 
-  async upgrade(level = HIGHEST_LEVEL): Promise<void> {
-    await this.disturb("upgrade", 3, () => this.cluster.upgrade(level));
+  async upgrade(level = HIGHEST_LEVEL, beforeRise?: () => Promise<void>): Promise<void> {
+    await this.disturb("upgrade", 3, () => this.cluster.upgrade(level, beforeRise));
     this.history.thirdLevelMs = Math.min(this.history.thirdLevelMs, this.cluster.nowMs);
   }
 

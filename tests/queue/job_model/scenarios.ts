@@ -3,6 +3,7 @@
  * about job queues. They assert nothing themselves, because the model judges them like any run.
  */
 
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { DRIVER_NAMES, type DriverName } from "./drivers/drivers.ts";
 import type { JobRequest, Outcome } from "./model/history.ts";
 import { MAX_JOB_BYTES } from "./model/safety.ts";
@@ -258,6 +259,24 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
       await run.fail("coordinator");
       run.startWorker(driver, { concurrency: 1 });
       await run.sleep(1_000);
+    },
+  },
+  "a kill just after the level rises repeats no dead letter": {
+    drivers: ["library"],
+    isSlow: true,
+    level: 2,
+    settings: { hasDeadLetters: true },
+    async direct(run, driver) {
+      let failing;
+      await run.upgrade(HIGHEST_LEVEL, async () => {
+        const reject = always({ kind: "reject", error: "bad" });
+        await run.sendAll(times(250, {}, () => reject(0)));
+        run.startWorker(driver, { concurrency: 250 });
+        await run.sleep(300);
+        failing = run.sleep(700).then(() => run.fail("coordinator"));
+      });
+      await failing;
+      await run.sleep(5_000);
     },
   },
   "running jobs are displayed as running": {

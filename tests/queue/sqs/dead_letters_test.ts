@@ -1,7 +1,7 @@
 /** These tests check that no message is lost on its way to or from a dead-letter queue. */
 
-import { assertEquals } from "@std/assert";
-import { redriveTo, sqsTest } from "./sqs_world.ts";
+import { assert, assertEquals } from "@std/assert";
+import { arnOf, type Endpoint, redriveTo, sqsTest } from "./sqs_world.ts";
 
 sqsTest("a message returns to its queue if its dead-letter queue is gone", async (sqs, other) => {
   const dead = await sqs.create("dead.fifo");
@@ -27,4 +27,106 @@ sqsTest("a dead letter that is sent back with its attributes is no duplicate", a
   assertEquals(Attributes!.MessageDeduplicationId, MessageId);
   await sqs.ok("SendMessage", { ...message, MessageDeduplicationId: MessageId });
   assertEquals(await sqs.bodies(QueueUrl), ["m"]);
+});
+
+const SENT = 100;
+
+async function total(sqs: Endpoint, url: string): Promise<number> {
+  return Object.entries(await sqs.attributes(url))
+    .reduce((sum, [name, value]) => sum + (name.startsWith("ApproximateNumber") ? +value : 0), 0);
+}
+
+/** Returns two queues, while most messages of the first are on their way to the second. */
+async function withLettersInTransit(sqs: Endpoint) {
+  const dead = await sqs.create("dead");
+  const QueueUrl = await sqs.create("mail", redriveTo("dead"));
+  const Entries = Array.from({ length: 10 }, (_, at) => ({ Id: `m${at}`, MessageBody: "m" }));
+  for (let sent = 0; sent < SENT; sent += 10) {
+    await sqs.ok("SendMessageBatch", { QueueUrl, Entries });
+  }
+  for (let seen = 0; seen < SENT;) {
+    seen += (await sqs.receive(QueueUrl, { VisibilityTimeout: 5 })).length;
+  }
+  await sqs.sleep(6_000);
+  // This receive gives up on all messages, and returns only when they have been copied.
+  void sqs.outcome("ReceiveMessage", { QueueUrl, WaitTimeSeconds: 0 });
+  while (await total(sqs, dead) === 0);
+  assert(await total(sqs, dead) < SENT / 2);
+  return { QueueUrl, dead };
+}
+
+sqsTest("a dead letter in transit is counted in at least one queue", async (sqs) => {
+  const { QueueUrl, dead } = await withLettersInTransit(sqs);
+  for (let left = SENT; left > 0;) {
+    left = await total(sqs, QueueUrl);
+    assert(left + await total(sqs, dead) >= SENT);
+  }
+});
+
+for (const action of ["DeleteQueue", "PurgeQueue"] as const) {
+  sqsTest(`${action} spares the dead letters in transit`, async (sqs) => {
+    const { QueueUrl, dead } = await withLettersInTransit(sqs);
+    await sqs.ok(action, { QueueUrl });
+    assertEquals(await total(sqs, dead), SENT);
+  });
+}
+
+sqsTest(
+  "a purge spares dead letters that cannot be written yet, and a deletion fails",
+  async (sqs) => {
+    const { QueueUrl, dead } = await withLettersInTransit(sqs);
+    const replicas = sqs.cluster.deployment.brokers.map(({ broker }) =>
+      broker!.servedReplica("dead", 0)
+    );
+    for (const replica of replicas) replica.isRestoring = () => true;
+    await sqs.ok("SendMessage", { QueueUrl, MessageBody: "purged" });
+    await sqs.ok("PurgeQueue", { QueueUrl });
+    assertEquals(await sqs.outcome("DeleteQueue", { QueueUrl }), "503 ServiceUnavailable");
+    for (const replica of replicas) replica.isRestoring = () => false;
+    while (await total(sqs, QueueUrl) > 0) await sqs.sleep(500);
+    assertEquals(await total(sqs, dead), SENT);
+  },
+);
+
+sqsTest("removing the redrive policy neither loses nor repeats a dead letter", async (sqs) => {
+  const { QueueUrl, dead } = await withLettersInTransit(sqs);
+  await sqs.ok("SetQueueAttributes", { QueueUrl, Attributes: { RedrivePolicy: "" } });
+  await sqs.sleep(6_000);
+  assertEquals(await total(sqs, QueueUrl) + await total(sqs, dead), SENT);
+});
+
+sqsTest("purged messages do not return when the dead-letter queue is gone", async (sqs, other) => {
+  const { QueueUrl, dead } = await withLettersInTransit(sqs);
+  await other.ok("DeleteQueue", { QueueUrl: dead });
+  await sqs.ok("PurgeQueue", { QueueUrl });
+  await sqs.sleep(6_000);
+  assertEquals(await total(sqs, QueueUrl), 0);
+});
+
+/** Runs a move task to its end, and returns its status and the number of moved messages. */
+async function moveAll(sqs: Endpoint, queue: string) {
+  const SourceArn = arnOf(queue);
+  await sqs.ok("StartMessageMoveTask", { SourceArn });
+  for (;; await sqs.sleep(200)) {
+    const [task] = (await sqs.ok("ListMessageMoveTasks", { SourceArn })).Results!;
+    if (task.Status !== "RUNNING") return [task.Status, task.ApproximateNumberOfMessagesMoved];
+  }
+}
+
+sqsTest("a move task includes the dead letters in transit", async (sqs) => {
+  const { QueueUrl, dead } = await withLettersInTransit(sqs);
+  assertEquals(await moveAll(sqs, "dead"), ["COMPLETED", SENT]);
+  assertEquals([await total(sqs, QueueUrl), await total(sqs, dead)], [SENT, 0]);
+});
+
+sqsTest("a move task ignores the redrive policy of its source", async (sqs) => {
+  const parked = await sqs.create("parked");
+  const retry = await sqs.create("retry", redriveTo("parked"));
+  const QueueUrl = await sqs.create("mail", redriveTo("retry"));
+  await sqs.ok("SendMessage", { QueueUrl, MessageBody: "m" });
+  assertEquals(await sqs.bodies(QueueUrl, { VisibilityTimeout: 0 }), ["m"]);
+  assertEquals(await sqs.bodies(QueueUrl), []);
+  assertEquals(await sqs.bodies(retry, { VisibilityTimeout: 0 }), ["m"]);
+  assertEquals(await moveAll(sqs, "retry"), ["COMPLETED", 1]);
+  assertEquals([await sqs.bodies(QueueUrl), await total(sqs, parked)], [["m"], 0]);
 });

@@ -138,6 +138,7 @@ export class WorkWorld extends VirtualTime {
         offset: ({ partition }, at) =>
           Promise.resolve(at === "latest" ? this.topic[partition].length : this.startOffset),
         read: ({ partition }, offset) => this.read(partition, offset),
+        identitiesSince: () => Promise.resolve(new Set()),
         sendDeadLetter: ({ partition }, { group }, { offset }) => {
           if (this.refuses(group, offset)) {
             return Promise.reject(new TrilogError("message_too_large", "Cannot copy: test"));

@@ -45,6 +45,7 @@ import {
   exportOffsetsMethod,
   finishedOffsetMethod,
   finishedRangesMethod,
+  flushDeadLettersMethod,
   groupOffsetsMethod,
   groupRequestMethod,
   jobCountsMethod,
@@ -229,8 +230,16 @@ export class CoordinatorService {
       const coordinator = await this.coordinator(coordinatorPartition);
       if (coordinatorPartition.machine.group(group) === undefined) return { existed: false };
       this.permissions(coordinatorPartition, group, call).requireOwnership();
-      return { existed: await coordinator.delete(group) };
+      return { existed: await coordinator.delete(group, call.deadlineMs) };
     });
+    this.handle(flushDeadLettersMethod, async (coordinatorPartition, { topic }) => {
+      const { deadLetters } = await this.coordinator(coordinatorPartition);
+      await coordinatorPartition.replica.readBarrier();
+      const sharePartitions = coordinatorPartition.machine.list()
+        .flatMap(({ sharePartitions }) => [...sharePartitions.values()])
+        .filter((sharePartition) => sharePartition.topic === topic);
+      return { unsent: await deadLetters.flush(sharePartitions) };
+    }, "peers");
     this.serveWorkPositions();
     this.handle(listWorkMethod, async (coordinatorPartition, _, call) => {
       const coordinator = await this.coordinator(coordinatorPartition);
@@ -286,7 +295,10 @@ export class CoordinatorService {
             topicPartition,
           );
         }
-        coordinator.requireIdle("reset", group);
+        const ids = new Set(topicPartitions.map(({ raftGroupId }) => raftGroupId));
+        const removed = coordinatorPartition.machine.sharePartitionsOf(group)
+          .filter(({ raftGroupId }) => ids.has(raftGroupId));
+        await coordinator.prepareRemoval("reset", group, removed, call.deadlineMs);
         await coordinatorPartition.changeGroup({
           kind: "reset",
           group,

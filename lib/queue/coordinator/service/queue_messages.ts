@@ -4,6 +4,7 @@
  */
 
 import { toTrilogError } from "../../../base/errors.ts";
+import { FIRST_SINGLE_BATCH_PRODUCER_ID, producerOf } from "../../batch/batch_header.ts";
 import { type BatchRecord, endOffsetOf } from "../../batch/batch_reader.ts";
 import type { Client } from "../../client/client.ts";
 import { sendOneMessage } from "../../client/one_message.ts";
@@ -96,5 +97,21 @@ export class QueueMessages implements MessageSource {
       identity,
       REQUEST_MS,
     );
+  }
+
+  async identitiesSince(topicPartition: PartitionRef, sinceMs: number): Promise<Set<number>> {
+    const { topic, partition } = topicPartition;
+    const identities = new Set<number>();
+    const endOffset = await this.offset(topicPartition, "latest");
+    let offset = await this.queue.offset(topic, partition, "time", sinceMs);
+    while (offset < endOffset) {
+      const { batches } = await this.fetch(topicPartition, offset, 0);
+      for (const batch of batches) {
+        const identity = producerOf(batch) - FIRST_SINGLE_BATCH_PRODUCER_ID;
+        if (identity >= 0) identities.add(identity);
+      }
+      offset = batches.length === 0 ? endOffset : endOffsetOf(batches.at(-1)!);
+    }
+    return identities;
   }
 }

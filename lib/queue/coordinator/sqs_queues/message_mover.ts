@@ -89,6 +89,7 @@ export class MessageMover {
     const picked = await sqs.receive({
       ...{ group, topic, partitionId, requestId: task.id, maxMessages },
       ...{ visibilityMs: VISIBILITY_MS, retentionMs: 0, maxWaitMs: 0, isCancelled: () => false },
+      appliesRedrive: false,
     });
     if (picked.length === 0) {
       return this.isDrained(source) ? { ...task, status: "completed" } : task;

@@ -29,6 +29,8 @@ export interface PickOptions {
   readonly maxMessages: number;
   readonly visibilityMs: number;
   readonly retentionMs: number;
+  /** Whether a message that has used up its receives moves to the dead-letter queue instead. */
+  readonly appliesRedrive: boolean;
 }
 
 /** A response takes no further message once it has this size, so that it fits into a frame. */
@@ -168,14 +170,15 @@ export class MessagePicker {
   private reasonToDiscard(
     sharePartition: SharePartition,
     record: BatchRecord,
-    { retentionMs }: PickOptions,
+    { retentionMs, appliesRedrive }: PickOptions,
   ): "expire" | "give_up" | null {
     const { round: { nowMs }, settings: { deadLetters, retries } } = this;
     const { timestampMs, offset } = record;
     // A Kafka producer may send a message without a timestamp.
     const isTooOld = retentionMs > 0 && timestampMs > 0 && timestampMs + retentionMs <= nowMs;
     if (isTooOld || hasExpired(record, nowMs)) return "expire";
-    return deadLetters !== null && attemptsAt(sharePartition, offset) > retries ? "give_up" : null;
+    if (!appliesRedrive || deadLetters === null) return null;
+    return attemptsAt(sharePartition, offset) > retries ? "give_up" : null;
   }
 }
 

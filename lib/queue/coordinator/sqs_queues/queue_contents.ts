@@ -13,7 +13,20 @@ import type { QueueContext } from "./queue_groups.ts";
 /** The maximum number of offset ranges that one log entry marks as expired. */
 const MAX_EXPIRED_RANGES = 2_000;
 
+/** A message counts as in flight until its dead letter is stored, so that it is never in no queue. */
 export async function countMessages(
+  context: QueueContext,
+  queue: QueueSettings,
+): Promise<MessageCounts> {
+  const counts = await countReceivable(context, queue);
+  const group = context.partition.machine.group(sqsGroupOf(queue.name));
+  const leaving = group?.settings.deadLetters ? queuePartitions(group, queue.name) : [];
+  const inFlight = leaving.reduce((sum, { table }) => sum + table.count("dead"), counts.inFlight);
+  return { ...counts, inFlight };
+}
+
+/** Counts the messages, without those that are on their way to the dead-letter queue. */
+export async function countReceivable(
   context: QueueContext,
   { name, retentionMs }: QueueSettings,
 ): Promise<MessageCounts> {
@@ -31,7 +44,7 @@ export async function countMessages(
 
 /**
  * Deletes the messages before an offset in each partition, including those that the coordinator has
- * not scanned yet.
+ * not scanned yet. Messages that are on their way to the dead-letter queue are spared.
  */
 export async function purgeMessages(
   { coordinator, partition: { machine } }: QueueContext,
@@ -43,12 +56,21 @@ export async function purgeMessages(
   // The scan catches up first, because the group's count of cancelled jobs includes only scanned
   // messages.
   await coordinator.catchUp(group);
+  const unsent = await coordinator.deadLetters.flush(machine.sharePartitionsOf(group));
+  // Without a dead-letter queue, dead jobs would return to this queue after the purge.
+  const isQueueMissing = unsent.some(({ state }) => state === "missing");
   await coordinator.changeInRound((changes) => {
+    const sparesDeadJobs = Boolean(machine.group(group)?.settings.deadLetters) && !isQueueMissing;
     for (const [at, end] of endOffsets.entries()) {
       const sharePartition = machine.group(group)?.sharePartitions.get(partitionIds[at]);
       if (sharePartition === undefined) continue;
-      const { number, table: { first, next } } = sharePartition;
-      if (end > first) changes.add(number, "cancel", first, end);
+      const { number, table, table: { next } } = sharePartition;
+      let from = table.first;
+      for (const dead of sparesDeadJobs ? table.listIn(["dead"], from, end) : []) {
+        if (dead.from > from) changes.add(number, "cancel", from, dead.from);
+        from = dead.to;
+      }
+      if (end > from) changes.add(number, "cancel", from, end);
       if (end > next) changes.add(number, "pass", next, end);
     }
   });

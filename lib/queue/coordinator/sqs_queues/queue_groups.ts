@@ -122,17 +122,27 @@ export class QueueGroups {
       (stored.deadLetters ?? "") === deadLetters;
     if (isComplete && isUnchanged) return;
     const endsRedrive = !canRedrive && Boolean(stored?.deadLetters);
-    // Messages that wait to be copied return to the queue. That comes first, so that a new leader
-    // does it again if this one fails in between.
-    if (endsRedrive) await coordinator.resolveDead(group, "revive");
-    await coordinator.registration.configure({
-      group,
-      topics: [name],
-      settings: { ...UNCHANGED_SETTINGS, retries, deadLetters, ordered: isFifo },
-      limits: { ...UNCHANGED_LIMITS, keepDeadMs: 0 },
-    });
-    // A receive may have given up on further messages meanwhile.
-    if (endsRedrive) await coordinator.resolveDead(group, "revive");
+    const store = () =>
+      coordinator.registration.configure({
+        group,
+        topics: [name],
+        settings: { ...UNCHANGED_SETTINGS, retries, deadLetters, ordered: isFifo },
+        limits: { ...UNCHANGED_LIMITS, keepDeadMs: 0 },
+      });
+    if (stored?.deadLetters && stored.deadLetters !== deadLetters) {
+      await coordinator.deadLetters.flush(partition.machine.sharePartitionsOf(group));
+    }
+    if (!endsRedrive) await store();
+    else {
+      await coordinator.deadLetters.whileStopped(group, async () => {
+        // Messages that wait to be copied return to the queue. That comes first, so that a new
+        // leader does it again if this one fails in between.
+        await coordinator.resolveDead(group, "revive");
+        await store();
+        // A receive may have given up on further messages meanwhile.
+        await coordinator.resolveDead(group, "revive");
+      });
+    }
     coordinator.wake();
   }
 }

@@ -29,7 +29,7 @@ import type { SharePartition } from "../machine.ts";
 import type { CoordinatorPartition } from "../service/coordinator_partition.ts";
 import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
 import { MessageMover } from "./message_mover.ts";
-import { countMessages, purgeMessages } from "./queue_contents.ts";
+import { countMessages, countReceivable, purgeMessages } from "./queue_contents.ts";
 import { type QueueContext, QueueGroups } from "./queue_groups.ts";
 import { ReceiveAttempts } from "./receive_attempts.ts";
 
@@ -108,7 +108,7 @@ export class SqsService {
       if (maxPerSecond === 0) {
         throw new TrilogError("invalid_argument", "Cannot move messages: the rate is 0");
       }
-      const { visible, inFlight } = await countMessages(queues, queue);
+      const { visible, inFlight } = await countReceivable(queues, queue);
       const source = firstPartition(queues, request);
       const isStored = () => machine.moves.of(source.number).some((task) => task.id === id);
       if (isStored()) return { isStarted: true };
@@ -213,6 +213,7 @@ async function receive(
     maxMessages,
     visibilityMs,
     retentionMs,
+    appliesRedrive: true,
     maxWaitMs,
     isCancelled,
   };

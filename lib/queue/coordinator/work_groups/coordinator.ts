@@ -18,6 +18,7 @@ import {
 } from "../../../base/levels.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
+import { unsentLettersError } from "../../protocol/dead_letters.ts";
 import {
   type Delivery,
   type GroupJobCounts,
@@ -100,6 +101,7 @@ const SUSPECTS = classesOfQueues("suspect");
 export class WorkGroupCoordinator {
   readonly recentDeliveries = new RecentDeliveries();
   readonly registration: GroupRegistration;
+  readonly deadLetters: DeadLetters;
   readonly sqs: SqsDispatcher;
   private readonly workers = new Workers();
   private readonly secondLevelSupply: SecondLevelSupply;
@@ -111,7 +113,6 @@ export class WorkGroupCoordinator {
   private readonly newRequests: PendingRequest[] = [];
   private readonly waitingRequests: PendingRequest[] = [];
   private readonly queuedChanges: QueuedChange[] = [];
-  private readonly deadLetters: DeadLetters;
   private busy = false;
   /** Whether new work has arrived since the last round began. */
   private isRequested = false;
@@ -261,9 +262,14 @@ export class WorkGroupCoordinator {
   }
 
   /** Deletes a group and its progress. Returns whether it existed. */
-  async delete(group: string): Promise<boolean> {
+  async delete(group: string, timeoutMs = Infinity): Promise<boolean> {
+    await this.prepareRemoval(
+      "delete",
+      group,
+      this.options.machine.sharePartitionsOf(group),
+      timeoutMs,
+    );
     const existed = this.options.machine.group(group) !== undefined;
-    this.requireIdle("delete", group);
     if (existed) await this.run({ kind: "delete_group", group });
     this.registration.forget(group);
     this.limits.forget(group);
@@ -271,10 +277,35 @@ export class WorkGroupCoordinator {
   }
 
   /**
+   * Resolves when some share partitions of a group may be deleted or reset, which forgets their dead
+   * jobs. Rejects if the group has workers, or if dead letters would be lost. `timeoutMs` is
+   * the timeout of the request.
+   */
+  async prepareRemoval(
+    operation: string,
+    group: string,
+    sharePartitions: readonly SharePartition[],
+    timeoutMs: number,
+  ): Promise<void> {
+    this.requireIdle(operation, group);
+    const unsent = await this.deadLetters.flush(sharePartitions);
+    const obstacle = unsent.find(({ state }) => state !== "missing");
+    if (obstacle) throw unsentLettersError(`${operation} work group ${group}`, obstacle, timeoutMs);
+    this.requireIdle(operation, group);
+    for (const { count, reason } of unsent) {
+      this.options.logger.warn("Discarding dead jobs that have no dead letter", {
+        group,
+        count,
+        reason,
+      });
+    }
+  }
+
+  /**
    * Throws if workers of the group are running jobs or waiting for jobs. After the group is deleted
    * or reset, such workers would run all finished jobs again.
    */
-  requireIdle(operation: string, group: string): void {
+  private requireIdle(operation: string, group: string): void {
     const isWaitingForJobs = ({ worker, isCancelled }: PendingRequest) =>
       worker.group === group && !worker.hasLeft && !isCancelled();
     const hasJobs = this.workers.of(group).some(({ jobs }) => jobs.size > 0);

@@ -29,6 +29,8 @@ export interface MessageSource {
     record: BatchRecord,
     death: Death,
   ): Promise<void>;
+  /** Returns the identities of the single-batch requests that a partition has stored since a time. */
+  identitiesSince(topicPartition: PartitionRef, sinceMs: number): Promise<ReadonlySet<number>>;
 }
 
 /** Returns the offset after the range that a read has covered. */

@@ -3,6 +3,7 @@
 import { displayText, utf8 } from "../../../base/bytes.ts";
 import type { Permission } from "../../access/access.ts";
 import type { MoveTask } from "../../client/sqs_queue.ts";
+import type { UnsentLetters } from "../../protocol/mod.ts";
 import type { Action, ActionContext } from "../action.ts";
 import { SqsError } from "../errors.ts";
 import type { Catalog, Queue } from "./catalog.ts";
@@ -34,6 +35,7 @@ export const startMessageMoveTask: Action<"StartMessageMoveTask"> = async (input
     : null;
   const origins = destination === null ? sources : [];
   for (const origin of origins) context.authorize("produce", origin);
+  await awaitLettersTo(context, catalog, source);
   const id = uuidOf(context.client.newRequestId());
   const task = { id, destination, origins, maxPerSecond: maxPerSecond ?? null };
   if (await messagesOf(context, source).startMove(task)) {
@@ -64,6 +66,18 @@ export const cancelMessageMoveTask: Action<"CancelMessageMoveTask"> = async (inp
   if (task.status !== "cancelled") throw parameterError("Only active tasks can be cancelled.");
   return { ApproximateNumberOfMessagesMoved: task.moved };
 };
+
+/** A task moves as many messages as it finds at its start, so those in transit must arrive first. */
+async function awaitLettersTo(context: ActionContext, catalog: Catalog, { name }: Queue) {
+  const unsent = await Promise.all(
+    catalog.sourcesOf(name).map((queue) => messagesOf(context, queue).flushDeadLetters()),
+  );
+  const isArriving = ({ deadLetterTopic, state }: UnsentLetters) =>
+    deadLetterTopic === name && (state === "sending" || state === "stalled");
+  if (!unsent.flat().some(isArriving)) return;
+  const reason = "messages are still on their way to that queue. Try again";
+  throw new SqsError("ServiceUnavailable", `Cannot move the messages of ${name}: ${reason}`);
+}
 
 async function sourceOf(context: ActionContext, permission: Permission | "see", arn: string) {
   const name = authorizedName(context, permission, requiredName("SourceArn", arn));

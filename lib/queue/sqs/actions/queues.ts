@@ -3,7 +3,12 @@
 import { displayText, utf8 } from "../../../base/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { SqsQueue } from "../../client/sqs_queue.ts";
-import { createConfiguredTopicMethod, deleteTopicMethod, UNTIL_DONE } from "../../protocol/mod.ts";
+import {
+  createConfiguredTopicMethod,
+  deleteTopicMethod,
+  requireTopicDeletable,
+  UNTIL_DONE,
+} from "../../protocol/mod.ts";
 import type { Action, ActionContext, Input } from "../action.ts";
 import { SqsError } from "../errors.ts";
 import { checkDeadLetterQueue } from "./attributes.ts";
@@ -92,7 +97,12 @@ export const deleteQueue: Action<"DeleteQueue"> = async ({ QueueUrl }, context) 
   const name = authorizedName(context, "admin", nameInUrl(QueueUrl));
   const cache = queueCacheOf(context);
   await cache.change(name, async (catalog) => {
-    const messages = messagesOf(context, existingQueue(catalog, name));
+    const queue = existingQueue(catalog, name);
+    const messages = messagesOf(context, queue);
+    // The managers wait for dead letters too, but they skip a coordinator that does not respond.
+    if (queue.redrive !== null) {
+      requireTopicDeletable(`delete queue ${name}`, await messages.flushDeadLetters(), 0);
+    }
     const request = { requestId: client.newRequestId(), name };
     await managers.request(deleteTopicMethod, request, REQUEST_MS);
     // The queue is deleted even if these calls fail. Any state that remains is removed when a queue
@@ -102,7 +112,11 @@ export const deleteQueue: Action<"DeleteQueue"> = async ({ QueueUrl }, context) 
 };
 
 export const purgeQueue: Action<"PurgeQueue"> = async ({ QueueUrl }, context) => {
-  await messagesOf(context, await currentQueue(context, "admin", QueueUrl)).purge();
+  const queue = await currentQueue(context, "admin", QueueUrl);
+  const messages = messagesOf(context, queue);
+  await messages.purge();
+  // The purge has succeeded. This wait only lets the queue count 0 when the action returns.
+  if (queue.redrive !== null) await messages.flushDeadLetters().catch(() => {});
 };
 
 export const getQueueUrl: Action<"GetQueueUrl"> = async ({ QueueName }, context) => {

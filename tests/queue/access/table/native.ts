@@ -449,6 +449,7 @@ const sqsQueueRows: readonly Row[] = [
   protocol.endReceiveMethod,
   protocol.changeMessagesMethod,
   protocol.purgeQueueMethod,
+  protocol.flushDeadLettersMethod,
   protocol.countMessagesMethod,
   protocol.startMoveMethod,
   protocol.listMovesMethod,

@@ -158,11 +158,7 @@ export class Transitions {
     if (moved.length > 0) return moved;
     const isOldDeath = state.phase === "dead" && history.settings.hasDeadLetters &&
       state.since.fromMs < history.thirdLevelMs;
-    if (!isOldDeath) return [];
-    // A letter has another identity at level 3, so one that is resent across the rise is not detected.
-    const isRising = history.thirdLevelMs <= this.copiedMs(state);
-    const maxLetters = state.minLetters + 1;
-    return [{ ...state, phase: "forgotten" }, ...isRising ? [{ ...state, maxLetters }] : []];
+    return isOldDeath ? [{ ...state, phase: "forgotten" }] : [];
   }
 
   /** A queue cannot tell a message that was put off from one that is being worked on. */

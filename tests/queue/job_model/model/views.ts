@@ -60,6 +60,25 @@ export function expectedCount(history: History, lives: Lives, audit: Audit, name
   return [min, max] as Bounds;
 }
 
+/** SQS counts a dead job as a hidden message for as long as it has no dead letter. */
+function lettersInTransit(
+  history: History,
+  lives: Lives,
+  audit: Audit,
+  view: string,
+  name: CountName,
+): Bounds {
+  const isCounted = view === "GetQueueAttributes" && (name === "open" || name === "running");
+  if (!isCounted || !history.settings.hasDeadLetters) return [0, 0];
+  const copied = new Set(audit.letters.map(({ name }) => name));
+  const isDead = ({ phase }: State) => phase === "dead" || phase === "forgotten";
+  const unsent = [...lives].filter(([job, { audited }]) =>
+    !copied.has(job.name) && audited.get(audit)?.every(isDead)
+  );
+  const [, uncopied] = expectedCount(history, lives, audit, "uncopied");
+  return [unsent.length, Math.max(unsent.length, uncopied)];
+}
+
 function* counts(history: History, lives: Lives): Generator<Violation> {
   // The states of a job are unknown after its first violation.
   if (lives.values().some(({ violation }) => violation !== null)) return;
@@ -71,8 +90,10 @@ function* counts(history: History, lives: Lives): Generator<Violation> {
         if (COUNTERS.includes(name) && !hasCounters) continue;
         // SQS has no action that reports a failure.
         if (name === "failedAttempts" && history.settings.isQueue) continue;
-        const [min, max] = expected.get(name) ?? expectedCount(history, lives, audit, name);
-        expected.set(name, [min, max]);
+        const bounds = expected.get(name) ?? expectedCount(history, lives, audit, name);
+        expected.set(name, bounds);
+        const inTransit = lettersInTransit(history, lives, audit, view, name);
+        const [min, max] = bounds.map((bound, at) => bound + inTransit[at]);
         if (value >= min && value <= max) continue;
         const text = `${view} counts ${value} as ${name} at ${Math.round(audit.fromMs)}, ` +
           `but the model has ${min === max ? min : `${min} to ${max}`}`;

@@ -8,7 +8,7 @@ import { limits } from "../../../../base/limits.ts";
 import { mixOf } from "../../../../base/mix.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import type { RecordHeader } from "../../../batch/batch_writer.ts";
-import { sizeLimitsOf } from "../../../batch/size_limits.ts";
+import { LARGEST_LIMITS, sizeLimitsOf } from "../../../batch/size_limits.ts";
 import { DEAD_ERRORS_HEADER, type FailedAttempt } from "../../../protocol/jobs.ts";
 import { SQS_GROUP_PREFIX } from "../../../protocol/sqs.ts";
 import { ORIGIN_HEADER, originHeaderOf, originOf } from "../../../protocol/sqs_origin.ts";
@@ -45,8 +45,9 @@ export function deadLetterOf(
     "trilog-dead-group": group,
     "trilog-dead-tries": String(attempts),
   };
+  const kept = original.filter((header) => !DROPPED_HEADERS.includes(header.key));
   const headers: RecordHeader[] = [
-    ...original.filter((header) => !DROPPED_HEADERS.includes(header.key)),
+    ...kept,
     ...Object.entries(source).map(([key, value]) => ({ key, value: utf8(value) })),
   ];
   if (group === SQS_GROUP_PREFIX + topic) {
@@ -60,11 +61,30 @@ export function deadLetterOf(
   const { recordBytes } = sizeLimitsOf(Math.max(limits.messageBytes, value?.length ?? 0));
   const fitting = encodedErrors(errors, recordBytes - usedBytes);
   if (fitting !== null) headers.push({ key: DEAD_ERRORS_HEADER, value: fitting });
+  // No partition can store a record above the largest limit, whatever its topic allows.
+  const hasRoom = usedBytes <= LARGEST_LIMITS.recordBytes;
+  const message = {
+    key,
+    value,
+    headers: hasRoom ? headers : kept,
+    compression: record.compression,
+  };
+  return { message, identity: letterIdentity({ group, raftGroupId }, offset, diedAtMs) };
+}
+
+/**
+ * Returns the identity of a letter. The brokers of all releases must compute the same one, because
+ * any of them may send a letter again. With the time of death, a job that is retried and dies again
+ * gets a second letter.
+ */
+export function letterIdentity(
+  { group, raftGroupId }: Pick<SharePartition, "group" | "raftGroupId">,
+  offset: number,
+  diedAtMs: number | null,
+): number {
   const names = [raftGroupId, group].flatMap((name) => [...utf8(name)]);
-  // A job that is retried and dies again gets a second letter.
   const hash = mixOf(...names, offset, ...diedAtMs === null ? [] : [diedAtMs]);
-  const message = { key, value, headers, compression: record.compression };
-  return { message, identity: hash * 2 ** 20 + offset % 2 ** 20 };
+  return hash * 2 ** 20 + offset % 2 ** 20;
 }
 
 /** Returns the most recent errors that fit into `maxBytes` as JSON, or null if none does. */

@@ -6,7 +6,8 @@
  * duplicate. A job that cannot be copied stays dead and does not block other jobs.
  */
 
-import { toTrilogError } from "../../../../base/errors.ts";
+import { sleep } from "../../../../base/clock.ts";
+import { toTrilogError, TrilogError } from "../../../../base/errors.ts";
 import { JOB_MANAGEMENT_LEVEL } from "../../../../base/levels.ts";
 import type { CoordinatorCommand } from "../../commands.ts";
 import type { JobChanges } from "../table/changes.ts";
@@ -14,7 +15,12 @@ import { classesOf, type JobRange } from "../table/job_states.ts";
 import { endOf, type MessageSource } from "../message_source.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { SharePartition } from "../../machine.ts";
+import type { BatchRecord } from "../../../batch/batch_reader.ts";
+import type { PartitionRef } from "../../../protocol/coordinators.ts";
+import type { UnsentLetters } from "../../../protocol/dead_letters.ts";
 import type { WorkSettings } from "../../../protocol/work.ts";
+import { isRefusal, LetterBacklog, RETRY_DELAY_MS } from "./letter_backlog.ts";
+import { SecondLevelLetters } from "./second_level_letters.ts";
 
 export interface DeadLettersOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
@@ -25,15 +31,19 @@ export interface DeadLettersOptions extends CoordinatorLeadership {
   readonly changeInRound: (record: (changes: JobChanges) => void) => Promise<void>;
 }
 
-/** The delay before a share partition is tried again after a failure. */
-const RETRY_DELAY_MS = 5_000;
+/** How long a flush waits. It is well below the timeout of one attempt of a request. */
+const FLUSH_MS = 1_000;
+const FLUSH_POLL_MS = 20;
 /** The interval at which copied jobs are checked against their limits. */
 const DROP_INTERVAL_MS = 1_000;
 
 export class DeadLetters {
-  private readonly busy = new WeakSet<SharePartition>();
-  /** For each share partition, the offset after the last job that was attempted. */
-  private readonly resumeOffsets = new WeakMap<SharePartition, number>();
+  private readonly backlogs = new WeakMap<SharePartition, LetterBacklog>();
+  private readonly nextWarningsMs = new WeakMap<SharePartition, number>();
+  /** The groups whose letters are not sent while {@link whileStopped} runs. */
+  private readonly stoppedGroups = new Set<string>();
+  /** It is null below feature level 3. */
+  private secondLevelLetters: SecondLevelLetters | null = null;
   private nextDropMs = 0;
   /** Whether the last check found dead jobs to copy. */
   hasWork = false;
@@ -42,27 +52,96 @@ export class DeadLetters {
 
   /** Starts copying the next dead jobs of each share partition that has no copy in progress. */
   check(): void {
-    const { machine, clock, logger } = this.options;
+    const { machine, clock } = this.options;
     if (clock.monotonicMs() >= this.nextDropMs) void this.dropOldCopies();
+    this.followLevel();
     this.hasWork = false;
-    for (const { settings: { deadLetters }, sharePartitions } of machine.list()) {
-      if (deadLetters === null) continue;
+    for (const { name, settings: { deadLetters }, sharePartitions } of machine.list()) {
+      if (deadLetters === null || this.stoppedGroups.has(name)) continue;
       for (const sharePartition of sharePartitions.values()) {
-        if (sharePartition.table.count("dead") === 0) continue;
+        if (sharePartition.table.count("dead") === 0) {
+          if (!this.backlogs.get(sharePartition)?.copying) this.backlogs.delete(sharePartition);
+          this.secondLevelLetters?.forget(sharePartition);
+          continue;
+        }
         this.hasWork = true;
-        if (this.busy.has(sharePartition)) continue;
-        this.busy.add(sharePartition);
-        const markIdle = () => void this.busy.delete(sharePartition);
-        this.copyNext(deadLetters, sharePartition).then(markIdle, (thrown) => {
-          const reason = toTrilogError(thrown).message;
-          logger.warn("Cannot copy dead jobs to the dead-letter topic yet", {
-            group: sharePartition.group,
-            reason,
-          });
-          clock.after(RETRY_DELAY_MS, markIdle);
-        });
+        const backlog = this.backlogOf(sharePartition);
+        const jobs = backlog.copying === null ? backlog.next(clock.monotonicMs()) : null;
+        if (jobs === null) continue;
+        backlog.recordStart(clock.monotonicMs());
+        backlog.copying = this.copyNext(jobs, deadLetters, sharePartition)
+          .then(() => backlog.recordEnd(), (thrown) => {
+            backlog.recordFailure(toTrilogError(thrown), clock.monotonicMs());
+            this.warn(sharePartition, toTrilogError(thrown));
+          })
+          .finally(() => backlog.copying = null);
       }
     }
+  }
+
+  /**
+   * Waits briefly for the letters of the jobs that are dead now, and returns those that are still
+   * unsent. It does not wait for a letter that has been refused.
+   */
+  async flush(sharePartitions: readonly SharePartition[]): Promise<UnsentLetters[]> {
+    const { machine, clock, isOver } = this.options;
+    const withDeadJobs = sharePartitions.filter(({ table }) => table.count("dead") > 0);
+    if (withDeadJobs.length === 0) return [];
+    // A restored job may have died after the present, as this cluster's clocks tell it.
+    const diedByMs = withDeadJobs.reduce(
+      (latestMs, { table }) =>
+        Math.max(latestMs, table.dueAt(classesOf("dead"), Infinity).latestMs),
+      0,
+    );
+    const endMs = clock.monotonicMs() + FLUSH_MS;
+    for (const sharePartition of withDeadJobs) this.backlogOf(sharePartition).resume();
+    this.check();
+    for (; !isOver(); await sleep(clock, FLUSH_POLL_MS)) {
+      const unsent = withDeadJobs.flatMap((sharePartition) => {
+        const { group, number } = sharePartition;
+        const deadLetterTopic = machine.group(group)?.settings.deadLetters;
+        if (!deadLetterTopic || !machine.hasSharePartition(number)) return [];
+        return this.backlogOf(sharePartition).unsent(diedByMs, clock.monotonicMs())
+          .map((letters) => ({ group, deadLetterTopic, ...letters }));
+      });
+      const isSending = unsent.some(({ state }) => state === "sending" || state === "stalled");
+      if (!isSending || clock.monotonicMs() >= endMs) return unsent;
+    }
+    const reason = "another broker is now the group's coordinator";
+    throw new TrilogError("not_leader", `Cannot wait for dead letters: ${reason}`);
+  }
+
+  /**
+   * Runs `action` while no letter of a group is sent, after the letters that have been sent are
+   * recorded. Calls for the same group must not overlap.
+   */
+  async whileStopped(group: string, action: () => Promise<void>): Promise<void> {
+    this.stoppedGroups.add(group);
+    try {
+      const sharePartitions = this.options.machine.sharePartitionsOf(group);
+      await Promise.all(sharePartitions.map((one) => this.backlogs.get(one)?.copying));
+      await action();
+    } finally {
+      this.stoppedGroups.delete(group);
+    }
+  }
+
+  private backlogOf(sharePartition: SharePartition): LetterBacklog {
+    return this.backlogs
+      .getOrInsertComputed(sharePartition, ({ table }) => new LetterBacklog(table));
+  }
+
+  private followLevel(): void {
+    if (this.options.level() < JOB_MANAGEMENT_LEVEL) return;
+    this.secondLevelLetters ??= new SecondLevelLetters(this.options);
+  }
+
+  private warn(sharePartition: SharePartition, { message: reason }: TrilogError): void {
+    const { clock, logger } = this.options;
+    if (clock.monotonicMs() < (this.nextWarningsMs.get(sharePartition) ?? 0)) return;
+    this.nextWarningsMs.set(sharePartition, clock.monotonicMs() + RETRY_DELAY_MS);
+    const { group } = sharePartition;
+    logger.warn("Cannot copy dead jobs to the dead-letter topic yet", { group, reason });
   }
 
   private async dropOldCopies(): Promise<void> {
@@ -87,13 +166,20 @@ export class DeadLetters {
     this.nextDropMs = clock.monotonicMs() + DROP_INTERVAL_MS;
   }
 
-  /** Copies the next dead jobs, as many as one read returns. */
-  private async copyNext(topic: string, sharePartition: SharePartition): Promise<void> {
-    const { machine, messages, level, run, changeInRound } = this.options;
-    const { table, number } = sharePartition;
-    const nextDeadRange = (from: number) => table.listIn(["dead"], from).next().value;
-    const { from, to } = nextDeadRange(this.resumeOffsets.get(sharePartition) ?? 0) ??
-      nextDeadRange(0)!;
+  /** Copies dead jobs, beginning with `first`, as far as one read returns them. */
+  private async copyNext(
+    first: JobRange,
+    topic: string,
+    sharePartition: SharePartition,
+  ): Promise<void> {
+    const { machine, messages, run, changeInRound, isOver } = this.options;
+    const { table, number, group } = sharePartition;
+    const { from, to } = first;
+    const backlog = this.backlogOf(sharePartition);
+    const isRetry = backlog.isRefused(first);
+    const isWanted = () =>
+      !isOver() && !this.stoppedGroups.has(group) && machine.hasSharePartition(number) &&
+      machine.group(group)?.settings.deadLetters === topic;
     const fetched = await messages.read(sharePartition, from);
     const firstRetained = fetched.records[0]?.offset ?? endOf(fetched);
     // Retention or compaction has deleted the messages of the first jobs, so those jobs are
@@ -109,23 +195,51 @@ export class DeadLetters {
     const copied: JobRange[] = [];
     try {
       for (const record of fetched.records) {
+        if (!isWanted()) break;
         const job = table.at(record.offset);
         if (job?.state !== "dead" || table.deadLetterPartitions === 0) continue;
-        this.resumeOffsets.set(sharePartition, record.offset + 1);
+        if (!isRetry && backlog.isRefused(job)) continue;
         // The group may since have switched to a dead-letter topic with fewer partitions.
         const target = partitions[record.offset % table.deadLetterPartitions % partitions.length];
-        await messages.sendDeadLetter(target, sharePartition, record, {
-          attempts: job.attempts,
-          diedAtMs: level() >= JOB_MANAGEMENT_LEVEL ? job.diedAtMs : null,
-          errors: machine.failures.of(sharePartition, record.offset),
-        });
-        copied.push(job);
+        if (await this.send(target, sharePartition, job, record)) copied.push(job);
+        else if (isRetry) break;
       }
     } finally {
       if (copied.length > 0) {
         await changeInRound((changes) => this.markCopied(sharePartition, copied, changes));
       }
     }
+  }
+
+  /** Sends a job's letter. Returns false if the dead-letter topic does not accept this letter. */
+  private async send(
+    target: PartitionRef,
+    sharePartition: SharePartition,
+    job: JobRange,
+    record: BatchRecord,
+  ): Promise<boolean> {
+    const { machine, messages, clock } = this.options;
+    const backlog = this.backlogOf(sharePartition);
+    if (!backlog.beginAttempt(job, record, clock.monotonicMs())) return false;
+    this.followLevel();
+    const { secondLevelLetters } = this;
+    try {
+      if (!await secondLevelLetters?.has(target, sharePartition, job)) {
+        await messages.sendDeadLetter(target, sharePartition, record, {
+          attempts: job.attempts,
+          diedAtMs: secondLevelLetters === null ? null : job.diedAtMs,
+          errors: machine.failures.of(sharePartition, record.offset),
+        });
+      }
+    } catch (thrown) {
+      const error = toTrilogError(thrown);
+      if (!isRefusal(error)) throw thrown;
+      backlog.recordRefusal(job, record, error, clock.monotonicMs());
+      this.warn(sharePartition, error);
+      return false;
+    }
+    backlog.recordSent(job, clock.monotonicMs());
+    return true;
   }
 
   private markCopied(

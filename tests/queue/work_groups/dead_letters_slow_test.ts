@@ -1,0 +1,214 @@
+/**
+ * These tests check in a whole cluster that every dead job gets exactly one dead letter, whatever is
+ * deleted, reset or upgraded while the letters are copied.
+ */
+
+import { assert, assertEquals } from "@std/assert";
+import { textOf } from "../../../lib/base/bytes.ts";
+import { deferred } from "../../../lib/base/deferred.ts";
+import { TrilogError } from "../../../lib/base/errors.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { limits } from "../../../lib/base/limits.ts";
+import { Prng } from "../../../lib/base/prng.ts";
+import { deleteBefore } from "../../../lib/queue/broker/retention.ts";
+import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { describeWork, resetWorkTo, resolveDead } from "../../../lib/queue/client/work_groups.ts";
+import { letterIdentity } from "../../../lib/queue/coordinator/work_groups/failures/dead_letter_message.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
+import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
+import { World } from "../../cli/backup/world.ts";
+import { rejectsWith } from "../../refusals.ts";
+
+const JOBS = 200;
+const ALL = Array.from({ length: JOBS }, (_, number) => String(number));
+
+function lettersIn(world: World): number {
+  return world.leaderOf("dead")?.served.machine.endOffset ?? 0;
+}
+
+function coordinatorOf(world: World) {
+  for (const broker of world.cluster.deployment.brokers) {
+    const served = broker.broker?.servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf("g"));
+    if (broker.running && served?.replica.isLeader) return { broker, served };
+  }
+  return null;
+}
+
+/** Makes the dead-letter topic unavailable on all brokers, including those that start later. */
+function blockLetters() {
+  const { requireOpen } = ServedPartition.prototype;
+  ServedPartition.prototype.requireOpen = function (action) {
+    if (this.topic === "dead") throw new TrilogError("unavailable", "Cannot use partition: test");
+    requireOpen.call(this, action);
+  };
+  const end = () => void (ServedPartition.prototype.requireOpen = requireOpen);
+  return { end, [Symbol.dispose]: end };
+}
+
+async function start(level = HIGHEST_LEVEL): Promise<World> {
+  const world = await World.start(1, { managers: 1, segmentBytes: 2 ** 22 }, level);
+  for (const topic of ["jobs", "dead"]) await world.createTopic(topic);
+  return world;
+}
+
+/** Rejects the next jobs with one request, so that all their letters wait at the same time. */
+async function reject(world: World, count: number): Promise<void> {
+  const allRunning = deferred<void>();
+  let running = 0;
+  const options = { group: "g", deadLetters: "dead", concurrency: count };
+  const worker = world.client.process("jobs", options, async (job) => {
+    if (++running === count) allRunning.resolve();
+    await allRunning.promise;
+    await job.reject();
+  });
+  await world.settle(allRunning.promise);
+  await world.settle(worker.stop());
+}
+
+async function rejectAll(world: World): Promise<void> {
+  const producer = world.client.producer();
+  await world.settle(Promise.all(ALL.map((value) => producer.send("jobs", { value }))));
+  await reject(world, JOBS);
+  assert(lettersIn(world) < JOBS / 2, "most letters are still in transit");
+}
+
+const REMOVALS: Record<string, (world: World) => Promise<unknown>> = {
+  "deleting the group": ({ client }) => client.jobs("g").delete(),
+  "resetting the group": async ({ client }) =>
+    resetWorkTo(client, await describeWork(client, "g"), "jobs", { kind: "latest" }, null),
+  "deleting the topic": ({ client }) => client.deleteTopic("jobs"),
+};
+
+Deno.test("dead letters: deletions and resets wait for the letters in transit", async (test) => {
+  for (const [name, remove] of Object.entries(REMOVALS)) {
+    await test.step(name, async () => {
+      const world = await start();
+      await rejectAll(world);
+      await world.settle(remove(world));
+      assertEquals(await world.values("dead"), ALL);
+    });
+  }
+});
+
+Deno.test("dead letters: a deletion fails while the letters cannot be written, until they are dropped", async () => {
+  const world = await start();
+  await rejectAll(world);
+  using _ = blockLetters();
+  for (const remove of Object.values(REMOVALS)) {
+    await rejectsWith(
+      "unavailable",
+      () => world.settle(remove(world)),
+      "trilog group dead g --drop",
+    );
+  }
+  assert(await world.settle(resolveDead(world.client, "g", "drop")) > 0);
+  assert(await world.settle(world.client.deleteTopic("jobs")));
+});
+
+Deno.test("dead letters: a deleted dead-letter topic does not prevent a deletion", async () => {
+  const world = await start();
+  await rejectAll(world);
+  await world.settle(world.client.deleteTopic("dead"));
+  assert(await world.settle(world.client.jobs("g").delete()));
+});
+
+Deno.test("dead letters: a job stays dead if the setting is removed, and counts as lost without its message", async () => {
+  const world = await start();
+  const group = world.client.jobs("g");
+  await rejectAll(world);
+  await world.settle(group.configure({ deadLetters: null }));
+  await world.cluster.run(1_000);
+  const sent = lettersIn(world);
+  assert(sent < JOBS / 2);
+  assertEquals((await world.settle(group.counts())).dead, JOBS);
+  await world.settle(deleteBefore(world.leaderOf("jobs")!.served, JOBS));
+  await world.settle(group.configure({ deadLetters: "dead" }));
+  await world.cluster.run(3_000);
+  const { lost } = await world.settle(group.counts());
+  assertEquals([lettersIn(world), lost], [sent, JOBS - sent]);
+});
+
+Deno.test("dead letters: a backup has the letters in transit or their dead jobs", async () => {
+  const world = await start();
+  await rejectAll(world);
+  const restored = await World.restored(await world.backUp());
+  await restored.settle(restored.client.jobs("g").delete());
+  assertEquals([...new Set(await restored.values("dead"))], ALL);
+});
+
+Deno.test("dead letters: the largest message of a topic fits into a topic with the same limit", async () => {
+  const world = await start();
+  const random = new Prng(1);
+  const value = Uint8Array.from({ length: limits.messageBytes }, () => random.below(256));
+  const key = "k".repeat(limits.recordBytes - limits.messageBytes);
+  await world.settle(world.client.producer().send("jobs", { key, value }));
+  await reject(world, 1);
+  await world.settle(world.client.jobs("g").delete());
+  const consumer = world.client.consumer("readers", ["dead"]);
+  const { value: letter } = await world.settle(consumer[Symbol.asyncIterator]().next());
+  assertEquals([letter.value.length, textOf(letter.key)], [value.length, key]);
+  assert(letter.headers.some(({ key }) => key === "trilog-dead-offset"));
+});
+
+Deno.test("dead letters: refused letters delay neither later letters nor a deletion", async () => {
+  const world = await start();
+  const { client, cluster } = world;
+  const maxMessageBytes = 2 * limits.messageBytes;
+  await world.settle(client.alterTopic("jobs", { maxMessageBytes }));
+  for (const value of [...Array(6).fill("x".repeat(1_200_000)), "small"]) {
+    await world.settle(client.enqueue("jobs", value));
+  }
+  await reject(world, 7);
+  await cluster.until("the small letter is sent", () => lettersIn(world) === 1, 1_000);
+  const startMs = client.clock.monotonicMs();
+  for (const remove of Object.values(REMOVALS)) {
+    await rejectsWith("group_not_empty", () => world.settle(remove(world)), "6 dead jobs");
+  }
+  assert(client.clock.monotonicMs() - startMs < 1_000);
+  await world.settle(client.alterTopic("dead", { maxMessageBytes }));
+  await cluster.until("the large letters are sent", () => lettersIn(world) === 7, 10_000);
+});
+
+for (let level = 2; level < HIGHEST_LEVEL; level += 1) {
+  Deno.test(`dead letters: a kill after the rise from level ${level} repeats no letter`, async () => {
+    const world = await start(level);
+    const { client, cluster } = world;
+    await rejectAll(world);
+    await cluster.until("a batch is half sent", () => lettersIn(world) >= JOBS / 2);
+    // The batch cannot end, so that it is still unrecorded when the level rises.
+    using block = blockLetters();
+    for (const machine of cluster.deployment.machines) {
+      machine.stop("kill");
+      machine.maxLevel = level + 1;
+      machine.start();
+    }
+    await cluster.run(2_000);
+    const raise = { raise: true, deadlineMs: 4_000 };
+    while ((await world.ask(levelMethod, raise)).level === level) await cluster.run(200);
+    await cluster.run(2_000);
+    // A partition adopts the cluster's level with its next entry.
+    await world.settle(client.jobs("g").configure({ retries: 3 }));
+    await cluster.until(
+      "the level rises",
+      () => coordinatorOf(world)?.served.replica.level > level,
+    );
+    cluster.deployment.crash(coordinatorOf(world)!.broker, "kill", 500);
+    block.end();
+    await cluster.until("the letters are sent", () => lettersIn(world) >= JOBS);
+    await cluster.run(7_000);
+    assertEquals((await world.values("dead")).sort(), ALL.toSorted());
+
+    assertEquals(await world.settle(client.jobs("g").retry("jobs/0/0")), 1);
+    await reject(world, 1);
+    await cluster.until("a second death has its own letter", () => lettersIn(world) === JOBS + 1);
+  });
+}
+
+Deno.test("dead letters: their identities are those of the earlier releases", () => {
+  const source = { group: "g", raftGroupId: "p/1/0" };
+  assertEquals([letterIdentity(source, 3, null), letterIdentity(source, 3, 7)], [
+    314736191209475,
+    3355103866126339,
+  ]);
+});
