@@ -109,6 +109,8 @@ export const FOURTH_LEVEL = 4;
 
 /** An unknown Kafka producer starts at sequence number 0, unless the leader lets it resume. */
 export const FIRST_SEQUENCE_LEVEL = FOURTH_LEVEL;
+/** A consumer group may have members of both of Kafka's group protocols. */
+export const GROUP_MIGRATION_LEVEL = FOURTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 4;

@@ -7,6 +7,7 @@
 import * as t from "../../base/codec.ts";
 import {
   COORDINATOR_LEVEL,
+  GROUP_MIGRATION_LEVEL,
   STATIC_MEMBERS_LEVEL,
   SYNC_GROUP_CHECKS_LEVEL,
 } from "../../base/levels.ts";
@@ -98,6 +99,11 @@ export const kafkaHeartbeatMethod = method(
     refusal,
     /** The generation in which the group was created. */
     born: t.whole,
+    /**
+     * If the coordinator assigns the group's partitions, the commit is valid for the grants up to
+     * this generation. It is null in a classic group.
+     */
+    memberEpoch: t.since(GROUP_MIGRATION_LEVEL, t.nullable(t.whole), null),
   },
 );
 export type KafkaHeartbeatRequest = RequestOf<typeof kafkaHeartbeatMethod>;

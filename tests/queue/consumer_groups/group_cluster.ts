@@ -20,8 +20,8 @@ const REQUEST_MS = 20_000;
 export class GroupCluster {
   private constructor(readonly time: VirtualCluster) {}
 
-  static async start(partitions: number): Promise<GroupCluster> {
-    const cluster = new GroupCluster(await VirtualCluster.start(1, { managers: 1 }));
+  static async start(partitions: number, maxLevel?: number): Promise<GroupCluster> {
+    const cluster = new GroupCluster(await VirtualCluster.start(1, { managers: 1 }, maxLevel));
     await cluster.createTopic(partitions);
     const { time, client } = cluster;
     await time.settle(
@@ -69,6 +69,13 @@ export class GroupCluster {
     await this.time.run(3_000);
   }
 
+  connect(broker: number): Promise<RemoteConnection> {
+    const { time } = this;
+    const { sockets, clock } = time.program;
+    const { address } = time.deployment.brokers[broker];
+    return time.settle(RemoteConnection.open(address, sockets, clock, REQUEST_MS));
+  }
+
   /** Sends one Kafka request to a broker on a new connection. */
   async kafka<Name extends ApiName>(
     name: Name,
@@ -76,13 +83,8 @@ export class GroupCluster {
     request: KafkaRequestInput<Name>,
     broker = 0,
   ) {
-    const { time } = this;
-    const { sockets, clock } = time.program;
-    const { address } = time.deployment.brokers[broker];
-    const connection = await time.settle(
-      RemoteConnection.open(address, sockets, clock, REQUEST_MS),
-    );
-    const response = await time.settle(connection.call(name, version, request));
+    const connection = await this.connect(broker);
+    const response = await this.time.settle(connection.call(name, version, request));
     connection.close();
     return response;
   }

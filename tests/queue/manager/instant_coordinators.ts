@@ -91,6 +91,7 @@ export class InstantCoordinators implements CoordinatorAccess {
       machine,
       coordinatorPartition: number,
       epoch: 1,
+      clusterLevel: () => 2,
       term,
       isOver: () => this.coordinatorPartitions.get(number) !== coordinatorPartition,
       logTimeMs: () => fixture.clock.wallMs(),

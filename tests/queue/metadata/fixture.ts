@@ -143,7 +143,7 @@ export function groupOf(
   sessionTimeoutMs = 10_000,
 ): ConsumerGroup {
   const member = { client: "", topics, sessionTimeoutMs, joinedAtMs: 0, instance: null };
-  const members = ids.map((id) => ({ id, ...member, isSuspended: false }));
+  const members = ids.map((id) => ({ id, ...member, isSuspended: false, classic: null }));
   const dates = { born: 1, generation: 1, createdAtMs: 0, changedAtMs: 0 };
   return { name, strategy: "range", topics, members, partitions: [], ...dates };
 }

@@ -82,6 +82,7 @@ export class GroupForwarder {
       leadership: this.newLeadership(),
       serve: this.serve,
       isWorkGroup: () => false,
+      supportsMigration: () => false,
       canReceiveHeartbeats: () => true,
       refreshTopics: () => Promise.resolve(),
     };

@@ -25,6 +25,7 @@ export class LevelOneGroups {
     this.kafkaGroups = new ClassicGroupCoordinator({
       ...context,
       responseThrottle: new ResponseThrottle(clock),
+      nativeGroups: () => this.groups,
     });
     this.groups = new NativeGroupCoordinator({
       ...context,

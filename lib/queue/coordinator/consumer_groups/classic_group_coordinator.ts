@@ -14,7 +14,7 @@ import { toTrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
-import type { JoinedKafkaMember, KafkaGroup } from "./state/group_records.ts";
+import { type JoinedKafkaMember, type KafkaGroup, metadataOf } from "./state/group_records.ts";
 import { type GroupCommand, shareOf } from "./state/group_state.ts";
 import {
   assignKafkaGroup,
@@ -49,16 +49,18 @@ import {
   canKeepAssignment,
   chosenProtocol,
   ClassicRebalance,
-  metadataOf,
   sameAs,
   sameProtocols,
   sizeOf,
   withoutMatching,
 } from "./classic_rebalance.ts";
+import { joinedMember, refusedJoin, WAITING_TO_JOIN } from "./classic_joins.ts";
+import { ClassicMembers, type SharedMembership } from "./classic_members.ts";
 import { PendingSyncs } from "./pending_syncs.ts";
 
 export interface ClassicGroupCoordinatorOptions extends GroupContext {
   readonly responseThrottle: ResponseThrottle;
+  readonly nativeGroups: () => SharedMembership;
 }
 
 /** The fields that all commands for classic groups have in common. */
@@ -84,11 +86,13 @@ export class ClassicGroupCoordinator {
   private readonly rebalances = new Map<string, ClassicRebalance>();
   private readonly pendingSyncs = new PendingSyncs();
   private readonly memory = new GroupMemory(storedSizeOf);
+  private readonly classicMembers: ClassicMembers;
   private readonly checkTimer: PeriodicTask;
 
   constructor(private readonly options: ClassicGroupCoordinatorOptions) {
     const { serve, clock, responseThrottle, leadership, machine } = options;
     this.changes = new ChangeNotifier(clock);
+    this.classicMembers = new ClassicMembers(options, options.nativeGroups);
     leadership.onChange(() => {
       this.liveness.reset();
       this.rebalances.clear();
@@ -152,6 +156,7 @@ export class ClassicGroupCoordinator {
     const { leadership } = this.options;
     const { group, maxWaitMs } = request;
     leadership.require(`join group ${group}`);
+    if (this.classicMembers.serves(group)) return await this.classicMembers.join(request, call);
     const member = joinedMember(request);
     const refusal = this.joinRefusal(request, member);
     if (refusal !== "none") return refusedJoin(refusal);
@@ -178,7 +183,7 @@ export class ClassicGroupCoordinator {
     leadership.require(`join group ${group}`);
     return this.isInCurrentGeneration(group, member)
       ? this.joined(group, member.id)
-      : waitingToJoin;
+      : WAITING_TO_JOIN;
   }
 
   /**
@@ -194,9 +199,8 @@ export class ClassicGroupCoordinator {
     const others = this.latestMembersOf(group).filter((candidate) => !sameAs(candidate)(member));
     const type = rebalance?.protocolType ?? state.kafkaGroups.get(group)?.protocolType;
     const hasOtherProtocolType = others.length > 0 && type !== protocolType;
-    const nativeMembers = state.groups.get(group)?.members.length ?? 0;
     if (
-      nativeMembers > 0 || hasOtherProtocolType || this.options.isWorkGroup(group) ||
+      hasOtherProtocolType || this.options.isWorkGroup(group) ||
       chosenProtocol(member, [member, ...others]) === null
     ) {
       return "inconsistent_protocol";
@@ -237,7 +241,7 @@ export class ClassicGroupCoordinator {
     await this.run(replaceKafkaMember, group, { former, joined });
     // Another process with the same instance id may have joined first, or the leadership may have
     // changed.
-    if (this.memberOf(group, joined.id) === undefined) return waitingToJoin;
+    if (this.memberOf(group, joined.id) === undefined) return WAITING_TO_JOIN;
     const response = this.joined(group, joined.id);
     if (response.leader !== joined.id) return response;
     // The group leader must not compute an assignment. If it cannot be told so (KIP-814), the
@@ -304,6 +308,7 @@ export class ClassicGroupCoordinator {
     }
     await leadership.barrier(call);
     leadership.require(`assign partitions of group ${group}`);
+    if (this.classicMembers.serves(group)) return this.classicMembers.sync(request);
     const refusal = this.syncRefusal(request);
     const kafkaGroup = this.kafkaGroup(group);
     if (refusal !== "none") return { ...UNASSIGNED, refusal };
@@ -365,6 +370,7 @@ export class ClassicGroupCoordinator {
     leadership.require("process heartbeat");
     await leadership.barrier(call);
     leadership.require("process heartbeat");
+    if (this.classicMembers.serves(group)) return await this.classicMembers.heartbeat(request);
     const refusal = this.memberRefusal(request, !commits);
     const isMember = refusal === "none" || refusal === "rebalance_in_progress";
     if (isMember) this.recordHeartbeat(group, member);
@@ -373,6 +379,7 @@ export class ClassicGroupCoordinator {
     return {
       refusal: refusal === "none" && isAssigning ? "rebalance_in_progress" : refusal,
       born: state.groups.get(group)?.born ?? 0,
+      memberEpoch: null,
     };
   }
 
@@ -432,7 +439,10 @@ export class ClassicGroupCoordinator {
       return "none";
     });
     if (leaving.size > 0) await this.remove(group, [...leaving]);
-    return { refusals };
+    // An upgrade may have preceded the removal. The broker then removes the members from the
+    // upgraded group, as it does for any member that is unknown here.
+    const isUpgraded = this.classicMembers.serves(group);
+    return { refusals: isUpgraded ? members.map(() => "unknown_member") : refusals };
   }
 
   /** Removes members from a group. The remaining members have to rejoin. */
@@ -510,12 +520,13 @@ export class ClassicGroupCoordinator {
     const { leadership } = this.options;
     const rebalance = this.rebalances.get(group);
     const kafkaGroup = this.kafkaGroup(group);
-    if (
-      rebalance === undefined || rebalance.isCompleting ||
-      !rebalance.isReady(kafkaGroup, this.nowMs)
-    ) {
-      return;
+    if (rebalance === undefined || rebalance.isCompleting) return;
+    if (this.classicMembers.serves(group)) {
+      // The waiting joins are repeated, and `classicMembers` answers them.
+      this.rebalances.delete(group);
+      return this.changes.notify();
     }
+    if (!rebalance.isReady(kafkaGroup, this.nowMs)) return;
     const { members: joined, protocolType } = rebalance;
     const members = [...joined, ...rebalance.absentStaticMembers(kafkaGroup)];
     const former = this.membersOf(group).map(({ id }) => id);
@@ -584,25 +595,6 @@ export class ClassicGroupCoordinator {
 }
 
 const UNASSIGNED = { pending: false, assignment: EMPTY_BYTES };
-const waitingToJoin: JoinKafkaGroupResponse = {
-  refusal: "none",
-  pending: true,
-  generation: 0,
-  protocol: "",
-  leader: "",
-  members: [],
-  skipsAssignment: false,
-};
-
-function refusedJoin(refusal: KafkaGroupRefusal): JoinKafkaGroupResponse {
-  return { ...waitingToJoin, refusal, pending: false };
-}
-
-function joinedMember(request: JoinKafkaGroupRequest): JoinedKafkaMember {
-  const { member: id, instance, client, host, protocols } = request;
-  const { sessionTimeoutMs, rebalanceTimeoutMs } = request;
-  return { id, instance, client, host, sessionTimeoutMs, rebalanceTimeoutMs, protocols };
-}
 
 function storedSizeOf({ members }: KafkaGroup): number {
   return members.reduce(

@@ -6,7 +6,7 @@
 
 import { equalBytes } from "../../../base/bytes.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
-import type { JoinedKafkaMember, KafkaGroup } from "./state/group_records.ts";
+import { type JoinedKafkaMember, type KafkaGroup, metadataOf } from "./state/group_records.ts";
 import { MEMBER_BYTES } from "./group_memory.ts";
 
 /** The first rebalance of an empty group ends when no new member has joined for this long. */
@@ -120,11 +120,6 @@ export function chosenProtocol(
   }
   const most = Math.max(...votes.values());
   return shared.find((name) => votes.get(name) === most) ?? null;
-}
-
-/** Returns a member's metadata for a protocol. */
-export function metadataOf({ protocols }: JoinedKafkaMember, protocol: string): Uint8Array {
-  return protocols.find(({ name }) => name === protocol)?.metadata ?? new Uint8Array(0);
 }
 
 /** Returns the size of the variable-length data in a member's join request, in bytes. */

@@ -72,6 +72,8 @@ export interface GroupContext {
   readonly serve: ServeGroups;
   /** Returns whether a work group has this name, so that no consumer group can be given it. */
   readonly isWorkGroup: (group: string) => boolean;
+  /** Returns whether the feature level allows members of both protocols in one group. */
+  readonly supportsMigration: () => boolean;
   /** Returns whether heartbeats can reach this server. No session expires while they cannot. */
   readonly canReceiveHeartbeats: () => boolean;
   /**

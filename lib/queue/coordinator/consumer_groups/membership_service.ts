@@ -10,7 +10,7 @@ import { BackgroundTasks } from "../../../base/background_tasks.ts";
 import { ResponseThrottle } from "../../../base/response_throttle.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { Batcher } from "../../../base/batcher.ts";
-import { COORDINATOR_LEVEL, FIRST_LEVEL } from "../../../base/levels.ts";
+import { COORDINATOR_LEVEL, FIRST_LEVEL, GROUP_MIGRATION_LEVEL } from "../../../base/levels.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
@@ -35,6 +35,8 @@ import { requireNotWorkGroup } from "../work_groups/work_rules.ts";
 export interface MembershipServiceOptions extends CoordinatorLeadership {
   /** The epoch of the coordinator partition's log. */
   readonly epoch: number;
+  /** Returns the cluster's feature level, which the log adopts when it is next written to. */
+  readonly clusterLevel: () => number;
   /**
    * Resolves when the state machine includes every change that was acknowledged before the call.
    */
@@ -118,12 +120,14 @@ export class MembershipService {
       serve: (method, run, allowedCallers) => serve(this.rpc, method, run, allowedCallers),
       // Earlier releases let a classic group take the name of a work group.
       isWorkGroup: (name) => machine.group(name) !== undefined && !machine.members.groups.has(name),
+      supportsMigration: () => options.clusterLevel() >= GROUP_MIGRATION_LEVEL,
       canReceiveHeartbeats: () =>
         clock.monotonicMs() - this.lastManagerResponseMs < MANAGER_CONTACT_TIMEOUT_MS,
       refreshTopics: async (topics) => void await this.lookups.add(topics),
     };
     const responseThrottle = new ResponseThrottle(clock);
-    this.kafkaGroups = new ClassicGroupCoordinator({ ...context, responseThrottle });
+    const nativeGroups = () => this.groups;
+    this.kafkaGroups = new ClassicGroupCoordinator({ ...context, responseThrottle, nativeGroups });
     this.groups = new NativeGroupCoordinator({
       ...context,
       responseThrottle,

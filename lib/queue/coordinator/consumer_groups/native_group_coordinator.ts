@@ -32,6 +32,7 @@ import {
 import type { Call } from "../../../consensus/net/rpc.ts";
 import { CLUSTER } from "../../access/access.ts";
 import { describedTopics, topicsOrAny, visibleDescription } from "../../access/group_visibility.ts";
+import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import { requireLogin } from "../../protocol/calls.ts";
 import { type GroupContext, maxLongPollMs } from "./context.ts";
 import { MAX_COMMAND_PARTITIONS, splitIntoChunks } from "./command_chunks.ts";
@@ -43,7 +44,9 @@ import {
   type Refusal,
   releaseMany,
 } from "./state/group_batches.ts";
-import type { ConsumerGroup, GroupMember } from "./state/group_records.ts";
+import { upgradeGroup } from "./state/group_migration.ts";
+import { type ConsumerGroup, type GroupMember, metadataOf } from "./state/group_records.ts";
+import { sizeOf as classicSizeOf } from "./classic_rebalance.ts";
 import { GroupLiveness } from "./group_liveness.ts";
 import { GroupMemory, MEMBER_BYTES } from "./group_memory.ts";
 import { AssignmentChanges } from "./group_notifications.ts";
@@ -65,6 +68,7 @@ import {
   requireGroup,
   reserveGeneration,
   suspendMember,
+  validateJoin,
 } from "./state/groups.ts";
 
 export interface NativeGroupCoordinatorOptions extends GroupContext {
@@ -100,7 +104,7 @@ export class NativeGroupCoordinator {
   private readonly changes: ChangeNotifier;
   private readonly assignmentChanges = new AssignmentChanges();
   private readonly memory = new GroupMemory<ConsumerGroup>(({ members }) =>
-    members.reduce((sum, member) => sum + sizeOf(member), 0)
+    members.reduce((sum, member) => sum + sizeOf(member) + classicBytesOf(member), 0)
   );
   private joiningBytes = 0;
   private readonly joins: Batcher<MemberJoin, Refusal | null>;
@@ -157,6 +161,17 @@ export class NativeGroupCoordinator {
   stop(): void {
     this.checkTimer.cancel();
     this.changes.release();
+  }
+
+  recordHeartbeat(group: string, member: string, host: string): void {
+    this.liveness.recordHeartbeat(group, member, this.options.clock.monotonicMs(), host);
+  }
+
+  /** Returns whether the memory limit allows a group to grow by `addedBytes`. */
+  hasCapacity(group: string, addedBytes: number): boolean {
+    const { state } = this.options.machine;
+    const bytes = this.memory.bytesOf(state.groups.get(group)) + addedBytes;
+    return this.memory.hasCapacity(state, state.groups, group, bytes);
   }
 
   private serveAll(): void {
@@ -257,7 +272,12 @@ export class NativeGroupCoordinator {
     this.requireCapacity(request);
     await this.options.refreshTopics(request.topics);
     const { returning, exclusive = false, ...fields } = request;
+    if (this.needsUpgrade(group)) await this.upgrade(request, call);
     const refusal = await this.joins.add({ fields, returning, exclusive });
+    if (refusal !== null && this.needsUpgrade(group)) {
+      const reason = "it has just become a classic group; try again";
+      throw new TrilogError("unavailable", `Cannot join group ${group}: ${reason}`);
+    }
     if (refusal !== null) {
       const { code, message, retryable } = refusal;
       throw new TrilogError(isErrorCode(code) ? code : "internal", message, { retryable });
@@ -269,11 +289,31 @@ export class NativeGroupCoordinator {
     return { generation: this.options.machine.state.groups.get(group)?.generation ?? 0 };
   }
 
+  private needsUpgrade(group: string): boolean {
+    const { machine: { state }, supportsMigration } = this.options;
+    return Boolean(state.kafkaGroups.get(group)?.members.length) && supportsMigration();
+  }
+
+  /**
+   * Upgrades the classic group that a member is about to join. That affects all its members, so the
+   * caller needs permission for their topics, and its join must be valid.
+   */
+  private async upgrade(request: JoinGroupRequest, call: Call): Promise<void> {
+    const { machine: { state }, leadership, requireConsume, refreshTopics } = this.options;
+    validateJoin(state, request, request.returning);
+    const { protocolType, protocol, members } = state.kafkaGroups.get(request.group)!;
+    const topics = new Set(
+      members.flatMap(({ joined }) => subscribedTopics(protocolType, metadataOf(joined, protocol))),
+    );
+    for (const topic of topics) requireConsume(call, topic);
+    await refreshTopics([...topics]);
+    await leadership.run(upgradeGroup, { group: request.group });
+  }
+
   private requireCapacity(request: JoinGroupRequest): void {
     const { state } = this.options.machine;
     const { group } = request;
-    const bytes = this.memory.bytesOf(state.groups.get(group)) + sizeOf(request);
-    if (this.memory.hasCapacity(state, state.groups, group, bytes)) return;
+    if (this.hasCapacity(group, sizeOf(request))) return;
     const owner = state.groupsShare === 1 ? "the managers have" : "the coordinator has";
     const message =
       `Cannot join group ${group}: ${owner} reached the memory limit for group members`;
@@ -544,6 +584,10 @@ export class NativeGroupCoordinator {
     });
     this.backgroundTask.start(() => leadership.run(expireGroups, { groups: expired, retentionMs }));
   }
+}
+
+function classicBytesOf({ classic }: GroupMember): number {
+  return classic ? classicSizeOf(classic.joined) + classic.assignment.length : 0;
 }
 
 /** Estimates the memory that a member takes, in bytes. */

@@ -632,6 +632,8 @@ export class CoordinatorService {
     const groupCoordinator = new MembershipService({
       ...context,
       epoch: coordinatorPartition.epoch,
+      clusterLevel: () =>
+        Math.max(coordinatorPartition.replica.level, this.options.clusterLevel() ?? 0),
       barrier: () => coordinatorPartition.replica.readBarrier(),
       managers: queue.managers,
       requireConsume: (call, topic) => access.authorize(call.principal, "consume", topic),

@@ -8,7 +8,7 @@ import { describeGroupMethod } from "../../protocol/mod.ts";
 import type { RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { ConsumerMembers } from "./consumers.ts";
-import { type GroupsHost, REQUEST_TIMEOUT_MS } from "./host.ts";
+import { groupErrorOf, type GroupsHost, REQUEST_TIMEOUT_MS } from "./host.ts";
 
 /**
  * The generation under which an offset is committed. `born` distinguishes the group from a deleted
@@ -61,6 +61,27 @@ export async function consumerGrants(
   // committed for the partition since then (KIP-1251).
   const isOlder = ({ member, generation }: Grant) => member !== undefined && epoch < generation;
   return committed.some((partition) => isOlder(grantOf(...partition))) ? STALE : grantOf;
+}
+
+/**
+ * Returns the grants for the commit of a classic member in a group whose partitions the coordinator
+ * assigns. The coordinator has accepted the member's generation while the group was in generation
+ * `memberEpoch`. If a grant or the group has changed since, the client is told to retry.
+ */
+export async function classicMemberGrants(
+  host: GroupsHost & { readonly consumers: ConsumerMembers },
+  request: Committer,
+  memberEpoch: number,
+  context: RequestContext,
+): Promise<GrantOf | { readonly errorCode: KafkaErrorCode }> {
+  const retry = { errorCode: kafkaError.coordinatorLoadInProgress };
+  try {
+    const grants = await consumerGrants(host, { ...request, generationId: memberEpoch }, context);
+    return grants === STALE ? retry : grants;
+  } catch (thrown) {
+    const specificCodes = { no_such_member: retry.errorCode, no_such_group: retry.errorCode };
+    return { errorCode: groupErrorOf(thrown, retry.errorCode, specificCodes) };
+  }
 }
 
 /**

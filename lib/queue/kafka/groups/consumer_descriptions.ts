@@ -2,13 +2,24 @@
 
 import { visibleDescription } from "../../access/group_visibility.ts";
 import { displayGroupName, storedGroupName } from "../../protocol/group_names.ts";
-import { describeGroupMethod, type GroupDescription } from "../../protocol/mod.ts";
+import {
+  describeGroupMethod,
+  type GroupDescription,
+  kafkaGroupsMethod,
+} from "../../protocol/mod.ts";
 import { groupOperations } from "../authorized_operations.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
 import { mapInSlices } from "../time_slicing.ts";
-import { groupErrorOf, type GroupsHost, mayConsume, REQUEST_TIMEOUT_MS, topicsIn } from "./host.ts";
+import {
+  groupErrorOf,
+  type GroupsHost,
+  mayConsume,
+  REQUEST_TIMEOUT_MS,
+  supportsMigration,
+  topicsIn,
+} from "./host.ts";
 
 /**
  * Returns the handler of ConsumerGroupDescribe. For classic groups, clients use DescribeGroups
@@ -37,7 +48,7 @@ export function consumerGroupDescribeHandler(host: GroupsHost): Handler<"Consume
       const subscribed = members.flatMap((member) => member.topics);
       const authorizedOperations = groupOperations(context.peer, topics, subscribed);
       return {
-        ...await describedGroup(host, groupId, visible),
+        ...await describedGroup(host, groupId, visible, await classicMembersOf(host, group)),
         ...request.includeAuthorizedOperations && { authorizedOperations },
       };
     } catch (thrown) {
@@ -64,10 +75,27 @@ function groupWithError(groupId: string, errorCode: KafkaErrorCode): DescribedGr
   return { errorCode, errorMessage, groupId, ...emptyFields, members: [] };
 }
 
+/** The values of `memberType` (KIP-1099). */
+const CLASSIC_MEMBER = 0;
+const CONSUMER_MEMBER = 1;
+
+/** Returns the ids of the members that use the classic protocol. Only they have metadata. */
+async function classicMembersOf(host: GroupsHost, group: string): Promise<Set<string>> {
+  if (!supportsMigration(host)) return new Set();
+  const request = { groups: [group] };
+  const { groups: [view] } = await host.groups.request(
+    kafkaGroupsMethod,
+    request,
+    REQUEST_TIMEOUT_MS,
+  );
+  return new Set(view.members.filter(({ metadata }) => metadata.length > 0).map(({ id }) => id));
+}
+
 async function describedGroup(
   { topicIds }: GroupsHost,
   groupId: string,
   { group, members, partitions }: GroupDescription,
+  classicMembers: ReadonlySet<string>,
 ): Promise<DescribedGroup> {
   const topicIdsByName = await topicIds.idsOf(topicsIn(partitions));
   const assignment = (include: (entry: GroupDescription["partitions"][number]) => boolean) => ({
@@ -95,6 +123,7 @@ async function describedGroup(
       subscribedTopicNames: topics,
       assignment: assignment(({ owner, target }) => owner === id && target === id),
       targetAssignment: assignment(({ target }) => target === id),
+      memberType: classicMembers.has(id) ? CLASSIC_MEMBER : CONSUMER_MEMBER,
     })),
   };
 }

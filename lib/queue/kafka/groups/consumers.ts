@@ -15,9 +15,11 @@ import {
   type GroupAssignment,
   groupHeartbeatMethod,
   joinGroupMethod,
+  type KafkaGroupView,
   leaveGroupMethod,
 } from "../../protocol/mod.ts";
-import { storedGroupName } from "../../protocol/group_names.ts";
+import { whyNotConvertible } from "../../protocol/classic_consumers.ts";
+import { displayGroupName, storedGroupName } from "../../protocol/group_names.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
@@ -28,11 +30,13 @@ import {
   type GroupsHost,
   heartbeatError,
   isAtLevel,
+  isClassic,
   isServerAssigned,
   isShareGroup,
   mayConsume,
   readGroupView,
   REQUEST_TIMEOUT_MS,
+  supportsMigration,
   topicsIn,
 } from "./host.ts";
 
@@ -333,12 +337,6 @@ export class ConsumerMembers {
     }
     const view = await readGroupView(this.host, group);
     if (view === null) return heartbeatError(kafkaError.coordinatorLoadInProgress);
-    const isClassic = view.members.length > 0 && !isServerAssigned(view);
-    if (isClassic) {
-      const message = `Group ${group} uses the classic protocol, in which the members assign the ` +
-        "partitions.";
-      return heartbeatError(kafkaError.groupIdNotFound, message);
-    }
     if (view.state === "dead" && await isShareGroup(this.host, group)) {
       return heartbeatError(kafkaError.groupIdNotFound, `Group ${group} is a share group.`);
     }
@@ -350,11 +348,14 @@ export class ConsumerMembers {
     ) {
       return null;
     }
+    const refusal = isClassic(view) ? this.classicGroupRefusal(view) : null;
+    if (refusal !== null) return refusal;
     const requested = ASSIGNORS[heartbeatRequest.serverAssignor ?? "uniform"];
     // All members of a group use the same strategy, so a new member adopts the strategy of the
     // existing members. Kafka also uses one strategy per group, but selects the strategy that most
     // members request.
-    const strategy = otherMembers.length > 0 ? view.protocol as AssignmentStrategy : requested;
+    const hasStrategy = otherMembers.length > 0 && isServerAssigned(view);
+    const strategy = hasStrategy ? view.protocol as AssignmentStrategy : requested;
     const instance = heartbeatRequest.instanceId ??
       view.members.find(({ id }) => id === member)?.instance ??
       null;
@@ -375,9 +376,25 @@ export class ConsumerMembers {
       return null;
     } catch (thrown) {
       const { code, message } = toTrilogError(thrown);
-      if (code !== "fenced") throw thrown;
-      return heartbeatError(kafkaError.unreleasedInstanceId, message);
+      if (code === "fenced") return heartbeatError(kafkaError.unreleasedInstanceId, message);
+      if (code !== "invalid_argument") throw thrown;
+      // The group may have changed its protocol or its strategy since it was read.
+      const latest = await readGroupView(this.host, group);
+      if (latest?.protocol === view.protocol && !isClassic(latest)) throw thrown;
+      return heartbeatError(kafkaError.coordinatorLoadInProgress, message);
     }
+  }
+
+  /** Returns the error response for a join to a classic group, or null if it can be upgraded. */
+  private classicGroupRefusal(view: KafkaGroupView): HeartbeatResponse | null {
+    const action = `Cannot join group ${displayGroupName(view.name)}`;
+    const reason = whyNotConvertible(view, view.members);
+    if (reason !== null) return heartbeatError(kafkaError.groupIdNotFound, `${action}: ${reason}`);
+    if (supportsMigration(this.host)) return null;
+    // Clients retry after this code, so the member joins once the classic members have left.
+    const waiting = "its members use the classic protocol; stop them, or raise the cluster to " +
+      "feature level 4";
+    return heartbeatError(kafkaError.coordinatorLoadInProgress, `${action}: ${waiting}`);
   }
 }
 

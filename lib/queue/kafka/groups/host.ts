@@ -4,6 +4,7 @@
  */
 
 import type { ClientOrigin } from "../../../consensus/net/client_origin.ts";
+import { GROUP_MIGRATION_LEVEL } from "../../../base/levels.ts";
 import { delegatedPartitions, requesterOf } from "../../access/delegation.ts";
 import type { PartitionRequest } from "../../client/access.ts";
 import {
@@ -172,6 +173,21 @@ export async function isShareGroup({ queue }: GroupsHost, group: string): Promis
 /** Returns whether all coordinators understand the request fields of a feature level. */
 export function isAtLevel({ level }: Pick<GroupsHost, "level">, needed: number): boolean {
   return (level?.() ?? needed) >= needed;
+}
+
+/** Returns whether a group may have members of both protocols, which needs feature level 4. */
+export function supportsMigration(host: Pick<GroupsHost, "level">): boolean {
+  return isAtLevel(host, GROUP_MIGRATION_LEVEL);
+}
+
+/** Returns whether a group has members that assign the partitions themselves. */
+export function isClassic(view: KafkaGroupView): boolean {
+  return view.members.length > 0 && !isServerAssigned(view);
+}
+
+/** Returns the protocol type that Kafka's clients know. Tools ignore a group with trilog's own. */
+export function protocolTypeOf(view: KafkaGroupView): string {
+  return isServerAssigned(view) ? "consumer" : view.protocolType;
 }
 
 /**

@@ -229,7 +229,9 @@ export function syncGroupHandler(host: MembersHost): Handler<"SyncGroup"> {
     if (response?.refusal !== "none") return { errorCode, assignment: EMPTY_BYTES };
     const isUnknown = context.version >= SYNC_PROTOCOL_TYPE_MIN_VERSION &&
       (protocolType === null || protocolName === null);
-    const view = isUnknown ? await readGroupView(host, request.groupId) : null;
+    const found = isUnknown ? await readGroupView(host, request.groupId) : null;
+    // If the coordinator assigns the partitions, each classic member has a protocol of its own.
+    const view = found && isServerAssigned(found) ? null : found;
     return {
       errorCode,
       protocolType: protocolType ?? view?.protocolType ?? null,

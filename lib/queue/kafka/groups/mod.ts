@@ -19,6 +19,7 @@ import {
   type GroupsHost,
   isServerAssigned,
   type LiveNode,
+  protocolTypeOf,
   REQUEST_TIMEOUT_MS,
   requestCoordinator,
 } from "./host.ts";
@@ -190,11 +191,6 @@ function describedGroup(view: KafkaGroupView) {
       memberAssignment: member.assignment,
     })),
   };
-}
-
-/** Tools ignore a group unless its protocol type is `consumer` or empty. */
-function protocolTypeOf(view: KafkaGroupView): string {
-  return isServerAssigned(view) ? "consumer" : view.protocolType;
 }
 
 /**

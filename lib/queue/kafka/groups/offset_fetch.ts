@@ -13,6 +13,7 @@ import { withTopicNames } from "../topic_ids.ts";
 import type { ConsumerMembers } from "./consumers.ts";
 import {
   type GroupsHost,
+  isClassic,
   isServerAssigned,
   mayConsume,
   readGroupView,
@@ -127,8 +128,7 @@ async function offsetsOf(
   // a partition fences all earlier generations. Members of those generations can then no longer
   // change the offset at which the requesting consumer starts. `born` distinguishes the group from
   // a deleted group of the same name.
-  const isActive = view.members.length > 0 && !isServerAssigned(view);
-  const generation = isActive ? view.generation : null;
+  const generation = isClassic(view) ? view.generation : null;
   const request = { group: groupId, born: view.born, generation };
   const queue = withFailFastTimeout(host.queue);
   const namedTopics = topics.map(({ name, partitionIndexes: partitions }) => ({
@@ -211,8 +211,9 @@ async function readOffset(
       errorCode: kafkaError.none,
     };
   } catch (thrown) {
-    const isReplaced = toTrilogError(thrown).code === "topic_replaced";
-    const errorCode = isReplaced ? kafkaError.coordinatorLoadInProgress : partitionError(thrown);
+    // The topic or the group's generation has changed since it was read.
+    const isOutdated = ["topic_replaced", "fenced"].includes(toTrilogError(thrown).code);
+    const errorCode = isOutdated ? kafkaError.coordinatorLoadInProgress : partitionError(thrown);
     // A partition that does not exist is reported as having no offset.
     const isMissing = errorCode === kafkaError.unknownTopicOrPartition;
     return noOffset(partitionIndex, isMissing ? kafkaError.none : errorCode);

@@ -29,8 +29,15 @@ import {
   mayConsume,
   readGroupView,
   REQUEST_TIMEOUT_MS,
+  supportsMigration,
 } from "./host.ts";
-import { type Committer, consumerGrants, type Grant, type GrantOf } from "./consumer_commits.ts";
+import {
+  classicMemberGrants,
+  type Committer,
+  consumerGrants,
+  type Grant,
+  type GrantOf,
+} from "./consumer_commits.ts";
 import type { ConsumerMembers } from "./consumers.ts";
 import { heartbeat } from "./members.ts";
 import type { MembersHost } from "./permissions.ts";
@@ -85,6 +92,7 @@ async function commitOffsets(host: CommitsHost, request: Commit, context: Reques
   const exists = isAccepted ? () => true : await existingPartitions(host, topics);
   const queue = withFailFastTimeout(host.queue);
   const timeSlice = new TimeSlice(host.clock);
+  let fencedCode: Promise<KafkaErrorCode> | undefined;
   const commitPartition = async (
     topic: string,
     partition: Commit["topics"][number]["partitions"][number],
@@ -100,9 +108,10 @@ async function commitOffsets(host: CommitsHost, request: Commit, context: Reques
     const offset = committedOffset >= 0 || committedOffset === EARLIEST ? committedOffset : null;
     const toStore = { offset, metadata, leaderEpoch: leaderEpochOf(host, partition) };
     const code = await storeOffset(queue, groupId, generation, topic, index, toStore);
-    return isOfConsumer && code === kafkaError.illegalGeneration
-      ? kafkaError.staleMemberEpoch
-      : code;
+    if (code !== kafkaError.illegalGeneration || memberGenerations === null) return code;
+    const isOfEpoch = isOfConsumer && context.version >= MEMBER_EPOCH_MIN_VERSION;
+    fencedCode ??= fencedCommitCode(host, request, context, isOfEpoch);
+    return await fencedCode;
   };
   return await mapInSlices(timeSlice, topics, async ({ name, partitions }) => {
     // A commit without a member creates the group, unless it has nothing to store.
@@ -118,6 +127,27 @@ async function commitOffsets(host: CommitsHost, request: Commit, context: Reques
       })),
     };
   });
+}
+
+/**
+ * Returns the error code for a member's commit that was valid when it was checked, and fenced when
+ * it was stored. An upgrade or a downgrade of the group fences the commits in flight, although the
+ * classic members keep their generation. They must retry, because they would give up their
+ * partitions after ILLEGAL_GENERATION. `isOfEpoch` is true if the client may be a KIP-848 consumer.
+ */
+export async function fencedCommitCode(
+  host: CommitsHost,
+  request: Committer,
+  context: RequestContext,
+  isOfEpoch: boolean,
+): Promise<KafkaErrorCode> {
+  const code = isOfEpoch ? kafkaError.staleMemberEpoch : kafkaError.illegalGeneration;
+  if (!supportsMigration(host) || host.consumers.has(request.groupId, request.memberId)) {
+    return code;
+  }
+  const { response } = await heartbeat(host, request, context, true);
+  if (response === null || response.refusal === "none") return kafkaError.coordinatorLoadInProgress;
+  return response.refusal === "unknown_member" ? code : kafkaError.illegalGeneration;
 }
 
 /** Returns whether the metadata of a committed offset exceeds the limit. */
@@ -193,6 +223,9 @@ export async function commitGenerationsOf(
     // A producer cannot rejoin the group, so it may commit while the partitions are being assigned.
     const isAccepted = response?.refusal === "none" ||
       (isTransactional && response?.refusal === "rebalance_in_progress");
+    if (isAccepted && response.memberEpoch !== null) {
+      return await classicMemberGrants(host, request, response.memberEpoch, context);
+    }
     if (isAccepted) return { generation: generationId, born: response.born };
     if (response?.refusal !== "unknown_member") return { errorCode };
     if (generationId < 0) return null;

@@ -10,7 +10,13 @@ import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import type { KafkaGroupView } from "../../protocol/mod.ts";
 import type { KafkaPeer, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
-import { type GroupsHost, mayConsume, readGroupView } from "./host.ts";
+import {
+  type GroupsHost,
+  isServerAssigned,
+  mayConsume,
+  protocolTypeOf,
+  readGroupView,
+} from "./host.ts";
 
 /**
  * The identity of a member as a client sends it. An empty id or a null instance matches no member.
@@ -91,7 +97,10 @@ export class MemberPermissions {
     if (view === null) return kafkaError.coordinatorNotAvailable;
     const replaced = view.members
       .filter((member) => member.id === id || (instance !== null && member.instance === instance));
-    const otherTopics = topics.length > 0
+    // The view lacks the subscriptions of members that do not use the classic protocol.
+    const hasSubscriptions = !isServerAssigned(view) ||
+      (replaced.length > 0 && replaced.every(({ metadata }) => metadata.length > 0));
+    const otherTopics = topics.length > 0 && hasSubscriptions
       ? subscriptionsOf(view, replaced.length > 0 ? replaced : view.members)
       : [...view.topics, ...subscriptionsOf(view, view.members)];
     return this.check(context, [...topics, ...otherTopics]);
@@ -138,8 +147,8 @@ export function visibleView(context: RequestContext, view: KafkaGroupView): Kafk
 }
 
 function subscriptionsOf(
-  { protocolType }: KafkaGroupView,
+  view: KafkaGroupView,
   members: KafkaGroupView["members"],
 ): string[] {
-  return members.flatMap(({ metadata }) => subscribedTopics(protocolType, metadata));
+  return members.flatMap(({ metadata }) => subscribedTopics(protocolTypeOf(view), metadata));
 }

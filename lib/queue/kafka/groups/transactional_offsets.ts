@@ -35,6 +35,7 @@ import {
   type CommitGenerations,
   commitGenerationsOf,
   type CommitsHost,
+  fencedCommitCode,
   isTooLarge,
   leaderEpochOf,
   partitionError,
@@ -75,13 +76,15 @@ export function transactionalOffsetsHandler(host: CommitsHost): Handler<"TxnOffs
       partitions: await prepareCommits(host, request.groupId, topic, memberGenerations, context),
     })));
     const memberId = memberGenerations !== null && usesTickets(host) ? request.memberId : null;
-    await storeOffsets(
-      host,
-      request,
-      memberId,
-      topics.flatMap(({ partitions }) => partitions),
-      context,
+    const commits = topics.flatMap(({ partitions }) => partitions);
+    await storeOffsets(host, request, memberId, commits, context);
+    const fenced = commits.filter(({ offset, errorCode }) =>
+      offset !== null && errorCode === kafkaError.illegalGeneration
     );
+    if (fenced.length > 0 && memberGenerations !== null) {
+      const errorCode = await fencedCommitCode(host, request, context, false);
+      for (const commit of fenced) commit.errorCode = errorCode;
+    }
     return { topics };
   };
 }

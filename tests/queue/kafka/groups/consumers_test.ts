@@ -140,13 +140,13 @@ Deno.test("a consumer that was removed, or replaced under its instance id, gets 
   assertEquals((await other.heartbeat()).errorCode, kafkaError.unsupportedAssignor);
 });
 
-Deno.test("a group with classic members refuses consumers of the new protocol", async () => {
+Deno.test("at feature level 1, a consumer of the new protocol waits for the classic members", async () => {
   using world = await GroupsWorld.start();
   await world.join("g");
   const consumer = new JavaConsumer(world, "a");
   const { errorCode, errorMessage } = await consumer.heartbeat();
-  assertEquals(errorCode, kafkaError.groupIdNotFound);
-  assert(errorMessage?.includes("uses the classic protocol"));
+  assertEquals(errorCode, kafkaError.coordinatorLoadInProgress);
+  assert(errorMessage?.includes("use the classic protocol"));
 });
 
 /**

@@ -4,9 +4,44 @@
  */
 
 import * as t from "../../../../base/codec.ts";
-import { STATIC_MEMBERS_LEVEL } from "../../../../base/levels.ts";
+import { GROUP_MIGRATION_LEVEL, STATIC_MEMBERS_LEVEL } from "../../../../base/levels.ts";
 import { pack, unpack } from "../../../../base/msgpack.ts";
 import { strategy } from "../../../protocol/groups.ts";
+
+const protocol = t.record({
+  /** The name of an assignment strategy, such as `range`. */
+  name: t.text,
+  metadata: t.binary,
+});
+
+export const joinedKafkaMember = t.record({
+  id: t.text,
+  /** The instance id of a static member, which survives a restart. It is null for other members. */
+  instance: t.nullable(t.text),
+  client: t.text,
+  host: t.text,
+  sessionTimeoutMs: t.whole,
+  rebalanceTimeoutMs: t.whole,
+  /** The protocols that the member supports, in order of preference. */
+  protocols: t.list(protocol),
+});
+/** A member of a classic Kafka group, as described by its join request. */
+export type JoinedKafkaMember = t.Decoded<typeof joinedKafkaMember>;
+
+/** Returns a member's metadata for a protocol. */
+export function metadataOf({ protocols }: JoinedKafkaMember, protocol: string): Uint8Array {
+  return protocols.find(({ name }) => name === protocol)?.metadata ?? new Uint8Array(0);
+}
+
+const classicMembership = t.record({
+  joined: joinedKafkaMember,
+  /** The protocol, the generation and the assignment that the member's last join resulted in. */
+  protocol: t.text,
+  generation: t.whole,
+  assignment: t.binary,
+});
+/** The state of a member that uses Kafka's classic protocol; see `group_migration.ts`. */
+export type ClassicMembership = t.Decoded<typeof classicMembership>;
 
 const fullMember = t.record({
   /**
@@ -26,6 +61,7 @@ const fullMember = t.record({
    * instance id.
    */
   isSuspended: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
+  classic: t.since(GROUP_MIGRATION_LEVEL, t.nullable(classicMembership), null),
 });
 export type GroupMember = t.Decoded<typeof fullMember>;
 /** Older records lack the `instance` field. */
@@ -76,26 +112,6 @@ export const groupFields = {
 };
 export const groupCodec = t.record(groupFields);
 export type ConsumerGroup = t.Decoded<typeof groupCodec>;
-
-const protocol = t.record({
-  /** The name of an assignment strategy, such as `range`. */
-  name: t.text,
-  metadata: t.binary,
-});
-
-export const joinedKafkaMember = t.record({
-  id: t.text,
-  /** The instance id of a static member, which survives a restart. It is null for other members. */
-  instance: t.nullable(t.text),
-  client: t.text,
-  host: t.text,
-  sessionTimeoutMs: t.whole,
-  rebalanceTimeoutMs: t.whole,
-  /** The protocols that the member supports, in order of preference. */
-  protocols: t.list(protocol),
-});
-/** A member of a classic Kafka group, as described by its join request. */
-export type JoinedKafkaMember = t.Decoded<typeof joinedKafkaMember>;
 
 export const kafkaGroupCodec = t.record({
   name: t.name,

@@ -15,7 +15,12 @@ import type {
   OwnedPartitionDescription,
 } from "../../../protocol/mod.ts";
 import { byTopicPartition } from "../../../protocol/metadata.ts";
-import type { ConsumerGroup, GroupPartition, KafkaGroup } from "./group_records.ts";
+import {
+  type ConsumerGroup,
+  type GroupPartition,
+  type KafkaGroup,
+  metadataOf,
+} from "./group_records.ts";
 import { assignedPartitions, subscribedTopics } from "../../../protocol/kafka_assignment.ts";
 import type { GroupsView } from "./group_state.ts";
 import { sortedValues } from "../../../metadata/state.ts";
@@ -205,13 +210,13 @@ function kafkaGroupView(state: GroupsView, group: ConsumerGroup): KafkaGroupView
   const topics = group.topics.filter((topic) => state.topics.has(topic));
   const common = { name, born, generation, topics };
   if (group.members.length > 0) {
-    const members = group.members.map(({ id, instance, client }) => ({
+    const members = group.members.map(({ id, instance, client, classic }) => ({
       id,
       instance,
       client,
-      host: "",
-      metadata: EMPTY_BYTES,
-      assignment: EMPTY_BYTES,
+      host: classic?.joined.host ?? "",
+      metadata: classic ? metadataOf(classic.joined, classic.protocol) : EMPTY_BYTES,
+      assignment: classic?.assignment ?? EMPTY_BYTES,
     }));
     return {
       ...common,

@@ -100,7 +100,7 @@ export class JoinBatch {
    * Adds a member, or throws the refusal. Returns false if the member is already in the group with
    * the same subscription. If `returning` is set, the member's topics need not exist. If
    * `exclusive` is set, the new member may replace a member with the same instance id only if that
-   * member is suspended.
+   * member is suspended or classic. The classic protocol does not report that a member has stopped.
    */
   admit(fields: JoinFields, returning: boolean, exclusive = false): boolean {
     validateJoin(this.state, fields, returning);
@@ -109,7 +109,7 @@ export class JoinBatch {
     const replaced = instance === null
       ? undefined
       : current.find((member) => member.instance === instance && member.id !== id);
-    if (exclusive && replaced?.isSuspended === false) {
+    if (exclusive && replaced?.isSuspended === false && !replaced.classic) {
       const reason =
         `member ${replaced.id} still uses instance ${instance}; stop that process first`;
       throw new TrilogError("fenced", `Cannot join group ${fields.group}: ${reason}`);
@@ -124,7 +124,7 @@ export class JoinBatch {
     if (before?.topics.join() === topics.join() && !before.isSuspended) return false;
     const joinedAtMs = before?.joinedAtMs ?? this.timeMs;
     const session = { sessionTimeoutMs, joinedAtMs, instance, isSuspended: false };
-    const member: GroupMember = { id, client, topics, ...session };
+    const member: GroupMember = { id, client, topics, ...session, classic: null };
     const after = others.findIndex((other) => other.id > id);
     const members = others.toSpliced(after < 0 ? others.length : after, 0, member);
     this.group = { ...this.group, strategy, members };
@@ -206,7 +206,7 @@ export class JoinBatch {
     const refuse = (reason: string) =>
       new TrilogError("invalid_argument", `Cannot join group ${group.name}: ${reason}`);
     if (state.kafkaGroups.get(group.name)?.members.length) throw refuse("Kafka clients use it");
-    if (others.length > 0 && group.strategy !== fields.strategy) {
+    if (group.strategy !== fields.strategy && others.some(({ classic }) => !classic)) {
       throw refuse(`its members divide partitions by ${group.strategy}`);
     }
     if (others.length >= limits.groupMembers) throw refuse(`it has ${others.length} members`);
@@ -503,7 +503,8 @@ export function refuseTopicCount(
   }
 }
 
-function validateJoin(state: GroupsState, fields: JoinFields, returning: boolean): void {
+/** Throws if a join is invalid in any group. */
+export function validateJoin(state: GroupsView, fields: JoinFields, returning: boolean): void {
   const action = `join group ${fields.group}`;
   const { shortestSessionMs, longestSessionMs } = limits;
   const refuse = (reason: string) =>

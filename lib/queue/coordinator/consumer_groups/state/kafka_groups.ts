@@ -2,7 +2,8 @@
  * MACHINE. This module stores the consumer groups that use Kafka's classic protocol, in which the
  * members assign the partitions among themselves. Their metadata and assignments are stored as
  * opaque bytes. Each classic group also has an ordinary group record with its name, generation and
- * topics; this module manages its members.
+ * topics; this module manages its members. `group_migration.ts` converts it to and from a group
+ * whose partitions the coordinator assigns.
  *
  * A group is in one of these states:
  * - Empty. A join starts a rebalance. Heartbeats and commits get UNKNOWN_MEMBER_ID (25).
