@@ -14,7 +14,6 @@ const (
 	groupServerAssigned     = "the group uses the consumer protocol"
 	groupMissing            = "the group does not exist"
 	groupPattern            = "the member subscribes to a pattern"
-	groupMixedProtocols     = "the group has members of the classic protocol"
 	groupClosedSession      = "the session was closed while it held the message"
 	groupNotHeld            = "the message is finished or was never delivered"
 	groupNoProtocol         = "the request names no protocol"
@@ -38,11 +37,6 @@ func init() {
 		When:    "A member of a group that does not exist gets error 25 instead of 69.",
 		Reason:  "The member joins again instead of failing, for example after a restore.",
 		Applies: func(d Difference) bool { return d.Note == groupMissing && d.Is(69, 25) },
-	}, Accepted{
-		API: "ConsumerGroupHeartbeat", Field: "ErrorCode",
-		When:    "A group with classic members refuses the consumer protocol with error 69.",
-		Reason:  "A group has members of one kind at a time. Stop its members to change the protocol.",
-		Applies: func(d Difference) bool { return d.Note == groupMixedProtocols && d.Is(0, 69) },
 	}, Accepted{
 		API: "ConsumerGroupDescribe", Field: "Groups.Members.RackID",
 		When:    "The rack of a member is not reported.",

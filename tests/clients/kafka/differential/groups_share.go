@@ -386,7 +386,7 @@ func shareNames(r *Run) {
 		Send[kmsg.Response](c, Same(&kmsg.AlterShareGroupOffsetsRequest{GroupID: name, Topics: altered}))
 	}
 	consumers.name = classic.name
-	consumers.heartbeat(consumers.newMember(false), 0, Note(groupMixedProtocols))
+	consumers.heartbeat(consumers.newMember(false), 0)
 
 	isolation := []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.isolation.level", Value: new("read_uncommitted")}}
 	changed := []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: 32, ResourceName: share.group, Configs: isolation}}
