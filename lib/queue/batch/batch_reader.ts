@@ -60,7 +60,7 @@ export function validateBatch(bytes: Uint8Array): BatchHeader {
   requireContiguous(header);
   requireIntact(bytes, header, STANDARD_LIMITS);
   if (Math.abs(header.maxTimestampMs) > limits.timestampMs) throw new TimestampOutOfRange();
-  const reader = openRecords(bytes, header, STANDARD_LIMITS);
+  const reader = openRecords(bytes, header, STANDARD_LIMITS, true);
   let maxTimestampMs = -Infinity;
   for (let delta = 0; delta < header.count; delta += 1) {
     const timestampMs = checkRecord(reader, header, delta, delta, STANDARD_LIMITS);
@@ -168,6 +168,7 @@ function openRecords(
   batch: Uint8Array,
   header: BatchHeader,
   max: SizeLimits = LARGEST_LIMITS,
+  isStrict = false,
 ): VarintReader {
   const stored = header.sizeBytes - BATCH_HEADER_BYTES;
   if (header.compression === "none") {
@@ -179,6 +180,7 @@ function openRecords(
     header.compression,
     compressed,
     max.batchBytes - BATCH_HEADER_BYTES,
+    isStrict,
   );
   checkCount(header.count, records.length);
   return new VarintReader(records, 0, records.length);

@@ -50,12 +50,14 @@ export function compress(compression: Compression, bytes: Uint8Array): Uint8Arra
 
 /**
  * Decompresses `bytes`. Throws `message_too_large` if the result exceeds `maxBytes`, and
- * `invalid_batch` if the data is invalid.
+ * `invalid_batch` if the data is invalid. `isStrict` is for a producer's data. It also refuses the
+ * violations of the lz4 format that stored batches may have and that only decompression reveals.
  */
 export function decompress(
   compression: Compression,
   bytes: Uint8Array,
   maxBytes: number,
+  isStrict = false,
 ): Uint8Array {
   const options = { maxOutputLength: maxBytes, info: true };
   try {
@@ -67,7 +69,7 @@ export function decompress(
       case "snappy":
         return decodeSnappy(bytes, maxBytes);
       case "lz4":
-        return decodeLz4(bytes, maxBytes);
+        return decodeLz4(bytes, maxBytes, isStrict);
       case "zstd":
         requireZstd();
         return requireFullyConsumed(zlib.zstdDecompressSync(bytes, options), bytes);

@@ -39,7 +39,7 @@ export async function validateLarge(
   await yieldNow();
   requireIntact(batch, header, LARGEST_LIMITS);
   await yieldNow();
-  const records = await decompressedRecords(batch, header, yieldNow);
+  const records = await decompressedRecords(batch, header, yieldNow, !isStored);
   let maxTimestampMs = -Infinity;
   let position = 0;
   for (const record of storedRecordsOf(header, records, LARGEST_LIMITS)) {
@@ -51,16 +51,18 @@ export async function validateLarge(
   return isStored ? header : { ...header, maxTimestampMs };
 }
 
-async function decompressedRecords(
+/** Decompresses the records of a batch of any size. See `decompress` for `isStrict`. */
+export async function decompressedRecords(
   batch: Uint8Array,
   { compression }: BatchHeader,
   yieldNow: () => Promise<void>,
+  isStrict = false,
 ): Promise<Uint8Array> {
   const stored = batch.subarray(BATCH_HEADER_BYTES);
   const maxBytes = LARGEST_LIMITS.batchBytes - BATCH_HEADER_BYTES;
   // Snappy and lz4 only copy bytes, which is fast enough for one turn.
   if (compression !== "gzip" && compression !== "zstd") {
-    return decompress(compression, stored, maxBytes);
+    return decompress(compression, stored, maxBytes, isStrict);
   }
   return await decompressInParts(compression, stored, maxBytes, yieldNow);
 }

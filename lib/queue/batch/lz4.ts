@@ -14,7 +14,7 @@
  */
 
 import { concatBytes, viewOf } from "../../base/bytes.ts";
-import { DecodedBytes, type EncodingSteps, findMatches, runAll } from "./lz77.ts";
+import { DecodedBytes, type EncodingSteps, findMatches, LAST_MATCH_BYTES, runAll } from "./lz77.ts";
 import { invalidBatch } from "./varint.ts";
 import { xxHash32 } from "./xxhash32.ts";
 
@@ -30,8 +30,11 @@ const STORED = 0x80000000;
 const WRITTEN_BLOCK_BYTES = 64 * 1024;
 const MIN_MATCH = 4;
 
-/** Decodes one frame. Throws like `decompress`. */
-export function decodeLz4(frame: Uint8Array, maxBytes: number): Uint8Array {
+/** The reference decoder needs this many bytes of a block after literals that a match follows. */
+const BYTES_AFTER_LITERALS = 8;
+
+/** Decodes one frame. It throws, and uses `isStrict`, like `decompress`. */
+export function decodeLz4(frame: Uint8Array, maxBytes: number, isStrict = false): Uint8Array {
   const { flags, blockBytes, headerBytes } = readHeader(frame);
   const view = viewOf(frame);
   const output = new DecodedBytes(maxBytes, 4 * frame.length);
@@ -49,12 +52,51 @@ export function decodeLz4(frame: Uint8Array, maxBytes: number): Uint8Array {
     if ((flags & flag.blockSums) !== 0) verifyChecksum(block, readUint32());
     output.beginBlock(blockBytes, (flags & flag.independent) === 0);
     if (length >= STORED) output.literal(block, 0, storedBytes);
-    else decodeBlock(block, output);
+    else decodeBlock(block, output, isStrict ? blockBytes : null);
   }
   const content = output.result();
   if ((flags & flag.contentSum) !== 0) verifyChecksum(content, readUint32());
   if (at !== frame.length) throw invalidBatch("bytes follow its lz4 frame");
+  const hasSize = isStrict && (flags & flag.size) !== 0;
+  // The reference decoder takes a content size of 0 to mean that the size is unknown.
+  if (hasSize && ![0, content.length].includes(Number(view.getBigUint64(6, true)))) {
+    throw invalidBatch("the content size in its lz4 header is wrong");
+  }
   return content;
+}
+
+/**
+ * Returns whether the Java client can read a valid frame. It refuses linked blocks, the header
+ * checksum of message format 0, and a block that compression has made longer than the maximum. It
+ * takes an empty uncompressed block for the end of the frame.
+ */
+export function isPortableLz4(frame: Uint8Array): boolean {
+  const flags = frame[4];
+  const sumAt = headerChecksumAt(flags);
+  if ((flags & flag.independent) === 0 || frame[sumAt] !== headerChecksum(frame, 4, sumAt)) {
+    return false;
+  }
+  const blockBytes = blockBytesOf(frame[5]);
+  const overheadBytes = (flags & flag.blockSums) === 0 ? 4 : 8;
+  for (let at = sumAt + 1;;) {
+    const storedBytes = frame[at] | (frame[at + 1] << 8) | (frame[at + 2] << 16) |
+      ((frame[at + 3] & 0x7f) << 24);
+    if (storedBytes === 0) return frame[at + 3] === 0;
+    if (storedBytes > blockBytes) return false;
+    at += overheadBytes + storedBytes;
+  }
+}
+
+function headerChecksumAt(flags: number): number {
+  return (flags & flag.size) === 0 ? 6 : 14;
+}
+
+function headerChecksum(frame: Uint8Array, from: number, to: number): number {
+  return (xxHash32(frame.subarray(from, to)) >>> 8) & 0xff;
+}
+
+function blockBytesOf(blockSizeCode: number): number {
+  return 1 << (8 + 2 * (blockSizeCode >> 4));
 }
 
 function readHeader(frame: Uint8Array) {
@@ -66,18 +108,29 @@ function readHeader(frame: Uint8Array) {
   if (!isSupported || (blockSizeCode & 0x8f) !== 0 || blockSizeCode < 0x40) {
     throw invalidBatch("its lz4 frame is of a kind that is not supported");
   }
-  const sumAt = (flags & flag.size) === 0 ? 6 : 14;
+  const sumAt = headerChecksumAt(flags);
   // Clients that write message format 0 include the magic number in the checksum.
-  const sums = [4, 0].map((from) => (xxHash32(frame.subarray(from, sumAt)) >>> 8) & 0xff);
+  const sums = [4, 0].map((from) => headerChecksum(frame, from, sumAt));
   if (!sums.includes(frame[sumAt])) throw invalidBatch("the checksum of its lz4 header is wrong");
-  return { flags, blockBytes: 2 ** (8 + 2 * (blockSizeCode >> 4)), headerBytes: sumAt + 1 };
+  return { flags, blockBytes: blockBytesOf(blockSizeCode), headerBytes: sumAt + 1 };
 }
 
 function verifyChecksum(bytes: Uint8Array, sum: number): void {
   if (xxHash32(bytes) !== sum) throw invalidBatch("a checksum in its lz4 frame is wrong");
 }
 
-function decodeBlock(block: Uint8Array, output: DecodedBytes): void {
+/**
+ * Decodes a block. If `strictBlockBytes`, the frame's maximum block size, is given, a match too
+ * close to the end of the block is refused, as the reference decoder does.
+ */
+function decodeBlock(
+  block: Uint8Array,
+  output: DecodedBytes,
+  strictBlockBytes: number | null,
+): void {
+  const isStrict = strictBlockBytes !== null;
+  const lastMatchInput = block.length - (isStrict ? BYTES_AFTER_LITERALS : 0);
+  const lastMatchOutput = isStrict ? output.length + strictBlockBytes - LAST_MATCH_BYTES : 2 ** 30;
   let at = 0;
   const next = () => {
     if (at >= block.length) throw invalidBatch("an lz4 block ends too early");
@@ -94,6 +147,9 @@ function decodeBlock(block: Uint8Array, output: DecodedBytes): void {
     output.literal(block, at, literals);
     at += literals;
     if (at === block.length) return;
+    if (at > lastMatchInput || output.length > lastMatchOutput) {
+      throw invalidBatch("an lz4 block has a match too close to its end");
+    }
     const distance = next() | (next() << 8);
     output.copyMatch(distance, lengthFrom(token & 15) + MIN_MATCH);
   }

@@ -102,7 +102,7 @@ export function runAll(steps: EncodingSteps): Uint8Array {
  * LZ4 requires that the last match starts at least 12 bytes before the end, and that the last 5
  * bytes are literals.
  */
-const LAST_MATCH_BYTES = 12;
+export const LAST_MATCH_BYTES = 12;
 const LAST_LITERAL_BYTES = 5;
 const HASH_BITS = 14;
 /** The last position of each hash, plus one. Only one call uses the table at a time. */

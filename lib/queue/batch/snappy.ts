@@ -7,7 +7,7 @@
  * of an element's first byte select a literal, or a match with a distance of 11, 16 or 32 bits.
  */
 
-import { viewOf } from "../../base/bytes.ts";
+import { int32At, viewOf } from "../../base/bytes.ts";
 import { DecodedBytes, type EncodingSteps, findMatches, runAll } from "./lz77.ts";
 import { invalidBatch } from "./varint.ts";
 
@@ -26,7 +26,7 @@ const LONG_MATCH_BYTES = 64;
 /** Decodes Snappy data. Throws like `decompress`. */
 export function decodeSnappy(bytes: Uint8Array, maxBytes: number): Uint8Array {
   const output = new DecodedBytes(maxBytes, 4 * bytes.length);
-  if (!FRAMED.every((byte, at) => bytes[at] === byte)) {
+  if (!isFramed(bytes)) {
     decodeBlock(bytes, output);
     return output.result();
   }
@@ -41,6 +41,16 @@ export function decodeSnappy(bytes: Uint8Array, maxBytes: number): Uint8Array {
     decodeBlock(bytes.subarray(start, at), output);
   }
   return output.result();
+}
+
+/** Returns whether all clients can read valid data. aiokafka knows only framing version 1. */
+export function isPortableSnappy(bytes: Uint8Array): boolean {
+  if (!isFramed(bytes)) return true;
+  return int32At(bytes, FRAMED.length) === 1 && int32At(bytes, FRAMED.length + 4) === 1;
+}
+
+function isFramed(bytes: Uint8Array): boolean {
+  return FRAMED.every((byte, at) => bytes[at] === byte);
 }
 
 function decodeBlock(block: Uint8Array, output: DecodedBytes): void {

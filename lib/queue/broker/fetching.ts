@@ -340,6 +340,12 @@ export class BatchReader {
     this.progress.hasDiscardedBatches = true;
   }
 
+  /** Leaves the batches from `index` on for the next fetch. They still count in {@link bytes}. */
+  dropBatchesFrom(index: number): void {
+    this.progress.nextOffset = readBatchHeader(this.batches[index]).baseOffset;
+    this.batches.length = index;
+  }
+
   /**
    * Resets the reader so that it reads the discarded batches again. Throws if retention has deleted
    * them.

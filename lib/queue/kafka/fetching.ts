@@ -1,7 +1,7 @@
 /**
  * This module handles Fetch. Stored batches are sent whole and are never decoded; only their base
- * offset and leader epoch are patched. A fetch that finds too little data waits until more arrives
- * in any of its partitions.
+ * offset and leader epoch are patched. `portable_batches.ts` makes the one exception.
+ * A fetch that finds too little data waits until more arrives in any of its partitions.
  */
 
 import { limits } from "../../base/limits.ts";
@@ -15,6 +15,7 @@ import type { KafkaHost } from "./host.ts";
 import { EpochCheck, reportsCurrentTerm } from "./leader_epochs.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import { clientDisconnected, mapPartitions } from "./time_slicing.ts";
+import { BatchConverter, needsConversion } from "./portable_batches.ts";
 import { partitionFor, topicNameOf } from "./producing.ts";
 
 type Request = KafkaRequest<"Fetch">;
@@ -70,6 +71,7 @@ export function fetchHandler(host: KafkaHost, unreadResponses: UnreadResponses):
   // A connection has one fetch at a time, so the connection limit also bounds the waiting fetches.
   const fetchService = new FetchService(host.clock, Infinity);
   const epochCheck = new EpochCheck(host.clock);
+  const converter = new BatchConverter(host.clock);
   return async (request, context) => {
     // Fetch sessions (KIP-227) are not supported, so an incremental fetch, which lists only the
     // changed partitions, is refused. A request that opens or closes a session, or has no session,
@@ -95,6 +97,7 @@ export function fetchHandler(host: KafkaHost, unreadResponses: UnreadResponses):
     }
     const fetchLimits = { minBytes, maxBytes, maxWaitMs, signal: () => signal, path };
     await fetchService.readUntilEnough(readers, fetchLimits);
+    if (readers.some(needsConversion)) await converter.convert(readers, maxBytes, signal);
     host.metrics?.recordFetch(readers.flatMap(({ batches }) => batches));
     return { responses: topics.map((topic) => topicResponse(host, topic, context)) };
   };
