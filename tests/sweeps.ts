@@ -5,7 +5,7 @@
 
 export const FULL_SWEEPS_VARIABLE = "TRILOG_FULL_SWEEPS";
 
-/** Returns the number of seeds to run. */
+/** Returns the number of seeds or rounds to run. */
 export function sweepSize(sizes: { readonly sample: number; readonly full: number }): number {
   return Deno.env.get(FULL_SWEEPS_VARIABLE) === "1" ? sizes.full : sizes.sample;
 }

@@ -8,6 +8,7 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import { raftGroupName } from "../../../lib/queue/broker/replica_manifest.ts";
 import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
+import { sweepSize } from "../../sweeps.ts";
 
 /** The virtual time between failures, which lets the failed broker return and catch up. */
 const EVERY_MS = 2_000;
@@ -51,17 +52,17 @@ async function gapsAfter(
   return gaps;
 }
 
-Deno.test("none of a hundred kills of the leading broker delays messages for 200 ms", async () => {
+Deno.test("none of many kills of the leading broker delays messages for 200 ms", async () => {
   const cluster = await VirtualCluster.start(1);
   const kill = (leader: Machine) => cluster.deployment.crash(leader, "kill", 300);
-  const gaps = await gapsAfter(cluster, 100, kill);
+  const gaps = await gapsAfter(cluster, sweepSize({ sample: 30, full: 100 }), kill);
   assert(median(gaps) < 50, `median ${median(gaps)} ms`);
   assert(Math.max(...gaps) < 200, `longest ${Math.max(...gaps)} ms`);
 });
 
 Deno.test("a leading broker that hangs delays messages for less than 1.5 s", async () => {
   const cluster = await VirtualCluster.start(2);
-  const gaps = await gapsAfter(cluster, 30, ({ process }) => {
+  const gaps = await gapsAfter(cluster, sweepSize({ sample: 10, full: 30 }), ({ process }) => {
     process.pause();
     cluster.scheduler.after(HANG_MS, "resume", () => process.resume());
   });

@@ -3,6 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { runQueueSeed, runSeed } from "./random_run.ts";
 import { runScenario, SCENARIOS } from "./scenarios.ts";
+import { sweepSize } from "../../sweeps.ts";
 
 for (const [name, scenario] of Object.entries(SCENARIOS)) {
   for (const driver of scenario.drivers.slice(scenario.isSlow ? 0 : 1)) {
@@ -12,13 +13,13 @@ for (const [name, scenario] of Object.entries(SCENARIOS)) {
   }
 }
 
-for (let seed = 2; seed <= 9; seed += 1) {
+for (let seed = 2; seed <= sweepSize({ sample: 4, full: 9 }); seed += 1) {
   Deno.test(`the model of jobs: seed ${seed}`, async () => {
     assertEquals((await runSeed(seed)).report, "");
   });
 }
 
-for (let seed = 1; seed <= 5; seed += 1) {
+for (let seed = 1; seed <= sweepSize({ sample: 2, full: 5 }); seed += 1) {
   Deno.test(`the model of jobs: seed ${seed} of an SQS queue`, async () => {
     assertEquals((await runQueueSeed(seed)).report, "");
   });

@@ -14,6 +14,7 @@ import {
 import { METADATA_GROUP } from "../../../lib/verify/sim/deployment/machine.ts";
 import type { BrokerMachine } from "../../../lib/verify/sim/deployment/servers.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
+import { sweepSize } from "../../sweeps.ts";
 
 const liveness = { intervalMs: 500, timeToDeadMs: 5_000, takeoverMs: 10_000 };
 const moveSettings = { replaceAfterMs: 2_000, rebalancing: "auto" } as const;
@@ -185,7 +186,7 @@ function watchDeletions({ scheduler, deployment }: VirtualCluster): () => number
   return () => (assertEquals(wrong, [], "deleted though wanted, or a voter"), deletions);
 }
 
-for (let seed = 1; seed <= 6; seed += 1) {
+for (let seed = 1; seed <= sweepSize({ sample: 2, full: 6 }); seed += 1) {
   Deno.test(`managers under random faults keep what they acknowledged, seed ${seed}`, async () => {
     const world = await started(seed, 5);
     const { deployment } = world;

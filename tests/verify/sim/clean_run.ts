@@ -3,6 +3,8 @@
 import { assertEquals } from "@std/assert";
 import { type SimOverrides, type SimResult, simulate } from "../../../lib/verify/sim/simulate.ts";
 
+type Counts = Record<"faultsFired" | "operations", Record<string, number>>;
+
 /**
  * Runs a seed, asserts that it keeps every invariant and makes progress after healing, and returns
  * its result.
@@ -22,16 +24,39 @@ export async function cleanRun(
  * operations.
  */
 export async function cleanRuns(seeds: readonly number[], options: SimOverrides["options"] = {}) {
-  const sums: Record<string, Record<string, number>> = { faultsFired: {}, operations: {} };
-  for (const seed of seeds) {
-    const result = await cleanRun(seed, options);
-    for (const part of ["faultsFired", "operations"] as const) {
-      for (const [name, count] of Object.entries(result[part])) {
-        sums[part][name] = (sums[part][name] ?? 0) + count;
-      }
+  const sums: Counts = { faultsFired: {}, operations: {} };
+  for (const seed of seeds) addCounts(sums, await cleanRun(seed, options));
+  return sums;
+}
+
+function addCounts(sums: Counts, result: SimResult): void {
+  for (const part of ["faultsFired", "operations"] as const) {
+    for (const [name, count] of Object.entries(result[part])) {
+      sums[part][name] = (sums[part][name] ?? 0) + count;
     }
   }
-  return sums;
+}
+
+/**
+ * Runs the first `count` of `seeds` like {@link cleanRuns}, and passes the sums and the number of
+ * runs to `assertCoverage`. While that fails, further seeds run, because a change of the code can
+ * move a rare fault out of a small sample.
+ */
+export async function cleanSweep(
+  seeds: readonly number[],
+  count: number,
+  options: SimOverrides["options"],
+  assertCoverage: (sums: Counts, runs: number) => void,
+): Promise<void> {
+  const sums = await cleanRuns(seeds.slice(0, count), options);
+  for (let runs = count;; runs += 1) {
+    try {
+      return assertCoverage(sums, runs);
+    } catch (thrown) {
+      if (runs >= seeds.length) throw thrown;
+    }
+    addCounts(sums, await cleanRun(seeds[runs], options));
+  }
 }
 
 /** Returns `count` consecutive seeds. */

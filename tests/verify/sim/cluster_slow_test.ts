@@ -2,20 +2,29 @@
 
 import { assertEquals } from "@std/assert";
 import { DEPLOYMENT_FAULT_KINDS } from "../../../lib/verify/sim/deployment/options.ts";
-import { cleanRun, cleanRuns, seedsFrom } from "./clean_run.ts";
+import { cleanRun, cleanSweep, seedsFrom } from "./clean_run.ts";
+import { sweepSize } from "../../sweeps.ts";
 
 const CLUSTER_SEEDS = 30;
 
-Deno.test(`${CLUSTER_SEEDS} seeds of the whole cluster lose nothing and make progress after healing`, async () => {
-  const { faultsFired, operations } = await cleanRuns(seedsFrom(101, CLUSTER_SEEDS), {
-    system: "cluster",
-  });
-  const missing = [...DEPLOYMENT_FAULT_KINDS, "loss", "cut"].filter((kind) => !faultsFired[kind]);
-  assertEquals(missing, [], "every kind of fault must really have happened");
-  // Few jobs die, and only in the seeds whose work group has few retries.
-  const minimum = (name: string) => ["usedUp", "letters"].includes(name) ? 20 : 20 * CLUSTER_SEEDS;
-  const rare = Object.entries(operations).filter(([name, count]) => count < minimum(name));
-  assertEquals(rare, [], "every kind of operation must really have happened");
+Deno.test("seeds of the whole cluster lose nothing and make progress after healing", async () => {
+  const count = sweepSize({ sample: 10, full: CLUSTER_SEEDS });
+  await cleanSweep(
+    seedsFrom(101, CLUSTER_SEEDS),
+    count,
+    { system: "cluster" },
+    ({ faultsFired, operations }, runs) => {
+      const missing = [...DEPLOYMENT_FAULT_KINDS, "loss", "cut"].filter((kind) =>
+        !faultsFired[kind]
+      );
+      assertEquals(missing, [], "every kind of fault must really have happened");
+      // Few jobs die, and only in the seeds whose work group has few retries.
+      const minimum = (name: string) =>
+        ["usedUp", "letters"].includes(name) ? 20 * runs / CLUSTER_SEEDS : 20 * runs;
+      const rare = Object.entries(operations).filter(([name, count]) => count < minimum(name));
+      assertEquals(rare, [], "every kind of operation must really have happened");
+    },
+  );
 });
 
 /**

@@ -2,14 +2,22 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { LOCK_FAULT_KINDS } from "../../../lib/verify/sim/locks/options.ts";
-import { cleanRuns, seedsFrom } from "./clean_run.ts";
+import { cleanSweep, seedsFrom } from "./clean_run.ts";
+import { sweepSize } from "../../sweeps.ts";
 
 const SEEDS = 10;
 
-Deno.test(`${SEEDS} seeds of locks keep every invariant and make progress after healing`, async () => {
-  const { faultsFired, operations } = await cleanRuns(seedsFrom(1, SEEDS), { system: "locks" });
-  const missing = LOCK_FAULT_KINDS.filter((kind) => !faultsFired[kind]);
-  assertEquals(missing, [], "every kind of fault must really have happened");
-  const { acknowledged, locks, fenced } = operations;
-  assert(Math.min(acknowledged, locks, fenced) > 3 * SEEDS, JSON.stringify(operations));
+Deno.test("seeds of locks keep every invariant and make progress after healing", async () => {
+  const count = sweepSize({ sample: 4, full: SEEDS });
+  await cleanSweep(
+    seedsFrom(1, SEEDS),
+    count,
+    { system: "locks" },
+    ({ faultsFired, operations }, runs) => {
+      const missing = LOCK_FAULT_KINDS.filter((kind) => !faultsFired[kind]);
+      assertEquals(missing, [], "every kind of fault must really have happened");
+      const { acknowledged, locks, fenced } = operations;
+      assert(Math.min(acknowledged, locks, fenced) > 3 * runs, JSON.stringify(operations));
+    },
+  );
 });

@@ -4,8 +4,9 @@ import { assert, assertEquals } from "@std/assert";
 import { FAULT_KINDS, SYSTEMS } from "../../../lib/verify/sim/options.ts";
 import { DENSE_FROM } from "../../../lib/verify/sim/seed_options.ts";
 import { simulate } from "../../../lib/verify/sim/simulate.ts";
-import { cleanRuns, seedsFrom } from "./clean_run.ts";
+import { cleanSweep, seedsFrom } from "./clean_run.ts";
 import { runDeno } from "../../programs.ts";
+import { sweepSize } from "../../sweeps.ts";
 
 const SEEDS = 200;
 
@@ -17,15 +18,22 @@ function seeds(count: number): number[] {
   return seedsFrom(1, count / 2).flatMap((seed) => [seed, DENSE_FROM + seed]);
 }
 
-Deno.test(`${SEEDS} seeds keep every invariant, lose nothing and make progress after healing`, async () => {
-  const { faultsFired, operations: { acknowledged, reads } } = await cleanRuns(seeds(SEEDS));
-  // Only the store can be restarted with another read setting, and only brokers quarantine a
-  // replica.
-  const kinds = FAULT_KINDS.filter((kind) => kind !== "reads" && kind !== "quarantine");
-  const missing = [...kinds, "loss", "replay", "cut"].filter((kind) => !faultsFired[kind]);
-  assertEquals(missing, [], "every kind of fault must really have happened");
-  assert(acknowledged > 50 * SEEDS, `only ${acknowledged} operations were acknowledged`);
-  assert(reads > 20 * SEEDS, `only ${reads} reads were answered`);
+Deno.test("seeds keep every invariant, lose nothing and make progress after healing", async () => {
+  const count = sweepSize({ sample: 60, full: SEEDS });
+  await cleanSweep(
+    seeds(SEEDS),
+    count,
+    {},
+    ({ faultsFired, operations: { acknowledged, reads } }, runs) => {
+      // Only the store can be restarted with another read setting, and only brokers quarantine a
+      // replica.
+      const kinds = FAULT_KINDS.filter((kind) => kind !== "reads" && kind !== "quarantine");
+      const missing = [...kinds, "loss", "replay", "cut"].filter((kind) => !faultsFired[kind]);
+      assertEquals(missing, [], "every kind of fault must really have happened");
+      assert(acknowledged > 50 * runs, `only ${acknowledged} operations were acknowledged`);
+      assert(reads > 20 * runs, `only ${reads} reads were answered`);
+    },
+  );
 });
 
 const OTHER_SEEDS = 30;
@@ -34,11 +42,13 @@ const OTHER_SEEDS = 30;
 const OTHERS = [["kv", "reads"], ["queue", "quarantine"]] as const;
 
 for (const [system, fault] of OTHERS) {
-  Deno.test(`${OTHER_SEEDS} seeds of ${system} keep every invariant and make progress after healing`, async () => {
-    const { operations, faultsFired } = await cleanRuns(seeds(OTHER_SEEDS), { system });
-    const rare = Object.entries(operations).filter(([, count]) => count < OTHER_SEEDS);
-    assertEquals(rare, [], "every kind of operation must really have happened");
-    assert(faultsFired[fault] > 0, `no fault of the kind ${fault} happened`);
+  Deno.test(`seeds of ${system} keep every invariant and make progress after healing`, async () => {
+    const count = sweepSize({ sample: 12, full: OTHER_SEEDS });
+    await cleanSweep(seeds(OTHER_SEEDS), count, { system }, ({ operations, faultsFired }, runs) => {
+      const rare = Object.entries(operations).filter(([, count]) => count < runs);
+      assertEquals(rare, [], "every kind of operation must really have happened");
+      assert(faultsFired[fault] > 0, `no fault of the kind ${fault} happened`);
+    });
   });
 }
 

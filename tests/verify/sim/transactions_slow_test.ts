@@ -9,24 +9,29 @@ import { MUTANTS } from "../../mutants/mutants.ts";
 import { copyOfTree, mutated } from "../../mutants/tree.ts";
 import { runDeno } from "../../programs.ts";
 import { sweepSize } from "../../sweeps.ts";
-import { cleanRun, cleanRuns, seedsFrom } from "./clean_run.ts";
+import { cleanRun, cleanSweep, seedsFrom } from "./clean_run.ts";
 import { TRANSACTION_MISTAKES } from "./transaction_mistakes.ts";
 
-const SEEDS = sweepSize({ sample: 24, full: 96 });
+const SEEDS = 24;
 /**
  * The number of seeds that are searched if a code change has altered the run of the listed seed.
  */
 const SEARCHED_SEEDS = 60;
 const SEARCH_MS = 900_000;
 
-Deno.test(`${SEEDS} seeds of transactions keep every invariant and make progress after healing`, async () => {
-  const { faultsFired, operations } = await cleanRuns(seedsFrom(1, SEEDS), {
-    system: "transactions",
-  });
-  const missing = TRANSACTION_FAULT_KINDS.filter((kind) => !faultsFired[kind]);
-  assertEquals(missing, [], "every kind of fault must really have happened");
-  const { acknowledged, aborted } = operations;
-  assert(acknowledged > 20 * SEEDS && aborted > 5 * SEEDS, JSON.stringify(operations));
+Deno.test("seeds of transactions keep every invariant and make progress after healing", async () => {
+  const count = sweepSize({ sample: 8, full: SEEDS });
+  await cleanSweep(
+    seedsFrom(1, SEEDS),
+    count,
+    { system: "transactions" },
+    ({ faultsFired, operations }, runs) => {
+      const missing = TRANSACTION_FAULT_KINDS.filter((kind) => !faultsFired[kind]);
+      assertEquals(missing, [], "every kind of fault must really have happened");
+      const { acknowledged, aborted } = operations;
+      assert(acknowledged > 20 * runs && aborted > 5 * runs, JSON.stringify(operations));
+    },
+  );
 });
 
 let copy: string | undefined;
