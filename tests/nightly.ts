@@ -40,7 +40,7 @@ const options = parseArgs(Deno.args, {
   boolean: ["list", "restart", "named"],
   unknown: (word) => !word.startsWith("-") || refuse(`${word} is unknown; see tests/nightly.ts`),
 });
-const jobs = positiveNumber("--jobs", options.jobs, CORES);
+const jobs = positiveNumber("--jobs", options.jobs) ?? CORES;
 const shard = parseShard(options.shard);
 
 function sweepFiles(): string[] {
@@ -106,7 +106,7 @@ async function passes(words: readonly string[]): Promise<boolean> {
   return (await command.spawn().status).success;
 }
 
-const seed = positiveNumber("--seed", options.seed, Math.floor(Date.now() / DAY_MS));
+const seed = positiveNumber("--seed", options.seed) ?? Math.floor(Date.now() / DAY_MS);
 const steps = chosenSteps(seed);
 if (options.list) {
   for (const [name, words] of steps) console.log(`${name.padEnd(26)} deno ${words.join(" ")}`);

@@ -81,7 +81,7 @@ const options = parseArgs(Deno.args, {
   boolean: ["list"],
   unknown: (word) => refuse(`${word} is unknown; the flags are --since, --budget and --list`),
 });
-const budgetSeconds = positiveNumber("--budget", options.budget, BUDGET_SECONDS);
+const budgetSeconds = positiveNumber("--budget", options.budget) ?? BUDGET_SECONDS;
 const changed = await changedFiles(options.since as string | undefined);
 const choice = chooseTests(allTestFiles(), distancesFrom(changed, readSources()), budgetSeconds);
 if (options.list) {

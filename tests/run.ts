@@ -24,7 +24,7 @@ import {
 } from "./runner/durations.ts";
 import { batchesOf, shardsOf } from "./runner/plan.ts";
 import { summaryOf } from "./runner/report.ts";
-import { CONCURRENCY, runFiles } from "./runner/schedule.ts";
+import { runFiles } from "./runner/schedule.ts";
 import { allTestFiles, KINDS, type TestFile } from "./runner/test_files.ts";
 import { enterWorkspace } from "./runner/workspace.ts";
 
@@ -47,7 +47,7 @@ function withoutCompleted(files: readonly TestFile[]): TestFile[] {
   return files.filter(({ path }) => !completed.includes(path));
 }
 
-async function run(files: readonly TestFile[], concurrency: number): Promise<void> {
+async function run(files: readonly TestFile[], concurrency: number | undefined): Promise<void> {
   enterWorkspace();
   Deno.mkdirSync(dirname(COMPLETED), { recursive: true });
   Deno.writeTextFileSync(COMPLETED, "");
@@ -66,7 +66,7 @@ const options = parseArgs(Deno.args, {
 if (options._.length === 0 && !options.save) {
   refuse(`name a file, a folder, or some of ${KINDS.join(", ")}`);
 }
-const concurrency = positiveNumber("--jobs", options.jobs, CONCURRENCY);
+const concurrency = positiveNumber("--jobs", options.jobs);
 const shard = parseShard(options.shard);
 const named = filesNamed(options._.map(String));
 const inShard = shardsOf(named, shard.count)[shard.index];

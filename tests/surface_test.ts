@@ -14,7 +14,7 @@ const present = new Set(await surfaceOf(ROOT));
 
 /**
  * Returns whether an item still exists. Modules may move as long as their released paths still
- * resolve. promises/stored_test.ts checks the metrics.
+ * resolve. releases/stored_checks.ts checks the metrics.
  */
 function isThere(line: string): boolean {
   const [kind, path] = line.split(" ");

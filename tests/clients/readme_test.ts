@@ -15,7 +15,7 @@ import { skipIf } from "../skipping.ts";
 const git = findProgram("git");
 const npx = findProgram("npx");
 
-/** The build and the demonstration take a minute on an idle machine. */
+/** The builds take a minute on an idle machine. */
 const TIMEOUT_MS = 600_000;
 const DEFAULT_PORT = 9001;
 
@@ -69,8 +69,9 @@ const { test } = skippedIf(git === null || npx === null || isPortTaken);
 test("the README's commands build trilog and install its library in a clean copy", async (harness) => {
   const [first, install, demo] = blocksOf("README.md");
   const [serve, runTests] = first.split("\n");
-  // Running this command here would run the tests a second time.
+  // .ci/run runs the first of these commands, whose tests run the second.
   assertMatch(runTests, /^npx -y deno@[\d.]+ task test +#/);
+  assertMatch(demo, /^npx -y deno@[\d.]+ task demo\n$/);
   assertEquals(blocksOf("docs/jobs/README.md"), [install]);
 
   const copy = await cleanCopy(harness);
@@ -85,5 +86,4 @@ test("the README's commands build trilog and install its library in a clean copy
     `${example}test -f web.js\nnpx --no trilog -- --version`,
   );
   assertMatch(packaged, /^trilog \d/m);
-  await run(harness, copy, demo);
 });

@@ -16,7 +16,7 @@ const LEVELS = ["INFO", "DEBUG", "ERROR"];
 export type Print = (line: string) => void;
 
 /** Runs the demo, and throws if any line or money is unaccounted for. */
-export async function runDemo(print: Print): Promise<void> {
+async function runDemo(print: Print): Promise<void> {
   const startMs = nowMs();
   await withHarness(async (harness) => {
     await showQueue(harness, print);
@@ -79,4 +79,4 @@ async function showBank(harness: Harness, print: Print): Promise<void> {
   print(`the link is back: all three ATMs say ${text}; no cent is lost or made`);
 }
 
-if (import.meta.main) await runDemo((line) => console.log(line));
+await runDemo((line) => console.log(line));

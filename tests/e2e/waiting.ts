@@ -34,8 +34,11 @@ export async function eventually<T>(
     } catch (thrown) {
       last = thrown;
     }
-    // Wait at least as long as the attempt took, so that the awaited work also gets CPU time.
-    await time.sleep(Math.max(15, time.nowMs() - startMs));
+    // Wait at least as long as the attempt took, so that the awaited work also gets CPU time. An
+    // attempt that starts a process is expensive, so it is repeated less often in a long wait.
+    const [attemptMs, waitedMs] = [time.nowMs() - startMs, time.nowMs() - (endMs - timeoutMs)];
+    const backoffMs = time.sleep === sleep ? Math.min(3 * attemptMs, waitedMs / 5, 500) : 0;
+    await time.sleep(Math.max(15, attemptMs, backoffMs));
   }
   const reason = last instanceof Error ? `; last: ${last.message}` : "";
   throw new Error(`${what} did not happen within ${timeoutMs} ms${reason}`);

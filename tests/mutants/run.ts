@@ -79,7 +79,7 @@ function chosenMutants(): Mutant[] {
 }
 
 const mutants = chosenMutants();
-const jobs = positiveNumber("--jobs", options.jobs, CORES);
+const jobs = positiveNumber("--jobs", options.jobs) ?? CORES;
 const progress = new Progress(options.progress as string | undefined);
 const waiting = mutants.filter(({ name }) => progress.resultOf(name) === undefined);
 const passingChecks = new Set<string>();

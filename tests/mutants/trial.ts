@@ -6,7 +6,8 @@
 
 import { join } from "@std/path";
 import { execute } from "../programs.ts";
-import { Workspace } from "../runner/workspace.ts";
+import { RUN_VARIABLE, Workspace } from "../runner/workspace.ts";
+import { FULL_SWEEPS_VARIABLE } from "../sweeps.ts";
 import type { Mutant, Seeds } from "./mutant.ts";
 import { mutated } from "./tree.ts";
 
@@ -40,8 +41,8 @@ export function testCheck(path: string, expectedSeconds: number, filter?: string
   return {
     name: path,
     args: ["test", "-A", "--no-check", "--fail-fast", ...flags, path],
-    // The constant covers the first run in a copy, which transpiles all modules.
-    processorLimitSeconds: Math.ceil(30 + 3 * expectedSeconds),
+    // The first run in a copy transpiles all modules, and sweeps run with all their seeds.
+    processorLimitSeconds: Math.ceil(30 + 5 * expectedSeconds),
   };
 }
 
@@ -103,9 +104,12 @@ export class Trials {
     using workspace = new Workspace();
     const log = join(workspace.path, "output");
     const script = `ulimit -c 0; ulimit -t ${processorLimitSeconds}; "$@" >"$0" 2>&1; exit $?`;
+    // Builds must not be shared, because each mutant changes the sources.
+    const settings = { NO_COLOR: "1", [FULL_SWEEPS_VARIABLE]: "1", [RUN_VARIABLE]: workspace.path };
+    const env = { ...settings, ...workspace.env };
     const { success, code, timedOut } = await execute(
       ["sh", "-c", `exec >/dev/null 2>&1; ${script}`, log, Deno.execPath(), ...args],
-      { cwd: this.copy, env: { NO_COLOR: "1", ...workspace.env }, timeoutMs: WALL_LIMIT_MS },
+      { cwd: this.copy, env, timeoutMs: WALL_LIMIT_MS },
     );
     const printed = Deno.readTextFileSync(log);
     if (success) return { printed, failure: null, isEvidence: true };

@@ -1,10 +1,10 @@
-/** This test runs the demo, which verifies that no message and no money is lost. */
+/** This test runs the README's demo, which verifies that no message and no money is lost. */
 
 import { assertStringIncludes } from "@std/assert";
-import { runDemo } from "../e2e/demo.ts";
+import { ROOT } from "../e2e/harness.ts";
+import { outputOf } from "../programs.ts";
 
 Deno.test("the demo accounts for everything", async () => {
-  const said: string[] = [];
-  await runDemo((line) => said.push(line));
-  assertStringIncludes(said.join("\n"), "everything is accounted for");
+  const output = await outputOf([Deno.execPath(), "task", "demo"], { cwd: ROOT });
+  assertStringIncludes(output, "everything is accounted for");
 });

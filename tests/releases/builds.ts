@@ -1,12 +1,14 @@
 /**
  * This module builds trilog from the sources of a release, of this working tree, or of a simulated
  * next release. Each build is a bundle with a launcher script, so that it starts as quickly as the
- * binary.
+ * binary. The test files of one run share their bundles.
  */
 
+import { createHash } from "node:crypto";
 import { join } from "@std/path";
 import { temporaryDirectory } from "../surroundings.ts";
 import { findProgram, outputOf } from "../programs.ts";
+import { sharedFolder } from "../runner/shared_folders.ts";
 import { skipIf } from "../skipping.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
@@ -40,23 +42,19 @@ export interface Patch {
   readonly put: string;
 }
 
-const extracted = new Map<string, Promise<string>>();
-
-/** Returns a directory with the sources of a commit. It is removed when the tests end. */
+/** Returns a directory with the sources of a commit, which must not be changed. */
 export function sourcesOf(commit: string): Promise<string> {
-  return extracted.getOrInsertComputed(commit, extract);
-}
-
-async function extract(commit: string): Promise<string> {
-  const sources = temporaryDirectory();
-  const script = `git archive ${commit} | tar -x -C "$1"`;
-  await outputOf(["bash", "-c", script, "-", sources], { cwd: ROOT });
-  return sources;
+  return sharedFolder(`sources-${commit}`, async (folder) => {
+    const script = `git archive ${commit} | tar -x -C "$1"`;
+    await outputOf(["bash", "-c", script, "-", folder], { cwd: ROOT });
+  });
 }
 
 /** Builds a commit and returns the path of its launcher script in `directory`. */
 export async function buildReleased(directory: string, commit: string): Promise<string> {
-  return await bundle(await sourcesOf(commit), join(directory, commit));
+  const sources = await sourcesOf(commit);
+  const modules = await sharedFolder(`build-${commit}`, (folder) => bundle(sources, folder));
+  return writeLauncher(join(directory, commit), modules);
 }
 
 /** Builds this working tree with `patches` applied. */
@@ -65,9 +63,15 @@ export async function buildCurrent(
   name: string,
   patches: readonly Patch[] = [],
 ): Promise<string> {
-  if (patches.length === 0) return await bundle(ROOT, join(directory, name));
-  const sources = join(directory, `sources-${name}`);
-  Deno.mkdirSync(sources);
+  const hash = createHash("sha256").update(JSON.stringify(patches)).digest("hex").slice(0, 16);
+  const modules = await sharedFolder(`build-${hash}`, async (folder) => {
+    await bundle(patches.length === 0 ? ROOT : await patchedSources(patches), folder);
+  });
+  return writeLauncher(join(directory, name), modules);
+}
+
+async function patchedSources(patches: readonly Patch[]): Promise<string> {
+  const sources = temporaryDirectory();
   const files = [...Deno.readDirSync(ROOT)].flatMap(({ name, isFile }) => isFile ? [name] : []);
   await outputOf(["cp", "-r", ...files, "lib", "cmd", sources], { cwd: ROOT });
   for (const { file, find, put } of patches) {
@@ -77,14 +81,18 @@ export async function buildCurrent(
     if (count !== 1) throw new Error(`${file} has the text of a patch ${count} times: ${find}`);
     Deno.writeTextFileSync(path, text.replace(find, () => put));
   }
-  return await bundle(sources, join(directory, name));
+  return sources;
 }
 
-async function bundle(sources: string, output: string): Promise<string> {
+async function bundle(sources: string, output: string): Promise<void> {
   const options = ["--quiet", "--platform", "deno", "--code-splitting", "--outdir", output];
   await outputOf([Deno.execPath(), "bundle", ...options, "main.ts"], { cwd: sources });
-  const script = join(output, "trilog");
-  const program = `exec "${Deno.execPath()}" run --quiet --allow-all "${output}/main.js" "$@"\n`;
+}
+
+function writeLauncher(directory: string, modules: string): string {
+  Deno.mkdirSync(directory, { recursive: true });
+  const script = join(directory, "trilog");
+  const program = `exec "${Deno.execPath()}" run --quiet --allow-all "${modules}/main.js" "$@"\n`;
   Deno.writeTextFileSync(script, `#!/bin/sh\n${program}`, { mode: 0o755 });
   return script;
 }

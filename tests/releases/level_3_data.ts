@@ -1,6 +1,6 @@
 /**
  * This module creates and queries the data of a server that uses the features of level 3. `make.ts`
- * stores that data for a release, and `promises/stored_test.ts` queries it with a later build. The
+ * stores that data for a release, and `stored_checks.ts` queries it with a later build. The
  * responses must stay the same for years, so the SQS queues hold no messages, which would expire.
  */
 

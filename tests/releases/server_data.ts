@@ -1,7 +1,7 @@
 /**
  * This module creates and queries the data of one `trilog server` that uses the features of level
  * 2, which are compaction, transactions, work groups and users. `make.ts` stores that data for a
- * release, and `promises/stored_test.ts` runs the same queries against a later build.
+ * release, and `stored_checks.ts` runs the same queries against a later build.
  */
 
 import { eventually, sleep } from "../e2e/harness.ts";

@@ -6,8 +6,8 @@ export function refuse(reason: string): never {
   Deno.exit(2);
 }
 
-export function positiveNumber(flag: string, value: unknown, fallback: number): number {
-  if (value === undefined) return fallback;
+export function positiveNumber(flag: string, value: unknown): number | undefined {
+  if (value === undefined) return undefined;
   if (/^[1-9]\d{0,8}$/.test(String(value))) return Number(value);
   refuse(`${flag} needs a whole number from 1 on, not ${value}`);
 }

@@ -3,7 +3,7 @@
  * that one `deno test` process runs.
  */
 
-import { sumOf, type TestFile } from "./test_files.ts";
+import { startsServers, sumOf, type TestFile } from "./test_files.ts";
 
 export type Batch = readonly TestFile[];
 
@@ -30,6 +30,20 @@ export function batchesOf(files: readonly TestFile[]): Batch[] {
   }
   const single = sorted.filter(({ kind }) => kind !== "fast").map((file) => [file]);
   return [...single, ...shared].sort((left, right) => secondsOf(right) - secondsOf(left));
+}
+
+/**
+ * Chooses the batch to start next. Tests with servers mostly wait, and the others compute, so up to
+ * `computingCount` of the latter run beside the former.
+ */
+export function nextBatch(
+  waiting: readonly Batch[],
+  running: readonly Batch[],
+  computingCount: number,
+): Batch {
+  const computes = (batch: Batch) => !batch.some(startsServers);
+  const wantsComputing = running.filter(computes).length < computingCount;
+  return waiting.find((batch) => computes(batch) === wantsComputing) ?? waiting[0];
 }
 
 /** Divides the files into `count` shards that take about equally long. */

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { chooseTests, distancesFrom } from "./affected.ts";
-import { batchesOf, secondsOf, shardsOf } from "./plan.ts";
+import { batchesOf, nextBatch, secondsOf, shardsOf } from "./plan.ts";
 import { classify, FAST_BUDGET_SECONDS, type TestFile } from "./test_files.ts";
 
 /** Classifies files that compute for so many seconds. Those with null have not been measured. */
@@ -42,6 +42,13 @@ Deno.test("the longest fast files become slow when all together exceed the budge
 Deno.test("fast files share a process, and the longest batch starts first", () => {
   const batches = batchesOf(filesOf({ a: 2.5, b: 4, c: 2.5, d: 60 }));
   assertEquals(batches.map(pathsOf), [["d"], ["a", "c"], ["b"]]);
+});
+
+Deno.test("tests that compute run beside those that wait for servers", () => {
+  const [a, b, servers] = batchesOf(filesOf({ a: 60, b: 50, "tests/e2e/servers": 40 }));
+  assertEquals(nextBatch([a, b, servers], [], 1), a);
+  assertEquals(nextBatch([b, servers], [a], 1), servers);
+  assertEquals(nextBatch([b], [a, servers], 1), b);
 });
 
 Deno.test("shards take equally long, and hold each file once", () => {

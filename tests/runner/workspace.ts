@@ -8,6 +8,9 @@ import { tmpdir } from "node:os";
 import { join } from "@std/path";
 import { killMarkedProcesses, WORKSPACE_VARIABLE } from "./processes.ts";
 
+/** The variable that holds the workspace of a whole run, which contains those of its batches. */
+export const RUN_VARIABLE = "TRILOG_TEST_RUN";
+
 const PREFIX = "trilog-run-";
 const SIGNAL_NUMBERS = { SIGHUP: 1, SIGINT: 2, SIGTERM: 15 } as const;
 
@@ -80,6 +83,7 @@ function closeAbandoned(parent: string): void {
 export function enterWorkspace(): void {
   const workspace = new Workspace();
   for (const [name, value] of Object.entries(workspace.env)) Deno.env.set(name, value);
+  Deno.env.set(RUN_VARIABLE, workspace.path);
   addEventListener("unload", () => workspace[Symbol.dispose]());
   for (const [signal, number] of Object.entries(SIGNAL_NUMBERS)) {
     Deno.addSignalListener(signal as Deno.Signal, () => Deno.exit(128 + number));

@@ -6,6 +6,7 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { execute, findProgram, outputOf } from "../../programs.ts";
 import { eventually, type RunningProcess } from "../../e2e/harness.ts";
+import { skipIf } from "../../skipping.ts";
 
 /** For each source directory, the last library that Maven downloads and the JVM options. */
 const PROGRAMS = {
@@ -53,7 +54,9 @@ export async function findJavaPrograms(
     if (mvn === null) return null;
     const goal = ["dependency:copy-dependencies", `-DoutputDirectory=${directory}`];
     if (!(await execute([mvn, "-q", "-B", "-f", join(sources, "pom.xml"), ...goal])).success) {
-      console.log(`not installed: ${library}, and Maven does not find it`);
+      const reason = `not installed: ${library}, and Maven does not find it`;
+      console.log(reason);
+      skipIf(true, reason);
       return null;
     }
   }

@@ -1,0 +1,326 @@
+/**
+ * This module declares the tests that open the data that a release has stored. Data directories of
+ * every kind, whether stopped cleanly or by kill -9, must give the same responses as they did under
+ * the release. make.ts created the directories.
+ */
+
+import { assertEquals } from "@std/assert";
+import { join } from "@std/path";
+import { make, MemoryPersister, Network } from "trilog/raft";
+import * as present from "trilog/client";
+import { eventually, freeAddress, jsonLines, ROOT } from "../e2e/harness.ts";
+import { LEVEL_2_RELEASE, LEVEL_3_RELEASE, RELEASES } from "./builds.ts";
+import { answersOfLevel3, assertJobIdIsKnown, assertLevel3Continues } from "./level_3_data.ts";
+import { type Library, messagesOf } from "./messages.ts";
+import { Program } from "./program.ts";
+import { answersOfServer, SERVER_TOKEN, STORED_USER } from "./server_data.ts";
+import { metricLines } from "./service_surface.ts";
+import { unpackInto } from "./stored.ts";
+
+type Json = null | boolean | number | string | Json[] | { readonly [key: string]: Json };
+
+interface Answers {
+  readonly messages: Record<string, readonly [from: number, end: number, checksum: string]>;
+  readonly groups: readonly { readonly words: readonly string[]; readonly answer: Json }[];
+  readonly size: Json;
+  /** This is absent for releases before feature level 2, which have no `trilog server`. */
+  readonly server?: Json;
+  /** This is absent for releases before feature level 3. */
+  readonly level3?: Json;
+  readonly bank: readonly Json[];
+  readonly store: readonly Json[];
+}
+
+const program = await Program.load();
+
+function releasesFrom(first: typeof RELEASES[number]): readonly string[] {
+  return RELEASES.slice(RELEASES.indexOf(first));
+}
+
+/**
+ * Returns only the parts of `actual` that `expected` also has, because later releases may add
+ * fields.
+ */
+function projectOnto(actual: Json | undefined, expected: Json): Json | undefined {
+  if (Array.isArray(expected) && Array.isArray(actual)) {
+    return actual.map((item, at) => at < expected.length ? projectOnto(item, expected[at])! : item);
+  }
+  const isObject = (value: Json | undefined): value is { readonly [key: string]: Json } =>
+    typeof value === "object" && value !== null && !Array.isArray(value);
+  if (!isObject(expected) || !isObject(actual)) return actual;
+  return Object.fromEntries(
+    Object.keys(expected).map((key) => [key, projectOnto(actual[key], expected[key])!]),
+  );
+}
+
+function assertSame(actual: Json, expected: Json): void {
+  assertEquals(projectOnto(actual, expected), expected);
+}
+
+function metricsOf(release: string): string[] {
+  const surface = Deno.readTextFileSync(join(ROOT, "tests/releases", release, "surface.txt"));
+  const metrics = surface.split("\n").filter((line) => line.startsWith("metric "));
+  assertEquals(metrics.length > 50, true);
+  return metrics;
+}
+
+/** Runs a test on the unpacked data directories of a release. */
+async function withStored(
+  release: string,
+  test: (folder: string, answers: Answers) => Promise<void>,
+): Promise<void> {
+  const folder = Deno.makeTempDirSync({ prefix: "trilog-stored-" });
+  const kept = join(ROOT, "tests/releases", release);
+  try {
+    unpackInto(folder, Deno.readFileSync(join(kept, "stored")));
+    await test(folder, JSON.parse(Deno.readTextFileSync(join(kept, "answers.json"))));
+    assertEquals((await program.stop()).filter((status) => status !== 0), []);
+  } finally {
+    await program.stop();
+    Deno.removeSync(folder, { recursive: true });
+  }
+}
+
+/** Starts three managers, of which the first serves HTTP, and three brokers. */
+async function startQueue(data: string): Promise<{ bootstrap: string; http: string }> {
+  const managers = [1, 2, 3].map((at) => [`m${at}`, freeAddress()]);
+  const http = freeAddress();
+  const peers = managers.map((pair) => pair.join("=")).join(",");
+  const bootstrap = managers.map(([, listen]) => listen).join(",");
+  for (const [id, listen] of managers) {
+    const own = ["--id", id, "--listen", listen, "--data", join(data, id), "--peers", peers];
+    await program.serve(["manager", ...own, ...id === "m1" ? ["--http", http] : []]);
+  }
+  for (const id of ["b1", "b2", "b3"]) {
+    const own = ["--id", id, "--listen", freeAddress(), "--data", join(data, id)];
+    await program.serve(["broker", ...own, "--managers", bootstrap]);
+  }
+  return { bootstrap, http: `http://${http}` };
+}
+
+async function runOk(words: readonly string[], input?: string): Promise<string> {
+  const { code, stdout, stderr } = await program.run(words, input);
+  if (code !== 0) throw new Error(`trilog ${words.join(" ")} ended with ${code}: ${stderr}`);
+  return stdout;
+}
+
+/** Starts three nodes of the bank or the store, and returns the arguments for a client. */
+async function startNodes(app: "atm" | "kv", data: string): Promise<readonly string[]> {
+  const numbers = [1, 2, 3];
+  const addresses = numbers.map(freeAddress);
+  const names = numbers.map((at) => `${app[0]}${at}`);
+  const peers = names.map((name, at) => `${name}=${addresses[at]}`).join(",");
+  for (const [at, name] of names.entries()) {
+    const own = ["--id", name, "--listen", addresses[at], "--data", join(data, name)];
+    const serve = app === "atm" ? ["--serve"] : [];
+    await program.serve([app, ...own, "--peers", peers, ...serve]);
+  }
+  return [app, "--connect", addresses.join(",")];
+}
+
+/** Removes the keys that have expired since the responses were recorded. */
+function withoutExpiredKeys(answers: readonly Json[]): Json {
+  const [{ entries, ...rest }] = answers as readonly [{ readonly entries: Json[] }];
+  const nowMs = Date.now();
+  return {
+    ...rest,
+    entries: entries.filter((entry) => {
+      const { expiresAt } = entry as { readonly expiresAt?: string };
+      return expiresAt === undefined || Date.parse(expiresAt) > nowMs;
+    }),
+  };
+}
+
+function declareQueueTest(release: string, end: string, how: string): void {
+  Deno.test(`the queue of ${release} opens, ${how}`, async () => {
+    await withStored(release, async (folder, { messages, groups, size }) => {
+      const { bootstrap, http } = await startQueue(join(folder, `queue-${end}`));
+      // Retry, because clients use the brokers' old addresses until the brokers have registered
+      // again.
+      const read = () => messagesOf(present as Library, bootstrap, Object.keys(messages));
+      const found = await eventually("all messages", read);
+      assertEquals(found, messages);
+      const at = ["--bootstrap", bootstrap];
+      const checkPositions = async () => {
+        for (const { words, answer } of groups) {
+          const text = await eventually("a group", () => runOk([...words, "--json", ...at]));
+          assertSame(JSON.parse(text), answer);
+        }
+        const left = await eventually("a size", async () => {
+          const response = await fetch(`${http}/size?topic=web&consumer_id=1`);
+          const answer = await response.json();
+          return response.status === 503 ? null : answer;
+        });
+        assertSame(left, size);
+      };
+      await checkPositions();
+      // From the next feature level on, committed offsets are stored in the coordinator
+      // partitions.
+      await eventually("the level to rise", () => runOk(["cluster", "level", "--raise", ...at]));
+      // A partition migrates its committed offsets when it is next written to.
+      await eventually("a home to have the positions of a partition", async () => {
+        if (releasesFrom(LEVEL_2_RELEASE).includes(release)) return true;
+        await program.run(["consume", "logs", "--group", "probe", "--max", "1", ...at]);
+        const words = ["--group", "logs/0", "--records"];
+        const records = await runOk(["inspect", join(folder, `queue-${end}`, "b1"), ...words]);
+        return records.includes("drop_positions");
+      }, 120_000);
+      await checkPositions();
+      await runOk(["produce", "logs", "--bootstrap", bootstrap], "one more\n");
+      await eventually("all metrics", async () => {
+        const present = new Set(await metricLines(http));
+        assertEquals(metricsOf(release).filter((line) => !present.has(line)), []);
+        return true;
+      });
+    });
+  });
+}
+
+function declareApplicationTest(release: string, end: string, how: string): void {
+  Deno.test(`the bank and the store of ${release} open, ${how}`, async () => {
+    await withStored(release, async (folder, { bank, store }) => {
+      const atm = await startNodes("atm", join(folder, `atm-${end}`));
+      const kv = await startNodes("kv", join(folder, `kv-${end}`));
+      const questions = "accounts\nhistory acc1\nhistory acc2\n";
+      await eventually("a leader", () => runOk(atm, "accounts\n"));
+      await eventually("a leader", () => runOk(kv, "list\n"));
+      assertSame(jsonLines(await runOk([...atm, "--json"], questions)), bank as Json[]);
+      assertSame(
+        withoutExpiredKeys(jsonLines(await runOk([...kv, "--json"], "list\n"))),
+        withoutExpiredKeys(store),
+      );
+      // The release already applied this request, so it must have no effect.
+      await runOk(atm, "deposit acc2 7 --request-id once-1\n");
+      assertSame(jsonLines(await runOk([...atm, "--json"], questions)), bank as Json[]);
+      await runOk(kv, "set after upgrade\n");
+    });
+  });
+}
+
+function declareProgramTests(release: string): void {
+  Deno.test(`programs that use trilog/raft read the data that they stored with ${release}`, async () => {
+    await withStored(release, async (folder) => {
+      const applied = [0, 1, 2].map(() => [] as string[]);
+      const network = new Network();
+      const servers = applied.map((texts, me) => {
+        const read = (name: string) => Deno.readFileSync(join(folder, "raft", `${name}${me}`));
+        const persister = new MemoryPersister();
+        persister.replace(read("state"), read("snapshot"));
+        const peers = applied.map((_, to) => network.end(`${me}`, `${to}`));
+        const server = make(peers, me, persister, (message) => {
+          const bytes = message.kind === "command" ? message.command : message.snapshot;
+          texts.push(new TextDecoder().decode(bytes));
+        });
+        network.serve(`${me}`, (request) => server.handle(request));
+        return server;
+      });
+      const command = new TextEncoder().encode("command 41");
+      await eventually("a leader", () => servers.find((server) => server.start(command).isLeader));
+      const all = ["20 commands", ...Array.from({ length: 21 }, (_, at) => `command ${at + 21}`)];
+      await eventually("all commands", () => applied.every(({ length }) => length === 22));
+      for (const server of servers) server.kill();
+      for (const texts of applied) assertEquals(texts, all);
+    });
+  });
+
+  Deno.test(`the backup and the programs of ${release} work with a new cluster`, async () => {
+    await withStored(release, async (folder, { messages }) => {
+      const { bootstrap } = await startQueue(join(folder, "new"));
+      const cluster = ["--bootstrap", bootstrap];
+      const restore = ["cluster", "restore", join(folder, "backup"), ...cluster];
+      await eventually("three brokers", () => runOk(restore));
+      const former: Library = await import(`file://${folder}/client.js`);
+      const read = () => messagesOf(former, bootstrap, Object.keys(messages));
+      const found = await eventually("all messages", read);
+      const sums = (all: Answers["messages"]) =>
+        Object.values(all).map(([, , checksum]) => checksum);
+      assertEquals(sums(found), sums(messages));
+      const consume = ["consume", "orders", "--on-out-of-range", "error", "--max", "3"];
+      assertEquals((await runOk([...consume, ...cluster])).split("\n").length, 4);
+    });
+  });
+}
+
+/** Starts a `trilog server` on a directory; returns a function that runs commands against it. */
+async function startServer(folder: string, data: string) {
+  const secret = (name: string, text: string) => {
+    Deno.writeTextFileSync(join(folder, name), text, { mode: 0o600 });
+    return join(folder, name);
+  };
+  const [address, token] = [freeAddress(), ["--token-file", secret("token", SERVER_TOKEN)]];
+  await program.serve(["server", "--listen", address, "--data", join(folder, data), ...token]);
+  const login = ["--user", STORED_USER.name, "--password-file"];
+  login.push(secret("password", STORED_USER.password));
+  return {
+    run: (words: readonly string[]) => runOk([...words, "--bootstrap", address, ...token]),
+    asUser: (words: readonly string[]) => runOk([...words, "--bootstrap", address, ...login]),
+  };
+}
+
+function declareLevel2Tests(release: string): void {
+  for (const data of ["server-clean", "server-hard"]) {
+    Deno.test(`the transactions, jobs, compacted topic and users in ${data} of ${release} open`, async () => {
+      await withStored(release, async (folder, { server }) => {
+        const { run, asUser } = await startServer(folder, data);
+        assertEquals<unknown>(await eventually("the server", () => answersOfServer(run)), server);
+        await eventually("the level to rise", () => run(["cluster", "level", "--raise"]));
+        assertEquals<unknown>(await answersOfServer(run), server);
+        assertEquals(await asUser(["consume", "paid"]), "first\nsecond\n");
+      });
+    });
+  }
+
+  Deno.test(`the transactions, jobs, compacted topic and users in a backup of ${release} are restored`, async () => {
+    await withStored(release, async (folder, { server }) => {
+      const { run, asUser } = await startServer(folder, "new");
+      await eventually(
+        "the restore",
+        () => run(["cluster", "restore", join(folder, "server-backup")]),
+      );
+      assertEquals<unknown>(await answersOfServer(run), server);
+      assertEquals(await asUser(["consume", "paid"]), "first\nsecond\n");
+    });
+  });
+}
+
+/** Removes the revisions of keys that expire, because a restore renews them to void lock tokens. */
+function withoutLockTokens(answers: Json): Json {
+  const { entries, ...rest } = answers as { readonly entries: Record<string, Json>[] };
+  return {
+    ...rest,
+    entries: entries.map(({ revision, ...entry }) =>
+      entry.expiresAt ? entry : { ...entry, revision }
+    ),
+  };
+}
+
+function declareLevel3Tests(release: string): void {
+  for (const source of ["level-3-clean", "level-3-hard", "level-3-backup"]) {
+    Deno.test(`the jobs, schedules, keys, SQS queues and large message in ${source} of ${release} open`, async () => {
+      await withStored(release, async (folder, { level3 }) => {
+        const [address, isBackup] = [freeAddress(), source.endsWith("backup")];
+        const data = join(folder, isBackup ? "new" : source);
+        await program.serve(["server", "--listen", address, "--data", data]);
+        const run = (words: readonly string[], input?: string) =>
+          runOk([...words, "--bootstrap", address], input);
+        if (isBackup) {
+          await eventually("the restore", () => run(["cluster", "restore", join(folder, source)]));
+        }
+        const answers = await eventually("the server", () => answersOfLevel3(run, address));
+        assertSame(answers as Json, isBackup ? withoutLockTokens(level3!) : level3!);
+        await assertLevel3Continues(run, address);
+        if (!isBackup) await assertJobIdIsKnown(run);
+      });
+    });
+  }
+}
+
+export function declareStoredDataTests(release: string): void {
+  for (const [end, how] of [["clean", "stopped"], ["hard", "killed"]]) {
+    declareQueueTest(release, end, how);
+    declareApplicationTest(release, end, how);
+  }
+  declareProgramTests(release);
+  if (releasesFrom(LEVEL_2_RELEASE).includes(release)) declareLevel2Tests(release);
+  if (releasesFrom(LEVEL_3_RELEASE).includes(release)) declareLevel3Tests(release);
+}
