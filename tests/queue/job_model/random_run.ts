@@ -115,17 +115,17 @@ class RandomDirector {
   async direct(startLevel: number, endLevel: number): Promise<void> {
     const { run, random, features } = this;
     await this.round();
-    if (startLevel < endLevel) this.fail(() => run.upgrade(endLevel));
-    else if (features.has("new topic") && random.chance(0.4)) await run.recreateTopic();
-    else if (features.has("backup") && random.chance(0.6)) await run.moveByBackup();
+    const isUpgraded = startLevel < endLevel;
+    if (!isUpgraded && features.has("new topic") && random.chance(0.4)) await run.recreateTopic();
+    else if (!isUpgraded && features.has("backup") && random.chance(0.6)) await run.moveByBackup();
+    // The upgrade lies within the round, because setting and deleting a schedule expect no fault.
+    const secondRound = () => {
+      if (isUpgraded) this.fail(() => run.upgrade(endLevel));
+      return this.round();
+    };
     if (features.has("schedule") && run.hasThirdLevel()) {
-      await withSchedule(
-        run,
-        this.operatorName,
-        random.pick(["latest", "all"]),
-        () => this.round(),
-      );
-    } else await this.round();
+      await withSchedule(run, this.operatorName, random.pick(["latest", "all"]), secondRound);
+    } else await secondRound();
     if (run.history.settings.concurrency === 0) await this.togglePause();
     run.isDraining = true;
     this.startWorker();
