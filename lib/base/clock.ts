@@ -41,6 +41,12 @@ export interface Clock {
    * `delayMs` unchanged.
    */
   sharedDelay?(delayMs: number): number;
+  /**
+   * Returns a promise for a turn of the event loop, including its network input, if the last such
+   * turn was a while ago. Otherwise it returns null, which saves an `await`. Call it in every step of
+   * a loop that runs an application's code. A clock that stands still while code runs needs none.
+   */
+  yieldIfBusy?(): Promise<void> | null;
 }
 
 /** Resolves after `delayMs` of the clock's time. */

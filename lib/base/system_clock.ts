@@ -4,6 +4,7 @@
  */
 
 import process from "node:process";
+import { busyLoopYielder } from "./busy_loops.ts";
 import type { Clock, Timer } from "./clock.ts";
 
 /**
@@ -48,6 +49,7 @@ export const systemClock: Clock = {
     chained.push(run);
   },
 };
+systemClock.yieldIfBusy = busyLoopYielder(systemClock);
 
 /**
  * The number of `afterMicrotasks` calls that may cause each other within one event. A leader needs

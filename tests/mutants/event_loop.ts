@@ -1,4 +1,4 @@
-/** These mutants affect the turns that start without another round of the event loop. */
+/** These mutants affect when work waits for another round of the event loop. */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -28,5 +28,29 @@ export const eventLoopMutants: readonly Mutant[] = [
     put: "    if (this.turnScheduled) this.afterMicrotasks(this.onTurn);\n",
     breaks: "A long turn delays heartbeats by several time slices.",
     killers: ["tests/consensus/multiraft/turns_test.ts"],
+  },
+  {
+    name: "busy-consumer-never-yields",
+    file: "lib/queue/client/consumer.ts",
+    find: "if (turn) await turn;",
+    put: "",
+    breaks: "A consumer with a backlog sends no heartbeat, and is expelled.",
+    killers: ["tests/queue/client/busy_loops_test.ts"],
+  },
+  {
+    name: "concurrent-handlers-never-yield",
+    file: "lib/queue/client/job_processor.ts",
+    find: "this.running.size > 1 &&",
+    put: "false &&",
+    breaks: "The synchronous work of all concurrent handlers runs in one turn.",
+    killers: ["tests/queue/client/busy_loops_test.ts"],
+  },
+  {
+    name: "repeated-expulsion-is-silent",
+    file: "lib/queue/client/consumer.ts",
+    find: "if (error !== null) this.queueError(error);",
+    put: "",
+    breaks: "A consumer receives the same messages for ever, without an error.",
+    killers: ["tests/queue/client/busy_loops_test.ts"],
   },
 ];

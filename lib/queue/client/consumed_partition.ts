@@ -149,6 +149,10 @@ export class ConsumedPartition {
     return this.committed < this.deliveredOffset;
   }
 
+  get committedOffset(): number {
+    return this.committed;
+  }
+
   start(): void {
     void this.run();
   }

@@ -24,6 +24,7 @@ import { type Message, type MessageBatch, messageOf } from "./message.ts";
 import { integerOption, nameOption } from "./options.ts";
 import { type AssignedPartition, byTopicPartition, type GroupAssignment } from "../protocol/mod.ts";
 import { RebalanceListeners } from "./rebalance_listeners.ts";
+import { RepeatedExpulsions } from "./repeated_expulsions.ts";
 
 /** The part of the client that a consumer uses. Tests implement it with a fake cluster. */
 export type ConsumerAccess = PartitionRequests & GroupAccess;
@@ -79,6 +80,7 @@ export class Consumer implements AsyncIterable<Message> {
   private readonly hasEnd: boolean;
   private readonly settings: ConsumerSettings;
   private readonly listeners: RebalanceListeners;
+  private readonly expulsions: RepeatedExpulsions;
   private member = "";
   private started = false;
   private stopping: Promise<void> | null = null;
@@ -110,7 +112,8 @@ export class Consumer implements AsyncIterable<Message> {
     for (const topic of topics) nameOption("topics", topic);
     this.hasEnd = options.until !== undefined;
     this.settings = consumerSettings(options);
-    const { revokeMs } = this.settings;
+    const { revokeMs, sessionTimeoutMs } = this.settings;
+    this.expulsions = new RepeatedExpulsions(group, sessionTimeoutMs);
     const onThrown = (thrown: unknown) => this.queueError(thrown);
     this.listeners = new RebalanceListeners(options, onThrown, access.clock, revokeMs);
     const ownsPartition = (topic: string, partition: number) =>
@@ -168,6 +171,8 @@ export class Consumer implements AsyncIterable<Message> {
    * If a single partition fails, one call rejects, even if other partitions have messages, and the
    * next call continues with the other partitions. The error is `offset_out_of_range` (see
    * `onBehind`), or `unavailable` if the partition's brokers did not answer within `patienceMs`.
+   * It is `fenced` if the application has blocked the event loop for longer than `sessionTimeoutMs`
+   * three times at the same offset, so that it would receive the same messages for ever.
    *
    * If the whole consumer fails, every call rejects. The error is `no_such_topic` or
    * `invalid_argument` if it cannot join, `fenced` if another process uses its `instanceId`, or
@@ -329,6 +334,8 @@ export class Consumer implements AsyncIterable<Message> {
     this.start();
     this.markLastDeliveredDone();
     this.lastDelivered = null;
+    const turn = this.access.clock.yieldIfBusy?.();
+    if (turn) await turn;
     for (;;) {
       if (this.stopping !== null) return null;
       if (this.pendingErrors.length > 0) throw this.pendingErrors.shift();
@@ -343,7 +350,7 @@ export class Consumer implements AsyncIterable<Message> {
       if (!partition.hasMessages) this.ready.delete(partition);
       if (records.length === 0) continue;
       this.lastDelivered = partition;
-      this.idleSinceMs = this.access.clock.monotonicMs();
+      this.idleSinceMs = this.membership.lastRunningMs;
       return { topic: partition.topic, partition: partition.partition, records };
     }
   }
@@ -475,6 +482,9 @@ export class Consumer implements AsyncIterable<Message> {
     if (this.stopping === null) {
       void this.membership.release([partition]);
       if (!partition.isRevoked) this.listeners.lost(partition);
+      const hasStalled = partition.uncommitted && !this.membership.isConfirmed();
+      const error = hasStalled ? this.expulsions.recordLoss(partition) : null;
+      if (error !== null) this.queueError(error);
     }
     this.wakeUp();
   }

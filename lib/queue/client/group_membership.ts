@@ -107,8 +107,8 @@ export class GroupMembership {
   private stopped = false;
   private leavesGroup = true;
   private lastResponseMs: number;
-  /** The time at which this process was last seen running. */
-  private lastRunningMs: number;
+  /** The time at which this process was last seen running. {@link isConfirmed} updates it. */
+  lastRunningMs: number;
   /** The time at which a stall was detected, or -Infinity if the membership is confirmed. */
   private stallDetectedMs = -Infinity;
   private timer: Timer | null = null;

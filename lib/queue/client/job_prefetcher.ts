@@ -145,6 +145,8 @@ export class JobPrefetcher {
 
   /** Returns between one and `maxJobs` jobs, or none if the worker was stopped. */
   async next(maxJobs: number): Promise<Job[]> {
+    const turn = this.clock.yieldIfBusy?.();
+    if (turn) await turn;
     const jobs = await this.take(maxJobs);
     return jobs.map((delivered) => {
       const job = new Job(delivered, (report) => {

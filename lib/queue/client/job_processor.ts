@@ -152,6 +152,9 @@ export class JobProcessor {
    * outcome. If an outcome cannot be reported, the job is delivered again when its lease expires.
    */
   private async handle(job: Job): Promise<void> {
+    // Jobs that arrive together start in one turn, so their handlers' times would add up.
+    for (let turn; this.running.size > 1 && (turn = this.clock.yieldIfBusy?.());) await turn;
+    if (!this.running.has(job)) return;
     let reported: Promise<void>;
     try {
       await this.handler(job);

@@ -154,6 +154,7 @@ export class StoreRequests implements KeyValueStore {
       for (const change of result?.changes ?? []) {
         if (signal?.aborted) return;
         yield change;
+        await this.environment.clock.yieldIfBusy?.();
       }
     }
   }

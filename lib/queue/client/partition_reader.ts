@@ -77,7 +77,7 @@ export class PartitionReader implements AsyncIterable<Message> {
 
   /** @internal */
   constructor(
-    private readonly client: Pick<PartitionRequests, "partitionRequest">,
+    private readonly client: Pick<PartitionRequests, "partitionRequest" | "clock">,
     readonly topic: string,
     readonly partition: number,
     private readonly options: ReaderOptions,
@@ -174,7 +174,11 @@ export class PartitionReader implements AsyncIterable<Message> {
   async *[Symbol.asyncIterator](): AsyncGenerator<Message, void, undefined> {
     for (;;) {
       const { records } = await this.next();
-      for (const record of records) yield messageOf(this.topic, this.partition, record);
+      for (const record of records) {
+        yield messageOf(this.topic, this.partition, record);
+        const turn = this.client.clock.yieldIfBusy?.();
+        if (turn) await turn;
+      }
     }
   }
 

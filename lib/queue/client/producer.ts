@@ -73,8 +73,17 @@ export class Producer {
     return !this.stopping && this.bufferedBytes < this.settings.bufferBytes;
   }
 
-  /** Resolves when {@link canSend} is true. Await it before each `send` to limit memory use. */
+  /**
+   * Resolves when {@link canSend} is true. Await it before each `send` to limit memory use. It also
+   * lets the event loop turn regularly, so that a busy loop's messages are sent while it runs.
+   */
   ready(): Promise<void> {
+    const turn = this.client.clock.yieldIfBusy?.();
+    return turn ? turn.then(() => this.waitForBufferSpace()) : this.waitForBufferSpace();
+  }
+
+  /** Resolves when the buffer is below its limit, or when the producer is stopping. */
+  private waitForBufferSpace(): Promise<void> {
     if (this.canSend || this.stopping) return Promise.resolve();
     return new Promise((resolve) => this.waitingCallers.push(resolve));
   }

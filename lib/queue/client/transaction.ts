@@ -138,8 +138,10 @@ export class OpenTransaction implements Transaction {
     requestedPartition: number | undefined,
     message: EncodedMessage,
   ): Promise<void> {
-    if (this.aborted.signal.aborted) return;
     const { client, partitioner } = this.owner;
+    const turn = client.clock.yieldIfBusy?.();
+    if (turn) await turn;
+    if (this.aborted.signal.aborted) return;
     const { partitions } = await client.topic(topic);
     const partition = requestedPartition ??
       partitioner.choose(topic, partitions.length, message.key);
