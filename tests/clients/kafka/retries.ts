@@ -28,7 +28,7 @@ export async function checkRetries(level: number, produce: Produce): Promise<voi
   const { machine, replica } = partition;
   world.level = brokers.managers.level = level;
   await brokers.until("the broker has the level", () => broker.level === level);
-  await raiseLevel(partition, level, broker.committedOffsets);
+  await raiseLevel(partition, level, broker.coordinatorLink);
   assertEquals(replica.level, level);
 
   let [refusals, refusalsLeft, roundEnd] = [0, 2, MESSAGES_PER_ROUND];
