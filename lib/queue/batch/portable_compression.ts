@@ -4,9 +4,7 @@
  * checks never decompress anything, because they run for every batch that is fetched.
  */
 
-import { Buffer } from "node:buffer";
 import { int32At } from "../../base/bytes.ts";
-import { limits } from "../../base/limits.ts";
 import {
   BATCH_HEADER_BYTES,
   field,
@@ -25,11 +23,11 @@ const COMPRESSION_BITS = 0x07;
 /** Returns whether a batch that has passed validation is portable. */
 export function isPortable(batch: Uint8Array): boolean {
   const code = batch[field.attributes + 1] & COMPRESSION_BITS;
-  if (code === compressionCodes.none) return true;
+  if (code === compressionCodes.none || code === compressionCodes.gzip) return true;
   const data = batch.subarray(BATCH_HEADER_BYTES);
   if (code === compressionCodes.lz4) return isPortableLz4(data);
   if (code === compressionCodes.snappy) return isPortableSnappy(data);
-  return code === compressionCodes.zstd ? isPortableZstd(data) : isPortableGzip(data);
+  return isPortableZstd(data);
 }
 
 /**
@@ -48,22 +46,6 @@ export async function portableCopy(
   patchBaseOffset(plain, header.baseOffset, header.leaderEpoch);
   const copy = await compressLarge(plain, header.compression, yieldNow);
   return { batch: copy, recordBytes: records.length };
-}
-
-const GZIP_TRAILER_BYTES = 8;
-const GZIP_MAGIC = Uint8Array.of(0x1f, 0x8b, 0x08);
-
-/**
- * librdkafka reads only the first member of a gzip stream. The end of a member is known only after
- * decompression, so a second magic number counts as a member if a possible size precedes it, as the
- * last field of a member. That excludes the gzip files that messages contain.
- */
-function isPortableGzip({ buffer, byteOffset, length }: Uint8Array): boolean {
-  const data = Buffer.from(buffer, byteOffset, length);
-  for (let at = GZIP_TRAILER_BYTES; (at = data.indexOf(GZIP_MAGIC, at + 1)) >= 0;) {
-    if (data.readUint32LE(at - 4) <= limits.largeBatchBytes) return false;
-  }
-  return true;
 }
 
 /** The magic number of a zstd frame, when it is read in big-endian order. */
