@@ -142,7 +142,7 @@ processes.test("settings of topics and work groups are restored, and a cluster a
   const first = ["--max-level", "1"];
   const low = await started(harness, { brokerFlags: first, managerFlags: first });
   const refused = await low.run(["cluster", "restore", file]);
-  assertFails(refused, 1, "its content needs feature level 2, but the cluster is at level 1");
+  assertFails(refused, 1, "its content needs feature level 3, but the cluster is at level 1");
   assertEquals(await low.runOk(["topic", "list"]), "");
 });
 
