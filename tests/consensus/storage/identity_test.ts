@@ -5,11 +5,12 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { SimDisk } from "../../../lib/verify/sim/disk.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
-import { preamble } from "../../../lib/consensus/storage/file_format.ts";
+import { preamble, versionOfLevel } from "../../../lib/consensus/storage/file_format.ts";
 import {
   DataDirectory,
   openDataDirectory,
@@ -159,7 +160,7 @@ Deno.test("groups without an identity are an error", () => {
 
 Deno.test("an identity of a newer format version is refused", () => {
   const bytes = used().image().get("identity")!;
-  bytes.set(preamble("trilogID", 7));
+  bytes.set(preamble("trilogID", versionOfLevel(HIGHEST_LEVEL + 1)));
   throwsWith("unsupported_version", () => open(new JournalDisk(new Map([["identity", bytes]]))));
 });
 
