@@ -6,6 +6,7 @@
 
 import { join } from "@std/path";
 import { execute } from "../programs.ts";
+import { SLOW_NOTICE } from "../runner/batch.ts";
 import { RUN_VARIABLE, Workspace } from "../runner/workspace.ts";
 import { FULL_SWEEPS_VARIABLE } from "../sweeps.ts";
 import type { Mutant, Seeds } from "./mutant.ts";
@@ -111,7 +112,7 @@ export class Trials {
       ["sh", "-c", `exec >/dev/null 2>&1; ${script}`, log, Deno.execPath(), ...args],
       { cwd: this.copy, env, timeoutMs: WALL_LIMIT_MS },
     );
-    const printed = Deno.readTextFileSync(log);
+    const printed = Deno.readTextFileSync(log).replace(SLOW_NOTICE, "");
     if (success) return { printed, failure: null, isEvidence: true };
     if (timedOut) return { printed, failure: "it did not end in time", isEvidence: false };
     const [unloadable] = /^error: (SyntaxError|Module not found|.*could not be parsed).*/m

@@ -25,6 +25,9 @@ export interface BatchResult {
 
 const END_LINE = new RegExp(`^${END_OF_FILE}.* \\.\\.\\. ok .*\\n`, "gm");
 
+/** Deno prints this between the name of a long test and its outcome. */
+export const SLOW_NOTICE = /(?<=^| \.\.\.)'.*' has been running for over \(\w+\)\n/gm;
+
 function moduleOf(paths: readonly string[], recordsPath: string): string {
   const url = (path: string) => JSON.stringify(toFileUrl(resolve(ROOT, path)).href);
   const loaders = paths.map((path) => `${JSON.stringify(path)}: () => import(${url(path)})`);
@@ -84,7 +87,8 @@ export async function runBatch(paths: readonly string[]): Promise<BatchResult> {
   const lines = existsSync(recordsPath) ? Deno.readTextFileSync(recordsPath).split("\n") : [];
   // A process that a test has left behind would keep the streams open.
   workspace[Symbol.dispose]();
-  const [stdout, stderr] = await streams;
+  const [printed, stderr] = await streams;
+  const stdout = printed.replace(SLOW_NOTICE, "");
   const records = lines.filter((line) => line !== "").map((line) => JSON.parse(line));
   // Deno's own first and last lines name the generated module and count the empty tests.
   const output = stdout.replace(/^running \d+ tests? from .*batch_test\.js\n/m, "")

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertGreater, assertMatch, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { temporaryDirectory } from "../surroundings.ts";
+import { stubEnv, temporaryDirectory } from "../surroundings.ts";
 import { runBatch } from "./batch.ts";
 import { summaryOf } from "./report.ts";
 
@@ -35,6 +35,13 @@ Deno.test("each file of a batch has its own results, reasons and processor time"
   const summary = summaryOf(files, 5);
   assertStringIncludes(summary, `${paths[1]}: there is no tool\n    needs a tool\n`);
   assertMatch(summary, /\n2 passed, 1 failed, 1 skipped in 5 s$/);
+});
+
+Deno.test("a test is counted although Deno reports that it takes long", async () => {
+  using _ = stubEnv("DENO_SLOW_TEST_TIMEOUT", "1");
+  const wait = "new Promise((resolve) => setTimeout(resolve, 1_200))";
+  const { files } = await runBatch(writeFiles(`Deno.test("long", () => ${wait});`));
+  assertEquals(files[0].passed, 1);
 });
 
 const BROKEN_FILES = {

@@ -1,16 +1,24 @@
 /** These tests simulate whole deployments. `deno task sim:night` runs more seeds. */
 
 import { assertEquals } from "@std/assert";
-import { DEPLOYMENT_FAULT_KINDS } from "../../../lib/verify/sim/deployment/options.ts";
+import {
+  DEPLOYMENT_FAULT_KINDS,
+  deploymentOptionsOf,
+} from "../../../lib/verify/sim/deployment/options.ts";
 import { cleanRun, cleanSweep, seedsFrom } from "./clean_run.ts";
 import { sweepSize } from "../../sweeps.ts";
 
 const CLUSTER_SEEDS = 30;
 
 Deno.test("seeds of the whole cluster lose nothing and make progress after healing", async () => {
-  const count = sweepSize({ sample: 10, full: CLUSTER_SEEDS });
+  const count = sweepSize({ sample: 12, full: CLUSTER_SEEDS });
+  // The three longest runs take as long as all others, so the sample begins with the shortest.
+  const lengthOf = (seed: number) => deploymentOptionsOf(seed).faultsMs;
+  const seeds = seedsFrom(101, CLUSTER_SEEDS).sort((left, right) =>
+    lengthOf(left) - lengthOf(right)
+  );
   await cleanSweep(
-    seedsFrom(101, CLUSTER_SEEDS),
+    seeds,
     count,
     { system: "cluster" },
     ({ faultsFired, operations }, runs) => {

@@ -37,8 +37,15 @@ Deno.test("seeds of transactions keep every invariant and make progress after he
 let copy: string | undefined;
 
 for (const { mutant: name, seed, faults } of TRANSACTION_MISTAKES) {
-  Deno.test(`seed ${seed} of transactions is clean, and a seed fails with the mutant ${name}`, async () => {
+  Deno.test(`seed ${seed} of transactions is clean without the mutant ${name}`, async () => {
     await cleanRun(seed, { system: "transactions", kinds: faults });
+  });
+}
+
+const mutantCount = sweepSize({ sample: 2, full: TRANSACTION_MISTAKES.length });
+
+for (const { mutant: name, seed, faults } of TRANSACTION_MISTAKES.slice(0, mutantCount)) {
+  Deno.test(`a seed of transactions fails with the mutant ${name}`, async () => {
     const mutant = MUTANTS.find((one) => one.name === name)!;
     const words = ["transactions", seed, SEARCHED_SEEDS, Infinity, ...faults].map(String);
     const search = ["run", "-A", "--no-check", "tests/verify/sim/until_found.ts", ...words];
