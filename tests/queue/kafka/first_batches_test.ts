@@ -137,7 +137,7 @@ for (const level of [FIRST_SEQUENCE_LEVEL - 1, FIRST_SEQUENCE_LEVEL]) {
       process.block(DAY_MS + 1_000);
     }
     await time.run(DAY_MS + 10_000);
-    const evicting = batch(0, { producerId: FIRST_KAFKA_PRODUCER_ID });
+    const evicting = batch(0, { producerId: 1 });
     assertEquals(await send([evicting, 2]), [OK, RETRY]);
     assertEquals([await send([1, 2]), await send([1, 2])], [[RETRY, RETRY], [OK, OK]]);
     assertEquals(await stored(), [0, 0, 1, 2]);
