@@ -67,6 +67,10 @@ export async function runFiles(
     running.delete(batch);
     startUpTo(jobs ?? CORES + 1);
   };
+  // The output of a batch appears when it ends, so a test that hangs would otherwise go unnamed.
+  addEventListener("unload", () => {
+    for (const { path } of [...running.keys()].flat()) console.log(`Interrupted: ${path}`);
+  });
   const idleShare = idleMeter();
   const timer = setInterval(() => {
     if (jobs === undefined && idleShare() > IDLE_SHARE) startUpTo(CORES + 2);
