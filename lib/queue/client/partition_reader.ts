@@ -68,6 +68,12 @@ export interface Fetched {
 const MAX_BYTES = 1024 * 1024;
 const MAX_WAIT_MS = 500;
 const DEFAULT_TIMEOUT_MS = 30_000;
+/**
+ * Reading the clock for every message would slow a fast loop by a fifth. A loop that has taken this
+ * many steps within one slice therefore reads it only once in `STEPS_PER_CHECK` steps.
+ */
+const FAST_LOOP_STEPS = 1_000;
+const STEPS_PER_CHECK = 16;
 
 /** Reads one partition in offset order. Use `client.reader` to create it. */
 export class PartitionReader implements AsyncIterable<Message> {
@@ -172,12 +178,17 @@ export class PartitionReader implements AsyncIterable<Message> {
 
   /** Iterates over single messages indefinitely. Rejects in the same cases as {@link next}. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Message, void, undefined> {
+    let stepsInSlice = 0;
     for (;;) {
       const { records } = await this.next();
       for (const record of records) {
         yield messageOf(this.topic, this.partition, record);
+        stepsInSlice += 1;
+        if (stepsInSlice > FAST_LOOP_STEPS && stepsInSlice % STEPS_PER_CHECK !== 0) continue;
         const turn = this.client.clock.yieldIfBusy?.();
-        if (turn) await turn;
+        if (!turn) continue;
+        await turn;
+        stepsInSlice = 0;
       }
     }
   }
