@@ -23,7 +23,7 @@ import { enterWorkspace } from "./runner/workspace.ts";
 import type { SourceFile } from "./tidy/imports.ts";
 
 /** With the static checks, this keeps two cores busy for less than a minute. */
-const BUDGET_SECONDS = 40;
+const BUDGET_SECONDS = 25;
 const SOURCE = ["main.ts", "cmd", "lib", "tools", "deploy", "docs"];
 const OMITTED_SHOWN = 5;
 
