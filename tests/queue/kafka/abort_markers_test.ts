@@ -6,7 +6,12 @@
 import { assert, assertEquals } from "@std/assert";
 import { int32At, int64At, viewOf } from "../../../lib/base/bytes.ts";
 import { crc32c } from "../../../lib/base/crc32c.ts";
-import { CRC_START, emptyBatch, field } from "../../../lib/queue/batch/batch_header.ts";
+import {
+  CRC_START,
+  emptyBatch,
+  field,
+  patchBaseOffset,
+} from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { isMarker } from "../../../lib/queue/kafka/abort_markers.ts";
 import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetching.ts";
@@ -24,6 +29,7 @@ const MAX_BYTES = 64 * 1024;
 /**
  * Builds a partition from the letters of `plan`: m is a message, L a large message, a an aborted
  * batch, c and r the empty batches of compaction and of a restore, and u an unclean recovery's gap.
+ * g is a compacted batch of which only the first message remains.
  */
 function partitionOf(plan: string) {
   const world = new PartitionWorld();
@@ -50,6 +56,13 @@ function partitionOf(plan: string) {
       world.appendBatch(batchOf(GAP));
       const batch = emptyBatch(from, from + GAP, 0);
       world.appendBatch(encodeCommand({ kind: "place", batch, newestMs: 0, ended: null }));
+    } else if (step === "g") {
+      world.appendBatch(batchOf(GAP));
+      const batch = batchOf(1, { offsets: GAP, compression: "gzip" });
+      patchBaseOffset(batch, from, 0);
+      world.appendBatch(encodeCommand({ kind: "place", batch, newestMs: 0, ended: null }));
+      offsets.committed.push(from);
+      offsets.all.push(from);
     } else world.appendBatch(encodeCommand({ kind: "advance", offset: from + GAP }));
     assert(machine.endOffset > from, `step ${step} of ${plan} was refused`);
   }
@@ -100,7 +113,7 @@ async function consume(world: PartitionWorld, client: typeof CLIENTS[0], isolati
   return { delivered, lastRecord, position };
 }
 
-const PLANS = ["a", "r", "mu", "ma", "maam", "maLm", "rrLm", "rrr", "cccL", "ccmau", "rmLa", "mum"];
+const PLANS = "a r mu ma maam maLm rrLm rrr cccL ccmau rmLa mum g cg gg ga gL".split(" ");
 
 Deno.test("every kind of client receives exactly the messages, and reaches the end offset", async () => {
   for (const plan of PLANS) {
