@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Accepted is a difference that follows from a deliberate design decision and harms no client.
+// Accepted is a difference that follows from a deliberate design decision.
 type Accepted struct {
 	// API is kmsg's name of the request, or several names separated by ", ".
 	API string `json:"api"`
@@ -18,7 +18,7 @@ type Accepted struct {
 	Field string `json:"field"`
 	// When says in a sentence, for the docs, when and how the responses differ.
 	When string `json:"when"`
-	// Reason says why trilog differs, and why no client is harmed.
+	// Reason says why trilog differs, and what the client that it concerns did when it was tried.
 	Reason string `json:"reason"`
 	// Applies is the condition of When. It should be as narrow as possible.
 	Applies func(Difference) bool `json:"-"`

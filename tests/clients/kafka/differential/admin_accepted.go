@@ -43,7 +43,7 @@ func init() {
 var clusterDifferences = []Accepted{{
 	API: "ApiVersions", Field: "ApiKeys*, SupportedFeatures*, FinalizedFeatures*",
 	When:   "The requests, their versions and the features other than the finalized `metadata.version` differ.",
-	Reason: "trilog reports what it offers, including versions for old clients.",
+	Reason: "trilog reports what it offers, including versions for old clients. `transaction.version` is absent, so Java uses the older transaction protocol.",
 	Applies: func(d Difference) bool {
 		return !strings.HasPrefix(d.Field, "FinalizedFeatures") || d.Field == "FinalizedFeaturesEpoch" && d.Values[Trilog].(int64) >= 0 ||
 			d.Field != "FinalizedFeaturesEpoch" && !strings.Contains(fmt.Sprint(d.Values[Kafka]), "metadata.version") &&
@@ -56,14 +56,14 @@ var clusterDifferences = []Accepted{{
 	Applies: func(d Difference) bool { return d.Is(42, 0) || d.Is(42, 129) },
 }, {
 	API: "DescribeQuorum", Field: "Nodes",
-	When: "The managers are also listed next to an error.", Reason: "Clients ignore them.",
+	When: "The managers are also listed next to an error.", Reason: "The request of Kafka's tools never gets this error.",
 	Applies: func(d Difference) bool { return len(ErrorCodes(d.Responses[Kafka])) > 0 },
 }, {
 	API: "DescribeLogDirs", Field: "Dirs.TotalBytes, Dirs.Topics.Partitions.Size",
-	When: "The size of the disk is unknown (-1), and an empty partition has a size.", Reason: "A log also holds Raft's entries.", Applies: always,
+	When: "The size of the disk is unknown (-1), and an empty partition has a size.", Reason: "A log also holds Raft's entries. Java reports no total size, but the usable bytes.", Applies: always,
 }, {
 	API: "AlterClientQuotas", Field: "Entries.ErrorCode",
-	When: "Setting a quota is refused.", Reason: "trilog has no quotas.",
+	When: "Setting a quota is refused.", Reason: "trilog has no quotas. The client gets an error that says so.",
 	Applies: func(d Difference) bool {
 		return d.Is(0, 42) && !d.Requests[Kafka].(*kmsg.AlterClientQuotasRequest).Entries[0].Ops[0].Remove
 	},
@@ -71,20 +71,20 @@ var clusterDifferences = []Accepted{{
 
 var topicDifferences = []Accepted{{
 	API: "CreateTopics, Metadata", Field: "Topics, Topics.ErrorCode",
-	When: "Kafka's internal topics do not exist and cannot be created (17).", Reason: "trilog stores that state elsewhere.", Applies: noted("internal topic"),
+	When: "Kafka's internal topics do not exist and cannot be created (17).", Reason: "trilog stores that state elsewhere. [Monitors that read them](kafka/consumers.md#monitoring-lag) do not work.", Applies: noted("internal topic"),
 }, {
 	API: "Metadata", Field: "Topics, Topics.ErrorCode",
 	When: "An automatically created topic is in the first response.", Reason: "This saves the client a retry.", Applies: noted("automatic creation"),
 }, {
 	API: "Metadata", Field: "Topics.ErrorCode",
-	When: "The id of a forbidden topic is unknown (100).", Reason: "trilog's topic ids can be guessed.", Applies: func(d Difference) bool { return d.Is(29, 100) },
+	When: "The id of a forbidden topic is unknown (100).", Reason: "trilog's topic ids can be guessed. Java's consumer still reports a revoked permission as such.", Applies: func(d Difference) bool { return d.Is(29, 100) },
 }, {
 	API: "CreateTopics", Field: "Topics.ErrorCode",
 	When:   "`a.b` and `a_b` may both exist, and one server accepts a replication factor of up to 3.",
 	Reason: "The names do not collide in trilog's metrics, and topics gain replicas as servers join.", Applies: noted("colliding name", "more replicas than brokers"),
 }, {
 	API: "CreateTopics", Field: "Topics.TopicID",
-	When: "A topic that is only validated has no id.", Reason: "Kafka's id is never used.",
+	When: "A topic that is only validated has no id.", Reason: "Kafka's id belongs to no topic. Java returns the zero id.",
 	Applies: func(d Difference) bool { return d.Requests[Kafka].(*kmsg.CreateTopicsRequest).ValidateOnly },
 }}
 
@@ -109,7 +109,7 @@ var settingDifferences = []Accepted{{
 }, {
 	API: "CreateTopics", Field: "Topics.ErrorCode",
 	When:   "More than 2 in-sync replicas, messages above 16 MiB and dead-letter topics of share groups are refused.",
-	Reason: "trilog could not honour them.",
+	Reason: "trilog could not honour them. The topic is not created, and the error names the setting.",
 	Applies: func(d Difference) bool {
 		_, value, _ := strings.Cut(d.Note, "=")
 		number, _ := strconv.Atoi(strings.TrimSpace(value))
@@ -124,7 +124,7 @@ var settingDifferences = []Accepted{{
 	},
 }, {
 	API: "DescribeConfigs", Field: "Resources.Configs",
-	When: "`min.insync.replicas` comes from the defaults, and brokers lack the settings of Kafka's internals.", Reason: "trilog has no dynamic broker settings.",
+	When: "`min.insync.replicas` comes from the defaults, and brokers lack many of Kafka's settings, such as `transaction.max.timeout.ms` and `offsets.retention.minutes`.", Reason: "trilog has no dynamic broker settings. A program that reads a missing setting gets no entry.",
 	Applies: func(d Difference) bool {
 		// The sources differ, so each system's entry is reported alone. Both must have the value 1.
 		return d.Note == "internals" || slices.ContainsFunc(d.Values[:], func(entry any) bool {
@@ -143,13 +143,13 @@ var settingDifferences = []Accepted{{
 var securityDifferences = []Accepted{{
 	API: "CreateACLs, DescribeACLs", Field: "Results.ErrorCode, Resources",
 	When:   "An ACL for a missing user or without an equivalent is refused, and an implied one is not listed.",
-	Reason: "ACLs are [mapped to permissions](#logging-in).", Applies: noted("no equivalent", "implied"),
+	Reason: "ACLs are [mapped to permissions](#logging-in). Create the user first. The ACLs of `kafka-acls --consumer` work, but `--producer` includes `CREATE`, which is refused.", Applies: noted("no equivalent", "implied"),
 }, {
 	API: "AlterUserSCRAMCredentials", Field: "Results.ErrorCode",
-	When: "One request may set both mechanisms of a user, and a salt needs 16 bytes.", Reason: "Clients generate longer salts.", Applies: noted("both mechanisms", "short salt"),
+	When: "One request may set both mechanisms of a user, and a salt needs 16 bytes.", Reason: "Java and librdkafka generate longer salts. A shorter one that a program supplies is refused.", Applies: noted("both mechanisms", "short salt"),
 }, {
 	API: "SASLAuthenticate", Field: "ErrorCode",
-	When: "A missing credential fails in the second step of SCRAM, not in the first.", Reason: "The response must not reveal which users exist.", Applies: noted("no such credential"),
+	When: "A missing credential fails in the second step of SCRAM, not in the first.", Reason: "The response must not reveal which users exist. Java reports the same exception.", Applies: noted("no such credential"),
 }, {
 	API: "SASLHandshake, SASLAuthenticate", Field: "SupportedMechanisms, (outcome)",
 	When: "A request out of order always gets error 34, with the mechanisms.", Reason: "Clients treat both responses as a failed login.", Applies: noted("already logged in", "no handshake"),

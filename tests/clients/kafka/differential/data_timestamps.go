@@ -17,14 +17,14 @@ func init() {
 	Accept(Accepted{
 		API: "Fetch", Field: "Topics.Partitions.RecordBatches.Attributes",
 		When:   "In a topic with `LogAppendTime`, messages have the broker's time, but their timestamp type is `CreateTime`.",
-		Reason: "The time is written into each record, because trilog's released clients refuse a batch with Kafka's flag. Clients only display the type.",
+		Reason: "The time is written into each record, because trilog's released clients refuse a batch with Kafka's flag. Java gets the same timestamps and offsets for times, and only `timestampType()` differs.",
 		Applies: func(d Difference) bool {
 			return d.Values[Kafka] == d.Values[Trilog].(int16)|LogAppendTimeFlag
 		},
 	}, Accepted{
 		API: "Produce", Field: "Topics.Partitions.ErrorCode",
 		When:    "By default, trilog accepts a timestamp that is more than an hour ahead. Kafka refuses it (error 32).",
-		Reason:  "Earlier releases accepted it, as Kafka did before 4.0. `message.timestamp.after.max.ms` sets a limit.",
+		Reason:  "Earlier releases accepted it, as Kafka did before 4.0. `message.timestamp.after.max.ms` sets a limit. Such a message does not delay retention.",
 		Applies: func(d Difference) bool { return d.Note == farFutureNote && d.Is(32, 0) },
 	})
 }

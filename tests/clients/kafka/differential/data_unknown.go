@@ -22,7 +22,7 @@ func init() {
 	}, Accepted{
 		API: "OffsetForLeaderEpoch", Field: "Topics.Partitions.LeaderEpoch, Topics.Partitions.EndOffset",
 		When:    "For an epoch above the leader's, trilog returns the current epoch and the end offset, and Kafka returns -1.",
-		Reason:  "Terms start again in a restored cluster. A consumer that knows a higher epoch then keeps its position instead of resetting it.",
+		Reason:  "Terms start again in a restored cluster. A consumer that knows a higher epoch then keeps its position instead of resetting it, as librdkafka does. Java reads nothing after such an epoch has been committed, as on Kafka, so a restore omits the epochs of offsets.",
 		Applies: func(d Difference) bool { return d.Note == futureEpochNote && d.Is(-1, d.Values[Trilog]) },
 	})
 }

@@ -35,12 +35,12 @@ func init() {
 	}, Accepted{
 		API: "ConsumerGroupHeartbeat, ShareGroupHeartbeat", Field: "ErrorCode",
 		When:    "A member of a group that does not exist gets error 25 instead of 69.",
-		Reason:  "The member joins again instead of failing, for example after a restore.",
+		Reason:  "The member joins again, for example after a restore. On Kafka, Java's `poll` throws instead.",
 		Applies: func(d Difference) bool { return d.Note == groupMissing && d.Is(69, 25) },
 	}, Accepted{
 		API: "ConsumerGroupDescribe", Field: "Groups.Members.RackID",
 		When:    "The rack of a member is not reported.",
-		Reason:  "Assignments do not depend on racks, so racks are not stored.",
+		Reason:  "Assignments do not depend on racks, so racks are not stored. Tools show none.",
 		Applies: func(d Difference) bool { return d.Values[Trilog] == nil },
 	}, Accepted{
 		API: "ConsumerGroupDescribe", Field: "Groups.Members.SubscribedTopics, Groups.Members.SubscribedTopicRegex",
@@ -50,29 +50,29 @@ func init() {
 	}, Accepted{
 		API: "DescribeGroups", Field: "Groups.ErrorCode, Groups.State, Groups.ProtocolType, Groups.Protocol, Groups.Members",
 		When:    "A group of the consumer protocol is described, where Kafka reports it as missing.",
-		Reason:  "Older tools can then show its members.",
+		Reason:  "Older tools can then show its members, but without their subscriptions and partitions.",
 		Applies: func(d Difference) bool { return d.Note == groupServerAssigned },
 	}, Accepted{
 		API: "ConsumerGroupDescribe, DescribeGroups, ListGroups", Field: "Groups.ErrorCode, Groups.State, Groups.ProtocolType",
 		When:    "A group of the consumer protocol counts as an empty classic group once its last member has left.",
-		Reason:  "An empty group has only offsets, and Kafka's tools then use DescribeGroups.",
+		Reason:  "An empty group has only offsets. Java can describe, reset and delete it, but a list of the type `consumer` omits it.",
 		Applies: func(d Difference) bool { return d.Note == groupEmptyConsumerGroup },
 	}, Accepted{
 		API: "DescribeGroups", Field: "Groups.Members.MemberAssignment",
 		When:   "While the leader computes an assignment, the previous one is not reported.",
-		Reason: "A new generation is stored without assignments.",
+		Reason: "A new generation is stored without assignments. Tools show the members without partitions meanwhile.",
 		Applies: func(d Difference) bool {
 			return len(d.Values[Trilog].([]byte)) == 0 && d.Responses[Trilog].(*kmsg.DescribeGroupsResponse).Groups[0].State == "CompletingRebalance"
 		},
 	}, Accepted{
 		API: "OffsetCommit", Field: "Topics.Partitions.ErrorCode",
 		When:    "A restarted static member that commits with epoch 0 gets error 113, like any other member.",
-		Reason:  "A member has epoch 0 only while it joins, and it then owns no partition.",
+		Reason:  "A member has epoch 0 only while it joins, and it then owns no partition. Java's commit fails at that time on Kafka too.",
 		Applies: func(d Difference) bool { return d.Note == groupRestartedMember && d.Is(0, 113) },
 	}, Accepted{
 		API: "JoinGroup", Field: "ErrorCode",
 		When:    "A member whose protocols do not match is first given an id (79) and then refused.",
-		Reason:  "Brokers issue member ids without asking the coordinator.",
+		Reason:  "Brokers issue member ids without asking the coordinator. Java reports the same exception, and the group does not rebalance.",
 		Applies: func(d Difference) bool { return d.Note == groupOtherProtocol && d.Is(23, 79) },
 	}, Accepted{
 		API: "SyncGroup", Field: "ErrorCode",
@@ -86,8 +86,8 @@ func init() {
 		Applies: func(d Difference) bool { return d.Note == groupNegativeOffset },
 	}, Accepted{
 		API: "OffsetCommit, OffsetFetch, DeleteGroups", Field: "ErrorCode, Groups.ErrorCode, Topics.Partitions.ErrorCode",
-		When:    "A group id that is empty, or longer than 249 characters when escaped, gets error 24.",
-		Reason:  "Groups share their names with trilog's own groups.",
+		When:    "A group id that is empty or [too long](kafka/consumers.md#consumer-groups) gets error 24.",
+		Reason:  "Groups share their names with trilog's own groups. The consumer fails, and needs another id. kafka-python accepts an empty id, and Java does not.",
 		Applies: func(d Difference) bool { return d.Note == groupUnusableName && d.Is(0, 24) },
 	}, Accepted{
 		API: "ShareFetch, ShareAcknowledge", Field: "Topics.Partitions.CurrentLeader.*",
@@ -102,7 +102,7 @@ func init() {
 	}, Accepted{
 		API: "ShareAcknowledge", Field: "Topics.Partitions.ErrorCode",
 		When:    "Acknowledging a message that is finished or was never delivered gets error 121.",
-		Reason:  "The broker knows only which messages the member holds.",
+		Reason:  "The broker knows only which messages the member holds. If its lock has expired and another member has finished the message, Java's `commitSync` returns this error where Kafka reports success. The consumer continues.",
 		Applies: func(d Difference) bool { return d.Note == groupNotHeld && (d.Is(0, 121) || d.Is(42, 121)) },
 	}, Accepted{
 		API: "DescribeShareGroupOffsets", Field: "Groups.Topics.Partitions.LeaderEpoch",
@@ -117,7 +117,7 @@ func init() {
 	}, Accepted{
 		API: "DescribeConfigs", Field: "Resources.Configs, Resources.Configs.Value",
 		When:   "`share.isolation.level` reports its effective value, `read_committed`, whatever was set.",
-		Reason: "Share groups are work groups, which never run the jobs of an aborted transaction.",
+		Reason: "Share groups are work groups, which never run the jobs of an aborted transaction. Kafka's default is `read_uncommitted`, which delivers them.",
 		Applies: func(d Difference) bool {
 			return d.Note == groupIsolation && *d.Responses[Trilog].(*kmsg.DescribeConfigsResponse).Resources[0].Configs[0].Value == "read_committed"
 		},

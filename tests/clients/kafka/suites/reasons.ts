@@ -13,8 +13,9 @@ interface Excuse {
   readonly cases: readonly string[];
 }
 
-const NO_USERS = "It creates ACLs without logging in, and a cluster without users has no ACLs.";
-const SHORT_SALT = "Its salt is shorter than the 16 bytes that trilog requires.";
+const NO_USERS = "It creates ACLs without logging in, and a cluster without users has no ACLs. " +
+  "These requests work for an administrator.";
+const SHORT_SALT = "It supplies a salt that is shorter than the 16 bytes that trilog requires.";
 const MARKERS = "It expects the end of each transaction to take an offset, which it does not here.";
 
 const READER_GROUP = "TestReaderConsumerGroup/";
@@ -52,7 +53,8 @@ const excuses: Readonly<Record<string, readonly Excuse[]>> = {
     symptom: /expected generation ID to be 1 /,
     cases: ["TestClientJoinGroup"],
   }, {
-    reason: "It needs segments of 200 bytes. The smallest have 1 MiB, as in Kafka 4.",
+    reason: "It needs segments of 200 bytes. The smallest have 1 MiB, as in Kafka 4. " +
+      "`deno task kafka:gaps` has kafka-go read compacted partitions.",
     symptom: /reader_test\.go:1857: context deadline exceeded/,
     cases: ["TestReaderReadCompactedMessage"],
   }, {
@@ -101,8 +103,9 @@ const excuses: Readonly<Record<string, readonly Excuse[]>> = {
       `${ADMIN}DescribeConsumerGroups: DescribeConsumerGroups with main queue, request_timeout 1500`,
     ],
   }, {
+    // The symptoms name the end offset, so a consumer that stops before an abort is not excused.
     reason: MARKERS,
-    symptom: /consumer_lag \d+, expected|should be 7, but it is 2|Local: No offset stored/,
+    symptom: /consumer_lag \d+, expected|should be 7, but it is 5\b|expected offset 2, got 1\b/,
     cases: [
       "0061_consumer_lag.do_test_consumer_lag: Test consumer lag with transactions",
       `${TRANSACTIONS}txn_abort_control_message_leader_epoch`,
