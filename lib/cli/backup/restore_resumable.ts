@@ -11,7 +11,7 @@ import { counted } from "../../base/units.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { callCoordinatorOf } from "../../queue/client/coordinators.ts";
 import { StoreRestore } from "../../queue/client/store_backup.ts";
-import { deleteWork, workGroups } from "../../queue/client/work_groups.ts";
+import { deleteWork, resolveDead, workGroups } from "../../queue/client/work_groups.ts";
 import * as protocol from "../../queue/protocol/mod.ts";
 import type { BackupContext, SavedOffset } from "./backup_source.ts";
 import { pagesOfKeys, sizeOfKeys } from "./backup_store.ts";
@@ -253,6 +253,8 @@ export async function abandonRestore(client: Client, restoreId: string): Promise
     topics.length > 0 && topics.every((topic) => names.has(topic));
   if (names.size > 0) {
     for (const { group } of (await workGroups(client)).filter(usesOnlyRestoreTopics)) {
+      // The deletion would wait for dead letters, which cannot be read from a closed topic.
+      await resolveDead(client, group, "drop");
       await unlessInUse(deleteWork(client, group));
     }
     const request = { consistency: "linearizable" } as const;

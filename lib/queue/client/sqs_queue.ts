@@ -91,10 +91,12 @@ export class SqsQueue {
    */
   async flushDeadLetters(): Promise<readonly UnsentLetters[]> {
     const { client, settings: { name } } = this;
-    const partition = coordinatorPartitionOf(sqsGroupOf(name));
+    const group = sqsGroupOf(name);
+    const partition = coordinatorPartitionOf(group);
     const endMs = client.clock.monotonicMs() + FLUSH_MS;
     for (;;) {
-      const unsent = await flushDeadLetters(client, partition, name, REQUEST_MS);
+      const unsent = (await flushDeadLetters(client, partition, name, REQUEST_MS))
+        .filter((letters) => letters.group === group);
       const isSending = unsent.some(({ state }) => state === "sending");
       if (!isSending || client.clock.monotonicMs() >= endMs) return unsent;
     }

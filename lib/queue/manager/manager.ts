@@ -57,7 +57,7 @@ import { RegistrationUses, serveRegistrations } from "../registrations/manager_s
 import { serveRestores } from "./restore_service.ts";
 import { ReplicaMover, type ReplicaMoveSettings } from "./replica_mover.ts";
 import { UserService } from "./user_service.ts";
-import { awaitDeadLetters } from "./topic_deletion.ts";
+import { TopicDeletionGuard } from "./topic_deletion.ts";
 
 export interface ManagerOptions {
   readonly node: ManagerNode;
@@ -114,6 +114,7 @@ export class Manager {
   private readonly users: UserService;
   private readonly registrationUses: RegistrationUses;
   private readonly defaultRetention: DefaultRetention;
+  private readonly deletionGuard: TopicDeletionGuard | null;
   private readonly checkTimer: Timer;
   private readonly initialiseTimer: Timer;
   private readonly responseThrottle: ResponseThrottle;
@@ -132,6 +133,8 @@ export class Manager {
     this.users = new UserService({ ...gatedContext, access, token: options.token ?? "" });
     this.brokers = new BrokerService({ ...context, liveness: this.liveness });
     const coordinatorPartitions = options.homes ?? null;
+    this.deletionGuard = coordinatorPartitions &&
+      new TopicDeletionGuard(coordinatorPartitions, clock, logger);
     this.groups = new LevelOneGroups(
       { ...gatedContext, groupRetentionMs, homes: coordinatorPartitions },
       responseThrottle,
@@ -266,10 +269,20 @@ export class Manager {
   }
 
   private async prepareDeletion({ name, requestId }: Named & protocol.WithRequestId, call: Call) {
-    const { machine: { state }, homes: coordinators, logger } = this.options;
-    if (coordinators === undefined || state.requests.has(requestId)) return;
-    if (!state.topics.has(name) || !state.topics.has(protocol.COORDINATOR_TOPIC)) return;
-    await awaitDeadLetters(coordinators, logger, name, call.deadlineMs);
+    const { machine, access } = this.options;
+    if (this.deletionGuard === null) return;
+    // A follower forwards the command, and may not know the topic yet.
+    await this.leadership.barrier(call);
+    const { requests, topics, restoredTopics } = machine.state;
+    if (requests.has(requestId) || !topics.has(name)) return;
+    if (!topics.has(protocol.COORDINATOR_TOPIC)) return;
+    // No letter can be read from the topic of an unfinished restore, and the backup has its jobs.
+    if (restoredTopics.get(name)?.isOpen === false) return;
+    await this.deletionGuard.awaitDeadLetters({
+      topic: name,
+      timeoutMs: call.deadlineMs,
+      mayConsume: (topic) => access?.allows(call.principal, "consume", topic) ?? true,
+    });
   }
 
   private serveAll(context: GatedContext): void {

@@ -3,44 +3,132 @@
  * because a letter is read from that topic.
  */
 
-import { toTrilogError } from "../../base/errors.ts";
+import type { Clock } from "../../base/clock.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { CoordinatorAccess } from "../client/coordinators.ts";
 import { flushDeadLetters } from "../client/dead_letters.ts";
-import { COORDINATOR_PARTITIONS, requireTopicDeletable } from "../protocol/mod.ts";
+import {
+  COORDINATOR_PARTITIONS,
+  leavesTimeToRetry,
+  requireTopicDeletable,
+  type UnsentLetters,
+} from "../protocol/mod.ts";
 
-/** This is longer than a failover, and shorter than one attempt of a request to the managers. */
+/** This is longer than a flush, and shorter than one attempt of a request to the managers. */
 const COORDINATOR_MS = 2_000;
+/**
+ * A coordinator is skipped when it has been silent for this long. A frozen leader uses up a whole
+ * request, so this needs two of them. They fit into the deadline of Kafka's DeleteTopics.
+ */
+const SILENCE_MS = 3_000;
+/** A silence is forgotten unless a request has confirmed it within this time. */
+const SILENCE_MEMORY_MS = 3_000;
+
+interface Silence {
+  readonly sinceMs: number;
+  readonly confirmedMs: number;
+  readonly reason: string;
+}
+
+export interface TopicDeletion {
+  readonly topic: string;
+  /** The timeout of the caller's request. */
+  readonly timeoutMs: number;
+  readonly mayConsume: (topic: string) => boolean;
+}
+
+export class TopicDeletionGuard {
+  /** The coordinator partitions whose last request has failed. */
+  private readonly silences = new Map<number, Silence>();
+  /** The time of the last response of each coordinator partition. */
+  private readonly responsesMs = new Map<number, number>();
+
+  constructor(
+    private readonly coordinators: CoordinatorAccess,
+    private readonly clock: Clock,
+    private readonly logger: Logger,
+  ) {}
+
+  /**
+   * Throws if letters are still unsent after a short wait. A coordinator that stays silent is
+   * skipped with a warning, because topics must be deletable in a damaged cluster too.
+   */
+  async awaitDeadLetters(deletion: TopicDeletion): Promise<void> {
+    const { topic } = deletion;
+    const skipped: Silence[] = [];
+    const lists = await Promise.all(
+      Array.from({ length: COORDINATOR_PARTITIONS }, async (_, partition) => {
+        const known = this.silenceOf(partition);
+        const request = this.flush(partition, topic);
+        // The request is sent even if it is not awaited, so that a recovery is noticed.
+        const result = known !== null && isLasting(known) ? known : await request;
+        if (!("reason" in result)) return result;
+        skipped.push(result);
+        return [];
+      }),
+    );
+    const unsent = lists.flat();
+    requireLettersSent(deletion, unsent);
+    if (!skipped.every(isLasting)) {
+      const reason = "a coordinator has not said whether it has dead letters to copy. Try again";
+      throw new TrilogError("unavailable", `Cannot delete topic ${topic}: ${reason}`);
+    }
+    for (const { group, count, reason } of unsent) {
+      const fields = { topic, group, count, reason };
+      this.logger.warn("Deleting a topic with dead jobs that have no dead letter", fields);
+    }
+    if (skipped.length === 0) return;
+    const fields = { topic, reason: skipped[0].reason };
+    this.logger.warn("Deleting a topic although some of its dead letters may be unsent", fields);
+  }
+
+  private async flush(
+    partition: number,
+    topic: string,
+  ): Promise<readonly UnsentLetters[] | Silence> {
+    const sinceMs = this.silenceOf(partition)?.sinceMs ?? this.clock.monotonicMs();
+    try {
+      const unsent = await flushDeadLetters(this.coordinators, partition, topic, COORDINATOR_MS);
+      this.silences.delete(partition);
+      this.responsesMs.set(partition, this.clock.monotonicMs());
+      return unsent;
+    } catch (thrown) {
+      // Another request may have got a response meanwhile.
+      const respondedMs = this.responsesMs.get(partition) ?? -Infinity;
+      const silence = {
+        sinceMs: Math.max(sinceMs, respondedMs),
+        confirmedMs: this.clock.monotonicMs(),
+        reason: toTrilogError(thrown).message,
+      };
+      this.silences.set(partition, silence);
+      return silence;
+    }
+  }
+
+  private silenceOf(partition: number): Silence | null {
+    const silence = this.silences.get(partition);
+    if (silence === undefined) return null;
+    return this.clock.monotonicMs() - silence.confirmedMs < SILENCE_MEMORY_MS ? silence : null;
+  }
+}
+
+function isLasting({ sinceMs, confirmedMs }: Silence): boolean {
+  return confirmedMs - sinceMs >= SILENCE_MS;
+}
 
 /**
- * Throws if letters are still unsent after a short wait. A coordinator that does not respond is
- * skipped with a warning, because topics must be deletable in a damaged cluster too.
+ * The caller cannot discard the dead jobs of a group that has topics which it may not consume. Such
+ * a group delays the deletion only while the caller has time left, and is not named.
  */
-export async function awaitDeadLetters(
-  coordinators: CoordinatorAccess,
-  logger: Logger,
-  topic: string,
-  timeoutMs: number,
-): Promise<void> {
-  const results = await Promise.allSettled(Array.from(
-    { length: COORDINATOR_PARTITIONS },
-    (_, partition) => flushDeadLetters(coordinators, partition, topic, COORDINATOR_MS),
-  ));
-  const unsent = results.flatMap((result) => result.status === "fulfilled" ? result.value : []);
-  requireTopicDeletable(`delete topic ${topic}`, unsent, timeoutMs);
-  for (const { group, count, reason } of unsent) {
-    logger.warn("Deleting a topic with dead jobs that have no dead letter", {
-      topic,
-      group,
-      count,
-      reason,
-    });
-  }
-  const failed = results.find((result) => result.status === "rejected");
-  if (failed === undefined) return;
-  const reason = toTrilogError(failed.reason).message;
-  logger.warn("Deleting a topic although some of its dead letters may be unsent", {
-    topic,
-    reason,
-  });
+function requireLettersSent(
+  { topic, timeoutMs, mayConsume }: TopicDeletion,
+  unsent: readonly UnsentLetters[],
+): void {
+  const manageable = unsent.filter(({ topics }) => topics.every(mayConsume));
+  requireTopicDeletable(`delete topic ${topic}`, manageable, timeoutMs);
+  const mayArrive = unsent.some(({ state }) => state === "sending" || state === "stalled");
+  if (!mayArrive || !leavesTimeToRetry(timeoutMs)) return;
+  const reason = "its dead letters are still being copied. Try again";
+  throw new TrilogError("unavailable", `Cannot delete topic ${topic}: ${reason}`);
 }

@@ -12,6 +12,8 @@ import { partitionFields, readMethod } from "./method.ts";
 /** Dead jobs of one share partition that have no dead letter yet. */
 const unsentLetters = t.record({
   group: t.name,
+  /** All topics of the group. */
+  topics: t.list(t.name),
   deadLetterTopic: t.name,
   count: t.whole,
   /**
@@ -36,8 +38,12 @@ export const flushDeadLettersMethod = readMethod(
   { since: COORDINATOR_LEVEL, act: "use work groups" },
 );
 
-/** A request with a shorter timeout is close to its caller's deadline, so no retry would fit. */
 const MIN_RETRY_TIMEOUT_MS = 2_500;
+
+/** A request with a short timeout is close to its caller's deadline, so no retry would fit. */
+export function leavesTimeToRetry(timeoutMs: number): boolean {
+  return timeoutMs >= MIN_RETRY_TIMEOUT_MS;
+}
 
 /**
  * Returns the error for an action that would lose letters. `timeoutMs` is the timeout of the request.
@@ -56,7 +62,7 @@ export function unsentLettersError(
     `Cannot ${action}: group ${group} has ${counted(count, "dead job")} without a copy in the ` +
       `dead-letter topic ${deadLetterTopic}${reason === null ? "" : ` (${reason})`}. ${remedy}, ` +
       `or discard the dead jobs with \`trilog group dead ${group} --drop\``,
-    { retryable: state === "sending" && timeoutMs >= MIN_RETRY_TIMEOUT_MS },
+    { retryable: state === "sending" && leavesTimeToRetry(timeoutMs) },
   );
 }
 

@@ -130,3 +130,18 @@ sqsTest("a move task ignores the redrive policy of its source", async (sqs) => {
   assertEquals(await moveAll(sqs, "retry"), ["COMPLETED", 1]);
   assertEquals([await sqs.bodies(QueueUrl), await total(sqs, parked)], [["m"], 0]);
 });
+
+for (const suffix of ["", ".fifo"]) {
+  sqsTest(`a move task waits for the messages that are hidden in dead${suffix}`, async (sqs) => {
+    const dead = await sqs.create(`dead${suffix}`);
+    const QueueUrl = await sqs.create(`mail${suffix}`, redriveTo(`dead${suffix}`));
+    const fifo = suffix && { MessageGroupId: "g", MessageDeduplicationId: "a" };
+    await sqs.ok("SendMessage", { QueueUrl, MessageBody: "m", ...fifo });
+    assertEquals(await sqs.bodies(QueueUrl, { VisibilityTimeout: 0 }), ["m"]);
+    assertEquals(await sqs.bodies(QueueUrl), []);
+    // An operator looks at the message, which hides it for the default of 30 seconds.
+    assertEquals(await sqs.bodies(dead), ["m"]);
+    assertEquals(await moveAll(sqs, `dead${suffix}`), ["COMPLETED", 1]);
+    assertEquals(await sqs.bodies(QueueUrl), ["m"]);
+  });
+}

@@ -5,73 +5,29 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
-import { deferred } from "../../../lib/base/deferred.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { deleteBefore } from "../../../lib/queue/broker/retention.ts";
-import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { singleMessageBatch } from "../../../lib/queue/client/one_message.ts";
 import { describeWork, resetWorkTo, resolveDead } from "../../../lib/queue/client/work_groups.ts";
-import { letterIdentity } from "../../../lib/queue/coordinator/work_groups/failures/dead_letter_message.ts";
-import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
+import {
+  deadLetterOf,
+  letterIdentity,
+} from "../../../lib/queue/coordinator/work_groups/failures/dead_letter_message.ts";
 import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
 import { World } from "../../cli/backup/world.ts";
 import { rejectsWith } from "../../refusals.ts";
-
-const JOBS = 200;
-const ALL = Array.from({ length: JOBS }, (_, number) => String(number));
-
-function lettersIn(world: World): number {
-  return world.leaderOf("dead")?.served.machine.endOffset ?? 0;
-}
-
-function coordinatorOf(world: World) {
-  for (const broker of world.cluster.deployment.brokers) {
-    const served = broker.broker?.servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf("g"));
-    if (broker.running && served?.replica.isLeader) return { broker, served };
-  }
-  return null;
-}
-
-/** Makes the dead-letter topic unavailable on all brokers, including those that start later. */
-function blockLetters() {
-  const { requireOpen } = ServedPartition.prototype;
-  ServedPartition.prototype.requireOpen = function (action) {
-    if (this.topic === "dead") throw new TrilogError("unavailable", "Cannot use partition: test");
-    requireOpen.call(this, action);
-  };
-  const end = () => void (ServedPartition.prototype.requireOpen = requireOpen);
-  return { end, [Symbol.dispose]: end };
-}
-
-async function start(level = HIGHEST_LEVEL): Promise<World> {
-  const world = await World.start(1, { managers: 1, segmentBytes: 2 ** 22 }, level);
-  for (const topic of ["jobs", "dead"]) await world.createTopic(topic);
-  return world;
-}
-
-/** Rejects the next jobs with one request, so that all their letters wait at the same time. */
-async function reject(world: World, count: number): Promise<void> {
-  const allRunning = deferred<void>();
-  let running = 0;
-  const options = { group: "g", deadLetters: "dead", concurrency: count };
-  const worker = world.client.process("jobs", options, async (job) => {
-    if (++running === count) allRunning.resolve();
-    await allRunning.promise;
-    await job.reject();
-  });
-  await world.settle(allRunning.promise);
-  await world.settle(worker.stop());
-}
-
-async function rejectAll(world: World): Promise<void> {
-  const producer = world.client.producer();
-  await world.settle(Promise.all(ALL.map((value) => producer.send("jobs", { value }))));
-  await reject(world, JOBS);
-  assert(lettersIn(world) < JOBS / 2, "most letters are still in transit");
-}
+import {
+  ALL,
+  blockLetters,
+  coordinatorOf,
+  JOBS,
+  lettersIn,
+  reject,
+  rejectAll,
+  start,
+} from "./letters_world.ts";
 
 const REMOVALS: Record<string, (world: World) => Promise<unknown>> = {
   "deleting the group": ({ client }) => client.jobs("g").delete(),
@@ -211,4 +167,21 @@ Deno.test("dead letters: their identities are those of the earlier releases", ()
     314736191209475,
     3355103866126339,
   ]);
+});
+
+Deno.test("dead letters: the errors of Kafka's largest message leave its letter within the limit", () => {
+  const source = { group: "g", topic: "jobs", partition: 0, raftGroupId: "p/1/0" };
+  const value = new Uint8Array(limits.batchBytes - 1_000);
+  const record = {
+    offset: 0,
+    timestampMs: 0,
+    key: null,
+    value,
+    headers: [],
+    compression: "none" as const,
+  };
+  const error = { attempt: 1, atMs: 0, worker: "w", message: "x".repeat(2_000), stack: null };
+  const death = { attempts: 10, diedAtMs: 1, errors: Array(10).fill(error) };
+  const { message, identity } = deadLetterOf(source, record, death);
+  assert(singleMessageBatch(message, 0, identity).length <= limits.batchBytes);
 });

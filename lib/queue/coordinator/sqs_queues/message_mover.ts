@@ -33,8 +33,8 @@ const RETRY_DELAY_MS = 1_000;
 export class MessageMover {
   /** The share partitions whose task is being worked on. */
   private readonly busy = new Set<number>();
-  /** For each share partition, the time since which its task has found only hidden messages. */
-  private readonly emptySinceMs = new Map<number, number>();
+  /** For each share partition, the queue's end offsets when its task first found no visible message. */
+  private readonly drainEnds = new Map<number, { id: string; ends: Map<number, number> }>();
 
   constructor(private readonly context: QueueContext, private readonly logger: Logger) {}
 
@@ -67,7 +67,7 @@ export class MessageMover {
       const startMs = clock.monotonicMs();
       const next = await this.moveBatch(source, task);
       if (next !== task) await this.store(source, next);
-      if (next.status !== "running") this.emptySinceMs.delete(source.number);
+      if (next.status !== "running") this.drainEnds.delete(source.number);
       const batchMs = 1_000 * (next.moved - task.moved) / (task.maxPerSecond ?? DEFAULT_PER_SECOND);
       const pauseMs = next === task ? RETRY_DELAY_MS : startMs + batchMs - clock.monotonicMs();
       if (pauseMs > 0 && next.status === "running") await sleep(clock, pauseMs);
@@ -92,9 +92,8 @@ export class MessageMover {
       appliesRedrive: false,
     });
     if (picked.length === 0) {
-      return this.isDrained(source) ? { ...task, status: "completed" } : task;
+      return this.isDrained(source, task) ? { ...task, status: "completed" } : task;
     }
-    this.emptySinceMs.delete(source.number);
     let sent = 0;
     let failure: MoveTask["failure"] = null;
     try {
@@ -119,17 +118,23 @@ export class MessageMover {
   }
 
   /**
-   * Returns whether the queue has no more messages to move. The previous leader may have received
-   * messages for this task and left them hidden, so the task waits one visibility timeout for
-   * hidden messages to reappear.
+   * Returns whether the queue has no more messages to move. The task waits for hidden messages, which
+   * a consumer or the previous leader has received, until they are deleted or visible again. It does
+   * not wait for later arrivals, because a busy consumer would then keep it running.
    */
-  private isDrained({ group, number }: SharePartition): boolean {
-    const { clock, coordinator } = this.context;
-    const { ready, unscanned, running } = coordinator.countsOf(group).counts;
+  private isDrained({ group, number }: SharePartition, { id }: MoveTask): boolean {
+    const { coordinator, partition: { machine } } = this.context;
+    const { ready, unscanned } = coordinator.countsOf(group).counts;
     if (ready + unscanned > 0) return false;
-    const nowMs = clock.monotonicMs();
-    if (!this.emptySinceMs.has(number)) this.emptySinceMs.set(number, nowMs);
-    return running === 0 || nowMs - this.emptySinceMs.get(number)! > VISIBILITY_MS;
+    const sharePartitions = machine.sharePartitionsOf(group);
+    if (this.drainEnds.get(number)?.id !== id) {
+      const ends = new Map(sharePartitions.map(({ number, table }) => [number, table.next]));
+      this.drainEnds.set(number, { id, ends });
+    }
+    const { ends } = this.drainEnds.get(number)!;
+    return sharePartitions.every(({ number, table }) =>
+      table.listIn(["invisible", "leased"], 0, ends.get(number) ?? 0).next().done
+    );
   }
 
   /** Sends a message as a new one. Returns the reason if that is never going to succeed. */

@@ -58,8 +58,7 @@ export function deadLetterOf(
     (sum, { key, value }) => sum + utf8(key).length + (value?.length ?? 0) + HEADER_OVERHEAD_BYTES,
     (key?.length ?? 0) + (value?.length ?? 0),
   );
-  const { recordBytes } = sizeLimitsOf(Math.max(limits.messageBytes, value?.length ?? 0));
-  const fitting = encodedErrors(errors, recordBytes - usedBytes);
+  const fitting = encodedErrors(errors, maxLetterBytes(value?.length ?? 0) - usedBytes);
   if (fitting !== null) headers.push({ key: DEAD_ERRORS_HEADER, value: fitting });
   // No partition can store a record above the largest limit, whatever its topic allows.
   const hasRoom = usedBytes <= LARGEST_LIMITS.recordBytes;
@@ -85,6 +84,14 @@ export function letterIdentity(
   const names = [raftGroupId, group].flatMap((name) => [...utf8(name)]);
   const hash = mixOf(...names, offset, ...diedAtMs === null ? [] : [diedAtMs]);
   return hash * 2 ** 20 + offset % 2 ** 20;
+}
+
+/** Returns the size up to which errors may fill a letter, so that the job's topic would accept it. */
+function maxLetterBytes(valueBytes: number): number {
+  // Kafka's producers can store a value above `messageBytes` without a raised limit.
+  return valueBytes <= limits.batchBytes
+    ? limits.recordBytes
+    : sizeLimitsOf(valueBytes).recordBytes;
 }
 
 /** Returns the most recent errors that fit into `maxBytes` as JSON, or null if none does. */

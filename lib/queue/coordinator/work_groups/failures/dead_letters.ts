@@ -81,7 +81,7 @@ export class DeadLetters {
 
   /**
    * Waits briefly for the letters of the jobs that are dead now, and returns those that are still
-   * unsent. It does not wait for a letter that has been refused.
+   * unsent. It does not wait for a letter that is refused again.
    */
   async flush(sharePartitions: readonly SharePartition[]): Promise<UnsentLetters[]> {
     const { machine, clock, isOver } = this.options;
@@ -101,11 +101,13 @@ export class DeadLetters {
         const { group, number } = sharePartition;
         const deadLetterTopic = machine.group(group)?.settings.deadLetters;
         if (!deadLetterTopic || !machine.hasSharePartition(number)) return [];
+        const topics = [...new Set(machine.sharePartitionsOf(group).map(({ topic }) => topic))];
         return this.backlogOf(sharePartition).unsent(diedByMs, clock.monotonicMs())
-          .map((letters) => ({ group, deadLetterTopic, ...letters }));
+          .map((letters) => ({ group, topics, deadLetterTopic, ...letters }));
       });
-      const isSending = unsent.some(({ state }) => state === "sending" || state === "stalled");
-      if (!isSending || clock.monotonicMs() >= endMs) return unsent;
+      // A disk that was full at the last attempt may have room for the current one.
+      const mayArrive = unsent.some(({ state }) => state !== "refused" && state !== "missing");
+      if (!mayArrive || clock.monotonicMs() >= endMs) return unsent;
     }
     const reason = "another broker is now the group's coordinator";
     throw new TrilogError("not_leader", `Cannot wait for dead letters: ${reason}`);

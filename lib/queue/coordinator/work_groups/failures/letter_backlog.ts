@@ -34,6 +34,8 @@ export class LetterBacklog {
   /** The time of death of each job whose letter was refused, by offset. */
   private readonly refused = new Map<number, number>();
   private lastRefusal = { reason: "", tooLargeBytes: Infinity, retryAtMs: 0 };
+  /** Whether a letter has been refused since the last sign that the topic may have changed. */
+  private isRefusalCurrent = false;
   /** The offsets after the last jobs that were attempted for the first time, and again. */
   private readonly resumeOffsets = { first: 0, again: 0 };
   /** The number of dead jobs when `refused` was last compared with the table. */
@@ -83,13 +85,14 @@ export class LetterBacklog {
   recordSent({ from }: JobRange, nowMs: number): void {
     this.failure = null;
     this.waitingSinceMs = nowMs;
-    this.refused.delete(from);
+    if (this.refused.delete(from)) this.isRefusalCurrent = false;
   }
 
   recordRefusal(job: JobRange, record: BatchRecord, error: TrilogError, nowMs: number): void {
     this.failure = null;
     this.waitingSinceMs = nowMs;
     this.refused.set(job.from, job.diedAtMs);
+    this.isRefusalCurrent = true;
     this.lastRefusal = {
       reason: error.message,
       tooLargeBytes: error.code === "message_too_large" ? contentBytes([record]) : Infinity,
@@ -102,9 +105,10 @@ export class LetterBacklog {
     this.pausedUntilMs = nowMs + RETRY_DELAY_MS;
   }
 
-  /** Ends the pause after a failure. A topic that was missing may have been created since. */
+  /** Ends the pause after a failure or a refusal, since the topic may have been created or changed. */
   resume(): void {
-    this.pausedUntilMs = 0;
+    this.pausedUntilMs = this.lastRefusal.retryAtMs = 0;
+    this.isRefusalCurrent = false;
     if (this.failure !== null && isTopicDeletedError(this.failure)) this.failure = null;
   }
 
@@ -117,7 +121,7 @@ export class LetterBacklog {
     if (failure !== null) return [{ count, state: stateAfter(failure), reason: failure.message }];
     const refused = this.refused.values().reduce((sum, ms) => sum + Number(ms <= diedByMs), 0);
     const isStalled = nowMs - (this.waitingSinceMs ?? nowMs) >= STALLED_MS;
-    return refused < count
+    return refused < count || !this.isRefusalCurrent
       ? [{ count, state: isStalled ? "stalled" : "sending", reason: null }]
       : [{ count, state: "refused", reason: this.lastRefusal.reason }];
   }
