@@ -54,6 +54,7 @@ Deno.test("a job that is on its way to a client that disconnects is released", (
       const wasAnswered = await Promise.race([poll.then(() => true), world.sleep(0)]);
       client.abort();
       await sent;
+      if (!wasAnswered) assertEquals((await poll).code, "cancelled");
       const jobs = wasAnswered ? (await poll).jobs : await world.take();
       assertEquals(attemptsOf(jobs), [`m${afterMs} 1`]);
       await world.ok(`POST ${WORK}/done`, { job: jobs[0].job });
