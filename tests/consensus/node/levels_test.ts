@@ -70,7 +70,7 @@ Deno.test("the feature level waits for the last member, names it, and then rises
   // From now on both its directory and its peers refuse the old build.
   await nodes.kill("k3");
   const { message } = assertThrows(() => nodes.start("k3", undefined, old), TrilogError);
-  assertMatch(message, /its data directory already has feature level \d/);
+  assertMatch(message, /its data directory is already at feature level \d/);
   Deno.removeSync(nodes.directory("k3"), { recursive: true });
   const reasons: string[] = [];
   nodes.start("k3", undefined, { ...old, onWaiting: (reason) => reasons.push(reason) });

@@ -52,7 +52,7 @@ function assertOneHeartbeatPer(intervalMs: number, count: number): void {
   );
 }
 
-Deno.test("entries replace heartbeats, except for one per election timeout", () => {
+Deno.test("entries replace all heartbeats but one in each timeout of the followers", () => {
   assertOneHeartbeatPer(HEARTBEAT_MS, countHeartbeats({ proposeEveryMs: null }));
   assertOneHeartbeatPer(ELECTION_MS, countHeartbeats({ proposeEveryMs: 5 }));
 });
