@@ -1,7 +1,7 @@
 /**
  * This script (`deno task nightly`) runs the searches for faults that take too long for CI. Each
- * argument names a part or one of its steps, and without any it runs all. For a day after its start,
- * a run resumes: the steps that have passed and the mutants that have been killed are omitted.
+ * argument names a part or one of its steps, and without any it runs all. For 20 hours after its
+ * start, a run resumes: it omits the steps that have passed and the mutants that have been killed.
  *
  *     deno task nightly mutants seeds/kv
  *
@@ -20,7 +20,7 @@ import { isDeployment, SYSTEMS } from "../lib/verify/sim/options.ts";
 import { DENSE_FROM } from "../lib/verify/sim/seed_options.ts";
 import { parseShard, positiveNumber, refuse } from "./runner/arguments.ts";
 import { ROOT } from "./runner/durations.ts";
-import { Progress } from "./runner/progress.ts";
+import { isResumable, Progress, stepKey } from "./runner/progress.ts";
 import { CORES } from "./runner/schedule.ts";
 import { allTestFiles } from "./runner/test_files.ts";
 import { enterWorkspace } from "./runner/workspace.ts";
@@ -34,6 +34,8 @@ const SEEDS = 2_000;
 const DEPLOYMENT_SEEDS = SEEDS / 50;
 /** The seeds of deployments stay above those of CI and below the dense ones. */
 const FIRST_DEPLOYMENT_SEED = 10_001;
+const JOB_MODEL = "tests/queue/job_model/sweep.ts";
+const JOB_MODEL_SEEDS = 100;
 
 const options = parseArgs(Deno.args, {
   string: ["seed", "shard", "jobs"],
@@ -50,6 +52,7 @@ function sweepFiles(): string[] {
 
 /** Returns the arguments of deno for each step. A different `seed` gives different seeds. */
 function stepsOf(seed: number): [name: string, words: string[]][] {
+  const jobModel = ["run", "-A", "--no-check", JOB_MODEL, seed * JOB_MODEL_SEEDS, JOB_MODEL_SEEDS];
   const steps: Record<string, readonly (string | number)[]> = {
     [shard.count === 1 ? "mutants" : `mutants/${shard.index + 1}-of-${shard.count}`]: [
       ...["task", "mutants", "--jobs", jobs, "--shard", `${shard.index + 1}/${shard.count}`],
@@ -62,6 +65,8 @@ function stepsOf(seed: number): [name: string, words: string[]][] {
       const words = ["--systems", system, "--from", from, "--seeds", SEEDS, "--cores", jobs];
       return [`seeds/${system}`, ["task", "sim:night", ...words]];
     })),
+    "seeds/jobs": jobModel,
+    "seeds/sqs-jobs": [...jobModel, "--sqs"],
     "seeds/scenarios": ["task", "scenarios", "--seed", seed],
     "sweeps": ["run", "-A", "--no-check", "tests/run.ts", "--jobs", jobs, ...sweepFiles()],
     "crashpoints/crashes": ["task", "crashpoints", "crash points"],
@@ -90,7 +95,7 @@ function chosenSteps(seed: number): ReturnType<typeof stepsOf> {
 function resumeOrStart(): Progress {
   const path = join(FOLDER, "steps.txt");
   const earlier = new Progress(path);
-  if (!options.restart && Date.now() - Date.parse(earlier.resultOf("started") ?? "") < DAY_MS) {
+  if (!options.restart && isResumable(earlier.resultOf("started"), Date.now())) {
     console.log(`Resuming the run of ${earlier.resultOf("started")}; --restart begins a new one.`);
     return earlier;
   }
@@ -106,22 +111,28 @@ async function passes(words: readonly string[]): Promise<boolean> {
   return (await command.spawn().status).success;
 }
 
-const seed = positiveNumber("--seed", options.seed) ?? Math.floor(Date.now() / DAY_MS);
+const chosenSeed = positiveNumber("--seed", options.seed);
+const seed = chosenSeed ?? Math.floor(Date.now() / DAY_MS);
 const steps = chosenSteps(seed);
 if (options.list) {
-  for (const [name, words] of steps) console.log(`${name.padEnd(26)} deno ${words.join(" ")}`);
+  for (const [name, words] of steps) {
+    const quoted = words.map((word) => word.includes(" ") ? `"${word}"` : word);
+    console.log(`${name.padEnd(26)} deno ${quoted.join(" ")}`);
+  }
   Deno.exit(0);
 }
 
 enterWorkspace();
 const progress = resumeOrStart();
+const resultOf = (name: string) => progress.resultOf(stepKey(name, chosenSeed));
 for (const [name, words] of steps) {
-  if (progress.resultOf(name) !== undefined) continue;
+  if (resultOf(name) !== undefined) continue;
   console.log(`== ${name}`);
   const startMs = performance.now();
   if (!await passes(words)) continue;
-  progress.record(name, `passed in ${Math.round((performance.now() - startMs) / 1_000)} s`);
+  const seconds = Math.round((performance.now() - startMs) / 1_000);
+  progress.record(stepKey(name, chosenSeed), `passed in ${seconds} s`);
 }
 console.log();
-for (const [name] of steps) console.log(`${name}: ${progress.resultOf(name) ?? "FAILED"}`);
-if (steps.some(([name]) => progress.resultOf(name) === undefined)) Deno.exitCode = 1;
+for (const [name] of steps) console.log(`${name}: ${resultOf(name) ?? "FAILED"}`);
+if (steps.some(([name]) => resultOf(name) === undefined)) Deno.exitCode = 1;

@@ -29,6 +29,9 @@ const OMITTED_SHOWN = 5;
 
 async function changedFiles(since: string | undefined): Promise<string[]> {
   const git = findProgram("git") ?? refuse("git is not installed; run `deno task test` instead");
+  if (!existsSync(join(ROOT, ".git"))) {
+    refuse("this is not a git clone; run `deno task test` instead");
+  }
   const list = async (...words: string[]) => {
     const { success, stdout, stderr } = await execute([git, ...words], { cwd: ROOT });
     if (!success) refuse(stderr.split("\n")[0]);

@@ -5,7 +5,7 @@
  *     deno run -A tests/run.ts fast promises     is `deno task test`; deno.json has the others
  *
  *     --shard 2/4     runs the second of four parts that take about equally long
- *     --remaining     omits the files that the previous run has run without skipping anything
+ *     --remaining     omits the files that passed in the previous run without skipping anything
  *     --jobs N        runs N processes at a time
  *     --list          prints the files with their kinds and expected seconds, and runs nothing
  *     --save          copies the durations of the latest runs to durations.txt
@@ -15,6 +15,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { existsSync } from "@std/fs";
 import { dirname, join, relative, resolve } from "@std/path";
 import { parseShard, positiveNumber, refuse } from "./runner/arguments.ts";
+import { passedCompletely } from "./runner/batch.ts";
 import {
   COMMITTED_DURATIONS,
   MEASURED_DURATIONS,
@@ -28,7 +29,7 @@ import { runFiles } from "./runner/schedule.ts";
 import { allTestFiles, KINDS, type TestFile } from "./runner/test_files.ts";
 import { enterWorkspace } from "./runner/workspace.ts";
 
-/** The files that the previous run has run without skipping anything, one on each line. */
+/** The files that passed in the previous run without skipping anything, one on each line. */
 const COMPLETED = join(ROOT, "dist", "tests", "completed.txt");
 
 function filesNamed(names: readonly string[]): TestFile[] {
@@ -52,7 +53,7 @@ async function run(files: readonly TestFile[], concurrency: number | undefined):
   Deno.mkdirSync(dirname(COMPLETED), { recursive: true });
   Deno.writeTextFileSync(COMPLETED, "");
   const results = await runFiles(files, ({ output }) => console.log(output.trimEnd()), concurrency);
-  const completed = results.filter(({ skipped, reasons }) => skipped.length + reasons.length === 0);
+  const completed = results.filter(passedCompletely);
   Deno.writeTextFileSync(COMPLETED, completed.map(({ path }) => `${path}\n`).join(""));
   console.log(summaryOf(results, performance.now() / 1_000));
   if (results.some(({ failed }) => failed.length > 0)) Deno.exitCode = 1;

@@ -23,6 +23,11 @@ export interface BatchResult {
   readonly output: string;
 }
 
+/** A file that the process of its batch did not reach counts as failed. */
+export function passedCompletely({ failed, skipped, reasons }: FileResult): boolean {
+  return failed.length + skipped.length + reasons.length === 0;
+}
+
 const END_LINE = new RegExp(`^${END_OF_FILE}.* \\.\\.\\. ok .*\\n`, "gm");
 
 /** Deno prints this between the name of a long test and its outcome. */

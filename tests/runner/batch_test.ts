@@ -3,7 +3,7 @@
 import { assertEquals, assertGreater, assertMatch, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { stubEnv, temporaryDirectory } from "../surroundings.ts";
-import { runBatch } from "./batch.ts";
+import { passedCompletely, runBatch } from "./batch.ts";
 import { summaryOf } from "./report.ts";
 
 function writeFiles(...texts: string[]): string[] {
@@ -42,6 +42,17 @@ Deno.test("a test is counted although Deno reports that it takes long", async ()
   const wait = "new Promise((resolve) => setTimeout(resolve, 1_200))";
   const { files } = await runBatch(writeFiles(`Deno.test("long", () => ${wait});`));
   assertEquals(files[0].passed, 1);
+});
+
+Deno.test("a file is not complete if it failed, skipped a test or was never reached", async () => {
+  const { files } = await runBatch(writeFiles(
+    `Deno.test("passes", () => {});`,
+    `Deno.test("fails", () => { throw new Error(); });`,
+    `Deno.test.ignore("is skipped", () => {});`,
+    `Deno.test("crashes", () => Deno.kill(Deno.pid, "SIGKILL"));`,
+    `Deno.test("is never reached", () => {});`,
+  ));
+  assertEquals(files.map(passedCompletely), [true, false, false, false, false]);
 });
 
 const BROKEN_FILES = {

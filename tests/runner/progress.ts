@@ -3,6 +3,18 @@
 import { existsSync } from "@std/fs";
 import { dirname } from "@std/path";
 
+/** This is less than a day, or a daily run that starts a little early would omit every step. */
+const RESUME_MS = 20 * 3_600_000;
+
+export function isResumable(started: string | undefined, nowMs: number): boolean {
+  return nowMs - Date.parse(started ?? "") < RESUME_MS;
+}
+
+/** A step that has passed with one chosen seed must run again for another. */
+export function stepKey(name: string, chosenSeed: number | undefined): string {
+  return chosenSeed === undefined ? name : `${name}@${chosenSeed}`;
+}
+
 /** A file with one line of the form `NAME: RESULT` for each step that has passed. */
 export class Progress {
   private readonly results: Map<string, string>;
