@@ -18,7 +18,6 @@ import {
   patchBaseOffset,
   readBatchHeader,
 } from "../batch/batch_header.ts";
-import { endOffsetOf, maxRecordBytes, recordsAsStored } from "../batch/batch_reader.ts";
 import type { PartitionMachine } from "../partition/machine.ts";
 import type { Location } from "../partition/offset_index.ts";
 import { largeHeaderIn } from "../partition/pieces.ts";
@@ -37,6 +36,11 @@ const MAX_WAIT_MS = 60_000;
  * exceeds this by one batch.
  */
 const MAX_RESPONSE_BYTES = limits.peerFrameBytes / 2;
+/**
+ * A fetch ends once it has read this many bytes of aborted batches. They take no room in the
+ * response, so it could otherwise read gigabytes in one turn of the event loop.
+ */
+const MAX_OMITTED_BYTES = MAX_RESPONSE_BYTES;
 /** The total size of the responses that exceed `MAX_RESPONSE_BYTES` and are being sent. */
 const LARGE_RESPONSES_BYTES = 2 * limits.largeBatchBytes;
 
@@ -96,7 +100,7 @@ export class FetchService {
     // takes an empty response to mean that the partition has no further messages.
     if (reader.bytes === 0) {
       reader.readAvailable();
-      this.budget.charge(reader.bytes);
+      this.budget.charge(reader.bytes + reader.omittedBytes);
       if (reader.deferredBytes > 0) await this.readDeferred(reader, fetchLimits);
       if (reader.failure !== null) throw reader.failure;
     }
@@ -178,6 +182,7 @@ export class FetchService {
   private readAvailable(readers: readonly BatchReader[], maxBytes: number): number {
     let bytes = 0;
     for (const reader of readers) bytes += reader.bytes;
+    let omittedBytes = 0;
     let isFull = false;
     for (const reader of readers) {
       if (reader.failure !== null) continue;
@@ -188,12 +193,15 @@ export class FetchService {
         reader.readAvailable(otherBytes === 0 ? null : maxBytes - otherBytes);
         bytes = otherBytes + reader.bytes;
         const isCutOff: boolean = reader.isComplete && maxBytes - otherBytes <= reader.maxBytes;
-        isFull = isCutOff || reader.deferredBytes > 0 || (bytes > 0 && bytes >= maxBytes);
+        omittedBytes += reader.omittedBytes;
+        if (omittedBytes >= MAX_OMITTED_BYTES) reader.complete();
+        isFull = isCutOff || reader.deferredBytes > 0 || (bytes > 0 && bytes >= maxBytes) ||
+          omittedBytes >= MAX_OMITTED_BYTES;
       } catch (thrown) {
         reader.fail(thrown);
       }
     }
-    this.budget.charge(bytes);
+    this.budget.charge(bytes + omittedBytes);
     return bytes;
   }
 
@@ -249,11 +257,13 @@ export function endOffsetFor(
 class ReadProgress {
   /** The total size of the batches, including those that were discarded before a wait. */
   bytes = 0;
+  /** The bytes that were read for aborted batches, which empty ones have replaced. */
+  omittedBytes = 0;
   hasDiscardedBatches = false;
   hasLargeBatch = false;
   /** The size of the first batch if the reader has stopped at it, and 0 otherwise. */
   deferredBytes = 0;
-  /** Whether the reader has met a batch that does not fit, so that waiting is of no use. */
+  /** Whether the reader may add no further batch, so that waiting is of no use. */
   isComplete = false;
 
   constructor(public nextOffset: number) {}
@@ -275,7 +285,7 @@ export class BatchReader {
    */
   constructor(
     readonly partition: ServedPartition,
-    private readonly offset: number,
+    readonly offset: number,
     maxBytes: number,
     private readonly isolation: Isolation = "committed",
     private readonly isolatesLargeBatch = true,
@@ -291,6 +301,10 @@ export class BatchReader {
 
   get bytes(): number {
     return this.progress.bytes;
+  }
+
+  get omittedBytes(): number {
+    return this.progress.omittedBytes;
   }
 
   get nextOffset(): number {
@@ -387,6 +401,10 @@ export class BatchReader {
     this.error = error;
   }
 
+  complete(): void {
+    this.progress.isComplete = true;
+  }
+
   /** Makes the reader stop at a batch that exceeds the size of a response, instead of reading it. */
   deferLargeBatch(): void {
     this.defersLargeBatch = true;
@@ -417,6 +435,7 @@ export class BatchReader {
       const remainingBytes = Math.max(0, this.limitBytes - this.bytes);
       const entries = this.read(location.index, remainingBytes);
       if (entries.length === 0 || !this.addBatches(entries)) return;
+      if (this.omittedBytes >= MAX_OMITTED_BYTES) this.complete();
     }
   }
 
@@ -453,6 +472,7 @@ export class BatchReader {
       // obsolete, so the batch is copied then.
       const batch = view.buffer.byteLength > 2 * locatedBytes ? view.slice() : view;
       const read = this.isolation === "all" ? batch : withoutAborted(this.partition, batch);
+      if (read !== batch) this.progress.omittedBytes += batch.length;
       this.add(read, baseOffset + count);
     }
     return true;
@@ -465,6 +485,7 @@ export class BatchReader {
       partition.machine.transactions.isAborted({ ...header, baseOffset });
     if (isOmitted) {
       this.add(emptyBatch(baseOffset, baseOffset + count, entry.term), baseOffset + count);
+      this.progress.omittedBytes += entry.data.length;
       // The piece has used up the size limit of this read, although the result is small.
       return false;
     }
@@ -547,22 +568,6 @@ function withoutAborted({ machine }: ServedPartition, batch: Uint8Array): Uint8A
 /** Returns whether a batch belongs to an aborted transaction. Its base offset must be filled in. */
 export function isAborted({ transactions }: PartitionMachine, batch: Uint8Array): boolean {
   return isTransactional(batch) && transactions.isAborted(readBatchHeader(batch));
-}
-
-/**
- * Returns the offset of the first committed message at or after `offset`, or the last stable offset
- * if there is none. Compaction and aborted transactions leave offsets without a message.
- */
-export function firstMessageFrom(partition: ServedPartition, offset: number): number {
-  const { machine } = partition;
-  for (let next = offset; next < machine.stableOffset;) {
-    const batch = batchAt(partition, next);
-    if (batch === undefined) throw notOnDiskError(partition, "read", next);
-    partition.budget.charge(maxRecordBytes(batch));
-    for (const record of recordsAsStored(batch)) if (record.offset >= next) return record.offset;
-    next = endOffsetOf(batch);
-  }
-  return Math.max(offset, machine.stableOffset);
 }
 
 /**

@@ -3,9 +3,13 @@
  * a commit and to advance a consumer of the HTTP API, because it cannot read the partition.
  */
 
+import { maxRecordBytes, recordsAsStored } from "../batch/batch_reader.ts";
 import { type PartitionOffsets } from "../protocol/mod.ts";
-import { firstMessageFrom } from "./fetching.ts";
+import { BatchReader, notOnDiskError } from "./fetching.ts";
 import type { ServedPartition } from "./served_partition.ts";
+
+/** The size of one read while offsets without messages are being passed. */
+const SEARCH_BYTES = 256 * 1024;
 
 /**
  * Returns the offset range for a `dequeue` command, which gives a consumer of the HTTP API its
@@ -21,8 +25,8 @@ export async function rangeForDequeue(
   const { next } = await lookUpPosition();
   const range = await stableRange(partition);
   let from = Math.max(range.startOffset, (next ?? 0) - 1);
-  let to = firstMessageFrom(partition, from);
-  if (to === from) to = firstMessageFrom(partition, from += 1);
+  let to = await firstMessageIn(partition, from, range.endOffset);
+  if (to === from) to = await firstMessageIn(partition, from += 1, range.endOffset);
   const missing = [...range.missing, { from, to }].sort((left, right) => left.from - right.from);
   return to === from ? range : { ...range, missing };
 }
@@ -31,11 +35,38 @@ export async function rangeForDequeue(
  * Returns the number of readable messages from `offset` on. Gaps between messages are included in
  * the count.
  */
-export function readableFrom(partition: ServedPartition, offset: number): number {
-  const { machine, startOffset } = partition;
+export async function readableFrom(partition: ServedPartition, offset: number): Promise<number> {
+  const { machine, startOffset, machine: { stableOffset } } = partition;
   const from = Math.max(offset, startOffset);
-  const first = hasNoGaps(partition) ? from : firstMessageFrom(partition, from);
-  return Math.max(0, machine.messagesFrom(first) - machine.messagesFrom(machine.stableOffset));
+  const first = hasNoGaps(partition) ? from : await firstMessageIn(partition, from, stableOffset);
+  return Math.max(0, machine.messagesFrom(first) - machine.messagesFrom(stableOffset));
+}
+
+/**
+ * Returns the offset of the first committed message in [from, to), or the greater of the two bounds
+ * if there is none. It yields to the event loop, because an aborted transaction may have any size.
+ */
+async function firstMessageIn(
+  partition: ServedPartition,
+  from: number,
+  to: number,
+): Promise<number> {
+  const { budget } = partition;
+  for (let next = from; next < to;) {
+    const reader = new BatchReader(partition, next, next === from ? 1 : SEARCH_BYTES);
+    reader.readAvailable();
+    if (reader.bytes === 0) throw notOnDiskError(partition, "read", next);
+    budget.charge(reader.bytes + reader.omittedBytes);
+    for (const batch of reader.batches) {
+      budget.charge(maxRecordBytes(batch));
+      for (const { offset } of recordsAsStored(batch)) {
+        if (offset >= next) return Math.min(offset, to);
+      }
+    }
+    if (budget.isExhausted) await budget.waitForCapacity();
+    next = Math.max(reader.nextOffset, partition.startOffset);
+  }
+  return Math.max(from, to);
 }
 
 /**

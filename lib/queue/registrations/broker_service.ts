@@ -47,7 +47,7 @@ export const consumerPosition: CommittedOffsetHandler<typeof consumerPositionMet
 ) => {
   partition.requireLeader("read");
   const { next, answeredRequests } = await committedOffsets.lookUp(partition, consumer);
-  const size = readableFrom(partition, next ?? partition.machine.startOffset);
+  const size = await readableFrom(partition, next ?? partition.machine.startOffset);
   return { size, sequence: answeredRequests };
 };
 
