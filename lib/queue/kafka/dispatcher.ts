@@ -47,6 +47,8 @@ export interface KafkaPeer {
   readonly order: ProduceOrder;
   /** Reports when a response has been sent. The connection sets it when it starts. */
   responsePath?: ResponsePath;
+  /** The name that the client has reported in ApiVersions (KIP-511). */
+  softwareName?: string;
   /** It is created by the first fetch that meets offsets without a message. */
   abortMarkers?: AbortMarkers;
   /** The TxnOffsetCommit requests that await a retry, by the subject of their tickets. */
@@ -145,7 +147,10 @@ export class Dispatcher {
     const { rebootstrapRequired, none } = kafkaError;
     this.handlers = {
       ...handlers,
-      ApiVersions: (request) => this.apiVersions(isMisrouted(request) ? rebootstrapRequired : none),
+      ApiVersions: (request, { peer }) => {
+        peer.softwareName = request.clientSoftwareName;
+        return this.apiVersions(isMisrouted(request) ? rebootstrapRequired : none);
+      },
     };
   }
 

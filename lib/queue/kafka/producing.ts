@@ -40,6 +40,11 @@ import { applyTopicSettings, NO_TIMESTAMP, TimestampsRefused } from "./topic_rul
 const MAX_RECORD_ERRORS = 1_000;
 /** The highest version of Produce that kafkajs sends. */
 const LAST_KAFKAJS_VERSION = 7;
+/**
+ * The software names of the Java client, sarama, franz-go and kafka-python. Some of their releases
+ * share librdkafka's versions of Produce, but none is harmed by a rejection.
+ */
+const RETRYING_CLIENTS = ["apache-kafka-java", "sarama", "kgo", "kafka-python"];
 
 export type PartitionResponse = KafkaResponse<
   "Produce"
@@ -228,11 +233,11 @@ function batchTicketOf(
   context: RequestContext,
   { raftGroupId }: ServedPartition,
 ): BatchTicket | null {
-  const { tickets, version, peer } = context;
+  const { tickets, peer } = context;
   if (tickets === undefined) return null;
   const subjectOf = ({ producerId }: BatchHeader) => `batch ${raftGroupId} ${producerId}`;
   return {
-    rejectionCost: isRetrySafe(context) ? rejectionCostIn(version) : "lost_messages",
+    rejectionCost: isRetrySafe(context) ? rejectionCostOf(context) : "lost_messages",
     connection: peer.signal,
     wasSentAfter: tickets.wasSentAfter,
     ticketFor: (header) => tickets.present(subjectOf(header), `${header.baseSequence}`),
@@ -241,7 +246,8 @@ function batchTicketOf(
 }
 
 /** librdkafka sends Produce in version 7 or older up to its release 2.3, and then in version 10. */
-function rejectionCostIn(version: number): RejectionCost {
+function rejectionCostOf({ version, peer }: RequestContext): RejectionCost {
+  if (RETRYING_CLIENTS.includes(peer.softwareName ?? "")) return "none";
   return version <= 7 || version === 10 ? "stalled_abort" : "none";
 }
 

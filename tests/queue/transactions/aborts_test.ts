@@ -27,18 +27,18 @@ const {
 /** The versions of Produce that librdkafka 1 and 2 send. */
 const LIBRDKAFKA = [7, 10];
 
-async function connectWithHandshake(cluster: KafkaCluster): Promise<Connection> {
+async function connectWithHandshake(cluster: KafkaCluster, name = "shop"): Promise<Connection> {
   const connection = await cluster.connect();
-  const software = { clientSoftwareName: "shop", clientSoftwareVersion: "3.1" };
+  const software = { clientSoftwareName: name, clientSoftwareVersion: "3.1" };
   await connection.ask("ApiVersions", 3, software);
   return connection;
 }
 
 /** Returns a producer whose first transaction has ended, and two connections from before its end. */
-async function after(outcome: "commit" | "abort") {
+async function after(outcome: "commit" | "abort", name?: string) {
   const cluster = await KafkaCluster.start();
-  const old = await connectWithHandshake(cluster);
-  const current = await connectWithHandshake(cluster);
+  const old = await connectWithHandshake(cluster, name);
+  const current = await connectWithHandshake(cluster, name);
   const producer = await current.init();
   await succeed(() => current.addPartition(producer), () => current.produce(producer, 0, "T1"));
   await succeed(() => current.end(producer, outcome));
@@ -126,6 +126,19 @@ Deno.test("a retry of the first batch after an abort is acknowledged, and ends t
   assertEquals(await cluster.committed(), ["same"]);
 });
 
+Deno.test("a Java client with librdkafka's version of Produce needs tickets, and survives a reconnect", async () => {
+  const java = "apache-kafka-java";
+  const { cluster, old, current, producer } = await after("abort", java);
+  await succeed(() => current.addPartition(producer));
+  assertEquals(await old.produce(producer, 1, "T1 late", 10), notEnoughReplicas);
+  for (const connection of [current, await connectWithHandshake(cluster, java)]) {
+    await succeedOnRetry(notEnoughReplicas, () => connection.produce(producer, 1, "a", 10));
+    await succeed(() => connection.produce(producer, 2, "b", 10));
+  }
+  await succeed(() => current.end(producer, "commit"));
+  assertEquals(await cluster.committed(), ["a", "b"]);
+});
+
 Deno.test("a delayed batch is rejected if its connection closes right behind it", async () => {
   const { cluster, old, current, producer } = await after("abort");
   await succeed(() => current.addPartition(producer));
@@ -184,6 +197,19 @@ Deno.test("pipelined offsets are stored in order, also if they are rejected afte
   assertEquals(await send(4), [none]);
   await succeed(() => current.end(producer, "commit"));
   assertEquals(await current.committedOffset(), 4, "a later request may rewind");
+});
+
+Deno.test("an aborted offset does not replace an offset of the next epoch", async () => {
+  const { cluster, old, current, producer } = await after("commit");
+  await succeed(() => current.addOffsets(producer), () => old.sendOffset(producer, 1));
+  const codes = await pipeline(cluster, current, producer, [10, 20]);
+  assertEquals(codes, [unknownTopicOrPartition, unknownTopicOrPartition]);
+  assertEquals(await pipeline(cluster, current, producer, [20]), [none]);
+  await succeed(() => current.end(producer, "abort"));
+  const next = await current.init();
+  await succeed(() => current.addOffsets(next), () => current.sendOffset(next, 10));
+  await succeed(() => current.end(next, "commit"));
+  assertEquals(await current.committedOffset(), 10);
 });
 
 Deno.test("delayed offsets are all rejected, although they are pipelined", async () => {

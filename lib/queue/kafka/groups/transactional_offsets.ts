@@ -193,9 +193,10 @@ async function forwardInOrder(
   request: OffsetsRequest,
 ): Promise<ResponseOf<typeof transactionOffsetsMethod>> {
   const { peer, tickets: { requestNumber = 0, responseCount = 0 } = {} } = context;
-  const { group, offsets, producerId } = request;
+  const { group, offsets, producerId, producerEpoch } = request;
   const coordinatorPartition = coordinatorPartitionOf(group);
-  const subject = `offsets ${coordinatorPartition} ${producerId}`;
+  // The first offsets of an epoch are never rejected, so nothing else would end an earlier order.
+  const subject = `offsets ${coordinatorPartition} ${producerId} ${producerEpoch}`;
   const operation = operationOf(request);
   let order = peer.offsetOrders?.get(subject);
   const rank = order?.takeRank(operation, responseCount) ?? requestNumber;
