@@ -16,7 +16,7 @@ import { LARGEST_LIMITS } from "./size_limits.ts";
 import { invalidBatch, TimestampOutOfRange } from "./varint.ts";
 
 /** The number of records that are validated in one turn of the event loop. */
-const RECORDS_PER_STEP = 20_000;
+export const RECORDS_PER_STEP = 20_000;
 
 export interface LargeValidation {
   /** Whether the batch comes from a backup, so that compaction may have removed records. */

@@ -6,19 +6,17 @@
  * DESIGN.md describes what each client does with them.
  */
 
-import { int16At, int32At, int64At, viewOf } from "../../base/bytes.ts";
+import { int16At, viewOf } from "../../base/bytes.ts";
 import { crc32c } from "../../base/crc32c.ts";
 import {
   BATCH_HEADER_BYTES,
   CRC_START,
-  emptyBatch,
   field,
   NO_PRODUCER,
   patchBaseOffset,
   readBatchHeader,
   writeBatchHeader,
 } from "../batch/batch_header.ts";
-import { recordsAsStored } from "../batch/batch_reader.ts";
 
 /** The attribute bits of a transactional control batch. */
 const CONTROL_ATTRIBUTES = 0x30;
@@ -71,50 +69,14 @@ export class AbortMarkers {
     return [hiddenMarker(range, leaderEpoch)];
   }
 
-  /** sarama and kafkajs advance by only one offset if they skip all records of a response. */
+  /**
+   * sarama and kafkajs advance by only one offset if they skip all records of a response. Any other
+   * offset within the marker comes from a seek, by a client that may deliver ordinary markers.
+   */
   private hasStoppedInHiddenMarker({ partition, fetchOffset }: FetchPosition): boolean {
     const range = this.hidden.get(partition);
-    return range !== undefined && range.from < fetchOffset && fetchOffset < range.to;
+    return range !== undefined && fetchOffset === range.from + 1 && fetchOffset < range.to;
   }
-}
-
-/**
- * Moves the offsets behind the last message of a compacted batch into an empty batch, so that they
- * can get a marker too. That requires decoding, so it is done only for the last batch of the
- * partition, and for the batch inside which the fetch starts.
- */
-export function withSeparateGaps(
-  batches: readonly Uint8Array[],
-  fetchOffset: number,
-  endsPartition: boolean,
-): readonly Uint8Array[] {
-  if (batches.length === 0) return batches;
-  const startsInside = int64At(batches[0], field.baseOffset) < fetchOffset;
-  if (!startsInside && !(endsPartition && hasGaps(batches.at(-1)!))) return batches;
-  return batches.flatMap((batch, index) => {
-    const isAtEdge = (index === 0 && startsInside) ||
-      (index === batches.length - 1 && endsPartition);
-    return isAtEdge && hasGaps(batch) ? splitBehindMessages(batch, fetchOffset) : [batch];
-  });
-}
-
-function hasGaps(batch: Uint8Array): boolean {
-  const count = int32At(batch, field.count);
-  return count > 0 && count <= int32At(batch, field.lastOffsetDelta);
-}
-
-function splitBehindMessages(batch: Uint8Array, fetchOffset: number): Uint8Array[] {
-  const { baseOffset, offsets, leaderEpoch } = readBatchHeader(batch);
-  let gapStart = baseOffset;
-  for (const { offset } of recordsAsStored(batch)) gapStart = offset + 1;
-  if (gapStart === baseOffset + offsets) return [batch];
-  const gap = emptyBatch(gapStart, baseOffset + offsets, leaderEpoch);
-  if (fetchOffset >= gapStart) return [gap];
-  const shortened = new Uint8Array(batch);
-  const view = viewOf(shortened);
-  view.setInt32(field.lastOffsetDelta, gapStart - baseOffset - 1);
-  view.setUint32(field.crc, crc32c(shortened, CRC_START));
-  return [shortened, gap];
 }
 
 export function isEmptyBatch(batch: Uint8Array): boolean {

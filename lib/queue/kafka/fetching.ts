@@ -1,6 +1,6 @@
 /**
  * This module handles Fetch. Stored batches are sent whole and are never decoded; only their base
- * offset and leader epoch are patched. `portable_batches.ts` makes the one exception.
+ * offset and leader epoch are patched. `portable_batches.ts` makes the exceptions.
  * A fetch that finds too little data waits until more arrives in any of its partitions.
  */
 
@@ -8,7 +8,7 @@ import { limits } from "../../base/limits.ts";
 import { emptyBatch, patchLeaderEpoch } from "../batch/batch_header.ts";
 import { BatchReader, FetchService, type Isolation, needsReadBarrier } from "../broker/fetching.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
-import { AbortMarkers, isEmptyBatch, withSeparateGaps } from "./abort_markers.ts";
+import { AbortMarkers, isEmptyBatch } from "./abort_markers.ts";
 import { type Handler, type RequestContext, requireLogin } from "./dispatcher.ts";
 import { kafkaError, readErrorCodeOf } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
@@ -228,7 +228,7 @@ function partitionResponse(
   const { endOffset } = machine;
   let records = isGap(outcome, fetchOffset)
     ? [emptyBatch(fetchOffset, endOffset, replica.raft.term)]
-    : withSeparateGaps(batches, fetchOffset, nextOffset >= machine.stableOffset);
+    : batches;
   // This step comes last, because `readBatchHeader` refuses the control batches that it adds.
   if (records.some(isEmptyBatch)) {
     const position = { partition: outcome.partition, fetchOffset, version };

@@ -1,6 +1,7 @@
 /**
  * This module replaces the batches of a fetch that some clients could not decompress (see
- * `../batch/portable_compression.ts`). The log keeps them as they were sent.
+ * `../batch/portable_compression.ts`) or could not pass (`trailing_gaps.ts`). The log keeps them as
+ * they were sent.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -9,6 +10,7 @@ import { limits } from "../../base/limits.ts";
 import { isPortable, portableCopy } from "../batch/portable_compression.ts";
 import type { BatchReader } from "../broker/fetching.ts";
 import { clientDisconnected, TimeSlice } from "./time_slicing.ts";
+import { type GapCandidate, mayHaveTrailingGap, splitTrailingGap } from "./trailing_gaps.ts";
 
 /**
  * No further batch is converted for a response once this many bytes have been decompressed. A few
@@ -17,10 +19,10 @@ import { clientDisconnected, TimeSlice } from "./time_slicing.ts";
 const MAX_CONVERTED_BYTES = 8 * limits.messageBytes;
 
 /** The batches that a fetch has read from one partition. */
-type FetchedBatches = Pick<BatchReader, "batches" | "maxBytes" | "dropBatchesFrom">;
+type FetchedBatches = GapCandidate & Pick<BatchReader, "maxBytes" | "dropBatchesFrom">;
 
-export function needsConversion({ batches }: FetchedBatches): boolean {
-  return !batches.every(isPortable);
+export function needsConversion(partition: FetchedBatches): boolean {
+  return !partition.batches.every(isPortable) || mayHaveTrailingGap(partition);
 }
 
 export class BatchConverter {
@@ -45,13 +47,16 @@ export class BatchConverter {
     let responseBytes = 0;
     let convertedBytes = 0;
     for (const partition of partitions) {
+      if (mayHaveTrailingGap(partition)) {
+        await this.inTurn(signal, (yieldNow) => splitTrailingGap(partition, yieldNow));
+      }
       const { batches } = partition;
       const endBytes = Math.min(maxBytes, responseBytes + partition.maxBytes);
       for (const [index, stored] of batches.entries()) {
         const isReady = isPortable(stored);
         const copy = isReady || convertedBytes >= MAX_CONVERTED_BYTES
           ? null
-          : await this.copy(stored, signal);
+          : await this.inTurn(signal, (yieldNow) => portableCopy(stored, yieldNow));
         convertedBytes += copy?.recordBytes ?? 0;
         const batch = isReady ? stored : copy?.batch;
         if (batch === undefined || (responseBytes > 0 && responseBytes + batch.length > endBytes)) {
@@ -64,14 +69,17 @@ export class BatchConverter {
     }
   }
 
-  private copy(batch: Uint8Array, signal: AbortSignal): ReturnType<typeof portableCopy> {
+  private inTurn<Result>(
+    signal: AbortSignal,
+    work: (yieldNow: () => Promise<void>) => Promise<Result>,
+  ): Promise<Result> {
     const yieldIfDue = async () => {
       if (this.timeSlice.remainingMs <= 0) await this.timeSlice.yieldTurn();
       if (signal.aborted) throw clientDisconnected("answer the request");
     };
     return this.mutex.run("convert", async () => {
       await yieldIfDue();
-      return await portableCopy(batch, yieldIfDue);
+      return await work(yieldIfDue);
     });
   }
 }

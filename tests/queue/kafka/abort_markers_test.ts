@@ -5,6 +5,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { int32At, int64At, viewOf } from "../../../lib/base/bytes.ts";
+import { TIME_SLICE_MS } from "../../../lib/base/clock.ts";
 import { crc32c } from "../../../lib/base/crc32c.ts";
 import {
   CRC_START,
@@ -113,7 +114,7 @@ async function consume(world: PartitionWorld, client: typeof CLIENTS[0], isolati
   return { delivered, lastRecord, position };
 }
 
-const PLANS = "a r mu ma maam maLm rrLm rrr cccL ccmau rmLa mum g cg gg ga gL".split(" ");
+const PLANS = "a r mu ma maam maLm rrLm rrr cccL ccmau rmLa mum g cg gg ga gL gcL ggm".split(" ");
 
 Deno.test("every kind of client receives exactly the messages, and reaches the end offset", async () => {
   for (const plan of PLANS) {
@@ -134,4 +135,31 @@ Deno.test("librdkafka, which commits only past records, finds a record at the la
     const { world, endOffset } = partitionOf(plan);
     assertEquals((await consume(world, librdkafka, 1)).lastRecord, endOffset - 1, plan);
   }
+});
+
+Deno.test("a client that delivers markers receives none after it seeks back into a gap", async () => {
+  const { world } = partitionOf("r");
+  const handler = fetchHandler({ ...HOST, served: () => world.partition }, new UnreadResponses());
+  const context = { version: 4, clientId: null, peer: { ...PEER } };
+  for (const position of [0, 100]) {
+    const request = { ...fetchRequest(position), sessionEpoch: -1 };
+    const { records } = (await handler(request as never, context))!.responses[0].partitions[0];
+    const expected = { end: GAP, records: [{ offset: position - 1 }] };
+    assertEquals((records as Uint8Array[]).map(decode), [expected]);
+  }
+});
+
+Deno.test("a fetch yields to the event loop while it looks for the gaps of many partitions", async () => {
+  const { world } = partitionOf("g");
+  let [nowMs, turns] = [0, 0];
+  const clock = Object.assign(Object.create(HOST.clock), {
+    monotonicMs: () => nowMs += TIME_SLICE_MS,
+    nextTurn: (callback: () => void) => (turns += 1, HOST.clock.nextTurn(callback)),
+  });
+  const host = { ...HOST, clock, served: () => world.partition };
+  const partitions = Array.from({ length: 20 }, (_, index) => index);
+  const request = { ...fetchRequest(0, { partitions }), sessionEpoch: -1 };
+  const context = { version: 11, clientId: null, peer: { ...PEER } };
+  await fetchHandler(host, new UnreadResponses())(request as never, context);
+  assert(turns >= partitions.length / 2, `${turns} turns`);
 });
