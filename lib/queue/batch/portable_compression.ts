@@ -4,7 +4,8 @@
  * checks never decompress anything, because they run for every batch that is fetched.
  */
 
-import { int32At } from "../../base/bytes.ts";
+import { int32At, viewOf } from "../../base/bytes.ts";
+import { limits } from "../../base/limits.ts";
 import {
   BATCH_HEADER_BYTES,
   field,
@@ -23,11 +24,11 @@ const COMPRESSION_BITS = 0x07;
 /** Returns whether a batch that has passed validation is portable. */
 export function isPortable(batch: Uint8Array): boolean {
   const code = batch[field.attributes + 1] & COMPRESSION_BITS;
-  if (code === compressionCodes.none || code === compressionCodes.gzip) return true;
+  if (code === compressionCodes.none) return true;
   const data = batch.subarray(BATCH_HEADER_BYTES);
   if (code === compressionCodes.lz4) return isPortableLz4(data);
   if (code === compressionCodes.snappy) return isPortableSnappy(data);
-  return isPortableZstd(data);
+  return code === compressionCodes.zstd ? isPortableZstd(data) : isPortableGzip(data);
 }
 
 /**
@@ -46,6 +47,31 @@ export async function portableCopy(
   patchBaseOffset(plain, header.baseOffset, header.leaderEpoch);
   const copy = await compressLarge(plain, header.compression, yieldNow);
   return { batch: copy, recordBytes: records.length };
+}
+
+/** The size of a gzip member without data (RFC 1952). */
+const MIN_GZIP_MEMBER_BYTES = 20;
+const GZIP_MAGIC = Uint8Array.of(0x1f, 0x8b, 0x08);
+/** The position of each byte value in `GZIP_MAGIC`, or -1. */
+const GZIP_MAGIC_INDEXES = Int8Array.from({ length: 256 }, (_, byte) => GZIP_MAGIC.indexOf(byte));
+
+/**
+ * librdkafka reads only the first member of a gzip stream. The end of a member is known only after
+ * decompression, so a second magic number counts as a member if a possible size precedes it, as the
+ * last field of a member. That excludes the gzip files that messages contain. Testing every third
+ * byte finds each magic number, and is many times faster than the runtime's `Buffer.indexOf`.
+ */
+function isPortableGzip(data: Uint8Array): boolean {
+  const view = viewOf(data);
+  for (let probe = MIN_GZIP_MEMBER_BYTES; probe < data.length; probe += 3) {
+    const index = GZIP_MAGIC_INDEXES[data[probe]];
+    if (index < 0) continue;
+    const at = probe - index;
+    const isMagic = data[at] === GZIP_MAGIC[0] && data[at + 1] === GZIP_MAGIC[1] &&
+      data[at + 2] === GZIP_MAGIC[2];
+    if (isMagic && view.getUint32(at - 4, true) <= limits.largeBatchBytes) return false;
+  }
+  return true;
 }
 
 /** The magic number of a zstd frame, when it is read in big-endian order. */

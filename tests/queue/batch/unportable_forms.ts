@@ -99,6 +99,11 @@ export const UNPORTABLE_FORMS: Readonly<Record<string, Form>> = {
     return lz4Frame([INDEPENDENT, 0x40], [lz4Block(lz4Literals(first)), ...rest.map(lz4Stored)]);
   }),
   "snappy of version 0": form("snappy", 100, (records) => framedSnappy(0, [records])),
+  "gzip with several members": form(
+    "gzip",
+    100,
+    (records) => bytesOf(...chunksOf(records, 150).map((chunk) => compress("gzip", chunk))),
+  ),
   "zstd without its last block": form("zstd", 100, (records) => rawZstd([0, 0x50], records, false)),
   "zstd without its checksum": form(
     "zstd",

@@ -66,6 +66,7 @@ for (const [name, form] of Object.entries(UNPORTABLE_FORMS)) {
 
 Deno.test("the batches of ordinary producers are not converted", () => {
   const plain = plainBatch(100_000);
+  const gzipped = compress("gzip", randomBytes(new Prng(1), 50_000));
   const batches = [
     ...Object.values(recorded.v2).map((data) => Uint8Array.fromBase64(data)),
     ...compressions.map((compression) =>
@@ -73,6 +74,10 @@ Deno.test("the batches of ordinary producers are not converted", () => {
     ),
     compressedAs(plain, { compression: "zstd", encode: checksummedZstd }),
     compressedAs(plain, { compression: "snappy", encode: (all) => framedSnappy(1, [all]) }),
+    compressedAs(batchWith([{ value: gzipped }]), {
+      compression: "gzip",
+      encode: (records) => compress("gzip", records),
+    }),
   ];
   assertEquals(batches.filter((batch) => !isPortable(batch)), []);
 });
