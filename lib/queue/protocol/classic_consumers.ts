@@ -4,7 +4,7 @@
  * leader, so its assignor must work without any.
  */
 
-import { subscriptionOf } from "./kafka_assignment.ts";
+import { hasAssignedUserData, subscriptionOf } from "./kafka_assignment.ts";
 
 /**
  * The assignors that Kafka's clients include. Their user data only repeats the partitions that the
@@ -30,9 +30,13 @@ export function isReplaceable(protocolType: string, { name, metadata }: OfferedP
  */
 export function whyNotConvertible(
   { protocolType, protocol: name }: { readonly protocolType: string; readonly protocol: string },
-  members: readonly { readonly metadata: Uint8Array }[],
+  members: readonly { readonly metadata: Uint8Array; readonly assignment: Uint8Array }[],
 ): string | null {
-  if (members.every(({ metadata }) => isReplaceable(protocolType, { name, metadata }))) return null;
+  const isConvertible = members.every(({ metadata, assignment }) =>
+    isReplaceable(protocolType, { name, metadata }) &&
+    (STANDARD_ASSIGNORS.includes(name) || !hasAssignedUserData(protocolType, assignment))
+  );
+  if (isConvertible) return null;
   return "its members use Kafka's classic protocol with an assignor that the coordinator cannot " +
     "replace; stop them first, or use another group";
 }

@@ -21,6 +21,14 @@ export function assignedPartitions(
   return decode(protocolType, assignment, readPartitions) ?? [];
 }
 
+/** Returns whether a member's assignment has user data from the group leader. */
+export function hasAssignedUserData(protocolType: string, assignment: Uint8Array): boolean {
+  return decode(protocolType, assignment, (reader) => {
+    readPartitions(reader);
+    return reader.count(1) > 0;
+  }) ?? false;
+}
+
 /** Returns the topics in a member's subscription, or an empty list if it cannot be decoded. */
 export function subscribedTopics(protocolType: string, metadata: Uint8Array): string[] {
   return decode(protocolType, metadata, readNames) ?? [];

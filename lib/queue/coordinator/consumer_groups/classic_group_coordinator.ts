@@ -370,7 +370,12 @@ export class ClassicGroupCoordinator {
     leadership.require("process heartbeat");
     await leadership.barrier(call);
     leadership.require("process heartbeat");
-    if (this.classicMembers.serves(group)) return await this.classicMembers.heartbeat(request);
+    if (this.classicMembers.serves(group)) {
+      // The heartbeat may downgrade the group, whose sessions must then be checked here.
+      return await this.classicMembers.heartbeat(request).finally(() =>
+        this.checkTimer.reschedule()
+      );
+    }
     const refusal = this.memberRefusal(request, !commits);
     const isMember = refusal === "none" || refusal === "rebalance_in_progress";
     if (isMember) this.recordHeartbeat(group, member);

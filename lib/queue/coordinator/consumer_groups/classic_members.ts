@@ -149,8 +149,8 @@ export class ClassicMembers {
     const member = this.currentMember(request);
     if (typeof member === "string") {
       // The commits of the other members are checked here first, and the broker checks them again
-      // if the member is unknown.
-      const isOther = request.commits && member === "fenced_instance";
+      // if the member is unknown. Below feature level 4, there are only such members.
+      const isOther = request.commits && !this.options.supportsMigration();
       return { refusal: isOther ? "unknown_member" : member, born, memberEpoch: null };
     }
     if (request.commits) return { refusal: "none", born, memberEpoch: generation };

@@ -32,6 +32,7 @@ import {
 import type { Call } from "../../../consensus/net/rpc.ts";
 import { CLUSTER } from "../../access/access.ts";
 import { describedTopics, topicsOrAny, visibleDescription } from "../../access/group_visibility.ts";
+import { storedGroupName } from "../../protocol/group_names.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import { requireLogin } from "../../protocol/calls.ts";
 import { type GroupContext, maxLongPollMs } from "./context.ts";
@@ -307,7 +308,7 @@ export class NativeGroupCoordinator {
     );
     for (const topic of topics) requireConsume(call, topic);
     await refreshTopics([...topics]);
-    await leadership.run(upgradeGroup, { group: request.group });
+    await leadership.run(upgradeGroup, { group: request.group, strategy: request.strategy });
   }
 
   private requireCapacity(request: JoinGroupRequest): void {
@@ -494,14 +495,21 @@ export class NativeGroupCoordinator {
     // A suspended member (a static member that has stopped) has to join again, because another
     // process may take its partitions at any moment.
     if (existing !== undefined && (suspends || !existing.isSuspended)) return group!;
-    const isReplaced = existing === undefined && instance !== null &&
-      group?.members.some((other) => other.instance === instance);
-    if (isReplaced) {
+    if (existing === undefined && instance !== null && this.hasInstance(groupName, instance)) {
       const state = `another process has taken over instance ${instance} of group ${groupName}`;
       throw new TrilogError("fenced", `Cannot process heartbeat: ${state}`);
     }
     const message = `Cannot process heartbeat: ${member} is not a member of group ${groupName}`;
     throw new TrilogError("no_such_member", message);
+  }
+
+  /** Returns whether a member has this instance id. The group may have been downgraded. */
+  private hasInstance(group: string, storedInstance: string): boolean {
+    const classicMembers = this.options.machine.state.kafkaGroups.get(group)?.members ?? [];
+    return this.membersOf(group).some(({ instance }) => instance === storedInstance) ||
+      classicMembers.some(({ joined }) =>
+        storedGroupName(joined.instance ?? "") === storedInstance
+      );
   }
 
   /**

@@ -52,7 +52,13 @@ const LEAVE_EPOCH = -1;
 const STATIC_LEAVE_EPOCH = -2;
 /** Kafka's default session timeout for these groups. Members cannot change it. */
 const SESSION_TIMEOUT_MS = 45_000;
-const HEARTBEAT_INTERVAL_MS = 2_000;
+/**
+ * Kafka's default. librdkafka also uses the interval as the timeout of a heartbeat, and then closes
+ * the connection that carries its commits.
+ */
+const HEARTBEAT_INTERVAL_MS = 5_000;
+/** The interval for a member that is waiting for its first partitions, and has nothing to commit. */
+const WAITING_INTERVAL_MS = 2_000;
 /** The default of `max.poll.interval.ms`, which applies until a member has sent its own value. */
 const DEFAULT_REBALANCE_TIMEOUT_MS = 300_000;
 /**
@@ -82,6 +88,8 @@ interface JoinedSubscription extends Subscription {
 /** The last response that this broker sent to a member. It may not have arrived. */
 interface LastResponse {
   readonly assigned: string;
+  /** The member's instance id, which librdkafka sends only in a full request. */
+  readonly instanceId: string | null;
   readonly epoch: number;
   /**
    * The member epoch in the request that was answered. If the response is lost, the member keeps
@@ -103,6 +111,8 @@ export class ConsumerMembers {
   private readonly memberSubscriptions = new RecentMap<string, JoinedSubscription | null>(
     MAX_CACHED_MEMBERS,
   );
+  /** The members that have had to wait for a classic group, so that each is logged only once. */
+  private readonly waitingMembers = new RecentMap<string, true>(MAX_CACHED_MEMBERS);
   private readonly subscriptionResolver: SubscriptionResolver;
 
   constructor(private readonly host: GroupsHost) {
@@ -125,8 +135,7 @@ export class ConsumerMembers {
     const heartbeatRequest = {
       ...request,
       memberId: request.memberId === "" ? this.host.newRequestId() : request.memberId,
-      // Instance ids may be any text, and are escaped like the names of groups.
-      instanceId: request.instanceId === null ? null : storedGroupName(request.instanceId),
+      instanceId: this.instanceOf(request),
     };
     try {
       return await this.handleHeartbeat(heartbeatRequest, context);
@@ -134,6 +143,16 @@ export class ConsumerMembers {
       return heartbeatError(codeOf(thrown), toTrilogError(thrown).message);
     }
   };
+
+  /**
+   * Returns a member's instance id, which is escaped like the name of a group. Without it, a replaced
+   * member would be told that it is unknown, and would join again in place of its successor.
+   */
+  private instanceOf({ groupId, memberId, memberEpoch, instanceId }: Heartbeat): string | null {
+    if (instanceId !== null) return storedGroupName(instanceId);
+    if (memberEpoch <= JOIN_EPOCH) return null;
+    return this.lastResponses.get(`${memberId} ${groupId}`)?.instanceId ?? null;
+  }
 
   /** Returns the partitions assigned to a member. Rejects if the group has no such member. */
   assignmentOf(group: string, member: string, { peer }: RequestContext): Promise<GroupAssignment> {
@@ -145,7 +164,7 @@ export class ConsumerMembers {
     heartbeatRequest: Heartbeat,
     context: RequestContext,
   ): Promise<HeartbeatResponse> {
-    const { groupId: group, memberId: member, memberEpoch } = heartbeatRequest;
+    const { groupId: group, memberId: member, memberEpoch, instanceId } = heartbeatRequest;
     if (memberEpoch < JOIN_EPOCH) return await this.leave(heartbeatRequest, context);
     const refusal = await this.subscribe(heartbeatRequest, context);
     if (refusal !== null) return refusal;
@@ -163,7 +182,7 @@ export class ConsumerMembers {
         "rejoin the group.";
       return heartbeatError(kafkaError.fencedMemberEpoch, message);
     }
-    const { generation: epoch, partitions } = await this.release(
+    const { generation: epoch, partitions, pending } = await this.release(
       heartbeatRequest,
       current,
       context,
@@ -184,7 +203,8 @@ export class ConsumerMembers {
       partitions: entries.map(({ partition }) => partition).sort((left, right) => left - right),
     }));
     const assigned = JSON.stringify(topicPartitions);
-    this.lastResponses.set(key, { assigned, epoch, previousEpoch: memberEpoch, ...revocations });
+    const sent = { assigned, instanceId, epoch, previousEpoch: memberEpoch };
+    this.lastResponses.set(key, { ...sent, ...revocations });
     // If the epochs differ, the member has missed the last response or has since used another
     // broker, so the assignment must be sent again.
     const hasAssignment = previous?.assigned === assigned && previous.epoch === memberEpoch;
@@ -192,7 +212,9 @@ export class ConsumerMembers {
       ? null
       : { topicPartitions };
     const response = { memberId: member, memberEpoch: epoch, assignment };
-    return { errorCode: kafkaError.none, heartbeatIntervalMs: HEARTBEAT_INTERVAL_MS, ...response };
+    const isWaiting = partitions.length === 0 && pending > 0;
+    const heartbeatIntervalMs = isWaiting ? WAITING_INTERVAL_MS : HEARTBEAT_INTERVAL_MS;
+    return { errorCode: kafkaError.none, heartbeatIntervalMs, ...response };
   }
 
   /**
@@ -340,22 +362,13 @@ export class ConsumerMembers {
     if (view.state === "dead" && await isShareGroup(this.host, group)) {
       return heartbeatError(kafkaError.groupIdNotFound, `Group ${group} is a share group.`);
     }
-    const otherMembers = view.members.filter(({ id }) => id !== member);
     // A member that was removed must not rejoin silently, because other members may now own its
     // partitions.
-    if (
-      heartbeatRequest.memberEpoch !== JOIN_EPOCH && otherMembers.length === view.members.length
-    ) {
-      return null;
-    }
-    const refusal = isClassic(view) ? this.classicGroupRefusal(view) : null;
+    const isMember = view.members.some(({ id }) => id === member);
+    if (heartbeatRequest.memberEpoch !== JOIN_EPOCH && !isMember) return null;
+    const refusal = isClassic(view) ? this.classicGroupRefusal(view, member, context) : null;
     if (refusal !== null) return refusal;
-    const requested = ASSIGNORS[heartbeatRequest.serverAssignor ?? "uniform"];
-    // All members of a group use the same strategy, so a new member adopts the strategy of the
-    // existing members. Kafka also uses one strategy per group, but selects the strategy that most
-    // members request.
-    const hasStrategy = otherMembers.length > 0 && isServerAssigned(view);
-    const strategy = hasStrategy ? view.protocol as AssignmentStrategy : requested;
+    const strategy = strategyFor(heartbeatRequest, view);
     const instance = heartbeatRequest.instanceId ??
       view.members.find(({ id }) => id === member)?.instance ??
       null;
@@ -380,22 +393,52 @@ export class ConsumerMembers {
       if (code !== "invalid_argument") throw thrown;
       // The group may have changed its protocol or its strategy since it was read.
       const latest = await readGroupView(this.host, group);
-      if (latest?.protocol === view.protocol && !isClassic(latest)) throw thrown;
+      const isUnchanged = latest !== null && !isClassic(view) && !isClassic(latest) &&
+        strategyFor(heartbeatRequest, latest) === strategy;
+      if (isUnchanged) throw thrown;
       return heartbeatError(kafkaError.coordinatorLoadInProgress, message);
     }
   }
 
   /** Returns the error response for a join to a classic group, or null if it can be upgraded. */
-  private classicGroupRefusal(view: KafkaGroupView): HeartbeatResponse | null {
+  private classicGroupRefusal(
+    view: KafkaGroupView,
+    member: string,
+    { clientId, peer }: RequestContext,
+  ): HeartbeatResponse | null {
     const action = `Cannot join group ${displayGroupName(view.name)}`;
     const reason = whyNotConvertible(view, view.members);
     if (reason !== null) return heartbeatError(kafkaError.groupIdNotFound, `${action}: ${reason}`);
     if (supportsMigration(this.host)) return null;
-    // Clients retry after this code, so the member joins once the classic members have left.
+    if (this.waitingMembers.get(member) === undefined) {
+      const message =
+        "a member of Kafka's consumer protocol waits until the classic members have " +
+        "left, because the cluster is below feature level 4";
+      this.host.logger.warn(message, { group: view.name, client: clientId ?? "", host: peer.host });
+    }
+    this.waitingMembers.set(member, true);
+    // Clients retry silently after this code, so the member joins once the classic members have left.
     const waiting = "its members use the classic protocol; stop them, or raise the cluster to " +
       "feature level 4";
     return heartbeatError(kafkaError.coordinatorLoadInProgress, `${action}: ${waiting}`);
   }
+}
+
+/**
+ * Returns the strategy with which a member joins. A group has one strategy, so a member adopts that
+ * of the other members, unless they are classic members or it replaces them. Kafka selects the
+ * strategy that most members request.
+ */
+function strategyFor(
+  { memberId, instanceId, serverAssignor }: Heartbeat,
+  view: KafkaGroupView,
+): AssignmentStrategy {
+  const isSelf = ({ id, instance }: KafkaGroupView["members"][number]) =>
+    id === memberId || (instanceId !== null && instance === instanceId);
+  // Only classic members have metadata.
+  const hasStrategy = isServerAssigned(view) &&
+    view.members.some((member) => !isSelf(member) && member.metadata.length === 0);
+  return hasStrategy ? view.protocol as AssignmentStrategy : ASSIGNORS[serverAssignor ?? "uniform"];
 }
 
 /** The fields of a heartbeat that releases no partitions and is answered immediately. */

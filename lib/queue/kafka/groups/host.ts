@@ -22,6 +22,7 @@ import {
 } from "../../protocol/mod.ts";
 import type { KafkaPeer, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode, kafkaErrorOf } from "../error_codes.ts";
+import { storedGroupName } from "../../protocol/group_names.ts";
 import type { KafkaHost } from "../host.ts";
 import type { KafkaResponse } from "../messages/mod.ts";
 import type { TopicIds } from "../topic_ids.ts";
@@ -43,8 +44,11 @@ export interface LiveNode extends CoordinatorNode {
   readonly isConnected: boolean;
 }
 
-export interface GroupsHost
-  extends Pick<KafkaHost, "clock" | "managers" | "groups" | "queue" | "newRequestId" | "level"> {
+export interface GroupsHost extends
+  Pick<
+    KafkaHost,
+    "clock" | "managers" | "groups" | "queue" | "newRequestId" | "level" | "logger"
+  > {
   readonly topicIds: TopicIds;
   /**
    * Returns this broker and all live brokers, with the addresses that are advertised to clients
@@ -183,6 +187,11 @@ export function supportsMigration(host: Pick<GroupsHost, "level">): boolean {
 /** Returns whether a group has members that assign the partitions themselves. */
 export function isClassic(view: KafkaGroupView): boolean {
   return view.members.length > 0 && !isServerAssigned(view);
+}
+
+/** Returns a client's instance id in the form in which the view lists it. */
+export function listedInstance(view: KafkaGroupView, instance: string): string {
+  return isServerAssigned(view) ? storedGroupName(instance) ?? "" : instance;
 }
 
 /** Returns the protocol type that Kafka's clients know. Tools ignore a group with trilog's own. */

@@ -20,7 +20,6 @@ import {
   syncKafkaGroupMethod,
 } from "../../protocol/mod.ts";
 import { topicsOrAny } from "../../access/group_visibility.ts";
-import { storedGroupName } from "../../protocol/group_names.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import { type Handler, type RequestContext, requireLogin } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
@@ -31,10 +30,12 @@ import {
   type GroupsHost,
   isAtLevel,
   isServerAssigned,
+  listedInstance,
   mayConsume,
   readGroupView,
   REQUEST_TIMEOUT_MS,
   requestCoordinator,
+  supportsMigration,
 } from "./host.ts";
 
 /**
@@ -283,7 +284,7 @@ export function leaveGroupHandler(
       return kafkaError.none;
     });
     const errorCodes = classicCodes.every((code) => code === kafkaError.unknownMemberId)
-      ? await removeConsumers(host, groupId, identity, context)
+      ? await leaveUpgradedGroup(host, groupId, identity, context)
       : classicCodes;
     if (typeof errorCodes === "number") return { errorCode: errorCodes, members: [] };
     return {
@@ -291,6 +292,25 @@ export function leaveGroupHandler(
       members: leaving.map((member, index) => ({ ...member, errorCode: errorCodes[index] })),
     };
   };
+}
+
+/**
+ * Removes members that the classic group does not have. A downgrade may overtake their removal, and
+ * the group's rebalance would then wait for them, so they are removed from the classic group again.
+ */
+async function leaveUpgradedGroup(
+  host: GroupsHost,
+  group: string,
+  members: readonly NamedMember[],
+  context: RequestContext,
+): Promise<KafkaErrorCode[] | KafkaErrorCode> {
+  const errorCodes = await removeConsumers(host, group, members, context);
+  if (typeof errorCodes === "number" || !supportsMigration(host)) return errorCodes;
+  const response = await leave(host, group, members);
+  if (response === null) return kafkaError.coordinatorNotAvailable;
+  return errorCodes.map((code, index) =>
+    code === kafkaError.unknownMemberId ? codeOf(response.refusals[index]) : code
+  );
 }
 
 /**
@@ -309,7 +329,7 @@ async function removeConsumers(
   try {
     return await Promise.all(members.map(async ({ id, instance }) => {
       const found = consumers.find((member) =>
-        instance === null ? member.id === id : member.instance === (storedGroupName(instance) ?? "")
+        instance === null ? member.id === id : member.instance === listedInstance(view, instance)
       );
       if (found === undefined) return kafkaError.unknownMemberId;
       if (id !== "" && found.id !== id) return kafkaError.fencedInstanceId;

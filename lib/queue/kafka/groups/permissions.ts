@@ -13,6 +13,7 @@ import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import {
   type GroupsHost,
   isServerAssigned,
+  listedInstance,
   mayConsume,
   protocolTypeOf,
   readGroupView,
@@ -72,11 +73,7 @@ export class MemberPermissions {
     if (this.check(context, sufficientTopics) === kafkaError.none) return kafkaError.none;
     const view = await readGroupView(this.host, group);
     if (view === null) return kafkaError.coordinatorNotAvailable;
-    const isRequested = (member: NamedMember) =>
-      identities.some(({ id, instance }) =>
-        id === member.id || (instance !== null && instance === member.instance)
-      );
-    return this.check(context, subscriptionsOf(view, view.members.filter(isRequested)));
+    return this.check(context, subscriptionsOf(view, membersNamed(view, identities)));
   }
 
   /**
@@ -87,7 +84,7 @@ export class MemberPermissions {
   async joinAccessError(
     context: RequestContext,
     group: string,
-    { id, instance }: NamedMember,
+    identity: NamedMember,
     topics: readonly string[],
   ): Promise<KafkaErrorCode> {
     if (this.check(context, [CLUSTER]) === kafkaError.none) return kafkaError.none;
@@ -95,8 +92,7 @@ export class MemberPermissions {
     if (accessError !== kafkaError.none) return accessError;
     const view = await readGroupView(this.host, group);
     if (view === null) return kafkaError.coordinatorNotAvailable;
-    const replaced = view.members
-      .filter((member) => member.id === id || (instance !== null && member.instance === instance));
+    const replaced = membersNamed(view, [identity]);
     // The view lacks the subscriptions of members that do not use the classic protocol.
     const hasSubscriptions = !isServerAssigned(view) ||
       (replaced.length > 0 && replaced.every(({ metadata }) => metadata.length > 0));
@@ -144,6 +140,20 @@ export function visibleView(context: RequestContext, view: KafkaGroupView): Kafk
     return subscribed.length > 0 && subscribed.every(isAllowed);
   });
   return { ...view, members };
+}
+
+/** Returns the members that have one of these ids or instance ids. */
+function membersNamed(
+  view: KafkaGroupView,
+  identities: readonly NamedMember[],
+): KafkaGroupView["members"] {
+  const ids = new Set(identities.map(({ id }) => id));
+  const instances = new Set(
+    identities.flatMap(({ instance }) => instance === null ? [] : listedInstance(view, instance)),
+  );
+  return view.members.filter(({ id, instance }) =>
+    ids.has(id) || (instance !== null && instances.has(instance))
+  );
 }
 
 function subscriptionsOf(

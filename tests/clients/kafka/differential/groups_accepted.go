@@ -29,8 +29,8 @@ func init() {
 		Applies: func(d Difference) bool { return d.Note == groupUnknownTopic && d.Is(-1, 0) },
 	}, Accepted{
 		API: "ConsumerGroupHeartbeat", Field: "HeartbeatIntervalMillis",
-		When:    "The interval is 2 s instead of 5 s.",
-		Reason:  "Partitions move sooner. Clients use the interval that they are sent.",
+		When:    "The interval is 2 s instead of 5 s while a member waits for its first partitions.",
+		Reason:  "The member receives them sooner. Clients use the interval that they are sent.",
 		Applies: func(d Difference) bool { return d.Is(5000, 2000) },
 	}, Accepted{
 		API: "ConsumerGroupHeartbeat, ShareGroupHeartbeat", Field: "ErrorCode",

@@ -31,7 +31,7 @@ import {
 import { topicOf } from "../../client/topic_metadata.ts";
 import { KafkaMembers } from "../../manager/kafka_group_fixture.ts";
 import { Applier } from "../../partition/support.ts";
-import { dispatch, PEER } from "../peer.ts";
+import { dispatch, HOST, PEER } from "../peer.ts";
 import { forwardedOffsets } from "../../../../lib/queue/compat/broker/offset_forwarding.ts";
 
 const PARTITIONS = 6;
@@ -154,6 +154,7 @@ export class GroupsWorld {
       this.members.ask(method, request);
     return {
       clock: this.members.managers.clock,
+      logger: HOST.logger,
       level: () => this.members.managers.level,
       managers: { request },
       groups: { request, onBehalfOf: () => ({ request }) },

@@ -8,6 +8,8 @@ import {
   MemberPermissions,
   type NamedMember,
 } from "../../../../lib/queue/kafka/groups/permissions.ts";
+import { storedGroupName } from "../../../../lib/queue/protocol/group_names.ts";
+import { NATIVE_PROTOCOL_TYPE } from "../../../../lib/queue/protocol/kafka_groups.ts";
 import type { KafkaGroupView } from "../../../../lib/queue/protocol/mod.ts";
 import { subscription } from "./fixture.ts";
 
@@ -46,4 +48,15 @@ Deno.test("attack: a client that may act as one member acts as others through th
     assertEquals(await refusal(own.id, own.instance), 0);
     assertEquals(await refusal(own.id, "place"), REFUSED);
   }
+});
+
+Deno.test("a classic member of an upgraded group is found by an instance id that is stored escaped", async () => {
+  const member = { id: "other", instance: storedGroupName("host 1"), metadata: subscription("t") };
+  const view = { protocolType: NATIVE_PROTOCOL_TYPE, topics: ["t"], members: [member] };
+  const groups = { request: () => Promise.resolve({ groups: [view] }) };
+  const permissions = new MemberPermissions({ groups } as unknown as GroupsHost);
+  const allows = (_: string, topic: string) => topic === "u" || topic === ANY_TOPIC;
+  const context = { peer: { allows } } as unknown as RequestContext;
+  const identities = [{ id: "", instance: "host 1" }];
+  assertEquals(await permissions.accessError(context, "g", identities), REFUSED);
 });

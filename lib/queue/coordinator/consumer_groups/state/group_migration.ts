@@ -13,6 +13,7 @@ import { limits } from "../../../../base/limits.ts";
 import { command } from "../../../metadata/command.ts";
 import { whyNotConvertible } from "../../../protocol/classic_consumers.ts";
 import { storedGroupName } from "../../../protocol/group_names.ts";
+import { strategy } from "../../../protocol/groups.ts";
 import {
   type AssignedKafkaPartition,
   assignedPartitions,
@@ -30,18 +31,28 @@ import {
 } from "./group_records.ts";
 import { type GroupsState, type GroupsView, maxGroupPartitions, shareOf } from "./group_state.ts";
 import { assignmentView } from "./group_views.ts";
-import { GENERATIONS, JoinBatch, PartitionCounter, rebalance, release } from "./groups.ts";
+import {
+  GENERATIONS,
+  JoinBatch,
+  PartitionCounter,
+  rebalance,
+  refuseTopicCount,
+  release,
+} from "./groups.ts";
 import { detachedCopy } from "./kafka_groups.ts";
 
 const done = t.record({ done: t.flag });
 
-/** Upgrades a classic group. Each member is granted the partitions that it may still consume. */
+/**
+ * Upgrades a classic group. Each member is granted the partitions that it may still consume.
+ * `strategy` is that of the member that is about to join, so that no partition moves in vain.
+ */
 export const upgradeGroup = command({
   name: "groups.upgrade",
   since: GROUP_MIGRATION_LEVEL,
-  fields: t.record({ group: t.name }),
+  fields: t.record({ group: t.name, strategy }),
   answer: done,
-  apply(state: GroupsState, { group: name }, { timeMs }) {
+  apply(state: GroupsState, { group: name, strategy }, { timeMs }) {
     const group = state.groups.get(name);
     const kafka = state.kafkaGroups.get(name);
     if (group === undefined || !kafka?.members.length) return { done: false };
@@ -55,6 +66,8 @@ export const upgradeGroup = command({
       };
       return { ...memberFieldsOf(classic), joinedAtMs: timeMs, isSuspended: false, classic };
     }).sort((left, right) => left.id < right.id ? -1 : 1);
+    // The next join of a member that exceeds these limits would end its process.
+    for (const { topics } of members) refuseTopicCount(state, { group: name, topics });
     const owners = ownersOf(state, members);
     requireCapacity(state, name, owners.size);
     const generation = state.nextNumber(GENERATIONS);
@@ -62,15 +75,17 @@ export const upgradeGroup = command({
       return { raftGroupId, owner, generation, target: owner };
     });
     state.kafkaGroups.delete(name);
-    rebalance(state, { ...group, members, partitions }, timeMs);
+    rebalance(state, { ...group, strategy, members, partitions }, timeMs);
     return { done: true };
   },
 });
 
 function requireConvertible(kafka: KafkaGroup): void {
   const { name, protocol, state, members } = kafka;
-  const subscriptions = members.map(({ joined }) => ({ metadata: metadataOf(joined, protocol) }));
-  const reason = whyNotConvertible(kafka, subscriptions) ??
+  const described = members.map(({ joined, assignment }) => {
+    return { metadata: metadataOf(joined, protocol), assignment };
+  });
+  const reason = whyNotConvertible(kafka, described) ??
     (members.every(({ joined }) => hasStorableIds(joined))
       ? null
       : "the id or the instance id of a member is too long; stop that member first");

@@ -127,6 +127,8 @@ export class JoinBatch {
     const member: GroupMember = { id, client, topics, ...session, classic: null };
     const after = others.findIndex((other) => other.id > id);
     const members = others.toSpliced(after < 0 ? others.length : after, 0, member);
+    // The other members of a group whose strategy changes are classic members.
+    this.needsRebalance ||= others.length > 0 && strategy !== this.group.strategy;
     this.group = { ...this.group, strategy, members };
     for (const { topics } of leaving) this.count(topics, -1);
     this.count(topics, 1);
