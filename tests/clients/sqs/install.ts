@@ -3,15 +3,12 @@
  * use them. It only downloads and compiles: no SDK runs outside the network namespace.
  */
 
-import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { findProgram, findPython, outputOf } from "../../programs.ts";
+import { CACHE, installOnce } from "../installation.ts";
 
 export const SOURCES = import.meta.dirname!;
-export const INSTALLED = join(
-  Deno.env.get("XDG_CACHE_HOME") ?? join(Deno.env.get("HOME") ?? ".", ".cache"),
-  "trilog-sqs",
-);
+export const INSTALLED = join(CACHE, "trilog-sqs");
 
 const PYTHON = ["boto3==1.45.8", "celery[sqs]==5.7.0", "pycurl==7.49.1"];
 const CLI = ["awscli=2.36.47"];
@@ -28,14 +25,7 @@ async function once(
   inputs: readonly string[],
   step: (directory: string) => Promise<unknown>,
 ): Promise<true> {
-  const directory = join(INSTALLED, name);
-  const record = join(directory, "installed.txt");
-  if (existsSync(record) && Deno.readTextFileSync(record) === inputs.join("\n")) return true;
-  console.log(`Installing ${directory}`);
-  if (existsSync(directory)) Deno.removeSync(directory, { recursive: true });
-  Deno.mkdirSync(directory, { recursive: true });
-  await step(directory);
-  Deno.writeTextFileSync(record, inputs.join("\n"));
+  await installOnce(join(INSTALLED, name), inputs, step);
   return true;
 }
 

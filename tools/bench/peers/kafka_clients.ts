@@ -26,6 +26,10 @@ export interface KafkaLoad {
  * Returns the `java` arguments for the class path of Kafka's libraries, downloading them if needed.
  */
 export async function classPath(): Promise<string[]> {
+  // Test files run in parallel, and the lock keeps them from seeing a partly written library.
+  Deno.mkdirSync(LIBRARIES, { recursive: true });
+  using lock = Deno.openSync(join(LIBRARIES, "lock"), { create: true, write: true });
+  await lock.lock(true);
   if (!existsSync(join(LIBRARIES, `kafka-tools-${KAFKA_VERSION}.jar`))) {
     const goal = ["dependency:copy-dependencies", `-DoutputDirectory=${LIBRARIES}`];
     await outputOf(["mvn", "-q", "-B", "-f", join(import.meta.dirname!, "kafka/pom.xml"), ...goal]);

@@ -41,8 +41,8 @@ listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=${LOGIN}.scram.Scram
 listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=${LOGIN}.scram.ScramLoginModule required;
 `;
 
-/** Starts Kafka and returns its address. */
-export async function startKafka(harness: Harness): Promise<string> {
+/** Starts Kafka and returns its address. `more` holds further lines of its settings. */
+export async function startKafka(harness: Harness, more: readonly string[] = []): Promise<string> {
   const directory = harness.temporaryDirectory();
   const [port, controller, sasl] = [freePort(), freePort(), freePort()];
   const settings = join(directory, "server.properties");
@@ -51,6 +51,7 @@ export async function startKafka(harness: Harness): Promise<string> {
     `${KAFKA_SETTINGS}controller.quorum.voters=1@127.0.0.1:${controller}
 listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controller},SASL_PLAINTEXT://127.0.0.1:${sasl}
 log.dirs=${join(directory, "logs")}
+${more.join("\n")}
 `,
   );
   const java = [findProgram("java")!, ...JVM_OPTIONS, ...await classPath()];
