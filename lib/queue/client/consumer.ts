@@ -100,6 +100,8 @@ export class Consumer implements AsyncIterable<Message> {
   private readonly otherMembers: GroupWatch;
   /** The time at which the consumer last delivered a message, or started. */
   private idleSinceMs = 0;
+  /** Whether the application has finished its messages without a stall, and waits for more. */
+  private isCaughtUp = false;
 
   /** @internal */
   constructor(
@@ -342,6 +344,7 @@ export class Consumer implements AsyncIterable<Message> {
       if (this.failure !== null) throw this.failure;
       const [partition] = this.ready;
       if (partition === undefined || !this.membership.isConfirmed()) {
+        this.isCaughtUp ||= this.settings.doneBy === "next" && this.membership.isConfirmed();
         if (!this.isFinished()) await this.nextUpdate();
         else if (await this.hasReachedEnd()) return null;
         continue;
@@ -350,6 +353,7 @@ export class Consumer implements AsyncIterable<Message> {
       if (!partition.hasMessages) this.ready.delete(partition);
       if (records.length === 0) continue;
       this.lastDelivered = partition;
+      this.isCaughtUp = false;
       this.idleSinceMs = this.membership.lastRunningMs;
       return { topic: partition.topic, partition: partition.partition, records };
     }
@@ -482,7 +486,9 @@ export class Consumer implements AsyncIterable<Message> {
     if (this.stopping === null) {
       void this.membership.release([partition]);
       if (!partition.isRevoked) this.listeners.lost(partition);
-      const hasStalled = partition.uncommitted && !this.membership.isConfirmed();
+      // A stall during the wait for messages, such as a pause of the machine, is not their fault.
+      const hasStalled = partition.uncommitted && !this.isCaughtUp &&
+        !this.membership.isConfirmed();
       const error = hasStalled ? this.expulsions.recordLoss(partition) : null;
       if (error !== null) this.queueError(error);
     }

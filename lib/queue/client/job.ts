@@ -72,6 +72,12 @@ export class Job {
    * @internal
    */
   onTimeout: (() => void) | null = null;
+  /**
+   * The timer of the group's timeout, or null if the group has none.
+   *
+   * @internal
+   */
+  timeout: { cancel(): void; restart(): void } | null = null;
   private reported: Promise<void> | null = null;
   /**
    * The controller of `signal`. It is created on first use, because creating it takes longer than
@@ -188,6 +194,15 @@ export class Job {
       error,
       isAbandoned: true,
     });
+  }
+
+  /**
+   * Whether the job was aborted. Unlike `signal`, reading it does not affect the job's outcome.
+   *
+   * @internal
+   */
+  get isAborted(): boolean {
+    return this.abortReason !== null;
   }
 
   /** @internal */

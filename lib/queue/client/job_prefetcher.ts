@@ -74,7 +74,7 @@ const SHRINK_WINDOW_AFTER_MS = 200;
  * Prefetched jobs are released after this time, because other workers may be idle. No lease is
  * shorter than this time, so the worker does not start a job whose lease has expired.
  */
-const RELEASE_UNSTARTED_AFTER_MS = 1_000;
+export const RELEASE_UNSTARTED_AFTER_MS = 1_000;
 
 export class JobPrefetcher {
   private readonly id: string;

@@ -7,6 +7,7 @@ import { afterLongDelay, type Clock, type Timer } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Job } from "./job.ts";
 import { PermanentError } from "./job_errors.ts";
+import { RELEASE_UNSTARTED_AFTER_MS } from "./job_prefetcher.ts";
 import { integerOption, numberOption, requireKnownOptions } from "./options.ts";
 import type { WorkAccess, WorkOptions } from "./work_options.ts";
 import { Worker } from "./worker.ts";
@@ -153,8 +154,16 @@ export class JobProcessor {
    */
   private async handle(job: Job): Promise<void> {
     // Jobs that arrive together start in one turn, so their handlers' times would add up.
-    for (let turn; this.running.size > 1 && (turn = this.clock.yieldIfBusy?.());) await turn;
-    if (!this.running.has(job)) return;
+    let waitEndMs: number | null = null;
+    for (let turn; this.running.size > 1 && (turn = this.clock.yieldIfBusy?.());) {
+      job.timeout?.cancel();
+      waitEndMs ??= this.clock.monotonicMs() + RELEASE_UNSTARTED_AFTER_MS;
+      await turn;
+      // The coordinator counts the timeout from the delivery, and allows only for a short wait.
+      const isLate = job.timeout !== null && this.clock.monotonicMs() >= waitEndMs;
+      if (isLate || job.isAborted) return void job.release().catch(() => {});
+    }
+    if (waitEndMs !== null) job.timeout?.restart();
     let reported: Promise<void>;
     try {
       await this.handler(job);

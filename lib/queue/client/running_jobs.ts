@@ -11,27 +11,39 @@ import type { Job } from "./job.ts";
 
 export class RunningJobs {
   /**
-   * The jobs and their timeouts, keyed by the identity of the delivered object. Building and hashing
+   * The jobs, keyed by the identity of the delivered object. Building and hashing
    * a string for each job would cost more than the rest of this class.
    */
-  private readonly jobs = new Map<Delivery, { readonly job: Job; readonly timer: Timer | null }>();
+  private readonly jobs = new Map<Delivery, Job>();
 
   constructor(private readonly clock: Clock) {}
 
   /** Records the start of a job. A `timeoutMs` of 0 means that the job may run for any time. */
   add(delivery: Delivery, job: Job, timeoutMs: number): void {
-    const timer = timeoutMs === 0 ? null : afterLongDelay(this.clock, timeoutMs, () => {
+    this.jobs.set(delivery, job);
+    if (timeoutMs === 0) return;
+    let timer = this.startTimeout(job, timeoutMs);
+    job.timeout = {
+      cancel: () => timer.cancel(),
+      restart: () => {
+        timer.cancel();
+        if (this.jobs.has(delivery)) timer = this.startTimeout(job, timeoutMs);
+      },
+    };
+  }
+
+  private startTimeout(job: Job, timeoutMs: number): Timer {
+    return afterLongDelay(this.clock, timeoutMs, () => {
       // The error message does not identify the job, so that all timeouts have the same text. The
       // coordinator stores identical texts only once.
       const reason = `it ran longer than the group's timeout of ${formatDuration(timeoutMs)}`;
       job.timeOut(new TrilogError("deadline_exceeded", `Cannot finish the job: ${reason}`));
     });
-    this.jobs.set(delivery, { job, timer });
   }
 
   /** Records that a job has an outcome. */
   remove(delivery: Delivery): void {
-    this.jobs.get(delivery)?.timer?.cancel();
+    this.jobs.get(delivery)?.timeout?.cancel();
     this.jobs.delete(delivery);
   }
 
@@ -41,14 +53,14 @@ export class RunningJobs {
    */
   abortLost(delivery: Delivery): void {
     const reason = "it was cancelled, or its lease has ended and another worker may run it";
-    this.jobs.get(delivery)?.job.abort(
+    this.jobs.get(delivery)?.abort(
       new TrilogError("fenced", `Cannot finish the job: ${reason}`),
     );
   }
 
   /** Aborts all jobs, because the worker can no longer renew their leases. */
   abortAll(reason: TrilogError): void {
-    for (const [delivery, { job }] of [...this.jobs]) {
+    for (const [delivery, job] of [...this.jobs]) {
       this.remove(delivery);
       job.abort(reason);
     }

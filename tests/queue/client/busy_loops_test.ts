@@ -83,6 +83,35 @@ Deno.test("a consumer that is busy for two sessions keeps its partition, and com
   assertEquals(losses, 0);
 });
 
+for (const timeoutMs of [100, 1_000]) {
+  Deno.test(`a job does not exceed ${timeoutMs} ms while it waits for other handlers`, async () => {
+    const { cluster, client } = await start();
+    const jobs = client.jobs("g");
+    await cluster.settle(jobs.configure({ topics: ["t"], timeoutMs, retries: 0 }));
+    let runs = 0;
+    client.process("t", { group: "g", concurrency: STEPS }, () => {
+      runs += 1;
+      cluster.program.process.block(2 * WORK_MS);
+    });
+    await cluster.run(10_000);
+    const { completed, dead } = await cluster.settle(jobs.counts());
+    assertEquals({ runs, completed, dead }, { runs: STEPS, completed: STEPS, dead: 0 });
+  });
+}
+
+Deno.test("a consumer that never commits survives pauses while it waits for messages", async () => {
+  const { cluster, client } = await start();
+  let [losses, error] = [0, null];
+  const options = { ...SESSION, autoCommit: false, onLost: () => void losses++ };
+  iterate(client.consumer("g", ["t"], options), () => false).catch((thrown) => error = thrown);
+  for (let pause = 0; pause < 3; pause += 1) {
+    await cluster.run(3_000);
+    cluster.program.process.block(3_000);
+    await cluster.run(4_000);
+  }
+  assertEquals([losses, error], [3, null]);
+});
+
 Deno.test("a consumer that is expelled again and again at one offset reports that", async () => {
   const { cluster, client, work } = await start();
   const consumer = client.consumer("g", ["t"], SESSION);
