@@ -251,6 +251,15 @@ export class Replica {
   }
 
   /**
+   * Starts the rise of the feature level that the next proposal would start, and returns the level at
+   * which a command that is proposed in this event-loop turn will be applied.
+   */
+  prepareLevel(): number {
+    if (this.refusal() === null) raiseBeforeCommand(this, this.context.targetLevel(this.group));
+    return levelOf(this.raft.membership);
+  }
+
+  /**
    * Replicates a command, and resolves when it is committed and applied locally. Rejects with
    * `not_leader`, `overloaded`, `disk_full` or `unavailable` if the command certainly has no
    * effect, and with `outcome_unknown` if leadership was lost meanwhile. `timeMs` must be a fresh

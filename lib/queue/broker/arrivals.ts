@@ -66,7 +66,8 @@ export class Arrivals {
   }
 }
 
-function precedes(earlier: number, later: number): boolean {
+/** Compares sequence numbers, which wrap around. */
+export function precedes(earlier: number, later: number): boolean {
   const distance = (later - earlier + SEQUENCE_MODULUS) % SEQUENCE_MODULUS;
   return distance > 0 && distance < SEQUENCE_MODULUS / 2;
 }

@@ -58,7 +58,8 @@ export class FirstBatches {
       return this.inOrder(connection, null, append);
     }
     const key = this.keyOf(header);
-    const arrivals = this.recordArrival(key, header, mayBeForgotten && mayAskForRetry);
+    const needsRetry = mayBeForgotten && mayAskForRetry && !this.followsStoredBatches(header);
+    const arrivals = this.recordArrival(key, header, needsRetry);
     const result = this.inOrder(connection, header, async () => await append());
     result.then(() => this.arrivals.delete(key), (thrown) => {
       if (!isTemporary(thrown)) arrivals.abandon(header.baseSequence);
@@ -81,10 +82,16 @@ export class FirstBatches {
     const isOldest = this.arrivals.get(this.keyOf(header))?.isOldest(baseSequence);
     if (mayReuseSequence && isOldest === false) throw earlierBatchFirst(header);
     if (!mayBeForgotten) return false;
-    const mayResume = isOldest === true || machine.producers.isNext(header);
+    const mayResume = isOldest === true || this.followsStoredBatches(header);
     if (replica.level >= FIRST_SEQUENCE_LEVEL) return mayResume;
     if (!mayResume) throw earlierBatchFirst(header);
-    return false;
+    return replica.prepareLevel() >= FIRST_SEQUENCE_LEVEL;
+  }
+
+  /** Returns whether the partition still knows that all earlier batches are stored. */
+  private followsStoredBatches(header: BatchHeader): boolean {
+    const { machine } = this.partition;
+    return machine.producers.isNext(header) || machine.remembersSequence(header);
   }
 
   private mayBeForgotten({ producerId }: BatchHeader): boolean {
@@ -157,7 +164,7 @@ export class FirstBatches {
 }
 
 /** Returns null for a batch of another kind of producer, and for one that validation will refuse. */
-function kafkaHeaderOf(batch: Uint8Array): BatchHeader | null {
+export function kafkaHeaderOf(batch: Uint8Array): BatchHeader | null {
   if (!isKafkaProducer(producerOf(batch))) return null;
   try {
     return readBatchHeader(batch);

@@ -21,12 +21,7 @@ import type { BatchTicket, RejectionCost } from "../broker/batch_tickets.ts";
 import { batchAt } from "../broker/fetching.ts";
 import { MissingKeysError } from "../broker/missing_keys.ts";
 import { ServedPartition } from "../broker/served_partition.ts";
-import {
-  type Handler,
-  type KafkaPeer,
-  type RequestContext,
-  requirePermission,
-} from "./dispatcher.ts";
+import { type Handler, type RequestContext, requirePermission } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost, TopicPermission } from "./host.ts";
 import { LargeBatches } from "./large_batches.ts";
@@ -35,6 +30,7 @@ import { whyNoTransaction } from "./producer_errors.ts";
 import type { TopicConfigs } from "./topic_configs.ts";
 import { raftGroupOf, type TopicRef } from "./topic_ids.ts";
 import { applyTopicSettings, NO_TIMESTAMP, TimestampsRefused } from "./topic_rules.ts";
+import { UnrecordedBatches } from "./unrecorded_batches.ts";
 
 /** The maximum number of invalid records that a response lists. */
 const MAX_RECORD_ERRORS = 1_000;
@@ -54,8 +50,7 @@ export type PartitionResponse = KafkaResponse<
 interface ProduceState {
   readonly host: KafkaHost;
   readonly configs: TopicConfigs;
-  /** The connections on which a batch was refused before a replica could record its arrival. */
-  readonly unrecorded: WeakSet<KafkaPeer>;
+  readonly unrecorded: UnrecordedBatches;
   readonly batches: LargeBatches;
 }
 
@@ -67,7 +62,7 @@ interface ProduceState {
  */
 export function produceHandler(host: KafkaHost, configs: TopicConfigs): Handler<"Produce"> {
   const batches = new LargeBatches(host.clock);
-  const shared = { host, configs, batches, unrecorded: new WeakSet<KafkaPeer>() };
+  const shared = { host, configs, batches, unrecorded: new UnrecordedBatches(host.clock) };
   return async (request, context) => {
     const { acks, topicData } = request;
     const pending: Promise<PartitionResponse>[] = [];
@@ -127,6 +122,7 @@ async function append(
   index: number,
   records: Uint8Array | null,
 ): Promise<PartitionResponse> {
+  const incoming = { peer: context.peer, topicRef, index, batch: records ?? EMPTY_BYTES };
   let partition: ServedPartition | undefined;
   try {
     const topic = topicNameOf(host, topicRef, index);
@@ -141,7 +137,8 @@ async function append(
     const nowMs = host.clock.wallMs();
     const sent = isMessageSet(records) ? batchOfMessageSet(records, nowMs) : records;
     let logAppendTimeMs = NO_TIMESTAMP;
-    const mayAskForRetry = isRetrySafe(context) || unrecorded.has(context.peer);
+    const mayAskForRetry = isRejectionHarmless(context, sent) ||
+      unrecorded.hasEarlierBatch(incoming);
     const sender = { connection: context.peer, mayAskForRetry };
     const { baseOffset, duplicate } = await served.firstBatches.admit(sent, sender, () => {
       const toAppend = applyTopicSettings(configs.settingsOf(topic, index), topic, sent, nowMs);
@@ -166,8 +163,8 @@ async function append(
     };
   } catch (thrown) {
     const { message: errorMessage } = toTrilogError(thrown);
-    if (partition === undefined) unrecorded.add(context.peer);
-    const batch = records ?? EMPTY_BYTES;
+    if (partition === undefined) unrecorded.recordRefusal(incoming);
+    const { batch } = incoming;
     const recordErrors = recordErrorsOf(thrown);
     const code = kafkaErrorOf(thrown);
     const logStartOffset = reportsStartOffset(code, batch) ? partition?.startOffset : -1;
@@ -223,6 +220,12 @@ function reportsStartOffset(errorCode: number, records: Uint8Array): boolean {
  */
 function isRetrySafe({ tickets, version }: RequestContext): boolean {
   return tickets?.hasClientName === true || version > LAST_KAFKAJS_VERSION;
+}
+
+/** Returns whether a client sends a rejected batch again, even if it has begun to abort. */
+function isRejectionHarmless(context: RequestContext, batch: Uint8Array): boolean {
+  return isRetrySafe(context) &&
+    (!isTransactional(batch) || rejectionCostIn(context.version) === "none");
 }
 
 /**

@@ -4,6 +4,7 @@ import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { FIRST_SEQUENCE_LEVEL } from "../../../lib/base/levels.ts";
+import { limits } from "../../../lib/base/limits.ts";
 import { FIRST_KAFKA_PRODUCER_ID } from "../../../lib/queue/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { ABANDONED_AFTER_MS } from "../../../lib/queue/broker/arrivals.ts";
@@ -17,6 +18,7 @@ import { produceRequest, RawKafkaClient } from "./client.ts";
 const { none: OK, notEnoughReplicas: RETRY, messageTooLarge } = kafkaError;
 /** The version of Produce that kafkajs sends. */
 const KAFKAJS = 7;
+const LIBRDKAFKA = 10;
 const DAY_MS = 86_400_000;
 
 /** Makes the leader refuse its next proposal as overloaded, when later batches have arrived. */
@@ -35,6 +37,15 @@ function batch(baseSequence: number, { padding = 0, ...options } = {}): Uint8Arr
   builder.add(null, utf8(`${baseSequence}${" ".repeat(padding)}`), 1_000);
   const producer = { producerId: FIRST_KAFKA_PRODUCER_ID + 7, producerEpoch: 0 };
   return builder.finish({ ...producer, baseSequence, ...options });
+}
+
+/** Stops all processes for a while, which is quicker than running them, and lets them recover. */
+async function idle(time: VirtualCluster, durationMs: number): Promise<void> {
+  const { machines, clientProcesses } = time.deployment;
+  for (const process of [...machines.map(({ process }) => process), ...clientProcesses]) {
+    process.block(durationMs + 1_000);
+  }
+  await time.run(durationMs + 10_000);
 }
 
 /** Starts a cluster whose partition has the feature level `level`. */
@@ -129,14 +140,18 @@ for (const level of [FIRST_SEQUENCE_LEVEL - 1, FIRST_SEQUENCE_LEVEL]) {
     assertEquals([partition().replica === first, await send([1])], [true, [RETRY]]);
   }, 3);
 
+  test("an idle producer's stored batches are recognised at once", async (world) => {
+    const { time, send, stored } = world;
+    assertEquals(await send([0, 1, 2]), [OK, OK, OK]);
+    await idle(time, limits.minProducerMemoryMs);
+    assertEquals(await send([1, 2, 3]), [OK, OK, OK]);
+    assertEquals(await stored(), [0, 1, 2, 3]);
+  });
+
   test("a producer that expires while its batches are in flight keeps its order", async (world) => {
     const { time, send, stored, partition } = world;
     assertEquals(await send([0]), [OK]);
-    const { machines, clientProcesses } = time.deployment;
-    for (const process of [...machines.map(({ process }) => process), ...clientProcesses]) {
-      process.block(DAY_MS + 1_000);
-    }
-    await time.run(DAY_MS + 10_000);
+    await idle(time, DAY_MS);
     const evicting = batch(0, { producerId: 1 });
     assertEquals(await send([evicting, 2]), [OK, RETRY]);
     assertEquals([await send([1, 2]), await send([1, 2])], [[RETRY, RETRY], [OK, OK]]);
@@ -167,4 +182,43 @@ Deno.test("a batch does not overtake a refused one that reuses a sequence number
     await succeed(() => connection.end(producer, "commit"));
     assertEquals(await cluster.committed(), ["first", "second"]);
   }
+});
+
+Deno.test("a refusal for a missing topic holds back only the batches behind it", async () => {
+  const { time } = await start(FIRST_SEQUENCE_LEVEL, 1);
+  const { address } = time.deployment.brokers[0];
+  using client = await time.settle(RawKafkaClient.connect(address, time.program.sockets));
+  const send = async (topic: string, sequence: number) => {
+    const request = produceRequest(batch(sequence), -1, topic);
+    const { responses } = await time.settle(client.ask("Produce", KAFKAJS, request));
+    return responses[0].partitionResponses[0].errorCode;
+  };
+  for (const topic of ["retried", "overtaken"]) {
+    assertEquals(await send(topic, 7), kafkaError.unknownTopicOrPartition);
+    await time.settle(time.createTopic(topic));
+  }
+  await time.run(2_000);
+  // A new partition's first batch also raises its feature level.
+  assertEquals([await send(TOPIC, 8), await send("retried", 7)], [OK, OK]);
+  assertEquals([await send("overtaken", 8), await send("overtaken", 7)], [RETRY, OK]);
+});
+
+Deno.test("a transaction of librdkafka needs no retry, which would stall its abort", async () => {
+  const cluster = await KafkaCluster.start();
+  let connection = await cluster.connect();
+  const producer = await connection.init();
+  const transact = (sequence: number, outcome: "commit" | "abort") =>
+    succeed(
+      () => connection.addPartition(producer),
+      () => connection.produce(producer, sequence, outcome, LIBRDKAFKA),
+      () => connection.end(producer, outcome),
+    );
+  // The partition does not know this producer.
+  await transact(7, "abort");
+  await cluster.time.run(1_000);
+  await idle(cluster.time, limits.minProducerMemoryMs);
+  connection = await cluster.connect();
+  await connection.addPartition(producer);
+  await transact(8, "commit");
+  assertEquals(await cluster.committed(), ["commit"]);
 });
