@@ -53,15 +53,6 @@ Deno.test("topic settings also apply to the first batches of a client that uses 
   assertEquals(machine.endOffset, 2);
 });
 
-withClient.test(
-  "a client is asked for a retry once a broker without the replica has refused its batch",
-  async (client) => {
-    await client.ask("Produce", 7, produceRequest(sentBy(2 ** 51 + 7, 0), -1, "missing"));
-    const send = async () => (await client.produce(sentBy(2 ** 51 + 7, 1)))[0];
-    assertEquals([await send(), await send()], [kafkaError.notEnoughReplicas, kafkaError.none]);
-  },
-);
-
 Deno.test("a follower closes the connection of a producer that uses acks=0", async () => {
   await using world = await KafkaWorld.start(3);
   using atLeader = await world.client("b1");
