@@ -225,7 +225,7 @@ function isRetrySafe({ tickets, version }: RequestContext): boolean {
 /** Returns whether a client sends a rejected batch again, even if it has begun to abort. */
 function isRejectionHarmless(context: RequestContext, batch: Uint8Array): boolean {
   return isRetrySafe(context) &&
-    (!isTransactional(batch) || rejectionCostIn(context.version) === "none");
+    (!isTransactional(batch) || rejectionCostOf(context) === "none");
 }
 
 /**

@@ -8,7 +8,7 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { compactionOf } from "../../../lib/queue/protocol/compaction.ts";
 import { batchWith } from "../batch/support.ts";
-import { batchOf, batchOfBytes, sentBy } from "../partition/support.ts";
+import { batchOf, batchOfBytes } from "../partition/support.ts";
 import { produceRequest } from "./client.ts";
 import { KafkaWorld, withClient } from "./world.ts";
 
