@@ -19,7 +19,7 @@ export const TRANSACTION_MISTAKES: readonly TransactionMistake[] = [
   { mutant: "late-offsets-accepted", seed: 32, faults: ["hold_request"] },
   { mutant: "late-batch-accepted", seed: 4, faults: ["hold_request"] },
   { mutant: "aborted-transaction-goes-on-sending", seed: 2, faults: ["hold_forwarded"] },
-  { mutant: "offsets-apply-in-commit-order", seed: 19, faults: ["hold_decision"] },
+  { mutant: "offsets-apply-in-commit-order", seed: 27, faults: ["hold_decision"] },
   { mutant: "fenced-client-forgets-its-identity", seed: 2, faults: ["successor"] },
   { mutant: "refused-retry-means-aborted", seed: 38, faults: ["hold_answer"] },
   // Kafka's programs have no successors, so these runs have no faults.
