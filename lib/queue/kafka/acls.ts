@@ -9,6 +9,7 @@ import { listUsersMethod } from "../protocol/mod.ts";
 import { type Grant, grantMethod, isKeyGrant, type Permission } from "../protocol/users.ts";
 import { CHANGE_TIMEOUT_MS, type Outcome, outcomeAndResultOf, outcomeOf } from "./outcomes.ts";
 import { Operation } from "./authorized_operations.ts";
+import type { ClusterView } from "./cluster_view.ts";
 import type { Handlers, KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
@@ -17,7 +18,7 @@ import { mapInSlices } from "./time_slicing.ts";
 import { withClusterAuthError } from "./scram_users.ts";
 
 const ANY = 1;
-const Resource = { topic: 2, group: 3, cluster: 4 } as const;
+const Resource = { topic: 2, group: 3, cluster: 4, transactionalId: 5 } as const;
 const Pattern = { match: 2, literal: 3, prefixed: 4 } as const;
 const ALLOW = 3;
 const ANY_HOST = "*";
@@ -102,7 +103,7 @@ function matchesResourceName(
  * Returns the permission that an ACL entry asks for, or null if other permissions already imply it.
  * Throws if trilog has no equivalent.
  */
-function grantOf(entry: AclEntry): Grant | null {
+async function grantOf(entry: AclEntry, view: Pick<ClusterView, "read">): Promise<Grant | null> {
   const { resourceType, resourceName, patternType, operation } = entry;
   const refuse = (reason: string) =>
     new KafkaRefusal(kafkaError.invalidRequest, `Cannot create ACL: ${reason}`);
@@ -127,9 +128,22 @@ function grantOf(entry: AclEntry): Grant | null {
   }
   const { describe, describeConfigs, idempotentWrite } = Operation;
   // These ACLs are already implied. A user who may read or write a topic may also describe it, and
-  // a user who may read the topics of a group may also use the group.
+  // a user who may read the topics of a group may also use the group. A transactional id belongs to
+  // the first user that uses it.
   if ([describe, describeConfigs, idempotentWrite].some((code) => code === operation)) return null;
   if (resourceType === Resource.group && operation === Operation.read) return null;
+  if (resourceType === Resource.transactionalId && operation === Operation.write) return null;
+  // `kafka-acls --producer` asks for CREATE, which only `admin` includes. That permission would
+  // also allow deleting the topic, so CREATE is accepted only where there is nothing to create.
+  if (resourceType === Resource.topic && operation === Operation.create) {
+    const isOneTopic = patternType === Pattern.literal && !isWildcard;
+    const { topics } = isOneTopic ? await view.read([resourceName]) : { topics: [] };
+    if (topics.some(({ name }) => name === resourceName)) return null;
+    throw refuse(
+      "creating topics needs ALL, which also allows deleting them. Create the topic first, or " +
+        "grant only WRITE",
+    );
+  }
   const right = (["admin", "consume", "produce"] as const)
     .find((right) => operationOf[right] === operation);
   if (resourceType !== Resource.topic || right === undefined) {
@@ -142,7 +156,10 @@ function grantOf(entry: AclEntry): Grant | null {
   return { right, topics: patternType === Pattern.prefixed ? `${resourceName}*` : resourceName };
 }
 
-export function aclHandlers({ newRequestId, clock }: KafkaHost): Handlers {
+export function aclHandlers(
+  { newRequestId, clock }: KafkaHost,
+  view: Pick<ClusterView, "read">,
+): Handlers {
   const setGrant = async (
     { managers }: KafkaPeer,
     user: string,
@@ -166,7 +183,10 @@ export function aclHandlers({ newRequestId, clock }: KafkaHost): Handlers {
       results: await mapInSlices(clock, creations, async (creation) => {
         const outcome = await outcomeOf(async () => {
           await listAcls(peer);
-          const grant = grantOf({ ...creation, patternType: creation.resourcePatternType });
+          const grant = await grantOf(
+            { ...creation, patternType: creation.resourcePatternType },
+            view,
+          );
           const user = creation.principal.slice(USER.length);
           if (grant !== null) await setGrant(peer, user, grant, true);
         });

@@ -106,7 +106,7 @@ export class KafkaGateway implements OtherProtocol {
         ...configHandlers(host, view, configs),
         ...operationHandlers(host, view),
         ...scramUserHandlers(host),
-        ...aclHandlers(host),
+        ...aclHandlers(host, view),
         ...loginHandlers,
       }),
       host.level,

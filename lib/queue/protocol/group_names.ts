@@ -24,6 +24,17 @@ export function storedGroupName(name: string): string | null {
   return name === "" ? null : forms.find(isValidName) ?? null;
 }
 
+/**
+ * The stored name of Kafka's empty group id. As in Kafka, that group can have offsets, but no
+ * members. No other id is stored under this name.
+ */
+export const EMPTY_ID_GROUP = PREFIX;
+
+/** Like {@link storedGroupName}, for the requests in which Kafka accepts the empty group id. */
+export function storedOffsetsGroupName(name: string): string | null {
+  return name === "" ? EMPTY_ID_GROUP : storedGroupName(name);
+}
+
 /** Returns the name that clients see for a stored group name. */
 export function displayGroupName(stored: string): string {
   if (!stored.startsWith(PREFIX)) return stored;

@@ -56,6 +56,22 @@ export function subscriptionOf(
   });
 }
 
+/** Encodes a subscription of version 0 without user data. */
+export function encodeSubscription(topics: readonly string[]): Uint8Array {
+  const names = topics.map((topic) => utf8(topic));
+  const bytes = new Uint8Array(names.reduce((sum, name) => sum + 2 + name.length, 10));
+  const view = viewOf(bytes);
+  view.setInt32(2, names.length);
+  let at = 6;
+  for (const name of names) {
+    view.setInt16(at, name.length);
+    bytes.set(name, at + 2);
+    at += 2 + name.length;
+  }
+  view.setInt32(at, -1);
+  return bytes;
+}
+
 /** Encodes an assignment of version 0 without user data. */
 export function encodeAssignment(partitions: readonly AssignedKafkaPartition[]): Uint8Array {
   const topics = [...Map.groupBy(partitions, ({ topic }) => topic)]

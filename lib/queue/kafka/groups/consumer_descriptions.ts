@@ -1,11 +1,14 @@
-/** This module handles ConsumerGroupDescribe, which describes the groups of KIP-848. */
+/** This module describes the groups of KIP-848, for ConsumerGroupDescribe and DescribeGroups. */
 
+import { toTrilogError } from "../../../base/errors.ts";
 import { visibleDescription } from "../../access/group_visibility.ts";
 import { displayGroupName, storedGroupName } from "../../protocol/group_names.ts";
+import { encodeAssignment, encodeSubscription } from "../../protocol/kafka_assignment.ts";
 import {
   describeGroupMethod,
   type GroupDescription,
   kafkaGroupsMethod,
+  type KafkaGroupView,
 } from "../../protocol/mod.ts";
 import { groupOperations } from "../authorized_operations.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
@@ -15,8 +18,10 @@ import { mapInSlices } from "../time_slicing.ts";
 import {
   groupErrorOf,
   type GroupsHost,
+  isServerAssigned,
   mayConsume,
   REQUEST_TIMEOUT_MS,
+  requestCoordinator,
   supportsMigration,
   topicsIn,
 } from "./host.ts";
@@ -73,6 +78,37 @@ function groupWithError(groupId: string, errorCode: KafkaErrorCode): DescribedGr
     ? `Cannot describe group ${groupId}: it has no members that use the consumer protocol`
     : null;
   return { errorCode, errorMessage, groupId, ...emptyFields, members: [] };
+}
+
+/**
+ * Gives the members that do not use the classic protocol a subscription and an assignment in that
+ * protocol's encoding, which is the only one that DescribeGroups has. Returns null if the client
+ * must retry.
+ */
+export async function withConsumerPartitions(
+  host: GroupsHost,
+  view: KafkaGroupView,
+  context: RequestContext,
+): Promise<KafkaGroupView | null> {
+  const isClassicMember = ({ metadata }: KafkaGroupView["members"][number]) => metadata.length > 0;
+  if (!isServerAssigned(view) || view.members.every(isClassicMember)) return view;
+  const description = await requestCoordinator(host, describeGroupMethod, { group: view.name })
+    .catch((thrown) => {
+      if (toTrilogError(thrown).code === "no_such_group") return null;
+      throw thrown;
+    });
+  if (description === null) return null;
+  const visible = visibleDescription(description, (topic) => mayConsume(context, [topic]));
+  const subscriptions = new Map(visible?.members.map(({ id, topics }) => [id, topics]));
+  const owned = Map.groupBy(visible?.partitions ?? [], ({ owner }) => owner);
+  const members = view.members.map((member) =>
+    isClassicMember(member) ? member : {
+      ...member,
+      metadata: encodeSubscription(subscriptions.get(member.id) ?? []),
+      assignment: encodeAssignment(owned.get(member.id) ?? []),
+    }
+  );
+  return { ...view, members };
 }
 
 /** The values of `memberType` (KIP-1099). */

@@ -7,7 +7,12 @@ import { EMPTY_BYTES, utf8 } from "../../../base/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
-import { displayGroupName, storedGroupName } from "../../protocol/group_names.ts";
+import {
+  displayGroupName,
+  EMPTY_ID_GROUP,
+  storedGroupName,
+  storedOffsetsGroupName,
+} from "../../protocol/group_names.ts";
 import { deleteGroupMethod, kafkaGroupsMethod, type KafkaGroupView } from "../../protocol/mod.ts";
 import { groupOperations } from "../authorized_operations.ts";
 import { grantTicketInAdvance } from "../coordinator_tickets.ts";
@@ -23,7 +28,7 @@ import {
   REQUEST_TIMEOUT_MS,
   requestCoordinator,
 } from "./host.ts";
-import { consumerGroupDescribeHandler } from "./consumer_descriptions.ts";
+import { consumerGroupDescribeHandler, withConsumerPartitions } from "./consumer_descriptions.ts";
 import { ConsumerMembers } from "./consumers.ts";
 import { offsetFetchHandler } from "./offset_fetch.ts";
 import {
@@ -49,7 +54,7 @@ export function groupHandlers(broker: GroupsHost): Handlers {
     LeaveGroup: withStoredGroupName(leaveGroupHandler(host, issuedMemberIds)),
     ConsumerGroupHeartbeat: withStoredGroupName(consumers.heartbeat),
     ConsumerGroupDescribe: consumerGroupDescribeHandler(host),
-    OffsetCommit: withStoredGroupName(offsetCommitHandler(host)),
+    OffsetCommit: withStoredGroupName(offsetCommitHandler(host), storedOffsetsGroupName),
     TxnOffsetCommit: withStoredGroupName(transactionalOffsetsHandler(host)),
     OffsetFetch: offsetFetchHandler(host),
     OffsetDelete: withStoredGroupName(offsetDeleteHandler(host)),
@@ -65,9 +70,10 @@ export function groupHandlers(broker: GroupsHost): Handlers {
  */
 function withStoredGroupName<Request extends { readonly groupId: string }, Response>(
   handler: (request: Request, context: RequestContext) => Response,
+  storedNameOf = storedGroupName,
 ): (request: Request, context: RequestContext) => Response {
   return (request, context) =>
-    handler({ ...request, groupId: storedGroupName(request.groupId) ?? "" }, context);
+    handler({ ...request, groupId: storedNameOf(request.groupId) ?? "" }, context);
 }
 
 /** Returns the broker that includes a group in its ListGroups response. */
@@ -96,7 +102,9 @@ function findCoordinatorHandler(host: GroupsHost): Handler<"FindCoordinator"> {
     try {
       const { self, alive } = await host.nodes(origin);
       return keys.map((key) => {
-        const listing = alive.length > 0 ? listingBroker(storedGroupName(key) ?? "", alive) : null;
+        const listing = alive.length > 0
+          ? listingBroker(storedOffsetsGroupName(key) ?? "", alive)
+          : null;
         return {
           key,
           errorCode: kafkaError.none,
@@ -144,12 +152,12 @@ function describeGroupsHandler(host: GroupsHost): Handler<"DescribeGroups"> {
     // Duplicates are removed, because the metadata of one group's members can take 256 KiB.
     const groups = [...new Set(request.groups)];
     const isWithinLimit = groups.length <= limits.groups;
-    const stored = { groups: groups.map((group) => storedGroupName(group) ?? group) };
+    const stored = { groups: groups.map((group) => storedOffsetsGroupName(group) ?? group) };
     const response = isWithinLimit
       ? await requestCoordinator(host, kafkaGroupsMethod, stored)
       : null;
     return {
-      groups: groups.map((groupId, index) => {
+      groups: await mapInSlices(host.clock, [...groups.entries()], async ([index, groupId]) => {
         const fullView = response?.groups[index];
         const view = (fullView && visibleView(context, fullView)) ?? undefined;
         const failure = fullView === undefined
@@ -157,7 +165,11 @@ function describeGroupsHandler(host: GroupsHost): Handler<"DescribeGroups"> {
           : kafkaError.groupAuthorizationFailed;
         const isMissing = context.version >= GROUP_NOT_FOUND_MIN_VERSION && view?.state === "dead";
         if (view === undefined) return { ...NO_DESCRIPTION, errorCode: failure, groupId };
-        const described = { ...describedGroup(view), groupId };
+        const completed = await withConsumerPartitions(host, view, context);
+        if (completed === null) {
+          return { ...NO_DESCRIPTION, errorCode: kafkaError.coordinatorNotAvailable, groupId };
+        }
+        const described = { ...describedGroup(completed), groupId };
         if (isMissing) {
           const errorMessage = "The group does not exist.";
           return { ...described, errorCode: kafkaError.groupIdNotFound, errorMessage };
@@ -208,7 +220,7 @@ function listGroupsHandler(host: GroupsHost): Handler<"ListGroups"> {
     const isListedHere = ({ name }: KafkaGroupView) =>
       listingBroker(name, alive)?.nodeId === self.nodeId;
     const groups = response.groups.filter(isListedHere).map((view) => ({
-      groupId: displayGroupName(view.name),
+      groupId: view.name === EMPTY_ID_GROUP ? "" : displayGroupName(view.name),
       protocolType: protocolTypeOf(view),
       groupState: isServerAssigned(view) && view.state === "rebalancing"
         ? "Reconciling"
@@ -232,7 +244,7 @@ export function matchesFilter(filter: readonly string[], value: string): boolean
 
 function deleteGroupsHandler(host: GroupsHost): Handler<"DeleteGroups"> {
   const remove = async ({ peer }: RequestContext, name: string): Promise<number> => {
-    const group = storedGroupName(name);
+    const group = storedOffsetsGroupName(name);
     if (group === null) return kafkaError.invalidGroupId;
     try {
       const request = { requestId: host.newRequestId(), group };

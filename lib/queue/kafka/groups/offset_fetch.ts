@@ -3,7 +3,7 @@
 import { toTrilogError } from "../../../base/errors.ts";
 import { isValidName } from "../../../base/limits.ts";
 import type { PartitionPin } from "../../client/access.ts";
-import { storedGroupName } from "../../protocol/group_names.ts";
+import { storedOffsetsGroupName } from "../../protocol/group_names.ts";
 import { type KafkaGroupView, storedOffsetMethod } from "../../protocol/mod.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError } from "../error_codes.ts";
@@ -112,7 +112,7 @@ async function offsetsOf(
   requested: readonly RequestedTopic[] | null,
   context: FetchContext,
 ): Promise<GroupOffsets> {
-  const groupId = storedGroupName(group) ?? "";
+  const groupId = storedOffsetsGroupName(group) ?? "";
   const view = isValidName(groupId) ? await readGroupView(host, groupId) : undefined;
   const errorCode = view === undefined
     ? kafkaError.invalidGroupId

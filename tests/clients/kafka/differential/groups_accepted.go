@@ -8,7 +8,7 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 const (
 	groupUnknownTopic       = "the topic id is unknown"
 	groupNegativeOffset     = "a negative offset was committed"
-	groupUnusableName       = "the group id is empty or too long"
+	groupUnusableName       = "the group id is too long"
 	groupOtherProtocol      = "the protocols do not match"
 	groupEmptyConsumerGroup = "the last member of the consumer protocol has left"
 	groupServerAssigned     = "the group uses the consumer protocol"
@@ -50,7 +50,7 @@ func init() {
 	}, Accepted{
 		API: "DescribeGroups", Field: "Groups.ErrorCode, Groups.State, Groups.ProtocolType, Groups.Protocol, Groups.Members",
 		When:    "A group of the consumer protocol is described, where Kafka reports it as missing.",
-		Reason:  "Older tools can then show its members, but without their subscriptions and partitions.",
+		Reason:  "Older tools, and clients such as kafka-python, can then show its members with their topics and partitions.",
 		Applies: func(d Difference) bool { return d.Note == groupServerAssigned },
 	}, Accepted{
 		API: "ConsumerGroupDescribe, DescribeGroups, ListGroups", Field: "Groups.ErrorCode, Groups.State, Groups.ProtocolType",
@@ -86,8 +86,8 @@ func init() {
 		Applies: func(d Difference) bool { return d.Note == groupNegativeOffset },
 	}, Accepted{
 		API: "OffsetCommit, OffsetFetch, DeleteGroups", Field: "ErrorCode, Groups.ErrorCode, Topics.Partitions.ErrorCode",
-		When:    "A group id that is empty or [too long](kafka/consumers.md#consumer-groups) gets error 24.",
-		Reason:  "Groups share their names with trilog's own groups. The consumer fails, and needs another id. kafka-python accepts an empty id, and Java does not.",
+		When:    "A group id that is [too long](kafka/consumers.md#consumer-groups) gets error 24.",
+		Reason:  "Groups share their names with trilog's own groups. The consumer fails, and needs another id.",
 		Applies: func(d Difference) bool { return d.Note == groupUnusableName && d.Is(0, 24) },
 	}, Accepted{
 		API: "ShareFetch, ShareAcknowledge", Field: "Topics.Partitions.CurrentLeader.*",
@@ -102,7 +102,7 @@ func init() {
 	}, Accepted{
 		API: "ShareAcknowledge", Field: "Topics.Partitions.ErrorCode",
 		When:    "Acknowledging a message that is finished or was never delivered gets error 121.",
-		Reason:  "The broker knows only which messages the member holds. If its lock has expired and another member has finished the message, Java's `commitSync` returns this error where Kafka reports success. The consumer continues.",
+		Reason:  "The acknowledgement has no effect, and the broker cannot tell whether the message is finished or another member holds it. Success would tell a consumer that lost its lock that its outcome was stored. If its lock has expired and another member has finished the message, Java's `commitSync` returns this error where Kafka reports success. The consumer continues.",
 		Applies: func(d Difference) bool { return d.Note == groupNotHeld && (d.Is(0, 121) || d.Is(42, 121)) },
 	}, Accepted{
 		API: "DescribeShareGroupOffsets", Field: "Groups.Topics.Partitions.LeaderEpoch",

@@ -5,6 +5,7 @@ package main
 
 import (
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -23,6 +24,22 @@ func groupCoordinators(r *Run) {
 		request.CoordinatorType = Pick[int8](r, 0, 0, 1, 2, 3, -1)
 		Send[kmsg.Response](c, Same(request))
 	}
+}
+
+// groupUseOffsets commits an offset, reads it, and deletes the group.
+func groupUseOffsets(c *Client, name string, topic Topic, options ...Option) {
+	Send[kmsg.Response](c, groupOutsider(name).commitRequest(groupOffsetIn(topic, 0, 1)), options...)
+	Send[kmsg.Response](c, groupOutsider(name).fetchRequest(1, topic), options...)
+	groupDelete(c, name, options...)
+}
+
+// groupEmptyIDLock keeps concurrent runs from deleting each other's offsets, as they share this id.
+var groupEmptyIDLock sync.Mutex
+
+func groupUseEmptyID(c *Client, topic Topic) {
+	groupEmptyIDLock.Lock()
+	defer groupEmptyIDLock.Unlock()
+	groupUseOffsets(c, "", topic)
 }
 
 func groupOffsets(r *Run) {
@@ -68,12 +85,8 @@ func groupOffsetLimits(r *Run) {
 		Send[kmsg.Response](c, tool.commitRequest(groupOffsetIn(topic, 0, offset)), Versions(2, 5))
 		Send[kmsg.Response](c, tool.fetchRequest(1, topic), Note(groupNegativeOffset))
 	}
-	for _, name := range []string{"", r.Name(strings.Repeat("x", 250))} {
-		unusable := Note(groupUnusableName)
-		Send[kmsg.Response](c, groupOutsider(name).commitRequest(groupOffsetIn(topic, 0, 1)), unusable)
-		Send[kmsg.Response](c, groupOutsider(name).fetchRequest(1, topic), unusable)
-		groupDelete(c, name, unusable)
-	}
+	groupUseOffsets(c, r.Name(strings.Repeat("x", 250)), topic, Note(groupUnusableName))
+	groupUseEmptyID(c, topic)
 	groupDeleteOffsets(c, "", topic, 0)
 	// A topic that is created again has none of the old topic's offsets.
 	Send[kmsg.Response](c, tool.commitRequest(groupOffsetIn(topic, 0, 9)))

@@ -136,7 +136,7 @@ Deno.test("a group may have any name", async () => {
   assertEquals((await listed(world)).flat().sort(), names.toSorted());
   const { groups } = await world.ask("DescribeGroups", { groups: names });
   assertEquals(groups.map(({ groupState }) => groupState), ["Stable", "Stable", "Stable"]);
-  const { results } = await world.ask("DeleteGroups", { groupsNames: [names[0], ""] });
+  const { results } = await world.ask("DeleteGroups", { groupsNames: [names[0], "x".repeat(250)] });
   assertEquals(results.map(({ errorCode }) => errorCode), [68, 24]);
 });
 
@@ -330,4 +330,18 @@ Deno.test("attack: a member that subscribes to a million topics keeps a broker b
     return (await world.ask("JoinGroup", joinOf("g", metadata), { version: 3 })).errorCode;
   });
   assertEquals(await Promise.all(codes), [30, 81], "the topics of the second one are not read");
+});
+
+Deno.test("the empty group id has offsets, and can be listed, described and deleted", async () => {
+  using world = await GroupsWorld.start();
+  assertEquals(await committed(world, "", 0), [-1, "", 0]);
+  assertEquals(await world.commit({ ...NO_MEMBER, groupId: "" }, 0, 7, "note"), 0);
+  assertEquals(await committed(world, "", 0), [7, "note", 0]);
+  assertEquals(await committed(world, ".._", 0), [-1, "", 0], "its stored name is another id");
+  assertEquals((await listed(world)).flat(), [""]);
+  const { groups } = await world.ask("DescribeGroups", { groups: [""] });
+  assertEquals(groups[0].groupState, "Empty");
+  const { results } = await world.ask("DeleteGroups", { groupsNames: [""] });
+  assertEquals(results[0].errorCode, 0);
+  assertEquals(await committed(world, "", 0), [-1, "", 0]);
 });

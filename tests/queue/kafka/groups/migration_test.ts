@@ -80,6 +80,15 @@ Deno.test("trilog's own consumer shares a group with members of both protocols",
   assertEquals(partitionsIn(found.memberAssignment), classic.owned);
 
   const rest = PARTITIONS.filter((one) => ![...classic.owned, ...consumer.owned].includes(one));
+  assertEquals(
+    described.members.map(({ memberAssignment }) => partitionsIn(memberAssignment).join()).sort(),
+    [classic.owned.join(), consumer.owned.join(), rest.join()].sort(),
+  );
+  const others = described.members.filter((member) => member !== found);
+  assertEquals(
+    others.map(({ memberMetadata }) => memberMetadata),
+    others.map(() => subscription("t")),
+  );
   for (const partition of PARTITIONS) await cluster.produce(partition, `${partition}`);
   await cluster.time.run(1_000);
   await cluster.time.settle(Promise.all([own.stop(), reading]));
