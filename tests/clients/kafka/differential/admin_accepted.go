@@ -52,11 +52,11 @@ var clusterDifferences = []Accepted{{
 }, {
 	API: "ApiVersions", Field: "ErrorCode",
 	When:    "A malformed software name, or only one of the cluster id and the node id, is not refused.",
-	Reason:  "trilog does not use the name, and checks each id that it is given.",
+	Reason:  "trilog does not use the name, and checks each id that it is given. franz-go connects with such a name.",
 	Applies: func(d Difference) bool { return d.Is(42, 0) || d.Is(42, 129) },
 }, {
 	API: "DescribeQuorum", Field: "Nodes",
-	When: "The managers are also listed next to an error.", Reason: "The request of Kafka's tools never gets this error.",
+	When: "The managers are also listed next to an error.", Reason: "Only a request for another partition than the metadata log gets this error, which franz-go reports.",
 	Applies: func(d Difference) bool { return len(ErrorCodes(d.Responses[Kafka])) > 0 },
 }, {
 	API: "DescribeLogDirs", Field: "Dirs.TotalBytes, Dirs.Topics.Partitions.Size",
@@ -152,5 +152,5 @@ var securityDifferences = []Accepted{{
 	When: "A missing credential fails in the second step of SCRAM, not in the first.", Reason: "The response must not reveal which users exist. Java reports the same exception.", Applies: noted("no such credential"),
 }, {
 	API: "SASLHandshake, SASLAuthenticate", Field: "SupportedMechanisms, (outcome)",
-	When: "A request out of order always gets error 34, with the mechanisms.", Reason: "Clients treat both responses as a failed login.", Applies: noted("already logged in", "no handshake"),
+	When: "A request out of order always gets error 34, with the mechanisms.", Reason: "Clients log in once and in order. franz-go returns the error to a program that sends such a request itself.", Applies: noted("already logged in", "no handshake"),
 }}

@@ -19,7 +19,7 @@ func init() {
 	Accept(Accepted{
 		API: "Produce", Field: "(outcome), Topics.Partitions.ErrorCode",
 		When:   "trilog accepts message formats 0 and 1, and versions 0 to 2 of the request. Kafka refuses the formats, and disconnects after these versions.",
-		Reason: "Kafka 4.0 removed them. trilog converts the messages, so that old producers keep working.",
+		Reason: "Kafka 4.0 removed them. trilog converts the messages, so that old producers keep working, such as sarama when it is set to Kafka 0.10.",
 		Applies: func(d Difference) bool {
 			return d.Note == messageSetNote && (d.Version < 3 && d.Is(Disconnected, Answered) || d.Is(87, 0))
 		},

@@ -13,7 +13,7 @@ func init() {
 	Accept(Accepted{
 		API: "Produce", Field: "Topics.Partitions.LogAppendTime",
 		When:    "For a duplicate batch in a topic with `CreateTime`, Kafka reports the batch's timestamp and trilog reports -1.",
-		Reason:  "A retry gets the same response as the original. Clients then use their own timestamps.",
+		Reason:  "A retry gets the same response as the original. After a lost response, franz-go reports the original offset and its own timestamp.",
 		Applies: func(d Difference) bool { return d.Is(PastMs, -1) },
 	}, Accepted{
 		API: "DescribeProducers", Field: "Topics.Partitions.ActiveProducers.LastTimestamp",

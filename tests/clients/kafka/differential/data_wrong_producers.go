@@ -11,7 +11,7 @@ func init() {
 	Accept(Accepted{
 		API: "AddPartitionsToTxn, AddOffsetsToTxn, EndTxn", Field: "ErrorCode, Topics.Partitions.ErrorCode",
 		When:   "If the transactional id belongs to another producer id, trilog reports that the producer is fenced (90 or 47), and Kafka reports error 49.",
-		Reason: "Only a producer that has been replaced can be in this state. After error 49, its InitProducerId is fenced on Kafka too.",
+		Reason: "Only a producer that has been replaced can be in this state. franz-go reports a fatal error. After error 49, its InitProducerId is fenced on Kafka too.",
 		Applies: func(d Difference) bool {
 			return d.Note == "wrong producer id" && (d.Is(49, 90) || d.Is(49, 47))
 		},

@@ -25,7 +25,7 @@ func init() {
 	Accept(Accepted{
 		API: "ShareFetch", Field: "ErrorCode",
 		When:    "An unknown topic id in a new session fails its partitions, where Kafka fails the request with -1.",
-		Reason:  "The session's other partitions are still served.",
+		Reason:  "The session's other partitions are still served. franz-go keeps reading them if it reconnects after a topic's deletion.",
 		Applies: func(d Difference) bool { return d.Note == groupUnknownTopic && d.Is(-1, 0) },
 	}, Accepted{
 		API: "ConsumerGroupHeartbeat", Field: "HeartbeatIntervalMillis",
@@ -45,7 +45,7 @@ func init() {
 	}, Accepted{
 		API: "ConsumerGroupDescribe", Field: "Groups.Members.SubscribedTopics, Groups.Members.SubscribedTopicRegex",
 		When:    "A pattern is reported as the topics that it matches.",
-		Reason:  "The coordinator stores only the names of topics.",
+		Reason:  "The coordinator stores only the names of topics. franz-go and librdkafka consume by a pattern, and only descriptions of the group lack it.",
 		Applies: func(d Difference) bool { return d.Note == groupPattern },
 	}, Accepted{
 		API: "DescribeGroups", Field: "Groups.ErrorCode, Groups.State, Groups.ProtocolType, Groups.Protocol, Groups.Members",
