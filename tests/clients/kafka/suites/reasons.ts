@@ -49,7 +49,9 @@ const excuses: Readonly<Record<string, readonly Excuse[]>> = {
       "TestWriter/writing_a_message_with_SASL_Plain_authentication",
     ],
   }, {
-    reason: "It expects generation 1, but the groups of a coordinator partition share one counter.",
+    reason:
+      "It expects generation 1, but the groups of a coordinator partition share one counter. " +
+      "It passes unless another group has used that counter.",
     symptom: /expected generation ID to be 1 /,
     cases: ["TestClientJoinGroup"],
   }, {
@@ -58,7 +60,8 @@ const excuses: Readonly<Record<string, readonly Excuse[]>> = {
     symptom: /reader_test\.go:1857: context deadline exceeded/,
     cases: ["TestReaderReadCompactedMessage"],
   }, {
-    reason: "Its own helper getOffsets calls a function that is nil.",
+    reason: "Its own helper getOffsets calls a function that is nil. " +
+      "kafka-go's readers do commit, both after each message and when they close.",
     symptom: /nil pointer dereference[^]*kafka-go\.getOffsets\(/,
     cases: [
       `${READER_GROUP}verify_offset_committed`,
@@ -66,7 +69,9 @@ const excuses: Readonly<Record<string, readonly Excuse[]>> = {
       `${READER_GROUP}consumer_group_commits_on_close`,
     ],
   }, {
-    reason: "It expects 12 messages for each of two readers, but writes 8 to each of 3 partitions.",
+    reason:
+      "It expects 12 messages for each of two readers, but writes 8 to each of 3 partitions. " +
+      "Two readers of one group do receive all messages.",
     symptom: /expect to read from reader/,
     cases: [`${READER_GROUP}consumer_group_rebalance`],
   }],
@@ -96,7 +101,8 @@ const excuses: Readonly<Record<string, readonly Excuse[]>> = {
   }, {
     reason:
       "Its clean-up deletes a group at the very moment at which its last session times out. " +
-      "trilog checks sessions every 100 ms, and extends them by the time for which it was busy.",
+      "trilog checks sessions every 100 ms, and extends them by the time for which it was busy. " +
+      "A repeated deletion succeeds.",
     symptom: /Failed to delete groups: Broker: The group is not empty/,
     cases: [
       `${ADMIN}DescribeConsumerGroups: DescribeConsumerGroups with temp queue, request_timeout -1`,
@@ -114,7 +120,8 @@ const excuses: Readonly<Record<string, readonly Excuse[]>> = {
   }],
   "librdkafka-share": [{
     reason:
-      "Its last codec is zstd, which librdkafka lacks if it is built without libzstd's headers.",
+      "Its last codec is zstd, which librdkafka lacks if it is built without libzstd's headers. " +
+      "A build with zstd reads all five codecs.",
     symptom: /libzstd not available at build time/,
     cases: ["0171_share_consumer_consume.do_test_all_compression_codecs"],
   }, {
