@@ -32,6 +32,9 @@ export class PartitionWorld {
   readonly replica = {
     isLeader: true,
     level: 1,
+    prepareLevel(): number {
+      return this.level;
+    },
     raft: { term: 1 },
     logTimeMs: () => this.applier.timeMs ?? 0,
     divergence: { mayExposeState: true },

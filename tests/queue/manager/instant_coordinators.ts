@@ -13,6 +13,7 @@ import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { MembershipService } from "../../../lib/queue/coordinator/consumer_groups/membership_service.ts";
 import {
   COORDINATOR_TOPIC,
+  flushDeadLettersMethod,
   groupRequestMethod,
   type Method,
 } from "../../../lib/queue/protocol/mod.ts";
@@ -58,6 +59,8 @@ export class InstantCoordinators implements CoordinatorAccess {
         `Cannot use topic ${COORDINATOR_TOPIC}: there is none`,
       );
     }
+    // These partitions have no work groups, and so no dead letters.
+    if (method.name === flushDeadLettersMethod.name) return { unsent: [] };
     const params = { raftGroupId: "home", epoch: 1, ...request as object };
     const travelled = unpack(pack(method.request.encode(params)));
     const decoded = groupRequestMethod.request.decode(travelled, method.name);
