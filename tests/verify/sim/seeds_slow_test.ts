@@ -53,7 +53,7 @@ for (const [system, fault] of OTHERS) {
 }
 
 /** Seeds whose runs have many nodes, many groups and every kind of fault. */
-const DETERMINISM_SEEDS = [2, 12];
+const DETERMINISM_SEEDS = [2, 12].slice(0, sweepSize({ sample: 1, full: 2 }));
 
 Deno.test("the same seed gives the same run, twice in one process and in another", async () => {
   const main = `${import.meta.dirname}/../../../main.ts`;
