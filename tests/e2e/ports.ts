@@ -12,7 +12,8 @@
 export const STORED_PORTS = 11_600;
 
 const FIRST_PORT = 12_000;
-const RANGE_PORTS = 2_000;
+/** A range has room for five blocks, beside the port that locks it. */
+const RANGE_PORTS = 2_010;
 const RANGES = 10;
 /** The number of consecutive ports that `trilog up` may use. */
 const BLOCK_PORTS = 400;
