@@ -60,6 +60,12 @@ const PROTOCOL_MODULES = [
   "registrations/manager_methods.ts",
 ];
 
+/**
+ * The methods that servers call at released levels too, to correct a fault there. Their callers
+ * handle `unknown_method` from a server of an earlier release.
+ */
+const OPTIONAL_METHODS = [present.flushDeadLettersMethod.name];
+
 for (const [release, level] of LEVELS) {
   Deno.test(`methods and fields that ${release} does not have are declared with their level`, {
     ignore: !hasSources(release),
@@ -74,6 +80,7 @@ for (const [release, level] of LEVELS) {
     const current = methodsOf({ ...present, ...brokerRegistrations, ...managerRegistrations });
     for (const [name, { request, answer, later }] of current) {
       const old = former.get(name);
+      if (old === undefined && OPTIONAL_METHODS.includes(name)) continue;
       assertEquals(old === undefined, (later?.since ?? FIRST_LEVEL) > level, name);
       if (old === undefined) continue;
       assertEquals(countOf(request, level), countOf(old.request, level), name);

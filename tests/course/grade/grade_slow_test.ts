@@ -140,7 +140,10 @@ Deno.test("the starter files type-check in any folder when every option is used,
   assertEquals(await handOut(folder), ["raft.ts", "kv.ts", "trilog.d.ts"]);
   await Deno.writeTextFile(
     join(folder, "raft.ts"),
-    `export const use = (options: ServerOptions): Required<ServerOptions> => options;\n`,
+    // The timing options are the only optional ones, since no scenario sets them.
+    `type Timing = "electionTimeoutMs" | "heartbeatMs" | "clockErrorRatio";
+    export const timing = (options: ServerOptions): Pick<ServerOptions, Timing> => options;
+    export const use = (options: ServerOptions): Required<Omit<ServerOptions, Timing>> => options;\n`,
     { append: true },
   );
   const args = ["check", "--quiet", "--no-config", "raft.ts", "kv.ts"];
