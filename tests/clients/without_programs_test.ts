@@ -2,17 +2,25 @@
  * This test checks how the test suite behaves on a machine that has none of the optional programs.
  */
 
+import { assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { processes } from "../e2e/harness.ts";
 import { outputOf } from "../programs.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 
-// All test files search for their programs when they are loaded. .ci/run checks the output of the
-// README's test command on such a machine.
-processes.test("the tests of clients can be loaded without the programs that they use", async (harness) => {
-  const test = [Deno.execPath(), "test", "-A", "--no-check", "--filter", "no test has this name"];
-  const environment = ["env", `TRILOG_BINARY=${harness.binary}`, "NO_COLOR=1"];
-  const words = ["sh", ".ci/newcomer", ...environment, ...test, "tests/clients"];
-  await outputOf(words, { cwd: ROOT, timeoutMs: 300_000 });
+processes.test("a missing program is reported, and only the tests that need it are skipped", async (harness) => {
+  const run = (...words: string[]) => {
+    const test = [Deno.execPath(), "test", "-A", "--no-check", "--config", join(ROOT, "deno.json")];
+    const environment = ["env", `TRILOG_BINARY=${harness.binary}`, "NO_COLOR=1"];
+    const newcomer = ["sh", join(ROOT, ".ci/newcomer"), ...environment, ...test, ...words];
+    return outputOf(newcomer, { timeoutMs: 300_000 });
+  };
+  const output = await run(join(ROOT, "tests/promises/queue_test.ts"));
+  for (const name of ["kcat", "python3 with kafka", "python3 with confluent_kafka", "chromium"]) {
+    assertStringIncludes(output, `not installed: ${name}\n`);
+  }
+  assertStringIncludes(output, "messages go from each Kafka client to trilog's and back ... ok");
+  // All test files search for their programs when they are loaded.
+  await run("--filter", "no test has this name", join(ROOT, "tests/clients"));
 });
