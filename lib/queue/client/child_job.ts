@@ -11,6 +11,8 @@ export interface ChildSource<Result> {
   readonly declared: object;
   /** Creates the queue if necessary. */
   readonly create: () => Promise<void>;
+  /** Makes the next call of `create` check again whether the queue exists. */
+  readonly reset: () => void;
   /** Returns the JSON text of the validated input. */
   readonly encode: () => Promise<string>;
   readonly decode: ((value: unknown) => Promise<Result>) | undefined;

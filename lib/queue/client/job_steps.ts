@@ -201,37 +201,53 @@ export class JobSteps {
 
   async children(name: string, children: readonly ChildJob[]): Promise<ChildOutcome[]> {
     requireName("create children", name);
-    const action = "create the children of";
     if (
       !Array.isArray(children) ||
       children.some((child) => typeof child?.source?.encode !== "function")
     ) {
-      throw invalid(action, name, "pass a list of the values that queue.child returns");
+      const reason = "pass a list of the values that queue.child returns";
+      throw invalid("create the children of", name, reason);
     }
-    const answer = await this.wait(name, "children", async () => {
-      const messages = await Promise.all(
-        (children as ChildJob[]).map(async ({ source }) => {
-          const { queue, encode, create, options } = source;
-          const text = await encode();
-          await (this.host.prepareChild ?? create)(source);
-          return { ...this.messageOf(queue, text, options), childGroup: queue };
-        }),
-      );
-      const bytes = messages.reduce((sum, message) => sum + bytesOfSent(message), 0);
-      const exceeded = exceededSendLimit(messages.length, bytes);
-      if (exceeded === null) {
-        for (const message of messages) this.trace?.create(message);
-        return { messages: this.trace?.withContexts(messages) ?? messages };
-      }
-      const reason = `${exceeded}. Let each child create a part of them`;
-      throw new TrilogError("message_too_large", `Cannot ${action} ${visible(name)}: ${reason}`);
+    const sources = (children as ChildJob[]).map(({ source }) => source);
+    const wait = () => this.wait(name, "children", () => this.childFieldsOf(name, sources));
+    const answer = await wait().catch((thrown) => {
+      const code = thrown instanceof TrilogError && thrown.code;
+      if (code !== "no_such_topic" && code !== "no_such_group") throw thrown;
+      // Like `add`, the call creates a queue again if it has been deleted.
+      for (const { reset } of sources) reset();
+      return wait();
     });
     const outcomes = answer as (Omit<ChildOutcome, "isOmitted"> & { omitted: boolean })[];
     return await Promise.all(outcomes.map(async ({ omitted, ...outcome }, at) => {
-      const decode = outcome.state === "done" && !omitted && children[at]?.source.decode;
+      // A deployment may have changed the list since the children were created.
+      const isOwn = (source?: ChildSource<unknown>) =>
+        source !== undefined && outcome.address?.startsWith(`${source.queue}/`);
+      const source = isOwn(sources[at]) ? sources[at] : sources.find(isOwn);
+      const decode = outcome.state === "done" && !omitted && source?.decode;
       const result = decode ? await decode(outcome.result) : outcome.result;
       return { ...NO_RESULT, ...outcome, result, isOmitted: omitted };
     }));
+  }
+
+  private async childFieldsOf(
+    name: string,
+    sources: readonly ChildSource<unknown>[],
+  ): Promise<Partial<StepCall>> {
+    const messages = await Promise.all(sources.map(async (source) => {
+      const { queue, encode, create, options } = source;
+      const text = await encode();
+      await (this.host.prepareChild ?? create)(source);
+      return { ...this.messageOf(queue, text, options), childGroup: queue };
+    }));
+    const bytes = messages.reduce((sum, message) => sum + bytesOfSent(message), 0);
+    const exceeded = exceededSendLimit(messages.length, bytes);
+    if (exceeded === null) {
+      for (const message of messages) this.trace?.create(message);
+      return { messages: this.trace?.withContexts(messages) ?? messages };
+    }
+    const action = `Cannot create the children of ${visible(name)}`;
+    const reason = `${exceeded}. Let each child create a part of them`;
+    throw new TrilogError("message_too_large", `${action}: ${reason}`);
   }
 
   send(topic: string, value: unknown, options: SendOptions): void {

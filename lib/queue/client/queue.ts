@@ -167,9 +167,10 @@ export class Queue<Input = unknown, Output = unknown, Data = Input, Result = Out
     const { name: queue, setup, options: { output } } = this;
     const encode = () => this.encode(data, `create a child in queue ${queue} with this input`);
     const create = () => setup.create();
+    const reset = () => setup.reset();
     const decode = output &&
       ((value: unknown) => validated(output, value, "use the result of a child"));
-    return new ChildJob({ queue, options, declared: this.options, create, encode, decode });
+    return new ChildJob({ queue, options, declared: this.options, create, reset, encode, decode });
   }
 
   /** Returns the handle of the job with an address, or of the newest job with an id. */
