@@ -8,8 +8,10 @@ import { topicOptionsMethod } from "../../protocol/topic_options.ts";
 
 const MAX_AGE_MS = 2_000;
 const REQUEST_MS = 3_000;
-/** Jobs must run without the managers, so they wait only this long for a refresh. */
+/** Jobs must run without the managers, so they wait only this long for their leader. */
 const MAX_WAIT_MS = 250;
+/** The further wait for any manager, which allows for trying those that are down first. */
+const MAX_STALE_WAIT_MS = 1_000;
 
 export class CompactedTopics {
   private compacted: ReadonlySet<string> = new Set();
@@ -26,18 +28,33 @@ export class CompactedTopics {
     else if (ageMs > MAX_AGE_MS) void this.refresh();
     await this.firstRefreshes.getOrInsertComputed(
       topic,
-      () => resolvesWithin(clock, MAX_WAIT_MS, this.refresh()),
+      () => this.refresh(),
     );
     return this.compacted.has(topic);
   }
 
+  /** Asks any manager if their leader does not respond in time. It never rejects. */
   private async refresh(): Promise<void> {
-    const { clock, queue } = this.options;
+    const { clock } = this.options;
     this.refreshedMs = clock.monotonicMs();
-    const response = await queue.managers
-      .request(topicOptionsMethod, { consistency: "linearizable" }, REQUEST_MS).catch(() => null);
-    if (response === null) return;
+    let isLatest = false;
+    const latest = this.read("linearizable").then((compacted) => {
+      if (compacted !== null) [this.compacted, isLatest] = [compacted, true];
+    });
+    await resolvesWithin(clock, MAX_WAIT_MS, latest);
+    if (isLatest) return;
+    // That manager may be behind the cache, so its response removes no topic.
+    const stale = this.read("stale").then((compacted) => {
+      if (compacted !== null && !isLatest) this.compacted = this.compacted.union(compacted);
+    });
+    await resolvesWithin(clock, MAX_STALE_WAIT_MS, stale);
+  }
+
+  private async read(consistency: "linearizable" | "stale"): Promise<Set<string> | null> {
+    const response = await this.options.queue.managers
+      .request(topicOptionsMethod, { consistency }, REQUEST_MS).catch(() => null);
+    if (response === null) return null;
     const compacted = response.topics.filter(({ options }) => compactionOf(options) !== null);
-    this.compacted = new Set(compacted.map(({ topic }) => topic));
+    return new Set(compacted.map(({ topic }) => topic));
   }
 }

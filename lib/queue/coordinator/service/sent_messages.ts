@@ -85,7 +85,11 @@ export class SentMessages {
       const cached = await this.describe(group).catch(() => null);
       if (cached !== null && problemIn(cached) === null) continue;
       this.groups.delete(group);
-      const problem = problemIn(await this.describe(group));
+      const described = await this.describe(group).catch((thrown) => {
+        if (toTrilogError(thrown).code !== "no_such_group") throw thrown;
+        throw new TrilogError("no_such_group", `${action}: there is no work group ${group}`);
+      });
+      const problem = problemIn(described);
       if (problem !== null) throw new TrilogError("invalid_argument", `${action}: ${problem}`);
     }
   }
@@ -141,7 +145,9 @@ export class SentMessages {
     const { clock, queue } = this.options;
     if (topic === COORDINATOR_TOPIC) return `topic ${topic} is internal`;
     const metadata = await queue.topic(topic);
-    if (messages.some(({ key }) => key === null) && await this.compactedTopics.has(topic)) {
+    // Messages with keys fill the cache too, because the managers may be down when one has none.
+    const isCompacted = this.compactedTopics.has(topic);
+    if (messages.some(({ key }) => key === null) && await isCompacted) {
       return `a message has no key, and topic ${topic} is compacted by key. Give the message a key`;
     }
     const dueAtMs = Math.max(...messages.map((message) => timeIn(message, NOT_BEFORE_HEADER)));
