@@ -14,6 +14,14 @@ const MODEL = killedBy("model", "a crash of all processes");
 
 export const jobStepMutants: readonly Mutant[] = [
   {
+    name: "signals-of-finished-jobs-forgotten",
+    file: `${GROUPS}/steps/endings.ts`,
+    find: "state.records.finish(record);",
+    put: "state.records.delete(owner.number, record.offset);",
+    breaks: "The retry of a signal that has finished its job is refused, as if it had no effect.",
+    ...killedBy("changes", "a signal that has finished its job"),
+  },
+  {
     name: "producer-ends-a-wait-early",
     file: `${SERVICE}/step_service.ts`,
     find: "if (name === WAKE_SIGNAL) options",

@@ -22,6 +22,15 @@ export const stepLimitMutants: readonly Mutant[] = [
     killers: KILLERS,
   },
   {
+    name: "keyed-children-withheld",
+    file: "lib/queue/coordinator/work_groups/steps/step_limits.ts",
+    find: "if (!settings.ordered) return false;",
+    put: "if (settings.steps) return false;",
+    breaks: "A child with a key never starts in a large ordered group, so its parent never ends.",
+    killers: KILLERS,
+    filter: "gets its key from a fresh job",
+  },
+  {
     name: "outbox-compared-with-average",
     file: "lib/queue/coordinator/work_groups/steps/step_limits.ts",
     find: "share >= MAX_OUTBOX_BYTES",

@@ -52,7 +52,7 @@ export function snapshotParts(
   state: Uint8Array,
   { results, records, outbox }: StreamedTables,
 ): Iterable<Uint8Array> {
-  if (results.isEmpty && records.isEmpty && outbox.isUnused) return [state];
+  if (results.isEmpty && records.isUnused && outbox.isUnused) return [state];
   const tables = [results.freeze(), records.freeze(), outbox.freeze()];
   return streamOf(STREAM_VERSION, framesOf(state, tables));
 }

@@ -69,6 +69,51 @@ Deno.test("at three quarters of the limit, children overtake fresh parents, and 
     await worker.stop();
   }));
 
+Deno.test("an ordered group keeps the limit although it has dead, delayed and keyless children", () =>
+  limited(async ({ client, wait }) => {
+    const queue = client.queue("a", { steps: true, ordered: true });
+    const first = await queue.add("first");
+    let mostBytes = 0;
+    let open = 0;
+    const handler = async (job) => {
+      if (job.data === "dead") throw new PermanentError("it broke");
+      if (job.parent !== null) return;
+      if (job.data === "first") {
+        const later = queue.child("later", { key: "later", delayMs: 1e9 });
+        return await job.children("parts", [queue.child("dead", { key: "dead" }), later]);
+      }
+      await job.step("large", () => {
+        mostBytes = Math.max(mostBytes, (open += 1) * LARGE.length);
+        return LARGE;
+      });
+      await job.children("part", [queue.child(0, { delayMs: 1_000 })]);
+      open -= 1;
+    };
+    const worker = queue.process(handler, { ...ONE_AT_A_TIME, prefetch: 0 });
+    await untilState(first, "suspended");
+    await wait(500);
+    await queue.pause();
+    const parents = [];
+    for (let key = 0; key < 25; key += 1) parents.push(await queue.add(0, { key: `${key}` }));
+    await queue.resume();
+    await Promise.all(parents.map((job) => job.result()));
+    assert(mostBytes <= LIMIT_BYTES, `${mostBytes}`);
+    await worker.stop();
+  }));
+
+Deno.test("at the limit, a child in an ordered group gets its key from a fresh job", () =>
+  limited(async ({ client }) => {
+    const queue = client.queue("a", { steps: true, ordered: true });
+    const [parent, holder] = [await queue.add("parent"), await queue.add(0, { key: "k" })];
+    const worker = queue.process(async (job) => {
+      if (job.data !== "parent") return;
+      for (const name of "abcdefghijkl") await job.step(name, () => LARGE);
+      return (await job.children("part", [queue.child(0, { key: "k" })]))[0].state;
+    }, { concurrency: 1, prefetch: 0 });
+    assertEquals([await parent.result(), await holder.result()], ["done", undefined]);
+    await worker.stop();
+  }));
+
 Deno.test("at the limit, early signals are refused, running jobs store their steps, and dead jobs are named", () =>
   limited(async ({ client, findings, wait }) => {
     const queue = client.queue("a", { steps: true });

@@ -183,12 +183,13 @@ export class PartitionScan {
    * Records the link of a child. The child also joins the queue of jobs that have run before, so that
    * it starts even if fresh jobs are withheld. In an ordered group, that would be a claim to its key.
    */
-  private admitChild({ offset, headers }: BatchRecord, { changes }: Round): void {
+  private admitChild({ offset, key, headers }: BatchRecord, { changes }: Round): void {
     const { settings, sharePartition: { group, number } } = this.options;
     const header = childHeaderIn(headers, group);
     if (header === null) return;
     changes.steps.addLink(number, offset, header.link);
-    if (!settings()!.ordered) changes.add(number, "mark_delivered", offset, offset + 1);
+    const needsLock = key !== null && settings()!.ordered;
+    if (!needsLock) changes.add(number, "mark_delivered", offset, offset + 1);
   }
 
   /**

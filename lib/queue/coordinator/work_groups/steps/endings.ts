@@ -121,7 +121,7 @@ function deleteRecords(
 ): JobRecord[] {
   const deleted = state.records.within(owner.number, from, to);
   for (const record of deleted) {
-    state.records.delete(owner.number, record.offset);
+    state.records.finish(record);
     for (const notice of noticesForChildren("cancel", owner, record)) {
       state.outbox.addNotice(notice);
     }

@@ -8,7 +8,10 @@ import type { StateReader } from "../../../../consensus/multiraft/state_stream.t
 import { isOpen, type JobRecord, jobRecord } from "./job_record.ts";
 
 const FRAME_BYTES = 64 * 1024;
+/** The table remembers this many of the requests that have stored signals for finished jobs. */
+export const MAX_FINISHED_SIGNALS = 10_000;
 const storedRecords = t.list(jobRecord);
+const storedRequests = t.list(t.text);
 
 /** The records of one share partition. Everything but `records` is derived from them. */
 export class PartitionRecords {
@@ -17,20 +20,21 @@ export class PartitionRecords {
   readonly parents = new Set<number>();
   /** The offsets of the children whose cancellation is pending. */
   readonly cancelled = new Set<number>();
+  /** The offsets of the children that have neither stored a step nor begun a wait. */
+  readonly newChildren = new Set<number>();
   bytes = 0;
   /** The size of the records that hold only signals, which have arrived before the first step. */
   earlyBytes = 0;
-  /** The number of jobs that have stored a step or begun a wait. */
+  /** The number of jobs that have steps, waits or signals. */
   begunCount = 0;
-  childCount = 0;
 
   /** Adds a record to the derived values if `sign` is 1, and takes it out of them if it is -1. */
-  count({ offset, bytes, steps, link, cancelledBy }: JobRecord, sign: 1 | -1): void {
+  count({ offset, bytes, steps, signals, link, cancelledBy }: JobRecord, sign: 1 | -1): void {
     this.bytes += sign * bytes;
-    if (steps.length > 0) this.begunCount += sign;
-    else if (link === null) this.earlyBytes += sign * bytes;
-    if (link !== null) this.childCount += sign;
+    if (steps.length + signals.length > 0) this.begunCount += sign;
+    if (steps.length === 0 && link === null) this.earlyBytes += sign * bytes;
     const operation = sign === 1 ? "add" : "delete";
+    if (steps.length === 0 && link !== null) this.newChildren[operation](offset);
     if (cancelledBy !== null) this.cancelled[operation](offset);
     if (steps.some((step) => step.children !== null && isOpen(step))) {
       this.parents[operation](offset);
@@ -41,10 +45,17 @@ export class PartitionRecords {
 export class RecordTable {
   /** The records by share partition. None of the entries is empty. */
   private readonly partitions = new Map<number, PartitionRecords>();
+  /** The keys of the latest signal requests of finished jobs, oldest first. */
+  private readonly finishedSignals = new Set<string>();
   bytes = 0;
 
   get isEmpty(): boolean {
     return this.partitions.size === 0;
+  }
+
+  /** Whether a snapshot can omit the table. */
+  get isUnused(): boolean {
+    return this.isEmpty && this.finishedSignals.size === 0;
   }
 
   of(sharePartition: number): PartitionRecords | undefined {
@@ -82,6 +93,22 @@ export class RecordTable {
     if (partition.records.size === 0) this.partitions.delete(sharePartition);
   }
 
+  /** Deletes the record of a finished job. The senders of its signals may still repeat them. */
+  finish({ sharePartition, offset, signalRequests }: JobRecord): void {
+    const { finishedSignals } = this;
+    this.delete(sharePartition, offset);
+    for (const id of signalRequests) finishedSignals.add(requestKey(sharePartition, offset, id));
+    while (finishedSignals.size > MAX_FINISHED_SIGNALS) {
+      finishedSignals.delete(finishedSignals.values().next().value!);
+    }
+  }
+
+  /** Returns whether a request has stored a signal for a job, as far as that is remembered. */
+  hasSignalRequest(sharePartition: number, offset: number, requestId: string): boolean {
+    return this.get(sharePartition, offset)?.signalRequests.includes(requestId) ??
+      this.finishedSignals.has(requestKey(sharePartition, offset, requestId));
+  }
+
   deleteAll(sharePartition: number): void {
     this.bytes -= this.partitions.get(sharePartition)?.bytes ?? 0;
     this.partitions.delete(sharePartition);
@@ -99,11 +126,11 @@ export class RecordTable {
       .sort((left, right) => left.offset - right.offset);
   }
 
-  /** Returns a checksum, which is 0 for an empty table. */
+  /** Returns a checksum, which is 0 for an unused table. */
   checksum(): number {
     return this.partitions.entries().reduce(
       (sum, [number, { records, bytes }]) => (sum + mixOf(number, records.size, bytes)) >>> 0,
-      0,
+      this.finishedSignals.size,
     );
   }
 
@@ -111,11 +138,16 @@ export class RecordTable {
   freeze(): Iterable<Packable> {
     const lists = [...this.partitions].sort(([left], [right]) => left - right)
       .map(([, { records }]) => [...records.values()]);
+    const requests = [...this.finishedSignals];
     return (function* () {
       for (const records of lists) {
         for (const batch of batched(records, ({ bytes }) => bytes, FRAME_BYTES)) {
           yield storedRecords.encode(batch);
         }
+      }
+      yield null;
+      for (const batch of batched(requests, ({ length }) => length, FRAME_BYTES)) {
+        yield storedRequests.encode(batch);
       }
       yield null;
     })();
@@ -128,6 +160,14 @@ export class RecordTable {
       for (const record of storedRecords.decode(frame, "records of jobs")) table.set(record);
       yield;
     }
+    for (const frame of reader.list()) {
+      for (const key of storedRequests.decode(frame, "signals")) table.finishedSignals.add(key);
+      yield;
+    }
     return table;
   }
+}
+
+function requestKey(sharePartition: number, offset: number, requestId: string): string {
+  return `${sharePartition}/${offset}/${requestId}`;
 }

@@ -26,7 +26,11 @@ export class StepLimits {
   /** The groups that have delivered a job in the round, which the tables do not show yet. */
   private readonly delivering = new WeakMap<Round, Set<string>>();
 
-  constructor(private readonly machine: GroupMachine, readonly maxRecordsBytes: number) {}
+  constructor(
+    private readonly machine: GroupMachine,
+    readonly maxRecordsBytes: number,
+    private readonly logTimeMs: () => number,
+  ) {}
 
   /** Returns the sum of a value over the records of a group. */
   total({ sharePartitions }: WorkGroup, valueOf: (records: PartitionRecords) => number): number {
@@ -50,8 +54,8 @@ export class StepLimits {
   }
 
   /**
-   * Whether the group must leave its fresh jobs alone. Children are not fresh, except in an ordered
-   * group, which therefore goes on with one job at a time for as long as it has any.
+   * Whether the group must leave its fresh jobs alone. Children are not fresh, unless they have a key
+   * in an ordered group, which therefore goes on with one job at a time while any of them is due.
    */
   withholdsFreshJobs(group: WorkGroup): boolean {
     return group.settings.steps && this.isTooLarge(group) && !this.hasFreshChildren(group);
@@ -95,7 +99,15 @@ export class StepLimits {
     return bytesOf(group) > maxRecordsBytes * THRESHOLD * room / sizes.length;
   }
 
-  private hasFreshChildren(group: WorkGroup): boolean {
-    return group.settings.ordered && this.total(group, ({ childCount }) => childCount) > 0;
+  private hasFreshChildren({ settings, sharePartitions }: WorkGroup): boolean {
+    if (!settings.ordered) return false;
+    const nowMs = this.logTimeMs();
+    return sharePartitions.values().some(({ number, table }) =>
+      this.machine.records.of(number)?.newChildren.values().some((offset) => {
+        const job = table.at(offset);
+        const isQueued = job?.state === "waiting" || job?.state === "blocked";
+        return isQueued && !job.wasDelivered && job.dueAtMs <= nowMs;
+      })
+    );
   }
 }

@@ -76,7 +76,7 @@ export class StepTracker {
   constructor(private readonly options: StepTrackerOptions) {
     const { machine, schedule, maxRecordsBytes = limits.jobRecordsBytes } = options;
     this.writes = new RoundWrites(schedule);
-    this.limits = new StepLimits(machine, maxRecordsBytes);
+    this.limits = new StepLimits(machine, maxRecordsBytes, options.logTimeMs);
     machine.onDerivedChange = (sharePartition, change) => {
       if (!options.isOver()) this.derived.push([sharePartition, change]);
     };
@@ -102,7 +102,7 @@ export class StepTracker {
     throw new TrilogError("invalid_argument", `Cannot work as group ${group}: ${reason}`);
   }
 
-  /** Throws if a reset would discard steps, which would then run again. */
+  /** Throws if a reset would discard steps, which would then run again, or signals. */
   requireNoBegunJobs(group: string, sharePartitions: readonly SharePartition[]): void {
     const { records } = this.options.machine;
     const count = sharePartitions.reduce(
@@ -110,7 +110,7 @@ export class StepTracker {
       0,
     );
     if (count === 0) return;
-    const reason = `the steps of ${counted(count, "unfinished job")} would be lost. ` +
+    const reason = `the steps or signals of ${counted(count, "unfinished job")} would be lost. ` +
       "Finish or cancel those jobs first";
     throw new TrilogError("group_not_empty", `Cannot reset work group ${group}: ${reason}`);
   }
@@ -153,8 +153,7 @@ export class StepTracker {
   async signal(signal: SignalWrite): Promise<"stored" | "duplicate" | "finished"> {
     const { machine } = this.options;
     const { sharePartition, offset, requestId } = signal;
-    const isStored = () =>
-      machine.records.get(sharePartition, offset)?.signalRequests.includes(requestId) ?? false;
+    const isStored = () => machine.records.hasSignalRequest(sharePartition, offset, requestId);
     const outcome = await this.writes.submit(WRITE_BYTES + bytesOfSignal(signal), (round) => {
       const wasStored = isStored();
       const problem = wasStored ? null : this.problemOfSignal(signal, round);

@@ -1,0 +1,117 @@
+/** These tests change the code, the queues or the cluster while jobs with steps are unfinished. */
+
+import { assertEquals } from "@std/assert";
+import { resetWork } from "../../../lib/queue/client/work_groups.ts";
+import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
+import { emptyRecord } from "../../../lib/queue/coordinator/work_groups/steps/job_record.ts";
+import { MAX_FINISHED_SIGNALS } from "../../../lib/queue/coordinator/work_groups/steps/record_table.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
+import { failure, scenario, schema } from "../results/scenario.ts";
+import { untilState } from "./observations.ts";
+
+const QUIET = { onError() {} };
+
+Deno.test("a signal that has finished its job succeeds when it is repeated at the next leader", () =>
+  scenario(async ({ world, client, coordinatorOf }) => {
+    const queue = client.queue("q", { steps: true });
+    const worker = queue.process(async (job) => (await job.waitFor("go")).value);
+    const job = await queue.add(1);
+    const send = client.partitionRequest.bind(client);
+    client.partitionRequest = async (...request) => {
+      if (request[2].name !== "groups.signal_job") return await send(...request);
+      client.partitionRequest = send;
+      await send(...request);
+      assertEquals(await job.result(), 5);
+      world.cluster.deployment.crash(coordinatorOf("q"), "kill", 60_000);
+      return await send(...request);
+    };
+    assertEquals(await job.signal("go", 5), true);
+    await failure(job.signal("go", 6), "job_finished");
+    await worker.stop();
+  }));
+
+Deno.test("the signal requests of finished jobs are bounded, and keep their order in a snapshot", () => {
+  const [machine, copy] = [new GroupMachine(), new GroupMachine()];
+  const finish = ({ records }, offset) =>
+    records.finish({ ...emptyRecord(1, offset), signalRequests: ["id"] });
+  for (let offset = 0; offset < MAX_FINISHED_SIGNALS; offset += 1) finish(machine, offset);
+  copy.restore(machine.snapshot());
+  assertEquals(copy.checksum(), machine.checksum());
+  finish(copy, MAX_FINISHED_SIGNALS);
+  assertEquals([0, 1].map((offset) => copy.records.hasSignalRequest(1, offset, "id")), [
+    false,
+    true,
+  ]);
+});
+
+Deno.test("a reset does not discard the signal of a job that has not started", () =>
+  scenario(async ({ client }) => {
+    const job = await client.queue("q", { steps: true }).add(1);
+    await job.signal("go");
+    const [{ raftGroupId }] = (await client.topic("q")).partitions;
+    const partition = { topic: "q", partition: 0, raftGroupId, offset: 0 };
+    await failure(resetWork(client, "q", [partition]), "group_not_empty", "signals of 1");
+  }));
+
+Deno.test("each child's result gets the validator of its own queue after its list has changed", () =>
+  scenario(async ({ client }) => {
+    const [numbers, texts] = ["number", "string"].map((type) => {
+      const output = schema((value) =>
+        value.constructor.name.toLowerCase() === type ? type : undefined
+      );
+      return client.queue(type, { steps: true, output });
+    });
+    const parents = client.queue("parents", { steps: true, retries: 0 });
+    const children = [numbers.child(0), texts.child(0), texts.child(0)];
+    const workers = [parents.process((job) => job.children("all", children), QUIET)];
+    const parent = await parents.add(0);
+    await untilState(parent, "suspended");
+    children.reverse().shift();
+    workers.push(numbers.process(() => 1), texts.process(() => "one"));
+    const results = (await parent.result()).map(({ result }) => result);
+    assertEquals(results, ["number", "string", "string"]);
+    await Promise.all(workers.map((worker) => worker.stop()));
+  }));
+
+Deno.test("a worker creates the queue of its children again after another program has deleted it", () =>
+  scenario(async ({ client, wait }) => {
+    const parents = client.queue("parents", { steps: true, retries: 0 });
+    const parts = client.queue("parts", { steps: true });
+    const worker = parents.process(
+      async (job) => (await job.children("all", [parts.child(0)]))[0].state,
+      QUIET,
+    );
+    const first = await parents.add(0);
+    await wait(1_000);
+    await client.queue("parts").delete();
+    assertEquals(await first.result(), "lost");
+    await wait(5_000);
+    const second = await parents.add(0);
+    await untilState(second, "suspended");
+    const other = parts.process(() => {});
+    assertEquals(await second.result(), "done");
+    await Promise.all([worker.stop(), other.stop()]);
+  }));
+
+for (const down of [2, 3]) {
+  Deno.test(`a compacted topic gets no message without a key while ${down} managers are down`, () =>
+    scenario(async ({ world: { cluster: { deployment } }, client, coordinatorOf, wait }) => {
+      const queue = client.queue("q", { steps: true, retries: 0 });
+      await client.createTopic("table", { compact: true });
+      const worker = queue.process((job) => job.send("table", "value", job.data), QUIET);
+      await worker.ready;
+      if (down === 3) await (await queue.add({ key: "k" })).result();
+      else await coordinatorOf("q").broker.coordinators.options.queue.topic("table");
+      const keyless = await queue.add({}, { delayMs: 6_000 });
+      await wait(500);
+      for (const one of deployment.managers.slice(0, down)) deployment.crash(one, "kill", 60_000);
+      await failure(keyless.result(), "job_failed", "a message has no key");
+      await worker.stop();
+    }));
+}
+
+Deno.test("the internal topic cannot be a topic of outcomes, which would block the outbox", () =>
+  scenario(async ({ client }) => {
+    const queue = client.queue("q", { steps: true });
+    await failure(queue.configure({ outcomes: COORDINATOR_TOPIC }), "invalid_argument", "internal");
+  }));
