@@ -115,6 +115,22 @@ export const ticketMutants: readonly Mutant[] = [
     killers: [ABORTS],
   },
   {
+    name: "abort-keeps-the-epoch-of-librdkafka",
+    file: "lib/queue/kafka/transactions.ts",
+    find: "needsNewEpoch ? kafkaError.unknownProducerId : errorCode",
+    put: "errorCode",
+    breaks: "A batch that is too large also fails librdkafka's next transaction.",
+    killers: [ABORTS],
+  },
+  {
+    name: "batch-of-failed-transaction-retried",
+    file: "lib/queue/kafka/librdkafka_recovery.ts",
+    find: "if (FINAL_REFUSALS.includes(code)) this.failedEpoch = epoch;",
+    put: "",
+    breaks: "librdkafka's commit waits for the timeout, which fences the producer.",
+    killers: [ABORTS],
+  },
+  {
     name: "pipelined-offsets-rejected",
     file: "lib/queue/kafka/groups/transactional_offsets.ts",
     find: "operation, forward, true)",

@@ -26,6 +26,7 @@ import { type ApiName, apis, type KafkaRequest, type KafkaResponse } from "./mes
 import type { ResponsePath } from "../broker/fetching.ts";
 import type { OffsetOrder } from "./groups/offset_order.ts";
 import type { TopicPermission } from "./host.ts";
+import { LibrdkafkaRecovery } from "./librdkafka_recovery.ts";
 import type { Login } from "./login.ts";
 import type { ProduceOrder } from "./time_slicing.ts";
 import type { RequestTickets } from "./tickets.ts";
@@ -49,6 +50,8 @@ export interface KafkaPeer {
   responsePath?: ResponsePath;
   /** The name that the client has reported in ApiVersions (KIP-511). */
   softwareName?: string;
+  /** It is set if that software is librdkafka 2. */
+  librdkafka?: LibrdkafkaRecovery | null;
   /** It is created by the first fetch that meets offsets without a message. */
   abortMarkers?: AbortMarkers;
   /** The TxnOffsetCommit requests that await a retry, by the subject of their tickets. */
@@ -149,6 +152,7 @@ export class Dispatcher {
       ...handlers,
       ApiVersions: (request, { peer }) => {
         peer.softwareName = request.clientSoftwareName;
+        peer.librdkafka = LibrdkafkaRecovery.of(request);
         return this.apiVersions(isMisrouted(request) ? rebootstrapRequired : none);
       },
     };

@@ -167,7 +167,8 @@ async function append(
     if (partition === undefined) unrecorded.recordRefusal(incoming);
     const { batch } = incoming;
     const recordErrors = recordErrorsOf(thrown);
-    const code = kafkaErrorOf(thrown);
+    const usualCode = kafkaErrorOf(thrown);
+    const code = context.peer.librdkafka?.refusalOf(batch, usualCode) ?? usualCode;
     const logStartOffset = reportsStartOffset(code, batch) ? partition?.startOffset : -1;
     const errorCode = thrown instanceof NotInTransaction
       ? await whyNoTransaction(host, context.peer, transactionalId, readBatchHeader(batch))

@@ -21,7 +21,7 @@ import {
   type TransactionalId,
   transactionalIdsMethod,
 } from "../protocol/mod.ts";
-import { subjectOfId, withTicket } from "./coordinator_tickets.ts";
+import { subjectOfId, usesTickets, withTicket } from "./coordinator_tickets.ts";
 import type { Handler, Handlers, KafkaPeer, RequestContext } from "./dispatcher.ts";
 import { kafkaError, type KafkaErrorCode, KafkaRefusal } from "./error_codes.ts";
 import {
@@ -64,6 +64,10 @@ export function transactionHandlers(host: GroupsHost & KafkaHost): Handlers {
   };
 }
 
+/**
+ * Returns the handler of EndTxn. After a successful abort, it makes librdkafka 2 obtain a new epoch,
+ * in which its sequence numbers have no gap and no leader asks its batches for a ticket.
+ */
 function endHandler(host: GroupsHost, starts: TransactionStarts): Handler<"EndTxn"> {
   return async ({ transactionalId: id, committed: commit, ...producer }, context) => {
     const { peer, version } = context;
@@ -81,7 +85,10 @@ function endHandler(host: GroupsHost, starts: TransactionStarts): Handler<"EndTx
         if (!findsNothingToAbort || !await starts.wasRejected(id, context)) throw thrown;
       },
     );
-    return { errorCode: await codeOf(ended, version >= 2) };
+    const errorCode = await codeOf(ended, version >= 2);
+    const isAborted = !commit && errorCode === kafkaError.none;
+    const needsNewEpoch = isAborted && peer.librdkafka && usesTickets(host);
+    return { errorCode: needsNewEpoch ? kafkaError.unknownProducerId : errorCode };
   };
 }
 

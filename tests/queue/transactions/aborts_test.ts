@@ -5,6 +5,7 @@
 
 import { assertEquals } from "@std/assert";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { LibrdkafkaRecovery } from "../../../lib/queue/kafka/librdkafka_recovery.ts";
 import { commitOf, NO_MEMBER } from "../kafka/groups/fixture.ts";
 import {
   type Connection,
@@ -18,9 +19,12 @@ import {
 
 const {
   concurrentTransactions,
+  invalidProducerEpoch,
   invalidTransactionState,
+  messageTooLarge,
   none,
   notEnoughReplicas,
+  outOfOrderSequenceNumber,
   unknownProducerId,
   unknownTopicOrPartition,
 } = kafkaError;
@@ -147,6 +151,54 @@ Deno.test("a delayed batch is rejected if its connection closes right behind it"
   await cluster.time.run(1_000);
   await succeed(() => current.end(producer, "commit"));
   assertEquals(await cluster.committed(), []);
+});
+
+Deno.test("an abort gives librdkafka 2 a new epoch, which fences delayed batches", async () => {
+  const { cluster, old, current, producer } = await after("commit", "librdkafka");
+  await succeed(() => current.addPartition(producer));
+  assertEquals(await current.end(producer, "abort"), unknownProducerId);
+  assertEquals(await current.end(producer, "abort"), unknownProducerId, "a retry");
+  const request = { ...producer, transactionTimeoutMs: 600_000 };
+  const { producerEpoch } = await current.ask("InitProducerId", 4, request);
+  const next = { ...producer, producerEpoch };
+  await succeed(() => current.addPartition(next));
+  assertEquals(await old.produce(producer, 1, "T2 late", 10), invalidProducerEpoch);
+  await succeed(() => current.produce(next, 0, "T3", 10), () => current.end(next, "commit"));
+  assertEquals(await current.end(next, "abort"), invalidTransactionState, "after a commit");
+  assertEquals(await cluster.committed(), ["T1", "T3"]);
+});
+
+Deno.test("librdkafka 2 is not asked to retry the batches behind one that is too large", async () => {
+  const cluster = await KafkaCluster.start();
+  const codesBehindRefusal = async (name: string, stored: number) => {
+    const connection = await connectWithHandshake(cluster, name);
+    const producer = await connection.init();
+    await succeed(() => connection.addPartition(producer));
+    if (stored === 1) await succeed(() => connection.produce(producer, 0, "stored", 10));
+    const large = "x".repeat(1_200_000);
+    assertEquals(await connection.produce(producer, stored, large, 10), messageTooLarge);
+    return await connection.produce(producer, stored + 1, "behind", 10);
+  };
+  assertEquals(await codesBehindRefusal("librdkafka", 0), unknownProducerId);
+  assertEquals(await codesBehindRefusal("librdkafka", 1), unknownProducerId);
+  assertEquals(await codesBehindRefusal("apache-kafka-java", 1), outOfOrderSequenceNumber);
+});
+
+Deno.test("only librdkafka 2 and its bindings are told to obtain a new epoch", () => {
+  const cases = [
+    ["librdkafka", "2.0.2", true],
+    ["confluent-kafka-go", "2.12.0", true],
+    ["confluent-kafka-python", "2.16.0-rdkafka-2.16.0", true],
+    ["confluent-kafka-javascript", "1.11.1-librdkafka-2.16.0", true],
+    ["confluent-kafka-python", "2.0.0-rdkafka-1.9.2", false],
+    ["librdkafka", "1.9.2", false],
+    ["apache-kafka-java", "4.4.0", false],
+    ["", "", false],
+  ] as const;
+  for (const [clientSoftwareName, clientSoftwareVersion, expected] of cases) {
+    const software = { clientSoftwareName, clientSoftwareVersion };
+    assertEquals(LibrdkafkaRecovery.of(software) !== null, expected, JSON.stringify(software));
+  }
 });
 
 Deno.test("a delayed copy of an InitProducerId does not fence its own producer", async () => {

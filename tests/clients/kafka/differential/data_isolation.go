@@ -14,6 +14,7 @@ const (
 	markerNote  = "after a marker"
 	abortedNote = "aborted, with read_committed"
 	ticketNote  = "first attempt on a new connection"
+	epochNote   = "abort by librdkafka"
 )
 
 func init() {
@@ -48,6 +49,11 @@ func init() {
 		Applies: func(d Difference) bool {
 			return strings.HasSuffix(d.Note, ticketNote) && (d.Is(0, 51) || d.Is(0, 14) || d.Is(0, 19) || d.Is(0, 3))
 		},
+	}, Accepted{
+		API: "EndTxn", Field: "ErrorCode",
+		When:    "A successful abort by librdkafka 2 is answered with error 59.",
+		Reason:  "librdkafka then obtains a new epoch and reports success. The epoch fences the delayed requests of the aborted transaction.",
+		Applies: func(d Difference) bool { return d.Note == epochNote && d.Is(0, 59) },
 	})
 }
 
@@ -235,7 +241,7 @@ func tickets(r *Run) {
 	}
 }
 
-// afterAbort checks that a gap in the sequence numbers outlives an abort, and that librdkafka's abort gets Kafka's answer.
+// afterAbort checks that a gap in the sequence numbers outlives an abort, and how librdkafka's abort is answered.
 func afterAbort(r *Run) {
 	t := newTransactional(r, r.CreateTopic("t", 1), "id")
 	t.write()
@@ -244,5 +250,5 @@ func afterAbort(r *Run) {
 	t.write()
 	hello := &kmsg.ApiVersionsRequest{ClientSoftwareName: "librdkafka", ClientSoftwareVersion: "2.16.0"}
 	Send[kmsg.Response](t.Client, Same(hello), Version(3), Unchecked())
-	Send[kmsg.Response](t.Client, t.endRequest(false), retried)
+	Send[kmsg.Response](t.Client, t.endRequest(false), retried, Note(epochNote))
 }
