@@ -155,6 +155,14 @@ export const ticketMutants: readonly Mutant[] = [
     killers: [ABORTS],
   },
   {
+    name: "commit-in-last-epoch-reported-as-abort",
+    file: "lib/queue/coordinator/transactions/machine.ts",
+    find: "ended!.producerId === producerId",
+    put: "false",
+    breaks: "A partition that asks for the outcome aborts its part of a committed transaction.",
+    killers: ["tests/queue/transactions/coordinator_test.ts"],
+  },
+  {
     name: "empty-batches-served",
     file: "lib/queue/kafka/fetching.ts",
     find: "records.some(isEmptyBatch)",

@@ -212,6 +212,24 @@ Deno.test("an id has one owner, whose epoch rises", async () => {
   });
 });
 
+Deno.test("a participant that asks for the outcome of a commit in the last epoch is not told to abort", async () => {
+  await inWorld(async (world, coordinatorPartition) => {
+    const { transactions } = coordinatorPartition.machine;
+    const request = { id: "a", user: "", timeoutMs: 5_000, former: null, fresh: 16, closed: null };
+    let last = await coordinatorPartition.begin();
+    while (last.producerEpoch < LAST_EPOCH) {
+      last = transactions.begin({ kind: "begin_producer", ...request }, 0);
+    }
+    const { raftGroupId } = part(1);
+    world.unresponsive.add(raftGroupId);
+    await coordinatorPartition.join(last, part(0), part(1));
+    assertEquals((await coordinatorPartition.end(last, true, true)).producerEpoch, 0);
+    await world.clock.run(1_000);
+    const [marker] = world.markers.get(part(0).raftGroupId)!;
+    assertEquals(transactions.outcomeFor(last, raftGroupId, { term: 9, index: 99 }), marker);
+  });
+});
+
 Deno.test("with a new epoch for each transaction, delayed requests of an earlier one are refused", async () => {
   await inWorld(async (world, coordinatorPartition) => {
     const first = await coordinatorPartition.open(part(0));

@@ -100,7 +100,11 @@ export class TransactionTable {
     raftGroupId: string,
     latest: Decision,
   ): EndedTransaction | null {
-    const existing = this.ofProducer(producerId);
+    // The end of a transaction in the last epoch has given its id another producer id.
+    const existing = this.ofProducer(producerId) ??
+      this.unfinished.find(({ state, ended }) =>
+        state === "ended" && ended!.producerId === producerId
+      );
     const isOpen = existing?.state === "open" && existing.producerEpoch === producerEpoch;
     if (
       isOpen &&
