@@ -107,6 +107,8 @@ export const TRANSACTION_TICKETS_LEVEL = THIRD_LEVEL;
 /** The fourth level is not released, so its state machines may still change. */
 export const FOURTH_LEVEL = 4;
 
+/** A work group may send first attempts to workers before their deliveries are committed. */
+export const EARLY_DELIVERY_LEVEL = FOURTH_LEVEL;
 /** An unknown Kafka producer starts at sequence number 0, unless the leader lets it resume. */
 export const FIRST_SEQUENCE_LEVEL = FOURTH_LEVEL;
 /** Work groups store the results of jobs, and workers report progress. */

@@ -45,6 +45,7 @@ import { kafkaDataMutants } from "./kafka_data.ts";
 import { kafkaGroupMutants } from "./kafka_groups.ts";
 import { largeBatchMutants } from "./large_batches.ts";
 import { requestPathMutants } from "./request_path.ts";
+import { earlyDeliveryMutants } from "./early_delivery.ts";
 import { stepLimitMutants } from "./step_limits.ts";
 import { storeMutants } from "./store.ts";
 import { storeHttpMutants } from "./store_http.ts";
@@ -78,6 +79,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...referenceMutants,
   ...restMutants,
   ...stepLimitMutants,
+  ...earlyDeliveryMutants,
   ...storeMutants,
   ...storeHttpMutants,
   ...sqsWireMutants,

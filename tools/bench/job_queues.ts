@@ -30,6 +30,7 @@ export interface JobQueue {
   measureLatency(
     count: number,
   ): Promise<{ readonly acknowledged: number[]; readonly committed?: number[] }>;
+  setEarlyDelivery?(isOn: boolean): Promise<unknown>;
   /** Has the workers receive each job, reject every hundredth with an error, and delay the rest. */
   failJobs?(count: number): Promise<unknown>;
   /**
@@ -103,6 +104,7 @@ export async function trilogJobs(harness: Harness, library = Client): Promise<Jo
       return await processAll(queue, count);
     },
     measureLatency: (count) => measureLatency(client, count),
+    setEarlyDelivery: (earlyDelivery) => client.jobs(GROUP).configure({ earlyDelivery }),
     failJobs: (count) => failJobs(client, count),
     listFailedJobs: (count) => listFailedJobs(client, count),
     async scatter(count) {

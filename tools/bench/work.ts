@@ -5,7 +5,7 @@
  * results are kept, and a full table of results. It writes tables in the manual, unless a
  * system is left out or the loads are scaled.
  *
- *     --only PARTS       run only these of: queues, scattered, results, full-table, earlier
+ *     --only PARTS       run only these of: queues, one-job, scattered, results, full-table, earlier
  *     --rounds N         the number of measurements of throughput and latency (default 3)
  *     --earlier FOLDER   also measure the build in FOLDER/dist with that checkout's client library,
  *                        and compare the two builds in the part `earlier`
@@ -43,6 +43,7 @@ const SCATTERED_JOBS = Number(flags.scattered ?? WAITING_JOBS);
  */
 const SETTLE_MS = scaled(20_000);
 
+const EARLY_TITLE = "trilog, with early delivery";
 const TITLES = {
   perSecond: "jobs finished per second",
   acknowledged: "one job, until its worker has it: median / 99 % ms",
@@ -314,6 +315,42 @@ async function compareBuilds({ systems }: Systems): Promise<void> {
   console.log("The target is at least 0.95 times the rate of the earlier build.");
 }
 
+/** Measures the time until a worker has a single job, as the median of each round's median. */
+async function compareSingleJobs({ systems }: Systems): Promise<void> {
+  await withSubjects(systems, async (subjects) => {
+    const variants = subjects.flatMap((subject): (Subject & { isEarly: boolean | null })[] =>
+      subject.kind === "trilog"
+        ? [{ ...subject, isEarly: false }, { ...subject, title: EARLY_TITLE, isEarly: true }]
+        : [{ ...subject, isEarly: null }]
+    );
+    const measure = async (variant: typeof variants[number]) => {
+      if (variant.isEarly !== null) await variant.queue.setEarlyDelivery!(variant.isEarly);
+      const { acknowledged } = await variant.queue.measureLatency(SINGLE_JOBS);
+      logProgress(variant, `${spread(acknowledged, 0.99)} ms`);
+      return median(acknowledged);
+    };
+    // V8 compiles the paths of single jobs during an unmeasured round.
+    for (const variant of variants) await measure(variant);
+    const rounds = await measureInterleaved(Number(flags.rounds), variants, measure);
+    const rowOf = (at: number) => [
+      variants[at].title,
+      median(rounds[at]).toFixed(2),
+      [Math.min(...rounds[at]), Math.max(...rounds[at])].map((ms) => ms.toFixed(2)).join(" to "),
+    ];
+    const earlier = variants.findIndex(({ kind }) => kind === "earlier");
+    const rows = variants.flatMap((_, at) => at === earlier ? [] : [rowOf(at)]);
+    const titles = ["", "ms until a worker has one job", "fastest and slowest round"];
+    await report(markOf("one job", subjects.some(({ kind }) => kind === "peer")), titles, rows);
+    if (earlier === -1) return;
+    const [plain, early] = [0, 1].map((at) => median(rounds[at]) / median(rounds[earlier]));
+    console.log(`The earlier build took ${rowOf(earlier)[1]} ms (${rowOf(earlier)[2]}).`);
+    console.log(
+      `This one takes ${plain.toFixed(2)} times that, and ${early.toFixed(2)} times with`,
+    );
+    console.log("early delivery. The target is at most 0.8 times.");
+  });
+}
+
 async function fillResultTable(): Promise<void> {
   await report(markOf("full results"), ["what", "figure"], await withHarness(measureFullResults));
   console.log("The target is under 10 ms for a lookup after the load.");
@@ -321,6 +358,7 @@ async function fillResultTable(): Promise<void> {
 
 const PARTS: Record<string, (systems: Systems) => Promise<void>> = {
   "queues": compareQueues,
+  "one-job": compareSingleJobs,
   "scattered": compareScattered,
   "results": compareResults,
   "full-table": fillResultTable,

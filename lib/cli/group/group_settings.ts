@@ -55,6 +55,8 @@ export const setFlags = {
     completion: "topic",
   },
   clearOutcomes: { type: "boolean", help: "stop sending the outcomes of jobs to a topic" },
+  earlyDelivery: { type: "boolean", help: "start first attempts before their delivery is stored" },
+  noEarlyDelivery: { type: "boolean", help: "start every attempt after its delivery is stored" },
   ...queueFlags,
 } as const;
 
@@ -95,6 +97,8 @@ function optionsOf(flags: SetFlags): JobGroupOptions {
   const { steps, noSteps, outcomes, clearOutcomes } = flags;
   if (steps && noSteps) throw conflict("--steps", "--no-steps");
   if (outcomes !== undefined && clearOutcomes) throw conflict("--outcomes", "--clear-outcomes");
+  const { earlyDelivery, noEarlyDelivery } = flags;
+  if (earlyDelivery && noEarlyDelivery) throw conflict("--early-delivery", "--no-early-delivery");
   const [backoffMs, longestBackoffMs] = backoff === undefined ? [] : backoffOf(backoff);
   return {
     topics: flags.topic,
@@ -111,6 +115,7 @@ function optionsOf(flags: SetFlags): JobGroupOptions {
     keepResultsMs: flags.keepResults,
     steps: steps || noSteps ? steps : undefined,
     outcomes: clearOutcomes ? null : outcomes,
+    earlyDelivery: earlyDelivery || noEarlyDelivery ? earlyDelivery : undefined,
   };
 }
 

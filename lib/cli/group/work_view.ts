@@ -78,6 +78,7 @@ export function settingsLines(group: string, settings: JobGroupSettings): string
       : [],
     ...settings.steps ? ["with steps"] : [],
     ...settings.outcomes ? [`outcomes: ${settings.outcomes}`] : [],
+    ...settings.earlyDelivery ? ["early delivery"] : [],
   ].join(", ");
   const limits = [
     ...timeoutMs > 0 ? [`timeout ${formatDuration(timeoutMs)}`] : [],

@@ -207,9 +207,11 @@ export class JobGroup {
       );
     await send(request.limits).catch((thrown) => {
       // A server of an earlier release does not know these settings, and has them switched off anyway.
-      const { keepResultsMs, steps, outcomes } = request.limits;
-      if (keepResultsMs || steps || outcomes || !isUnsupportedVersion(thrown)) throw thrown;
-      return send({ ...request.limits, keepResultsMs: null, steps: null, outcomes: null });
+      const { keepResultsMs, steps, outcomes, earlyDelivery } = request.limits;
+      const isWanted = keepResultsMs || steps || outcomes || earlyDelivery;
+      if (isWanted || !isUnsupportedVersion(thrown)) throw thrown;
+      const unset = { keepResultsMs: null, steps: null, outcomes: null, earlyDelivery: null };
+      return send({ ...request.limits, ...unset });
     });
     return !existed;
   }

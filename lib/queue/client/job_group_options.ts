@@ -10,6 +10,7 @@ const FILTER_NAMES = ["state", "topic", "error"];
 export const SETTING_NAMES: readonly string[] = [
   ...["topics", "retries", "backoffMs", "longestBackoffMs", "leaseMs", "deadLetters", "ordered"],
   ...["timeoutMs", "rate", "concurrency", "keepDeadMs", "keepResultsMs", "steps", "outcomes"],
+  "earlyDelivery",
 ];
 /** No stored error is longer than this, so a longer text could match nothing. */
 const MAX_ERROR_CHARACTERS = 2_048;
@@ -21,10 +22,11 @@ export function settingsRequestOf(
   requireKnownNames(options, SETTING_NAMES);
   const { topics = [], deadLetters, ordered = null, rate, concurrency, steps = null, outcomes } =
     options;
+  const { earlyDelivery = null } = options;
   const integer = (name: string, value: number | undefined, min = 0) =>
     value === undefined ? null : integerOption(name, value, min);
   if (!Array.isArray(topics)) throw invalid("topics", "it is not a list of names");
-  for (const [name, value] of Object.entries({ ordered, steps })) {
+  for (const [name, value] of Object.entries({ ordered, steps, earlyDelivery })) {
     if (value !== null && typeof value !== "boolean") {
       throw invalid(name, "it is neither true nor false");
     }
@@ -58,6 +60,7 @@ export function settingsRequestOf(
       keepResultsMs: integer("keepResultsMs", options.keepResultsMs),
       steps,
       outcomes: outcomes === undefined ? null : outcomes ? nameOption("outcomes", outcomes) : "",
+      earlyDelivery,
     },
   };
 }
@@ -80,6 +83,7 @@ export function publicSettingsOf(settings: WorkSettings): JobGroupSettings {
     keepResultsMs: settings.keepResultsMs ?? 0,
     steps: settings.steps,
     outcomes: settings.outcomes,
+    earlyDelivery: settings.earlyDelivery,
   };
 }
 

@@ -20,6 +20,7 @@ import {
   createCoordinatorTopicMethod,
   type Delivery,
   describeWorkMethod,
+  EARLY_REPORT_MS,
   type SentMessage,
   type SettingsUpdate,
   type StepResponse,
@@ -143,6 +144,8 @@ export class JobPrefetcher {
   private checkTimer: Timer | null = null;
   /** The time at which the full list of leased jobs was last sent to the coordinator. */
   private lastRenewalMs = 0;
+  /** The time by which that list must be sent again, because jobs were delivered early. */
+  private reportByMs = Infinity;
   private leaseMs = 30_000;
   private timeoutMs = 0;
   private mayPrefetch = true;
@@ -380,6 +383,7 @@ export class JobPrefetcher {
       this.window = 1;
       this.wasLastFetchFull = false;
     }
+    if (response.isEarly) this.reportByMs = Math.min(this.reportByMs, sinceMs + EARLY_REPORT_MS);
     const jobs = [...response.jobs];
     for (const job of jobs) this.leasedJobs.add(job);
     while (jobs.length > 0 && this.waiters.length > 0) {
@@ -493,6 +497,7 @@ export class JobPrefetcher {
       immediate: request.immediate,
       progress: request.progress,
       knowsSteps: true,
+      acceptsEarly: true,
       // Request jobs from all partitions, starting at the first message.
       topics,
       partitionRefs: null,
@@ -506,7 +511,10 @@ export class JobPrefetcher {
       leased: leasedJobs,
     };
     const deadlineMs = request.maxWaitMs + timeoutMs;
-    if (leasedJobs !== null) this.lastRenewalMs = this.clock.monotonicMs();
+    if (leasedJobs !== null) {
+      this.lastRenewalMs = this.clock.monotonicMs();
+      this.reportByMs = Infinity;
+    }
     try {
       const response = await access.partitionRequest(
         COORDINATOR_TOPIC,
@@ -649,7 +657,9 @@ export class JobPrefetcher {
       void this.sendRequest({ ...NO_JOBS, progress }, [], [...this.leasedJobs.values()])
         .finally(() => this.isSendingProgress = false);
     }
-    if (this.leasedJobs.size === 0 || nowMs - this.lastRenewalMs < this.leaseMs / 3) return;
+    if (this.leasedJobs.size === 0) this.reportByMs = Infinity;
+    const dueMs = Math.min(this.lastRenewalMs + this.leaseMs / 3, this.reportByMs);
+    if (this.leasedJobs.size === 0 || nowMs < dueMs) return;
     void this.sendRequest(NO_JOBS, [], [...this.leasedJobs.values()]);
   }
 }

@@ -72,9 +72,15 @@ function requireProcessOptions(options: ProcessOptions): void {
     const reason = "the options are missing. Call process(topic, { group }, handler)";
     throw new TrilogError("invalid_argument", `Cannot process jobs: ${reason}`);
   }
-  const setting = ["timeoutMs", "rate", "keepDeadMs", "keepResultsMs", "steps", "outcomes"].find((
-    name,
-  ) => name in options);
+  const setting = [
+    "timeoutMs",
+    "rate",
+    "keepDeadMs",
+    "keepResultsMs",
+    "steps",
+    "outcomes",
+    "earlyDelivery",
+  ].find((name) => name in options);
   if (setting !== undefined) {
     const reason =
       `it is a setting of the group. Call client.jobs(group).configure({ ${setting} })`;

@@ -187,6 +187,11 @@ export interface JobGroupSettings {
   readonly steps: boolean;
   /** The topic that receives a message for each job that ends, or null. It needs `steps`. */
   readonly outcomes: string | null;
+  /**
+   * Whether a job's first attempt starts before its delivery is stored. That saves about a
+   * millisecond, but new jobs wait for three seconds after a failover.
+   */
+  readonly earlyDelivery: boolean;
 }
 
 /** The settings to change, and the topics to add. Omitted settings keep their values. */

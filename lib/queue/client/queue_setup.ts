@@ -148,12 +148,13 @@ export class QueueSetup {
     }
     // Below feature level 4 the queue keeps no results, and a server may not know `ifMissing`.
     if (ifMissing && await client.jobs(name).exists()) return;
-    const { steps, outcomes } = request.limits;
+    const { steps, outcomes, earlyDelivery } = request.limits;
     const limits = {
       ...request.limits,
       keepResultsMs: null,
       steps: steps || null,
       outcomes: outcomes || null,
+      earlyDelivery: earlyDelivery || null,
     };
     try {
       await this.send({ ...request, limits, ifMissing: false, defaultKeepResultsMs: 0 });

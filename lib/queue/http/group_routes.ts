@@ -118,6 +118,7 @@ function optionsOf(input: Input<"PUT /groups/{group}">): JobGroupOptions {
     keepResultsMs: optionalMs(input.keep_results_seconds),
     steps: input.steps,
     outcomes: input.outcomes,
+    earlyDelivery: input.early_delivery,
   };
 }
 

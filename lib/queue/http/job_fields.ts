@@ -56,6 +56,7 @@ export function groupFields(description: JobGroupDescription): ValuesOf<typeof g
       keep_results_seconds: settings.keepResultsMs / 1_000,
       steps: settings.steps,
       outcomes: settings.outcomes,
+      early_delivery: settings.earlyDelivery,
     },
     workers: workers.map(({ worker, client, host, jobs, oldestMs, lastHeardMs }) => ({
       ...{ worker, client, host, jobs },

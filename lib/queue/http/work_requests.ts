@@ -47,6 +47,7 @@ export function sendWorkRequest(
     maxWaitMs: 0,
     progress: null,
     knowsSteps: true,
+    acceptsEarly: false,
     ...work,
     group,
     client: "http",

@@ -410,6 +410,7 @@ class ShareRequests {
       immediate: null,
       progress: null,
       knowsSteps: false,
+      acceptsEarly: false,
       settings: isFirstRequest ? await initialSettings(this.host, group) : UNCHANGED_SETTINGS,
     };
     const bounds = { deadlineMs: REQUEST_TIMEOUT_MS + work.maxWaitMs, signal: context.peer.signal };

@@ -117,6 +117,7 @@ export async function changeShareGroup(
     immediate: null,
     progress: null,
     knowsSteps: false,
+    acceptsEarly: false,
   };
   // The settings are sent in the request of a temporary worker. That worker holds no deliveries
   // (`leased`) and requests none, so it leaves the group immediately.

@@ -4,7 +4,12 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { JOB_MANAGEMENT_LEVEL, JOB_RESULTS_LEVEL, JOB_STEPS_LEVEL } from "../../base/levels.ts";
+import {
+  EARLY_DELIVERY_LEVEL,
+  JOB_MANAGEMENT_LEVEL,
+  JOB_RESULTS_LEVEL,
+  JOB_STEPS_LEVEL,
+} from "../../base/levels.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "./method.ts";
 import { PRIORITIES, settingsUpdate } from "./work.ts";
 
@@ -158,6 +163,7 @@ const limitsUpdate = t.record({
   steps: t.since(JOB_STEPS_LEVEL, t.nullable(t.flag), null),
   /** The topic of outcomes. An empty string removes it. */
   outcomes: t.since(JOB_STEPS_LEVEL, t.nullable(t.label), null),
+  earlyDelivery: t.since(EARLY_DELIVERY_LEVEL, t.nullable(t.flag), null),
 });
 export type LimitsUpdate = t.Decoded<typeof limitsUpdate>;
 
@@ -169,6 +175,7 @@ export const UNCHANGED_LIMITS: LimitsUpdate = {
   keepResultsMs: null,
   steps: null,
   outcomes: null,
+  earlyDelivery: null,
 };
 
 /** Changes the settings of a group and adds topics to it. It creates the group if necessary. */

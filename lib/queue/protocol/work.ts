@@ -7,6 +7,7 @@ import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
   COORDINATOR_LEVEL,
+  EARLY_DELIVERY_LEVEL,
   JOB_COUNTS_LEVEL,
   JOB_ERRORS_LEVEL,
   JOB_LIMITS_LEVEL,
@@ -116,6 +117,8 @@ export const workSettings = t.record({
   steps: t.since(JOB_STEPS_LEVEL, t.flag, false),
   /** The topic that receives a message for each job that ends, or null. It needs `steps`. */
   outcomes: t.since(JOB_STEPS_LEVEL, t.nullable(t.name), null),
+  /** Whether a first attempt may be sent to its worker before the delivery is committed. */
+  earlyDelivery: t.since(EARLY_DELIVERY_LEVEL, t.flag, false),
 });
 export type WorkSettings = t.Decoded<typeof workSettings>;
 
@@ -278,6 +281,8 @@ const job = t.record({
 });
 export type WorkJob = t.Decoded<typeof job>;
 
+export const EARLY_REPORT_MS = 400;
+
 export const workMethod = omittingLaterFields(method("groups.work", {
   ...partitionFields,
   group: t.name,
@@ -326,6 +331,8 @@ export const workMethod = omittingLaterFields(method("groups.work", {
   ),
   /** Whether the worker may get the jobs of a group with steps. */
   knowsSteps: t.since(JOB_STEPS_LEVEL, t.flag, false),
+  /** Whether the worker acts on `isEarly` in a response. */
+  acceptsEarly: t.since(EARLY_DELIVERY_LEVEL, t.flag, false),
 }, {
   jobs: t.list(job),
   leaseMs: t.whole,
@@ -353,6 +360,11 @@ export const workMethod = omittingLaterFields(method("groups.work", {
     t.nullable(t.list(t.record({ ...deliveryFields, code: t.token, message: t.text }))),
     null,
   ),
+  /**
+   * Whether the delivery of the jobs was not yet committed. The worker must then report them within
+   * {@link EARLY_REPORT_MS}, in `results` or `leased`, because the next coordinator may not know them.
+   */
+  isEarly: t.since(EARLY_DELIVERY_LEVEL, t.flag, false),
 }, WORK));
 export type WorkRequest = RequestOf<typeof workMethod>;
 export type WorkResponse = ResponseOf<typeof workMethod>;

@@ -65,6 +65,7 @@ export class UserSession {
         immediate: null,
         progress: null,
         knowsSteps: true,
+        acceptsEarly: false,
         fromEnd: false,
         results: [],
       },

@@ -5,7 +5,12 @@
 
 import type { Clock } from "../../../base/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { JOB_MANAGEMENT_LEVEL, JOB_RESULTS_LEVEL, JOB_STEPS_LEVEL } from "../../../base/levels.ts";
+import {
+  EARLY_DELIVERY_LEVEL,
+  JOB_MANAGEMENT_LEVEL,
+  JOB_RESULTS_LEVEL,
+  JOB_STEPS_LEVEL,
+} from "../../../base/levels.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { PartitionRequest } from "../../client/access.ts";
 import { formatJobAddress } from "../../client/job_address.ts";
@@ -248,6 +253,9 @@ function atClusterLevel(
   if (request.limits.steps || request.limits.outcomes) {
     requireClusterLevel(partition, level, JOB_STEPS_LEVEL, "use jobs with steps");
   }
+  if (request.limits.earlyDelivery) {
+    requireClusterLevel(partition, level, EARLY_DELIVERY_LEVEL, "deliver jobs early");
+  }
   const limits = { ...request.limits, keepResultsMs: null };
   return { ...request, limits, defaultKeepResultsMs: 0 };
 }
@@ -297,6 +305,8 @@ async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobs
   if (replica.level < JOB_MANAGEMENT_LEVEL) {
     throw refusal("unavailable", "the group is being upgraded");
   }
+  const hold = coordinator.early.endOfHold(name);
+  if (hold !== null) await hold;
   let counts = { changed: 0, refused: 0 };
   await coordinator.changeInRound((changes) => {
     const current = machine.group(name);

@@ -2,7 +2,7 @@
  * This module implements the coordinator of work groups, which delivers jobs and records their
  * outcomes. It works in dispatch rounds. Each round writes all reported outcomes and new deliveries
  * as one log entry. Jobs are sent to workers only after that entry is committed, so no other leader
- * can deliver the same jobs.
+ * can deliver the same jobs. `dispatch/early_delivery.ts` describes the one exception.
  *
  * A coordinator exists for one term as leader. Its in-memory state (leases and the supply of jobs)
  * can be rebuilt from the replicated tables. The supply is discarded whenever an entry cannot be
@@ -41,6 +41,7 @@ import { jobCounts } from "./job_counts.ts";
 import { blockRevived } from "./job_search.ts";
 import { classesOfQueues } from "./table/job_states.ts";
 import { type JobSource, type JobSourceOptions, JobSupply } from "./dispatch/job_supply.ts";
+import { EarlyDelivery } from "./dispatch/early_delivery.ts";
 import { LogTimeRecorder } from "./dispatch/log_time_recorder.ts";
 import type { MessageSource } from "./message_source.ts";
 import type { JobRequest, Round } from "./dispatch/round.ts";
@@ -122,6 +123,7 @@ export class WorkGroupCoordinator {
   readonly outbox: OutboxSender;
   readonly pauses: OutboxPauses;
   readonly restores: RestoreWatcher;
+  readonly early: EarlyDelivery;
   private readonly childChecks: ChildChecks;
   private readonly workers = new Workers();
   private readonly secondLevelSupply: SecondLevelSupply;
@@ -159,6 +161,7 @@ export class WorkGroupCoordinator {
       workers,
       checkIntervalMs: CHECK_INTERVAL_MS,
     });
+    this.early = this.newEarlyDelivery();
     this.recentRequests = new RecentRequests(clock);
     this.timeouts = new JobTimeouts({ ...options, workers });
     this.logTime = new LogTimeRecorder(options, () => this.writeEmptyEntry());
@@ -183,7 +186,8 @@ export class WorkGroupCoordinator {
       isAwaited: (group) =>
         this.sqs.isAwaited(group) ||
         this.waitingRequests.some(({ request }) => request.group === group),
-      withholdsFreshJobs: (group) => this.steps.limits.withholdsFreshJobs(group),
+      withholdsFreshJobs: (group) =>
+        this.early.isOnHold(group.name) || this.steps.limits.withholdsFreshJobs(group),
       schedule: () => this.schedule(),
       wake: () => this.wake(),
       onReadFailed: (sharePartition, thrown) => this.onReadFailed(sharePartition, thrown),
@@ -205,6 +209,21 @@ export class WorkGroupCoordinator {
     const whileBusy = whileNeeded(CHECK_INTERVAL_MS, isBusy);
     const intervalMs = () => this.isAtRest ? REST_INTERVAL_MS : whileBusy();
     this.checkTimer = every(clock, intervalMs, () => this.check());
+  }
+
+  private newEarlyDelivery(): EarlyDelivery {
+    return new EarlyDelivery({
+      ...this.options,
+      writeEmptyEntry: () => this.writeEmptyEntry(),
+      changeInRound: (record) => this.changeInRound(record),
+      scanTo: (sharePartition, offset) =>
+        this.catchUp(sharePartition.group, { sharePartition, offset }),
+      isAwaited: () =>
+        this.waitingRequests.some(({ request, isCancelled }) =>
+          this.early.accepts(request) && !isCancelled()
+        ),
+      schedule: () => this.schedule(),
+    });
   }
 
   /**
@@ -341,6 +360,8 @@ export class WorkGroupCoordinator {
     sharePartitions: readonly SharePartition[],
     timeoutMs: number,
   ): Promise<void> {
+    const hold = this.early.endOfHold(group);
+    if (hold !== null) await hold;
     this.requireIdle(operation, group);
     if (operation === "reset") this.steps.requireNoBegunJobs(group, sharePartitions);
     const unsent = await this.deadLetters.flush(sharePartitions);
@@ -442,6 +463,9 @@ export class WorkGroupCoordinator {
     }
     await this.registration.prepare(request);
     this.steps.requireSupport(request);
+    const unrecorded = this.early.unrecorded(request);
+    if (unrecorded.length > 0) await this.adopt(worker, unrecorded);
+    if (request.maxJobs > 0 && this.early.accepts(request)) void this.early.keepConfirmed();
     this.wake();
     if (this.stopped) throw notLeaderError();
     return await new Promise<WorkResponse>((resolve, reject) => {
@@ -464,11 +488,23 @@ export class WorkGroupCoordinator {
     });
   }
 
+  /** Records the early deliveries whose entry was lost, and gives their leases to the worker. */
+  private async adopt(worker: Worker, deliveries: readonly Delivery[]): Promise<void> {
+    const adopted = await this.early.adopt(worker.group, deliveries);
+    const sinceMs = this.options.clock.monotonicMs();
+    const leaseMs = this.leaseMsOf(worker.group);
+    this.workers.assign(worker, adopted, { sinceMs, sequence: 0, leaseMs });
+  }
+
   private async run(command: CoordinatorCommand): Promise<number> {
     const { propose, term } = this.options;
-    const { index, response } = await propose(encodeCommand(command, term));
-    if (response !== true) throw notLeaderError();
-    return index;
+    const hold = command.kind === "set_group" ? this.early.endOfHold(command.group) : null;
+    if (hold !== null) await hold;
+    return await this.early.observe(async () => {
+      const { index, response } = await propose(encodeCommand(command, term));
+      if (response !== true) throw notLeaderError();
+      return index;
+    });
   }
 
   private schedule(): void {
@@ -503,9 +539,12 @@ export class WorkGroupCoordinator {
     this.leaseExpiry.collect(changes);
     this.timeouts.collect(changes);
     this.waitingRequests.push(...requests.filter(({ request }) => request.maxJobs > 0));
-    this.serveWaitingRequests(round);
+    // A queued change may cancel a job that the same round delivers.
+    const earlyId = queuedChanges.length === 0 ? this.early.availableId() : 0;
+    this.serveWaitingRequests(round, earlyId);
     this.sqs.serve(round);
     this.supply.endRound(round);
+    if (earlyId > 0 && !changes.isEmpty) this.respondEarly(earlyId);
     try {
       const failures = this.options.level() >= JOB_ERRORS_LEVEL ? changes.failures.encode() : null;
       const receives = this.sqs.servedReceives();
@@ -522,6 +561,7 @@ export class WorkGroupCoordinator {
       // leadership, so it needs a read barrier.
       if (changes.isEmpty && requests.some(mentionsJobs)) await this.options.barrier();
       else if (changes.isEmpty && this.sqs.hasJudgedReceipts) await this.options.barrier();
+      this.early.endRound(true);
       this.steps.onCommitted(changes);
       this.onCommitted(changes);
       this.sqs.onCommitted();
@@ -598,7 +638,7 @@ export class WorkGroupCoordinator {
     }
   }
 
-  private serveWaitingRequests(round: Round): void {
+  private serveWaitingRequests(round: Round, earlyId: number): void {
     // Hundreds of workers may wait for one message. If a request finds no job, the other requests
     // with the same `matchKey` are therefore skipped.
     const exhaustedMatchKeys = new Set<string>();
@@ -606,6 +646,7 @@ export class WorkGroupCoordinator {
     for (const pending of this.waitingRequests) {
       const { matchKey, worker, request, jobs } = pending;
       if (exhaustedMatchKeys.has(matchKey) || pending.isCancelled() || worker.hasLeft) continue;
+      pending.earlyId = earlyId > 0 && this.early.accepts(request) ? earlyId : 0;
       const isJobWithheld = this.assignJobs(pending, round);
       if (jobs.length === 0 && !isJobWithheld) exhaustedMatchKeys.add(matchKey);
       // Suspects (see `job_picker.ts`) are never prefetched. A request that only prefetches is
@@ -679,6 +720,31 @@ export class WorkGroupCoordinator {
     }
   }
 
+  /** Responds to the requests whose jobs may all be sent before the round's entry is committed. */
+  private respondEarly(earlyId: number): void {
+    const isEarly = ({ jobs }: PendingRequest) =>
+      jobs.length > 0 && jobs.every(({ delivery }) => delivery === earlyId);
+    if (!this.waitingRequests.some(isEarly)) return;
+    this.early.recordSent(earlyId);
+    const nowMs = this.options.clock.monotonicMs();
+    for (const pending of this.waitingRequests.splice(0)) {
+      if (!isEarly(pending)) {
+        this.waitingRequests.push(pending);
+        continue;
+      }
+      for (const job of pending.jobs) job.attempt = 1;
+      this.recordDeliveries(pending, nowMs);
+      this.finish(pending, nowMs, true);
+    }
+  }
+
+  private recordDeliveries({ request, worker, jobs }: PendingRequest, sinceMs: number): void {
+    const wallMs = this.options.clock.wallMs();
+    for (const job of jobs) this.recentDeliveries.record(job, worker, wallMs);
+    const leaseMs = this.leaseMsOf(request.group);
+    this.workers.assign(worker, jobs, { sinceMs, sequence: request.sequence, leaseMs });
+  }
+
   /**
    * Responds to all requests that are complete. `index` is the log index of the entry that
    * delivered the jobs.
@@ -687,35 +753,30 @@ export class WorkGroupCoordinator {
     const nowMs = this.options.clock.monotonicMs();
     for (const { request } of requests) this.limits.recordEnded(request.group, request.results);
     for (const pending of requests) if (pending.request.maxJobs === 0) this.finish(pending, nowMs);
-    const wallMs = this.options.clock.wallMs();
     for (const pending of this.waitingRequests.splice(0)) {
       if (pending.jobs.length === 0 && nowMs < pending.deadlineMs) {
         this.waitingRequests.push(pending);
         continue;
       }
-      const { request: { group, sequence }, worker, jobs } = pending;
+      const { request: { group }, jobs } = pending;
       for (const job of jobs.splice(0)) {
         const owner = this.options.machine.sharePartition(job.sharePartition);
         const existing = owner?.table.at(job.offset);
+        job.delivery ||= index;
         // An earlier entry that appeared to have failed may already have delivered this job.
-        if (existing?.state !== "leased" || existing.deliveryId !== index) continue;
-        job.delivery = index;
+        if (existing?.state !== "leased" || existing.deliveryId !== job.delivery) continue;
         job.attempt = existing.attempts;
         job.steps = this.steps.deliveredSteps(group, job);
-        this.recentDeliveries.record(job, worker, wallMs);
         jobs.push(job);
       }
-      this.workers.assign(worker, jobs, {
-        sinceMs: nowMs,
-        sequence,
-        leaseMs: this.leaseMsOf(group),
-      });
+      this.recordDeliveries(pending, nowMs);
       if (jobs.length > 0 || nowMs >= pending.deadlineMs) this.finish(pending, nowMs);
       else this.waitingRequests.push(pending);
     }
   }
 
-  private finish({ request, worker, jobs, resolve }: PendingRequest, nowMs: number): void {
+  private finish(pending: PendingRequest, nowMs: number, isEarly = false): void {
+    const { request, worker, jobs, resolve } = pending;
     const { group, leased, maxJobs, sequence } = request;
     const sharePartitions = this.options.machine.sharePartitionsOf(group);
     const lost = (leased ?? []).filter((reportedJob) => {
@@ -755,6 +816,7 @@ export class WorkGroupCoordinator {
       keepsResults: (settings.keepResultsMs ?? 0) > 0,
       dead: this.results.deadAmong(request),
       refused: null,
+      isEarly,
     });
   }
 
@@ -779,6 +841,8 @@ export class WorkGroupCoordinator {
     this.sqs.onFailed(thrown);
     this.results.waiters.wakeAll();
     for (const { reject } of [...requests, ...this.waitingRequests.splice(0)]) reject(thrown);
+    // A new request may report an early delivery of that entry, which only its retry would adopt.
+    if (this.early.endRound(false)) this.newRequests.splice(0).forEach((one) => one.reject(thrown));
   }
 
   private check(): void {

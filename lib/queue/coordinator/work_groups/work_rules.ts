@@ -28,6 +28,7 @@ export const DEFAULT_WORK_SETTINGS: WorkSettings = {
   keepResultsMs: null,
   steps: false,
   outcomes: null,
+  earlyDelivery: false,
 };
 
 /** Returns the current settings, overridden by those that a worker has specified. */

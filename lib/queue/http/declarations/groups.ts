@@ -78,6 +78,10 @@ const settings = {
     nullable(topicName),
     "The topic that gets a message for each job that ends, if any.",
   ),
+  early_delivery: required(
+    flag,
+    "Whether a first attempt may start before its delivery is stored. HTTP workers always wait.",
+  ),
 };
 const groupSettings = record("GroupSettings", settings);
 

@@ -255,7 +255,7 @@ const settingsOnly = async (user: UserSession) => ({
 const worker = {
   ...{ worker: "w", client: "test", partitionRefs: null, fromEnd: false, results: [], leased: [] },
   ...{ settings: protocol.UNCHANGED_SETTINGS, sequence: 0, maxJobs: 0, maxBytes: 0, maxWaitMs: 0 },
-  ...{ immediate: null, progress: null, knowsSteps: true },
+  ...{ immediate: null, progress: null, knowsSteps: true, acceptsEarly: false },
 };
 
 const workGroupRows: readonly Row[] = [

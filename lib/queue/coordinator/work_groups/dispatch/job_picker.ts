@@ -9,6 +9,8 @@
  */
 
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
+import { EXPIRES_HEADER } from "../../../protocol/work.ts";
+import { timeIn } from "./job_headers.ts";
 import { classesOfQueues, QUEUE_COUNT } from "../table/job_states.ts";
 import { needsOwnResponse } from "./message_cache.ts";
 import type { JobQueue, PartitionJobs } from "./partition_jobs.ts";
@@ -81,11 +83,17 @@ export class JobPicker {
       const stepBytes = queue.owner.recordOf(record.offset)?.bytes ?? 0;
       if (!fits(pending, record, stepBytes)) return;
       rotation.advance(queues, number);
-      const { sharePartition } = queue.owner;
-      const kind = jobs.length < immediate ? "lease" : "prefetch";
-      this.round.changes.add(sharePartition.number, kind, record.offset, record.offset + 1);
+      const job = jobOf(queue.owner.sharePartition, record, isSuspect);
+      const isImmediate = jobs.length < immediate;
+      if (pending.earlyId && isImmediate && mayGoEarly(number, record)) {
+        job.delivery = pending.earlyId;
+      }
+      const kind = job.delivery > 0 ? "early_lease" : isImmediate ? "lease" : "prefetch";
+      this.round.changes.add(job.sharePartition, kind, job.offset, job.offset + 1, {
+        delivery: job.delivery,
+      });
       pending.bytes += sizeOfJob(record) + stepBytes;
-      jobs.push(jobOf(sharePartition, record, isSuspect));
+      jobs.push(job);
       queue.servedAt = servedAt;
       queue.due.shift();
       if (isSuspect) return;
@@ -108,4 +116,9 @@ export class JobPicker {
     this.heads[number] = null;
     this.available &= ~(1 << number);
   }
+}
+
+/** If the delivery of a job with an expiry date were lost, the job could expire while it runs. */
+function mayGoEarly(queueNumber: number, record: BatchRecord): boolean {
+  return (FRESH_QUEUES >>> queueNumber & 1) === 1 && !timeIn(record, EXPIRES_HEADER);
 }

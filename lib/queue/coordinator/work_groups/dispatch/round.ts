@@ -24,6 +24,8 @@ export interface JobRequest {
   /** The jobs that the request has been assigned, and their total size by {@link sizeOfJob}. */
   readonly jobs: AssignedJob[];
   bytes: number;
+  /** The delivery id for the jobs that this round may send early, or 0 if it may send none. */
+  earlyId?: number;
 }
 
 /** A round with this many changes leaves scanning and key checks to the next round. */

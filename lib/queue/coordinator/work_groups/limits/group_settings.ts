@@ -49,10 +49,14 @@ export function configuredSettings(
     const reason = "so dead jobs would be delivered again";
     throw refusal(`it would consume its own dead-letter topic ${merged.deadLetters}, ${reason}`);
   }
+  if (limits.earlyDelivery && group.startsWith(SQS_GROUP_PREFIX)) {
+    throw refusal("the receivers of SQS cannot take early deliveries");
+  }
   const settings = withStepSettings(request, topics, refusal, {
     ...merged,
     timeoutMs: timeoutMs ?? current.timeoutMs,
     keepDeadMs: keepDeadMs ?? current.keepDeadMs,
+    earlyDelivery: limits.earlyDelivery ?? current.earlyDelivery,
     keepResultsMs: keepResultsMs ?? current.keepResultsMs ?? (defaultKeepResultsMs || null),
     ...rate && { rateLimit: rate.limit, ratePeriodMs: rate.limit === 0 ? 0 : rate.periodMs },
   });

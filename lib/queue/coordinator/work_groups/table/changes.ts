@@ -79,6 +79,11 @@ const codes = {
   suspend: 26,
   /** Suspended jobs become due, because their waits have an answer. */
   wake: 27,
+  /**
+   * Like `lease`, for jobs that have never been delivered. The change names the id of the delivery,
+   * because the worker may have received the jobs before this entry was written.
+   */
+  early_lease: 28,
 } as const;
 export type ChangeKind = keyof typeof codes;
 const kinds = new Map(Object.entries(codes).map(([kind, code]) => [code as number, kind]));
@@ -89,7 +94,7 @@ export interface Change {
   readonly from: number;
   readonly to: number;
   /**
-   * For the kinds that change running jobs, the id of their delivery. Jobs
+   * For `early_lease` and the kinds that change running jobs, the id of their delivery. Jobs
    * that have since been delivered again are not changed. For `hide`, `extend` and `give_up`, the
    * number of attempts that the jobs must have. It is 0 for other kinds.
    */
@@ -214,7 +219,7 @@ function readPriority(reader: VarintReader): JobPriority {
 function hasDeliveryId(kind: ChangeKind): boolean {
   return kind === "retry" || kind === "release" || kind === "reject" || kind === "suspect" ||
     kind === "hide" || kind === "extend" || kind === "give_up" || kind === "complete" ||
-    kind === "advance" || kind === "suspend";
+    kind === "advance" || kind === "suspend" || kind === "early_lease";
 }
 
 function hasTime(kind: ChangeKind): boolean {

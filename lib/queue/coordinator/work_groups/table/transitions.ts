@@ -42,6 +42,9 @@ export function changedJob(
     case "prefetch":
       if (!isAvailable) return null;
       return moved(job, "leased", attempts + 1, { deliveryId: index }, kind === "prefetch");
+    case "early_lease":
+      if (state !== "waiting" || job.wasDelivered) return null;
+      return moved(job, "leased", 1, { deliveryId: delivery });
     case "finish":
     case "lose":
     case "pass":

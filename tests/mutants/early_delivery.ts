@@ -1,0 +1,66 @@
+/** This module lists the mutants of deliveries that are sent before their entry is committed. */
+
+import type { Mutant } from "./mutant.ts";
+
+const FOLDER = "lib/queue/coordinator/work_groups";
+const EARLY = `${FOLDER}/dispatch/early_delivery.ts`;
+const KILLERS = ["tests/queue/work_groups/early_delivery_test.ts"];
+
+export const earlyDeliveryMutants: readonly Mutant[] = [
+  {
+    name: "deposed-leader-delivers-early",
+    file: EARLY,
+    find: " && ageMs < CONFIRMATION_LIFETIME_MS",
+    put: " && ageMs <= Infinity",
+    breaks: "A deposed leader starts a job that was cancelled or finished elsewhere.",
+    killers: KILLERS,
+  },
+  {
+    name: "early-delivery-overtakes-settings",
+    file: EARLY,
+    find: "return this.proposals === 0 && ageMs",
+    put: "return ageMs",
+    breaks: "A job starts early in a group that the next coordinator does not hold.",
+    killers: KILLERS,
+  },
+  {
+    name: "new-coordinator-holds-nothing",
+    file: `${FOLDER}/coordinator.ts`,
+    find: "this.early.isOnHold(group.name) || ",
+    put: "",
+    breaks: "After a failover, a job runs in two workers at once.",
+    killers: KILLERS,
+  },
+  {
+    name: "failed-entry-holds-nothing",
+    file: EARLY,
+    find: "if (mayBeLost) this.holdAll();",
+    put: "",
+    breaks: "After a failed write, a job runs in two workers at once.",
+    killers: KILLERS,
+  },
+  {
+    name: "failed-adoption-ends-the-hold",
+    file: EARLY,
+    find: "      this.hold(group);\n      throw thrown;",
+    put: "      throw thrown;",
+    breaks: "A reported job goes to another worker once its partition is readable again.",
+    killers: KILLERS,
+  },
+  {
+    name: "lost-delivery-is-not-adopted",
+    file: `${FOLDER}/coordinator.ts`,
+    find: "if (unrecorded.length > 0) await",
+    put: "if (false) await",
+    breaks: "The outcome of a job is ignored, and its attempt is not counted.",
+    killers: KILLERS,
+  },
+  {
+    name: "cancelled-job-starts-early",
+    file: `${FOLDER}/coordinator.ts`,
+    find: "queuedChanges.length === 0 ? this.early.availableId() : 0",
+    put: "this.early.availableId()",
+    breaks: "A job starts although its cancellation is in the same entry.",
+    killers: KILLERS,
+  },
+];
