@@ -23,6 +23,8 @@
  * - A read fails, and the newest segment is closed if necessary: After a crash the corruption is
  *   detected again.
  * - The segment is scanned up to the next live entry: Nothing has been changed yet.
+ * - The scan fails, because the header or a sector is unreadable: The replica fails with `corrupt`
+ *   as soon as the reachable members have a quorum without it.
  * - The entries are requested from one member at a time: After 500 ms the next member is asked.
  * - The response is validated by index and term: A mismatch counts as if the member lacked the
  *   entries.
@@ -52,7 +54,7 @@ import type { Logger } from "../../base/logger.ts";
 import { quorumVote } from "../raft/quorum.ts";
 import type { Entry, Index, ReplicaId } from "../raft/types.ts";
 import { isCorrupt } from "../storage/corrupt_file.ts";
-import { isDiskFull, tryWrite } from "../storage/disk.ts";
+import { isDiskFull } from "../storage/disk.ts";
 import type { Damage, LogStore } from "../storage/store.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import { entriesCodec, FrameKind, rangeCodec } from "./frames.ts";
@@ -61,6 +63,8 @@ import type { GroupMember, ReplicaContext } from "./replica_context.ts";
 
 const MAX_RESPONSE_BYTES = 256 * 1024;
 const REQUEST_TIMEOUT_MS = 500;
+/** A member counts as reachable for this long after its last frame. */
+const CONTACT_MS = 2 * REQUEST_TIMEOUT_MS;
 /** The delay between two steps of copying a segment. */
 const COPY_STEP_DELAY_MS = 1;
 
@@ -187,6 +191,21 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
     return quorumVote(this.replica.raft.membership, (id) => id !== self) === "won";
   }
 
+  /** Like {@link canBeRebuilt}, but counts only the members that have responded recently. */
+  get canBeRebuiltNow(): boolean {
+    const { self, msSinceLastContact } = this.context;
+    const isReachable = (id: ReplicaId) => id !== self && msSinceLastContact(id) < CONTACT_MS;
+    return quorumVote(this.replica.raft.membership, isReachable) === "won";
+  }
+
+  /** Transfers the leadership, if this replica has it, to a voter that has responded recently. */
+  transferLeadership(): void {
+    transferLeaderships(
+      [this.replica],
+      (id) => this.context.msSinceLastContact(id) < REQUEST_TIMEOUT_MS,
+    );
+  }
+
   private otherMembers(): ReplicaId[] {
     const members = Object.keys(this.replica.raft.membership.nodes);
     return members.filter((id) => id !== this.context.self);
@@ -207,15 +226,39 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
   private locateDamage(): void {
     const from = this.unreadableIndex;
     if (from === null) return;
-    const isLocated = tryWrite(() => {
-      const damage = this.store.findDamage(from);
+    let damage: Damage | null;
+    try {
+      damage = this.store.findDamage(from);
       // A read that failed once may succeed now. If it fails again, it cannot be repaired.
       if (damage === null) this.store.read(from, 1);
+    } catch (thrown) {
+      if (isCorrupt(thrown)) return this.failWhenDispensable(from, thrown);
+      if (!isDiskFull(thrown)) throw thrown;
+      // Closing the newest segment requires disk space.
+      return this.schedule(REQUEST_TIMEOUT_MS, () => this.locateDamage());
+    }
+    this.unreadableIndex = null;
+    this.continueRepair(damage);
+  }
+
+  /**
+   * Throws `error` once the other members can rebuild this replica. Until then the group needs its
+   * vote, for example to replace a member whose disk is lost.
+   */
+  private failWhenDispensable(from: Index, error: TrilogError): void {
+    if (this.canBeRebuiltNow) throw error;
+    // Followers do not talk to each other, so only a request shows whether the others are running.
+    const range = rangeCodec.encode({ first: from, last: from });
+    for (const id of this.otherMembers()) {
+      this.context.sendFrame(id, this.replica.group, [FrameKind.entriesWanted, range]);
+    }
+    this.endFailedRound();
+    this.schedule(REQUEST_TIMEOUT_MS, () => {
+      const isTrimmed = from < this.replica.checkpoints.neededFrom;
+      if (!isTrimmed) return this.failWhenDispensable(from, error);
       this.unreadableIndex = null;
-      this.continueRepair(damage);
+      this.continueRepair(null);
     });
-    // Closing the newest segment requires disk space.
-    if (!isLocated) this.schedule(REQUEST_TIMEOUT_MS, () => this.locateDamage());
   }
 
   /**
@@ -264,10 +307,7 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
     // be about to be trimmed.
     if (this.failedRounds === 1) return;
     if (!isStuck && !Number.isInteger(Math.log2(this.failedRounds))) return;
-    transferLeaderships(
-      [this.replica],
-      (id) => this.context.msSinceLastContact(id) < REQUEST_TIMEOUT_MS,
-    );
+    this.transferLeadership();
   }
 
   private startRound(): void {

@@ -33,6 +33,7 @@ export const DEFAULT_SCRUB_OPTIONS: ScrubOptions = {
 const STEP_MS = 125;
 /** A timer that fires later than this shows that the process is busy. */
 const LATE_MS = 25;
+const MAX_REPAIR_WAIT_MS = 30_000;
 
 export class Scrubber {
   /** Groups that this pass has yet to read. */
@@ -44,6 +45,8 @@ export class Scrubber {
    */
   private endIndex: Index | null = null;
   private currentGroup: string | null = null;
+  /** The number of steps since the last successful read of the current log. */
+  private waitedSteps = 0;
 
   constructor(
     private readonly context: ReplicaContext<Replica>,
@@ -73,6 +76,7 @@ export class Scrubber {
       this.currentGroup = this.remainingGroups.shift() ?? null;
       this.nextIndex = 0;
       this.endIndex = null;
+      this.waitedSteps = 0;
     }
     const replica = this.currentGroup === null ? undefined : this.groups.get(this.currentGroup);
     if (replica === undefined || !this.read(replica)) this.currentGroup = null;
@@ -84,11 +88,14 @@ export class Scrubber {
     const newest = store.segmentStarts().at(-1)?.first ?? 0;
     this.endIndex = Math.min(this.endIndex ?? newest, newest);
     const from = Math.max(this.nextIndex, store.firstIndex());
-    if (from >= this.endIndex || repair.isInProgress) return false;
+    if (from >= this.endIndex) return false;
+    if (repair.isInProgress) return this.waitsForRepair();
     const maxBytes = this.options.bytesPerSecond * STEP_MS / 1_000;
     try {
       const entries = repair.read(from, maxBytes);
-      if (entries === null || entries.length === 0) return false;
+      if (entries === null) return this.waitsForRepair();
+      if (entries.length === 0) return false;
+      this.waitedSteps = 0;
       this.nextIndex = from + entries.length;
     } catch (thrown) {
       const error = toTrilogError(thrown);
@@ -106,5 +113,11 @@ export class Scrubber {
       this.nextIndex = following.first;
     }
     return true;
+  }
+
+  /** A log with one corrupt segment often has more, but a stuck repair must not end all scrubbing. */
+  private waitsForRepair(): boolean {
+    this.waitedSteps += 1;
+    return this.waitedSteps * STEP_MS <= MAX_REPAIR_WAIT_MS;
   }
 }

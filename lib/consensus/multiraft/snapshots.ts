@@ -136,9 +136,9 @@ export class SnapshotTransfers {
 
   /**
    * Returns the result of `read`. If the snapshot is corrupt, the result is null in two cases: the
-   * log does not depend on the snapshot, or this replica cannot be rebuilt because the group has no
-   * quorum without it. The next checkpoint then replaces the snapshot. In any other case, `corrupt`
-   * is thrown.
+   * log does not depend on the snapshot, or this replica cannot be rebuilt because the reachable
+   * members have no quorum without it. The next checkpoint or the next leader then supplies the
+   * snapshot. In any other case, `corrupt` is thrown.
    */
   private unlessCorrupt<T>(
     { group, checkpoints, repair }: Replica,
@@ -149,7 +149,7 @@ export class SnapshotTransfers {
     try {
       return checkpoints.unlessCorrupt(meta, read);
     } catch (thrown) {
-      if (!isCorrupt(thrown) || repair.canBeRebuilt) throw thrown;
+      if (!isCorrupt(thrown) || repair.canBeRebuiltNow) throw thrown;
       const { clock, logger } = this.context;
       const { message: reason } = thrown;
       logger.error("the snapshot that a new member needs is corrupt", { group, reason });
@@ -158,7 +158,7 @@ export class SnapshotTransfers {
       // The transfer must end first, because the start of the log cannot be deleted during a
       // transfer.
       this.end(key, false);
-      checkpoints.trimIfCovered(meta.last.index + 1);
+      if (!checkpoints.trimIfCovered(meta.last.index + 1)) repair.transferLeadership();
       return null;
     }
   }

@@ -223,6 +223,15 @@ Deno.test("corruption in a closed segment that nobody reads is found and repaire
   await cluster.until("it is whole", () => isIntact(cluster, damaged));
 });
 
+Deno.test("one scrub pass repairs every corrupt segment of a log", async () => {
+  const { cluster, others: [damaged] } = await written(3, 200, NO_TRIMMING);
+  cluster.kill(damaged);
+  const segments = damaged.disk.durableFiles().filter(({ path }) => path.endsWith(".segment"));
+  for (const { path } of segments.slice(0, 3)) damaged.disk.corrupt(path, 4_000, 0xff);
+  cluster.restart(damaged);
+  await cluster.until("it is whole", () => isIntact(cluster, damaged));
+});
+
 Deno.test("a single replica reports corruption in its closed segments and keeps running", async () => {
   const { cluster, leader: node } = await written(1, 200, NO_TRIMMING);
   cluster.kill(node);
