@@ -89,8 +89,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "no-checkpoint-by-age",
     file: "lib/consensus/multiraft/checkpoints.ts",
-    find: "return this.maxIntervalMs > 0 &&",
-    put: "return this.maxIntervalMs < 0 &&",
+    find: "(this.maxIntervalMs > 0 &&",
+    put: "(this.maxIntervalMs < 0 &&",
     breaks: "The last messages of an idle topic never expire.",
     killers: ["tests/queue/broker/retention_test.ts"],
   },

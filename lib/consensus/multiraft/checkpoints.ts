@@ -95,6 +95,10 @@ export class Checkpoints {
   maxIntervalMs = 0;
   /** Returns whether `previous` compaction should trim to the newest checkpoint, to save space. */
   keepsOnlyNewest: () => boolean = () => false;
+  /** Returns whether checkpoints should be frequent, because only a trim can free disk space. */
+  isShortOfSpace: () => boolean = () => false;
+  /** Whether the newest segment start lacks a checkpoint that a full disk would have made due. */
+  isPostponed = false;
   private readonly store: LogStore;
   private readonly logger: Logger;
   /**
@@ -263,14 +267,18 @@ export class Checkpoints {
     if (this.dueSegmentStarts.length === 0 || this.dueSegmentStarts[0] > applied + 1) return false;
     const atStart = this.dueSegmentStarts.includes(applied + 1);
     this.dueSegmentStarts = this.dueSegmentStarts.filter((start) => start > applied + 1);
+    this.isPostponed = false;
     if (!atStart || this.task !== null || this.waiting !== null) return false;
     const logBytes = this.store.segmentStarts()
       .filter(({ first }) => first > this.last.index && first <= applied)
       .reduce((sum, { bytes }) => sum + bytes, 0);
     if (logBytes === 0) return false;
-    if (logBytes >= MIN_LOG_TO_STATE_RATIO[this.options.compaction] * this.last.bytes) return true;
-    return this.maxIntervalMs > 0 &&
-      nowMs - (this.list().at(-1)?.timeMs ?? 0) >= this.maxIntervalMs;
+    const freesSpace = logBytes > this.last.bytes;
+    const isDue = logBytes >= MIN_LOG_TO_STATE_RATIO[this.options.compaction] * this.last.bytes ||
+      (freesSpace && this.isShortOfSpace()) ||
+      (this.maxIntervalMs > 0 && nowMs - (this.list().at(-1)?.timeMs ?? 0) >= this.maxIntervalMs);
+    this.isPostponed = freesSpace && !isDue;
+    return isDue;
   }
 
   private detectNewSegments(): void {

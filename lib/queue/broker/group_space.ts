@@ -99,7 +99,8 @@ export class GroupSpace implements ReplicaSpace {
 
 /** Lets a partition's cleanup use the whole spare file, and roll the active segment on a full disk. */
 export function prioritizeCleanup(partition: ServedPartition, { local }: BrokerSpace): void {
-  const { store } = partition.replica;
+  const { store, checkpoints } = partition.replica;
+  checkpoints.isShortOfSpace = () => hasCleanup(partition) && partition.space.isFull();
   store.aroundAppend = (entries, append) => {
     if (!entries.every(isCleanup)) return local.disk.writeFor("data", append);
     local.disk.writeFor("cleanup", () => {
@@ -136,9 +137,17 @@ export function shortenLogWhenFull({ store, checkpoints }: Replica, { local }: B
  * that a trim to that entry frees space on all of them.
  */
 export function needsEarlyRoll(partition: ServedPartition): boolean {
-  const { replica: { store }, space } = partition;
+  const { replica: { store, checkpoints }, space } = partition;
+  // A trim needs a checkpoint, which is taken only at the start of a segment.
+  if (checkpoints.isPostponed && checkpoints.isShortOfSpace()) return true;
   if (!partition.isUntilDone() && partition.compaction() === null) return false;
   return space.isFull() && isWorthATrim(0, store.activeSegmentBytes());
+}
+
+/** Retention by age is not included, because it has its own schedule of checkpoints. */
+function hasCleanup(partition: ServedPartition): boolean {
+  return partition.isUntilDone() || partition.compaction() !== null ||
+    partition.retention().retentionBytes > 0;
 }
 
 function isCleanup({ kind, data }: Entry): boolean {

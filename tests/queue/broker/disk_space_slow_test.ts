@@ -82,6 +82,30 @@ Deno.test("finished jobs in the active segment are deleted on a full disk", asyn
   await cluster.settle(sendMany(8));
 });
 
+Deno.test("finished jobs are deleted on a full disk even if their ids make checkpoints rare", async () => {
+  const { cluster, client, machines: [machine], send, sendMany, partitionOn } = await start(
+    1,
+    256 * KIB,
+  );
+  await cluster.settle(client.createTopic("t", { untilDone: true }).then(() => send()));
+  const { machine: { ids }, replica } = partitionOn(machine);
+  for (let id = 0; id < 16_000; id += 1) {
+    const hash = new Uint8Array(Uint32Array.of(id, 0, 0, 0).buffer);
+    ids.remember(hash, 0, replica.logTimeMs() + 3_600_000, replica.logTimeMs());
+  }
+  await cluster.settle(sendMany(64));
+  let handled = 0;
+  const worker = client.process("t", { group: "g" }, () => void (handled += 1));
+  await cluster.until("all jobs are done", () => handled === 65);
+  await cluster.settle(worker.stop());
+  await cluster.run(2_000);
+  assert(replica.store.bytes() > 1024 * KIB, "the log has no recent checkpoint");
+  machine.disk.fill(0);
+  await cluster.settle(codeOf(send()));
+  await cluster.until("the jobs are deleted", () => replica.store.bytes() < 128 * KIB);
+  await cluster.settle(sendMany(8));
+});
+
 Deno.test("a round of compaction that does not fit is reported, and runs once it fits", async () => {
   const { cluster, client, machines: [machine], send, sendMany, partitionOn, diskOf } = await start(
     1,
