@@ -288,6 +288,8 @@ class CompactionPass {
       const { batch, newestMs, wasAborted } of this.reader.sources(firstDirtyOffset, this.end)
     ) {
       if (newestMs > cutoffMs || !keys.hasCapacityFor(readBatchHeader(batch).count)) break;
+      // A deletion may have moved the last stable offset into a batch of an open transaction.
+      if (endOffsetOf(batch) > this.end) break;
       const records = wasAborted ? [] : recordsAsStored(batch);
       for (const { key, offset } of records) if (key !== null) keys.set(key, offset);
       to = endOffsetOf(batch);

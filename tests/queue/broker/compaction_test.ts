@@ -238,6 +238,19 @@ Deno.test("aborted messages are removed and supersede nothing, and an open trans
   assertEquals([...world.read().keys()], [4, 5]);
 });
 
+Deno.test("an open transaction is not compacted after a deletion into the middle of its batch", async () => {
+  const world = new CompactionWorld();
+  const producer = { producerId: 7, producerEpoch: 0 };
+  const messages = [{ key: "a", value: "1" }, { key: "b", value: "1" }];
+  world.produce(messages, { ...producer, baseSequence: 0, isTransactional: true });
+  world.command({ kind: "delete_before", offset: 1 });
+  world.roll();
+  await world.compact();
+  const outcome = { ...producer, decision: { term: 1, index: 1 }, commit: false };
+  world.command({ kind: "close", ended: [outcome], beganAt: null });
+  assertEquals([...world.read().keys()], []);
+});
+
 Deno.test("superseded messages are removed from a full batch, whatever timestamps the others have", () => {
   const builder = new BatchBuilder();
   builder.add(utf8("a"), utf8("1"), 1_000);
