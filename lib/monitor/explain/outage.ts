@@ -118,6 +118,8 @@ interface StoppedPartition {
   readonly majorityShortfall: number;
   /** The names of the brokers that can be brought back. */
   readonly restorable: readonly string[];
+  /** Whether the partition has only one replica, and that is damaged. */
+  readonly isOnlyReplicaDamaged: boolean;
 }
 
 /**
@@ -136,6 +138,8 @@ export function outageOf(evidence: Evidence): Outage | null {
       name: `${partition.topic}/${partition.partition}`,
       majorityShortfall,
       restorable: restorable.map(([name]) => name),
+      isOnlyReplicaDamaged: partition.voters.length === 1 &&
+        [...missing.values()].includes("damaged"),
     });
   }
   const halted = conditions.filter(({ majorityShortfall, isLeaderless }) =>
@@ -234,6 +238,9 @@ function reasonOf(causes: Outage["causes"]): string {
 
 /** Describes the smallest action that lets all stopped partitions accept writes again. */
 function remedyFor(stopped: readonly StoppedPartition[], causes: Outage["causes"]): string {
+  if (stopped.every(({ isOnlyReplicaDamaged }) => isOnlyReplicaDamaged)) {
+    return "There is no other replica";
+  }
   if (stopped.some(({ majorityShortfall, restorable }) => restorable.length < majorityShortfall)) {
     return "The surviving data can be recovered";
   }

@@ -184,7 +184,8 @@ export class Hosting {
         continue;
       }
       const hosted: HostedReplica = { number, directory, manifest, partition: null };
-      const isQuarantined = manifest.state === "quarantined";
+      if (this.files.isIntactSoleVoter(hosted)) this.files.setState(hosted, "open");
+      const isQuarantined = hosted.manifest.state === "quarantined";
       if (isQuarantined) disk.syncDirectory(directory);
       // Store the quarantine, so that it holds even if the next start does not detect the damage.
       if (isQuarantined && this.files.tryReadManifest(directory)?.state !== "quarantined") {

@@ -16,6 +16,7 @@ import {
   nextSetAsideDirectory,
 } from "../../consensus/storage/layout.ts";
 import { raiseFirstReleaseTerm } from "../../consensus/storage/first_terms.ts";
+import { listSegments } from "../../consensus/storage/segment_chain.ts";
 import { openSegmentLog } from "../../consensus/storage/segment_log.ts";
 import type { LogStore } from "../../consensus/storage/store.ts";
 import {
@@ -71,6 +72,26 @@ export class ReplicaFiles {
   isUntouched(directory: string, group: string): boolean {
     const recovered = this.tryWithLog(directory, group, (store) => store.recovered);
     return recovered?.hardState.term === 0 && recovered.last.index === 0;
+  }
+
+  /**
+   * Returns whether a quarantined replica is its group's only voter and has a log that opens again,
+   * as it does after a passing read error. No other member can have rebuilt or replaced it.
+   */
+  isIntactSoleVoter({ directory, manifest }: ReplicaDirectory): boolean {
+    // The substitute for a lost manifest has version 0, and names neither the topic nor the fence.
+    if (manifest.state !== "quarantined" || manifest.assignedVersion === 0) return false;
+    if (listSegments(this.options.disk, directory).length === 0) return false;
+    const recovered = ignoringError(
+      "disk_full",
+      () => this.tryWithLog(directory, raftGroupName(manifest), (store) => store.recovered),
+    );
+    // A replica that is still catching up sees a membership of the past.
+    if (recovered === null || recovered.last.index < manifest.rejoinFence.index) return false;
+    const { voters, outgoing } = recovered.memberships.at(-1)?.membership ??
+      recovered.baseMembership;
+    const { replicaId } = this.options.identity;
+    return voters.length > 0 && [...voters, ...outgoing].every((id) => id === replicaId);
   }
 
   /**

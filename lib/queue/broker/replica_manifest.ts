@@ -13,7 +13,7 @@
  * - `open`. The replica participates in its group as soon as the process starts.
  * - `quarantined`. The log is corrupt. The replica may have forgotten a vote or entries that it
  *   acknowledged, so it never participates again. Only its group can allow it to be rebuilt (see
- *   `rebuilding.ts`).
+ *   `rebuilding.ts`). A group's only voter cannot be rebuilt, so each start tries to open it again.
  * - `deleting`. A tombstone from the managers has allowed the deletion, and the remaining files are
  *   removed.
  *

@@ -1,6 +1,7 @@
 /** These tests check how replicas are placed, lost, moved, removed and rebuilt. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { VirtualCluster } from "../../virtual_cluster.ts";
 import { copySync, existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -444,6 +445,27 @@ Deno.test("a group's directory that was copied while in use and then put back is
   await cluster.level(500, "b2");
   await waitForVoters(cluster, "b1", "b2", "b3");
   assert(cluster.hosted("b2")!.manifest.rejoinFence.index > 0);
+});
+
+Deno.test("a quarantined sole voter returns at the first start at which its log is readable", async () => {
+  const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 });
+  const { program: { client }, deployment: { brokers: [machine] } } = cluster;
+  const send = () => cluster.settle(client.producer().send("t", { value: new Uint8Array(2_000) }));
+  await cluster.settle(client.createTopic("t"));
+  await send();
+  await cluster.run(3_000);
+  const { path } = machine.disk.durableFiles().find(({ path }) => path.endsWith(".segment"))!;
+  const restart = async (mask: number) => {
+    machine.stop("kill");
+    machine.disk.corrupt(path, 1_000, mask);
+    machine.start();
+    await cluster.run(3_000);
+    return machine.broker.servedReplica("t", 0) !== undefined;
+  };
+  // The first restart empties the journal, whose replay would repair the segment.
+  await restart(0);
+  assertEquals([await restart(0xff), await restart(0), await restart(0xff)], [false, false, true]);
+  assertEquals((await send()).offset, 1);
 });
 
 Deno.test("a quarantined leader of an idle group is rebuilt", async () => {
