@@ -32,6 +32,22 @@ export const kafkaGroupMutants: readonly Mutant[] = [
     killers: [HEARTBEATS],
   },
   {
+    name: "rejoining-member-keeps-partition",
+    file: "lib/queue/coordinator/consumer_groups/classic_members.ts",
+    find: "before?.get(raftGroupId) ?? nowMs",
+    put: "nowMs",
+    breaks: "A cooperative member that keeps joining never gives up a revoked partition.",
+    killers: ["tests/queue/kafka/groups/migration_test.ts"],
+  },
+  {
+    name: "revoked-partition-left-unassigned",
+    file: "lib/queue/coordinator/consumer_groups/classic_rebalance.ts",
+    find: "if (isRevoking(group, former)) return false;",
+    put: "",
+    breaks: "No member reads the partitions that a static member was revoking when it restarted.",
+    killers: ["tests/queue/kafka/groups/classic_recovery_test.ts"],
+  },
+  {
     name: "unissued-epoch-recorded",
     file: "lib/queue/coordinator/consumer_groups/native_group_coordinator.ts",
     find:

@@ -52,6 +52,8 @@ export class ClassicMembers {
   private readonly joinedAtMs = new WeakMap<ClassicMembership, number>();
   /** When each member was first asked to join again. */
   private readonly askedAtMs = new WeakMap<ClassicMembership, number>();
+  /** When each member was first told to release each partition that it still owns. */
+  private readonly revokedAtMs = new WeakMap<ClassicMembership, ReadonlyMap<string, number>>();
   private readonly loggedMembers = new RecentMap<string, true>(MAX_LOGGED_MEMBERS);
 
   constructor(
@@ -77,6 +79,7 @@ export class ClassicMembers {
     if (!supportsMigration()) return await this.waitForEmptyGroup(request, call);
     if (!isNew) this.shared().recordHeartbeat(group, joined.id, joined.host);
     await refreshTopics(subscribedTopics(protocolType, offered.metadata));
+    const former = this.classicOf(group, joined.id);
     try {
       const fields = { group, isNew, joined, protocol: offered.name };
       if (!(await leadership.run(joinClassicMember, fields)).done) return WAITING_TO_JOIN;
@@ -85,12 +88,36 @@ export class ClassicMembers {
       if (code !== "invalid_argument" && code !== "too_many_groups") throw thrown;
       return refusedJoin("group_full");
     }
-    const classic = this.membersOf(group).find(({ id }) => id === joined.id)?.classic;
+    const classic = this.classicOf(group, joined.id);
     if (!classic) return WAITING_TO_JOIN;
+    if (this.keepsRevokedPartitions(group, classic, former)) {
+      return refusedJoin(await this.expel(group, joined.id));
+    }
     this.shared().recordHeartbeat(group, joined.id, joined.host);
     this.joinedAtMs.set(classic, this.nowMs);
     const { generation, protocol } = classic;
     return { ...WAITING_TO_JOIN, pending: false, generation, protocol };
+  }
+
+  /**
+   * Returns whether a member that has just joined has kept a revoked partition for longer than its
+   * rebalance timeout. `former` is the result of its previous join.
+   */
+  private keepsRevokedPartitions(
+    group: string,
+    classic: ClassicMembership,
+    former: ClassicMembership | null,
+  ): boolean {
+    const { id, rebalanceTimeoutMs } = classic.joined;
+    const { nowMs } = this;
+    const before = former === null ? undefined : this.revokedAtMs.get(former);
+    const revokedAtMs = new Map(
+      this.options.machine.state.groups.get(group)!.partitions
+        .filter(({ owner, target }) => owner === id && target !== id)
+        .map(({ raftGroupId }) => [raftGroupId, before?.get(raftGroupId) ?? nowMs]),
+    );
+    this.revokedAtMs.set(classic, revokedAtMs);
+    return revokedAtMs.values().some((atMs) => nowMs - atMs > rebalanceTimeoutMs);
   }
 
   private joinRefusal(
@@ -153,16 +180,24 @@ export class ClassicMembers {
       const isOther = request.commits && !this.options.supportsMigration();
       return { refusal: isOther ? "unknown_member" : member, born, memberEpoch: null };
     }
-    if (request.commits) return { refusal: "none", born, memberEpoch: generation };
-    return { refusal: await this.nextStep(request.group, member), born, memberEpoch: null };
+    const refusal = await this.nextStep(request, member);
+    return {
+      refusal,
+      born,
+      memberEpoch: request.commits && refusal === "none" ? generation : null,
+    };
   }
 
   /**
-   * Returns the response to a heartbeat. Removes the member if it has not completed a rebalance
-   * within its rebalance timeout, because it would otherwise keep its partitions forever.
+   * Returns the response to a heartbeat or a commit, which both renew the session. Removes the
+   * member if it has not completed a rebalance within its rebalance timeout, because it would
+   * otherwise keep its partitions forever.
    */
-  private async nextStep(name: string, member: GroupMember): Promise<KafkaGroupRefusal> {
-    const { machine: { state }, leadership, logger } = this.options;
+  private async nextStep(
+    { group: name, commits }: KafkaHeartbeatRequest,
+    member: GroupMember,
+  ): Promise<KafkaGroupRefusal> {
+    const { state } = this.options.machine;
     const classic = member.classic!;
     const { nowMs } = this;
     const isAsked = mustRejoin(state, state.groups.get(name)!, member);
@@ -170,11 +205,17 @@ export class ClassicMembers {
     else if (!this.askedAtMs.has(classic)) this.askedAtMs.set(classic, nowMs);
     const sinceMs = this.joinedAtMs.get(classic) ?? this.askedAtMs.get(classic) ?? nowMs;
     if (nowMs - sinceMs > classic.joined.rebalanceTimeoutMs) {
-      logger.info("expelling members of consumer groups", { members: `${name}/${member.id}` });
-      await leadership.run(leaveMembers, { members: [{ group: name, member: member.id }] });
-      return "unknown_member";
+      return await this.expel(name, member.id);
     }
+    if (commits) return "none";
     return isAsked || await this.downgrade(name) ? "rebalance_in_progress" : "none";
+  }
+
+  private async expel(group: string, member: string): Promise<"unknown_member"> {
+    const { leadership, logger } = this.options;
+    logger.info("expelling members of consumer groups", { members: `${group}/${member}` });
+    await leadership.run(leaveMembers, { members: [{ group, member }] });
+    return "unknown_member";
   }
 
   /** Downgrades the group if it is ready, and returns whether it did. */
@@ -212,6 +253,10 @@ export class ClassicMembers {
     );
     if (found !== undefined && found.id !== id) return "fenced_instance";
     return found?.classic ? found : "unknown_member";
+  }
+
+  private classicOf(group: string, member: string): ClassicMembership | null {
+    return this.membersOf(group).find(({ id }) => id === member)?.classic ?? null;
   }
 
   private classicMembersOf(group: string): JoinedKafkaMember[] {

@@ -5,7 +5,11 @@
  */
 
 import { equalBytes } from "../../../base/bytes.ts";
-import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
+import {
+  assignedPartitions,
+  subscribedTopics,
+  subscriptionOf,
+} from "../../protocol/kafka_assignment.ts";
 import { type JoinedKafkaMember, type KafkaGroup, metadataOf } from "./state/group_records.ts";
 import { MEMBER_BYTES } from "./group_memory.ts";
 
@@ -162,10 +166,12 @@ export function sameProtocols(left: JoinedKafkaMember, right: JoinedKafkaMember)
  * metadata usually differs, because the metadata includes the partitions that a member owns.
  */
 export function canKeepAssignment(
-  { members, leader, protocol, protocolType }: KafkaGroup,
+  group: KafkaGroup,
   former: JoinedKafkaMember,
   restarted: JoinedKafkaMember,
 ): boolean {
+  if (isRevoking(group, former)) return false;
+  const { members, leader, protocol, protocolType } = group;
   const after = members.map(({ joined }) => joined.id === former.id ? restarted : joined);
   // A tie is no reason to change the protocol.
   const { protocols } = after.find(({ id }) => id === leader) ?? restarted;
@@ -174,4 +180,21 @@ export function canKeepAssignment(
   const topicsOf = (member: JoinedKafkaMember) =>
     subscribedTopics(protocolType, metadataOf(member, protocol)).toSorted().join();
   return chosenProtocol(tieBreaker, after) === protocol && topicsOf(former) === topicsOf(restarted);
+}
+
+/**
+ * Returns whether a member owned a partition that the group leader then assigned to no member. A
+ * cooperative assignor relies on that member to start another rebalance once it has released it.
+ */
+function isRevoking(
+  { members, protocol, protocolType }: KafkaGroup,
+  member: JoinedKafkaMember,
+): boolean {
+  const owned = subscriptionOf(protocolType, metadataOf(member, protocol))?.owned ?? [];
+  if (owned.length === 0) return false;
+  const assigned = new Set(
+    members.flatMap(({ assignment }) => assignedPartitions(protocolType, assignment))
+      .map(({ topic, partition }) => `${topic}/${partition}`),
+  );
+  return owned.some(({ topic, partition }) => !assigned.has(`${topic}/${partition}`));
 }

@@ -154,6 +154,36 @@ for (const omitted of ["JoinGroup", "SyncGroup"]) {
   });
 }
 
+Deno.test("a cooperative member that joins again but keeps its revoked partitions is removed", async () => {
+  const { group, cluster, member, sync, heartbeat } = await withClassicMember();
+  const consumer = group.add("consumer");
+  await cluster.time.run(1_000);
+  const protocols = [{ name: "range", metadata: subscriptionOwning(PARTITIONS) }];
+  const codes: number[] = [];
+  for (let joins = 0; joins < 5; joins += 1) {
+    const joined = await cluster.kafka("JoinGroup", 3, { ...joinOf("g"), ...member, protocols });
+    codes.push(joined.errorCode);
+    member.generationId = joined.generationId!;
+    await sync();
+    await heartbeat();
+    await cluster.time.run(3_000);
+  }
+  assertEquals([codes.indexOf(kafkaError.unknownMemberId), consumer.owned], [4, PARTITIONS]);
+});
+
+Deno.test("a classic member that only commits loses its partitions after its rebalance timeout", async () => {
+  const { group, cluster, member } = await withClassicMember();
+  const consumer = group.add("consumer");
+  await cluster.time.run(1_000);
+  const codes: number[] = [];
+  for (let commits = 0; commits < 5; commits += 1) {
+    const { topics } = await cluster.kafka("OffsetCommit", 8, { ...member, ...commitOf(0, 0) });
+    codes.push(topics[0].partitions[0].errorCode);
+    await cluster.time.run(3_000);
+  }
+  assertEquals([codes.indexOf(kafkaError.unknownMemberId), consumer.owned], [4, PARTITIONS]);
+});
+
 Deno.test("a commit that an upgrade overtakes is accepted or retried", async () => {
   const { group, cluster, member } = await withClassicMember();
   const connections = [];
