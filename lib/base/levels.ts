@@ -117,6 +117,10 @@ export const JOB_RESULTS_LEVEL = FOURTH_LEVEL;
 export const JOB_STEPS_LEVEL = FOURTH_LEVEL;
 /** A consumer group may have members of both of Kafka's group protocols. */
 export const GROUP_MIGRATION_LEVEL = FOURTH_LEVEL;
+/** The `range` strategy gives a member the same partition numbers in topics of equal size. */
+export const COPARTITIONING_LEVEL = FOURTH_LEVEL;
+/** A consumer group forgets a topic in which all its offsets were deleted. */
+export const TOPIC_REMOVAL_LEVEL = FOURTH_LEVEL;
 /** A user may have the `inspect` permission, which allows reading jobs without taking them. */
 export const INSPECT_PERMISSION_LEVEL = FOURTH_LEVEL;
 /** A partition remembers the ticks that a schedule skipped, and accepts them after a correction. */

@@ -123,11 +123,7 @@ async function committedOffsetsOf(client: Client, group: string): Promise<Commit
   for (;;) {
     try {
       const described = await client.managers.request(describeGroupMethod, { group }, REQUEST_MS);
-      const existingTopics = new Set((await client.refresh()).topics.map((topic) => topic.name));
-      // A group may still refer to a topic that was deleted.
-      const topics = described.group.topics.filter((topic) => existingTopics.has(topic));
-      const withExistingTopics = { ...described, group: { ...described.group, topics } };
-      return (await groupProgress(client, withExistingTopics)).flatMap((
+      return (await groupProgress(client, described)).flatMap((
         { topic, partition, committed },
       ) => committed === null ? [] : [{ group, topic, partition, offset: committed }]);
     } catch (thrown) {

@@ -58,8 +58,10 @@ export async function groupProgress(
   client: Client,
   { group, partitions: assignments }: GroupDescription,
 ): Promise<GroupProgress[]> {
-  await client.refresh();
-  const topics = await Promise.all([...group.topics].sort().map((topic) => client.topic(topic)));
+  const existing = new Set((await client.refresh()).topics.map(({ name }) => name));
+  // The coordinator of a group without members does not learn that a topic was deleted.
+  const names = group.topics.filter((topic) => existing.has(topic)).sort();
+  const topics = await Promise.all(names.map((topic) => client.topic(topic)));
   const topicPartitions = topics.flatMap(({ name, partitions }) =>
     partitions.map(({ partition }) => ({ topic: name, partition }))
   );

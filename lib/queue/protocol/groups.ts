@@ -19,8 +19,9 @@ import {
 } from "./method.ts";
 
 /**
- * How partitions are assigned to members. `range` divides each topic separately, and `round_robin`
- * divides all topics together. Both move as few partitions as possible.
+ * How partitions are assigned to members. `range` divides each topic separately, and topics with
+ * the same subscribers and number of partitions in the same way. `round_robin` divides all topics
+ * together. Both move as few partitions as possible.
  */
 export type AssignmentStrategy = "range" | "round_robin";
 export const strategy: t.Codec<AssignmentStrategy> = t.word("range", "round_robin");

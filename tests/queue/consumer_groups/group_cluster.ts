@@ -62,11 +62,16 @@ export class GroupCluster {
 
   /** Kills the group's coordinator, and waits until its broker is back. */
   async failOver(): Promise<void> {
+    this.time.deployment.crash(this.coordinator.machine, "kill", 1_000);
+    await this.time.run(3_000);
+  }
+
+  /** The leader of the group's coordinator partition. */
+  get coordinator() {
     const { deployment } = this.time;
     const partition =
       deployment.metadata!.topics.get(COORDINATOR_TOPIC)!.partitions[coordinatorPartitionOf("g")];
-    deployment.crash(deployment.leader(raftGroupName(partition))!.machine, "kill", 1_000);
-    await this.time.run(3_000);
+    return deployment.leader(raftGroupName(partition))!;
   }
 
   connect(broker: number): Promise<RemoteConnection> {

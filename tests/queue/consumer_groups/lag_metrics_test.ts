@@ -2,7 +2,9 @@
 
 import { assertEquals } from "@std/assert";
 import { lagsIn } from "../../../lib/monitor/explain/lagging.ts";
-import { metricsMethod } from "../../../lib/queue/protocol/mod.ts";
+import { groupProgress } from "../../../lib/queue/client/group_offsets.ts";
+import { describeGroupMethod, metricsMethod } from "../../../lib/queue/protocol/mod.ts";
+import { commitOf, joinOf, NO_MEMBER } from "../kafka/groups/fixture.ts";
 import { GroupCluster } from "./group_cluster.ts";
 
 /** Starts a cluster whose three partitions each hold one message. */
@@ -55,4 +57,50 @@ Deno.test("a Kafka client that assigns itself one partition has no lag in the ot
     }],
   });
   assertEquals(await lags(cluster), ["t/1: 0"]);
+});
+
+Deno.test("a consumer has a lag without commits although its group was once classic", async () => {
+  const cluster = await filledCluster();
+  const { memberId } = await cluster.kafka("JoinGroup", 3, joinOf("g"));
+  await cluster.kafka("LeaveGroup", 1, { groupId: "g", memberId });
+  const consumer = cluster.client.consumer("g", ["t"], { autoCommit: false });
+  await cluster.time.settle(consumer.next());
+  assertEquals(await lags(cluster), ["t/0: 1", "t/1: 1", "t/2: 1"]);
+});
+
+Deno.test("a group no longer reads a topic once all its offsets there are deleted", async () => {
+  const cluster = await filledCluster();
+  const { time, client } = cluster;
+  await time.settle(time.createTopic("u"));
+  for (const commit of [commitOf(0, 1), commitOf(1, 1), commitOf(0, 0, null, "u")]) {
+    await cluster.kafka("OffsetCommit", 8, { groupId: "g", ...NO_MEMBER, ...commit });
+  }
+  const topicsAfterDeleting = async (name: string, partitionIndex: number) => {
+    const topics = [{ name, partitions: [{ partitionIndex }] }];
+    await cluster.kafka("OffsetDelete", 0, { groupId: "g", topics });
+    const described = client.groups.request(describeGroupMethod, { group: "g" }, 5_000);
+    return (await time.settle(described)).group.topics;
+  };
+  assertEquals(await topicsAfterDeleting("t", 0), ["t", "u"]);
+  assertEquals(await topicsAfterDeleting("t", 1), ["u"]);
+  assertEquals(await lags(cluster), ["u/0: 0"]);
+  const { raftGroupId } = time.deployment.metadata!.topics.get("t")!.partitions[1];
+  assertEquals(cluster.coordinator.replica.machine.finishedOffset(raftGroupId), null);
+  // The permission to delete the group follows from its topics.
+  assertEquals(await topicsAfterDeleting("u", 0), ["u"]);
+});
+
+Deno.test("a group without members can be described after one of its topics was deleted", async () => {
+  const cluster = await filledCluster();
+  const { time, client } = cluster;
+  await time.settle(time.createTopic("u"));
+  for (const commit of [commitOf(0, 1), commitOf(0, 0, null, "u")]) {
+    await cluster.kafka("OffsetCommit", 8, { groupId: "g", ...NO_MEMBER, ...commit });
+  }
+  await cluster.deleteTopic();
+  const description = await time.settle(
+    client.groups.request(describeGroupMethod, { group: "g" }, 5_000),
+  );
+  const progress = await time.settle(groupProgress(client, description));
+  assertEquals(progress.map(({ topic }) => topic), ["u"]);
 });

@@ -93,6 +93,8 @@ Deno.test("a Kafka client's transaction with partitions and offsets of a group",
   assertEquals(await first.commitOffset(5), [none, none]);
   assertEquals(await stateOf(client), "Ongoing");
   assertEquals(await offset(client, true), [unstableOffsetCommit, -1]);
+  const all = await client.ask("OffsetFetch", 7, { groupId, topics: null, requireStable: true });
+  assertEquals(all.topics[0]?.partitions[0].errorCode, unstableOffsetCommit);
   assertEquals(await offset(client, false), [none, -1]);
   assertEquals(await first.end(true), none);
   const stable = async () => {

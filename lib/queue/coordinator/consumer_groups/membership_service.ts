@@ -10,7 +10,12 @@ import { BackgroundTasks } from "../../../base/background_tasks.ts";
 import { ResponseThrottle } from "../../../base/response_throttle.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { Batcher } from "../../../base/batcher.ts";
-import { COORDINATOR_LEVEL, FIRST_LEVEL, GROUP_MIGRATION_LEVEL } from "../../../base/levels.ts";
+import {
+  COORDINATOR_LEVEL,
+  FIRST_LEVEL,
+  GROUP_MIGRATION_LEVEL,
+  TOPIC_REMOVAL_LEVEL,
+} from "../../../base/levels.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
@@ -22,9 +27,11 @@ import { NativeGroupCoordinator } from "./native_group_coordinator.ts";
 import { ClassicGroupCoordinator } from "./classic_group_coordinator.ts";
 import { decodeCommandResult, encodeCommand as encodeChange } from "../../metadata/command.ts";
 import type { ConsumerGroup } from "./state/group_records.ts";
+import { canRemoveTopic, removeGroupTopic } from "./state/group_removal.ts";
 import type { GroupCommand } from "./state/group_state.ts";
 import { addGroupTopic } from "./state/groups.ts";
 import { serve } from "../../protocol/calls.ts";
+import type { PartitionRef } from "../../protocol/coordinators.ts";
 import { groupsImportedMethod, joinGroupMethod, metadataUpdateMethod } from "../../protocol/mod.ts";
 import type { CoordinatorCommand } from "../commands.ts";
 import { type CoordinatorLeadership, replicate } from "../leadership.ts";
@@ -173,6 +180,21 @@ export class MembershipService {
     await this.ready();
     await this.lookups.add([topic]);
     await this.run(addGroupTopic, { group, topic });
+  }
+
+  /**
+   * Removes a topic from a group whose last offset in it has been deleted. The group would
+   * otherwise lag behind all its messages, and keep them in a topic with `--until-done`.
+   */
+  async forgetUnusedTopic(group: string, { topic, raftGroupId }: PartitionRef): Promise<void> {
+    const { machine, clusterLevel } = this.options;
+    const hasOffset = () =>
+      machine.storedOffsets.readersOfTopic(raftGroupId).groups.includes(group);
+    if (clusterLevel() < TOPIC_REMOVAL_LEVEL) return;
+    if (!canRemoveTopic(machine.members, group, topic) || hasOffset()) return;
+    await this.run(removeGroupTopic, { group, topic });
+    // A commit may have overtaken the removal.
+    if (hasOffset()) await this.recordTopic(group, topic);
   }
 
   /** Ends the leadership. Waiting callers are released and must retry at the next leader. */

@@ -9,6 +9,7 @@ import * as t from "../../../base/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import {
   ADDED_PARTITIONS_LEVEL,
+  COPARTITIONING_LEVEL,
   FIRST_LEVEL,
   LARGE_GROUPS_LEVEL,
   levelOf,
@@ -72,6 +73,8 @@ export class MembershipState implements GroupsState {
   placementVersion = 0;
   /** It is set by the first command that is applied at feature level 3. */
   allowsLargeGroups = false;
+  /** It follows from the level of each command, and is therefore not stored. */
+  copartitions = false;
   private readonly partitionsById = new Map<string, { topic: GroupTopic; partition: number }>();
   private readonly added = new AddedPartitions();
   private readonly grantsCache = new WeakMap<ConsumerGroup, ReadonlyMap<string, GroupPartition>>();
@@ -84,6 +87,7 @@ export class MembershipState implements GroupsState {
   /** Applies a group command, and returns its encoded result or refusal. */
   run(bytes: Uint8Array, context: ApplyContext): Uint8Array {
     this.allowsLargeGroups ||= levelOf(context) >= LARGE_GROUPS_LEVEL;
+    this.copartitions = levelOf(context) >= COPARTITIONING_LEVEL;
     try {
       const [requestId, name, fields] = unpack(bytes) as readonly [string, string, Packable];
       const command = commands.get(name);

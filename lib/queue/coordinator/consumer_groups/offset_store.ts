@@ -43,7 +43,7 @@ export class OffsetStore {
     const isOfTopic = isInSameTopic(raftGroupId);
     const existing = [...this.all()].filter((partition) => isOfTopic(partition.raftGroupId));
     const groups = existing.flatMap(({ groups }) =>
-      [...groups.generations()].map(([name]) => name)
+      [...groups.generations()].map(([name]) => name).filter((name) => !groups.isDeleted(name))
     );
     const consumers = existing.flatMap(({ consumers }) => [...consumers.ids()]);
     return { groups: [...new Set(groups)], consumers: [...new Set(consumers)] };

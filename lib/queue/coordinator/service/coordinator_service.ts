@@ -861,6 +861,7 @@ function offsetsIn(
         const { offset } = groupResponse.decode(response);
         const { groupCoordinator } = leadership;
         if (offset !== null) await groupCoordinator.recordTopic(command.group, partitionRef.topic);
+        else await groupCoordinator.forgetUnusedTopic(command.group, partitionRef);
       }
       return response;
     },

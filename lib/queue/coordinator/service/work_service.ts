@@ -97,8 +97,8 @@ export function offsetsInPartitions(
  */
 function subscribersByTopic(members: MembershipState): Map<string, string[]> {
   const subscribers = new Map<string, string[]>();
-  for (const { name, topics } of members.groups.values()) {
-    if (members.kafkaGroups.has(name)) continue;
+  for (const { name, topics, members: { length } } of members.groups.values()) {
+    if (length === 0 && members.kafkaGroups.has(name)) continue;
     for (const topic of topics) {
       const first = members.topics.get(topic)?.partitions[0];
       if (first) subscribers.getOrInsert(topicPrefixOf(first.raftGroupId), []).push(name);

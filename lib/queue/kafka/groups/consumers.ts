@@ -317,7 +317,10 @@ export class ConsumerMembers {
     const { subscribedTopicNames: names, subscribedTopicRegex: pattern } = heartbeatRequest;
     const key = `${heartbeatRequest.memberId} ${heartbeatRequest.groupId}`;
     const isJoining = heartbeatRequest.memberEpoch === JOIN_EPOCH;
-    const previous = isJoining ? null : this.memberSubscriptions.get(key);
+    // A member that returns from another broker may have changed its subscription there.
+    const hasReturned = isFullRequest(heartbeatRequest) &&
+      heartbeatRequest.memberEpoch > (this.lastResponses.get(key)?.epoch ?? Infinity);
+    const previous = isJoining || hasReturned ? null : this.memberSubscriptions.get(key);
     if (names === null && pattern === null && !previous) {
       if (previous === null) return null;
       await context.peer.groups.request(

@@ -196,7 +196,9 @@ function describedGroup(view: KafkaGroupView) {
     protocolData: isStable ? view.protocol : "",
     members: view.members.map((member) => ({
       memberId: member.id,
-      groupInstanceId: member.instance,
+      groupInstanceId: member.instance !== null && isServerAssigned(view)
+        ? displayGroupName(member.instance)
+        : member.instance,
       clientId: member.client,
       clientHost: `/${member.host}`,
       memberMetadata: isStable ? member.metadata : EMPTY_BYTES,

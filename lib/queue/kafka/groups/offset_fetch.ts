@@ -157,7 +157,9 @@ async function offsetsOf(
   if (requested !== null) return { errorCode, topics: found };
   const committed = found.map(({ name, partitions }) => ({
     name,
-    partitions: partitions.filter(({ committedOffset }) => committedOffset !== NO_OFFSET),
+    partitions: partitions.filter(({ committedOffset, errorCode }) =>
+      committedOffset !== NO_OFFSET || errorCode !== kafkaError.none
+    ),
   }));
   return { errorCode, topics: committed.filter(({ partitions }) => partitions.length > 0) };
 }

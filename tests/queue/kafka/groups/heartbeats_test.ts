@@ -4,6 +4,7 @@
  */
 
 import { assertEquals } from "@std/assert";
+import { COPARTITIONING_LEVEL, THIRD_LEVEL } from "../../../../lib/base/levels.ts";
 import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
 import type { KafkaRequestInput } from "../../../../lib/queue/kafka/messages/mod.ts";
 import { reserveGenerationMethod } from "../../../../lib/queue/protocol/mod.ts";
@@ -236,3 +237,27 @@ Deno.test("a share consumer that misses the response with an added partition get
   assertEquals([await heartbeat(2), await heartbeat(2, ["t"])], [[2, null], [2, [0, 1]]]);
   for (const epoch of [1, 3]) assertEquals(await heartbeat(epoch), kafkaError.fencedMemberEpoch);
 });
+
+Deno.test("a broker does not rely on the subscription that a member had before it used another broker", async () => {
+  const cluster = await GroupCluster.start(2);
+  const member = new Member(cluster, "a");
+  await member.join();
+  member.broker = 1;
+  assertEquals(await member.heartbeat({ ...member.full([]), subscribedTopicNames: ["u"] }), []);
+  member.broker = 0;
+  assertEquals(await member.heartbeat(member.full([])), [0, 1]);
+});
+
+for (const [level, isAligned] of [[THIRD_LEVEL, false], [COPARTITIONING_LEVEL, true]] as const) {
+  const outcome = isAligned ? "the same partitions of" : "its earlier share of";
+  Deno.test(`at level ${level}, range gives a member ${outcome} a topic that is created later`, async () => {
+    const cluster = await GroupCluster.start(2, level);
+    const fields = { subscribedTopicNames: ["t", "u"], serverAssignor: "range", memberEpoch: 0 };
+    const [first, second] = ["b", "a"].map((id) => new Member(cluster, id));
+    for (const member of [first, second]) await member.heartbeat({ ...member.full([]), ...fields });
+    await first.heartbeat({ topicPartitions: first.full([0]).topicPartitions });
+    await cluster.time.settle(cluster.time.createTopic("u", 2));
+    await cluster.time.run(2_000);
+    assertEquals(await second.heartbeat(), isAligned ? [1, 1] : [1, 0]);
+  });
+}

@@ -153,7 +153,7 @@ Deno.test("a consumer among only classic members chooses the assignor, and the g
   const counts = members.map(({ targetAssignment }) =>
     targetAssignment.topicPartitions.map(({ partitions }) => partitions.length)
   );
-  assertEquals([assignorName, counts.map((one) => one.sort())], ["range", [[1, 2], [1, 2]]]);
+  assertEquals([assignorName, counts], ["range", [[2, 2], [1, 1]]]);
 });
 
 Deno.test("a member leaves although a downgrade overtakes its request", async () => {
@@ -196,4 +196,13 @@ Deno.test("only a consumer that has nothing to commit gets the short heartbeat i
   const owner = await consumerHeartbeat(cluster);
   const waiting = await consumerHeartbeat(cluster, { memberId: "waiting" });
   assertEquals([owner.heartbeatIntervalMs, waiting.heartbeatIntervalMs], [5_000, 2_000]);
+});
+
+Deno.test("a tool can remove a static consumer by the instance id that DescribeGroups reports", async () => {
+  const cluster = await GroupCluster.start(3);
+  await consumerHeartbeat(cluster, { instanceId: "host:1" });
+  const { groups: [{ members }] } = await cluster.kafka("DescribeGroups", 5, { groups: ["g"] });
+  const leaving = members.map(({ groupInstanceId }) => ({ memberId: "", groupInstanceId }));
+  await cluster.kafka("LeaveGroup", 3, { groupId: "g", memberId: "", members: leaving });
+  assertEquals([leaving[0].groupInstanceId, await memberIds(cluster)], ["host:1", []]);
 });

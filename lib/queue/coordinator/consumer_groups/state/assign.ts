@@ -4,9 +4,10 @@
  * or a leave moves as few partitions as possible.
  *
  * `range` assigns each topic separately. The subscribers' partition counts differ by at most one,
- * and partitions without a previous owner are assigned in contiguous ranges. `round_robin` assigns
- * all partitions together, so the total counts of members with the same subscription differ by at
- * most one.
+ * and partitions without a previous owner are assigned in contiguous ranges. Topics with the same
+ * subscribers and partition count can be co-partitioned, which means that one member gets the
+ * partitions with the same number. `round_robin` assigns all partitions together, so the total
+ * counts of members with the same subscription differ by at most one.
  */
 
 import type { AssignmentStrategy } from "../../../protocol/groups.ts";
@@ -32,6 +33,7 @@ export function assign(
   members: readonly Subscriber[],
   topics: readonly GroupTopic[],
   owners: ReadonlyMap<string, string>,
+  copartitions = false,
 ): Map<string, string> {
   const sorted = [...members].sort((left, right) => left.id < right.id ? -1 : 1);
   // The subscribers are indexed by topic, because searching every member's topics for each topic
@@ -47,6 +49,7 @@ export function assign(
     partitions,
     subscribers: subscribed.get(name)!,
   })).filter(({ subscribers }) => subscribers.length > 0);
+  if (strategy === "range" && copartitions) return assignCopartitioned(partitionSets, owners);
   if (strategy === "range") {
     return new Map(partitionSets.flatMap((partitionSet) => [...assignRange(partitionSet, owners)]));
   }
@@ -58,6 +61,33 @@ interface PartitionSet {
   readonly partitions: readonly string[];
   /** The ids of the subscribers, sorted. */
   readonly subscribers: readonly string[];
+}
+
+/** Assigns one topic of each co-partitioned set with `range`, and the others in the same way. */
+function assignCopartitioned(
+  topics: readonly PartitionSet[],
+  owners: ReadonlyMap<string, string>,
+): Map<string, string> {
+  const result = new Map<string, string>();
+  const keyOf = ({ partitions, subscribers }: PartitionSet) =>
+    `${partitions.length} ${subscribers.join(" ")}`;
+  for (const alike of Map.groupBy(topics, keyOf).values()) {
+    const [first] = alike;
+    const commonOwners = new Map<string, string>();
+    for (const { partitions } of alike.toReversed()) {
+      for (const [number, partition] of partitions.entries()) {
+        const owner = owners.get(partition);
+        if (owner !== undefined) commonOwners.set(first.partitions[number], owner);
+      }
+    }
+    const targets = assignRange(first, commonOwners);
+    for (const { partitions } of alike) {
+      for (const [number, partition] of partitions.entries()) {
+        result.set(partition, targets.get(first.partitions[number])!);
+      }
+    }
+  }
+  return result;
 }
 
 /** Assigns the partitions of one topic evenly, as the `range` strategy requires. */

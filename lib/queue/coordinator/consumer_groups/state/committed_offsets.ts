@@ -55,6 +55,15 @@ export class GroupOffsetTable {
     for (const [group, { generation }] of this.groups) yield [group, generation];
   }
 
+  /**
+   * Returns whether a Kafka client has deleted a group's offset. The fence remains, but does not
+   * show that the group reads the partition. Only Kafka's commits have an index but no offset.
+   */
+  isDeleted(group: string): boolean {
+    const fence = this.groups.get(group);
+    return fence?.offset === null && fence.index > 0;
+  }
+
   /** Returns the committed offset of a group that was created in generation `born`, or null. */
   committed(group: string, born: number): number | null {
     return this.storedOffset(group, born)?.offset ?? null;

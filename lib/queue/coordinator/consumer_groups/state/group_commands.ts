@@ -6,7 +6,7 @@
 import { singleMemberCommands } from "../../../compat/coordinator/single_member_commands.ts";
 import { expelMany, joinMembers, leaveMembers, releaseMany } from "./group_batches.ts";
 import { downgradeGroup, joinClassicMember, upgradeGroup } from "./group_migration.ts";
-import { deleteGroup, expireGroups } from "./group_removal.ts";
+import { deleteGroup, expireGroups, removeGroupTopic } from "./group_removal.ts";
 import type { GroupCommand } from "./group_state.ts";
 import { addGroupTopic, rebalanceGroups, reserveGeneration, suspendMember } from "./groups.ts";
 import {
@@ -26,6 +26,7 @@ export const groupCommands: readonly GroupCommand<any, any>[] = [
   rebalanceGroups,
   reserveGeneration,
   addGroupTopic,
+  removeGroupTopic,
   deleteGroup,
   expireGroups,
   formKafkaGroup,

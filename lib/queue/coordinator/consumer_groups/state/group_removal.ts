@@ -19,9 +19,11 @@
  */
 
 import * as t from "../../../../base/codec.ts";
+import { TOPIC_REMOVAL_LEVEL } from "../../../../base/levels.ts";
 import { deleteGroupMethod, groupGeneration } from "../../../protocol/groups.ts";
+import { assignedPartitions, subscribedTopics } from "../../../protocol/kafka_assignment.ts";
 import { command } from "../../../metadata/command.ts";
-import type { ConsumerGroup } from "./group_records.ts";
+import { type ConsumerGroup, metadataOf } from "./group_records.ts";
 import type { GroupsState, GroupsView } from "./group_state.ts";
 import { GENERATIONS, requireEmpty, requireGroup } from "./groups.ts";
 
@@ -38,6 +40,35 @@ export const deleteGroup = command({
     return { generation };
   },
 });
+
+/** Removes a topic in which a group has no offset any more from the group's topics. */
+export const removeGroupTopic = command({
+  name: "groups.remove_topic",
+  since: TOPIC_REMOVAL_LEVEL,
+  fields: t.record({ group: t.name, topic: t.name }),
+  answer: t.record<Record<never, never>>({}),
+  apply(state: GroupsState, { group: name, topic }) {
+    if (!canRemoveTopic(state, name, topic)) return {};
+    const group = state.groups.get(name)!;
+    state.groups.set(name, { ...group, topics: group.topics.filter((other) => other !== topic) });
+    return {};
+  },
+});
+
+/**
+ * Returns whether a group lists a topic that none of its members consumes. A group keeps its last
+ * topic, because the permission to delete a group follows from its topics.
+ */
+export function canRemoveTopic(state: GroupsView, name: string, topic: string): boolean {
+  const group = state.groups.get(name);
+  if (group === undefined || group.topics.length < 2 || !group.topics.includes(topic)) return false;
+  const { protocolType = "", protocol = "", members = [] } = state.kafkaGroups.get(name) ?? {};
+  const hasClassicReader = members.some(({ joined, assignment }) =>
+    subscribedTopics(protocolType, metadataOf(joined, protocol)).includes(topic) ||
+    assignedPartitions(protocolType, assignment).some((assigned) => assigned.topic === topic)
+  );
+  return !hasClassicReader && !group.members.some(({ topics }) => topics.includes(topic));
+}
 
 /** Deletes the groups that have had no members, and no offset reset, for at least `retentionMs`. */
 export const expireGroups = command({

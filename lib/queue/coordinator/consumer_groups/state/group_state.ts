@@ -23,6 +23,8 @@ export interface GroupsView {
   readonly groupsShare: number;
   /** Whether the higher limits of feature level 3 apply to a group's topics and partitions. */
   readonly allowsLargeGroups?: boolean;
+  /** Whether the `range` strategy co-partitions topics in the command that is being applied. */
+  readonly copartitions?: boolean;
   /** A version that changes whenever the partitions of a topic change. */
   readonly placementVersion: number;
   readonly counters: ReadonlyMap<string, number>;

@@ -410,7 +410,7 @@ export function rebalance(
     ) => [one.raftGroupId, one]),
   );
   const owners = new Map([...owned].map(([raftGroupId, { owner }]) => [raftGroupId, owner]));
-  const targets = assign(strategy, members, topics, owners);
+  const targets = assign(strategy, members, topics, owners, state.copartitions);
   const existing = new Set(topics.flatMap(({ partitions }) => partitions));
   const partitions: GroupPartition[] = [];
   for (const raftGroupId of [...new Set([...existing, ...owned.keys()])].sort()) {

@@ -69,7 +69,9 @@ export function lookUpOffset(
 /** Returns all committed offsets in a partition, for metrics. */
 export function offsetsForMetrics(tables: OffsetTables | null) {
   return {
-    groups: tables?.groups.list().map(({ group, offset }) => ({ group, offset })) ?? [],
+    groups: tables?.groups.list().filter(({ group }) => !tables.groups.isDeleted(group)).map((
+      { group, offset },
+    ) => ({ group, offset })) ?? [],
     consumers: tables?.consumers.list().map(({ nextOffset }) => nextOffset) ?? [],
   };
 }
