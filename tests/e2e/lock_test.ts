@@ -68,3 +68,19 @@ onLinux.test("a command that ignores SIGTERM is killed after its lock is lost", 
   assertEquals(holder.lines("stdout"), [child, "term"]);
   await eventually("the child to end", () => !isAlive(child));
 });
+
+onLinux.test("children in other process groups end with the command", async (harness) => {
+  const { lock, address } = await startStore(harness);
+  const child = `timeout 600 sh -c 'trap "" INT; echo $$; exec sleep 600'`;
+  const script = `trap 'exit 9' INT; trap 'echo forwarded' WINCH; ${child} & wait; wait`;
+  for (const [name, status] of [["SIGINT", 9], ["SIGKILL", 137], ["lost", 76]] as const) {
+    const holder = harness.start(...lock(`${name} --ttl 6s`, script));
+    const pid = (await holder.line("stdout", /^\d+$/)).text;
+    holder.signal("SIGWINCH");
+    await holder.line("stdout", /^forwarded$/);
+    if (name !== "lost") holder.signal(name);
+    else await harness.run(["kv", "--connect", address, "--", "delete", "locks/lost"]);
+    await eventually(`the child to end (${name})`, () => !isAlive(pid));
+    assertEquals(await holder.status(), status);
+  }
+});

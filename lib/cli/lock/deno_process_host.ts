@@ -1,6 +1,6 @@
 /**
  * This module runs the command of `trilog lock` as a child process. The command leads its own
- * process group, so that its descendants can be ended with it.
+ * session, so that its descendants can be ended with it.
  */
 
 import { DenoSignals } from "../../terminal/deno_signals.ts";
@@ -9,9 +9,10 @@ import { OrphanReaper } from "../work/deno_orphan_reaper.ts";
 import { startFailureReason } from "../work/deno_start_failure.ts";
 import { restoreUserEnvironment } from "../work/deno_user_environment.ts";
 import { Watchdog } from "../work/deno_watchdog.ts";
+import { Session } from "./deno_session.ts";
 import type { ForwardedSignal, ProcessGroup, ProcessHost, StartFailure } from "./process_host.ts";
 
-/** Windows has no process groups, and few signals. */
+/** Windows has few signals. */
 const IS_WINDOWS = Deno.build.os === "windows";
 
 export class DenoProcessHost implements ProcessHost {
@@ -58,12 +59,13 @@ export class DenoProcessHost implements ProcessHost {
       this.reaper?.reap();
       return code;
     });
+    const session = new Session(pid);
     return {
       exited,
       get hasProcesses() {
-        return signalGroup(pid, 0);
+        return session.hasProcesses;
       },
-      signal: (signal) => void signalGroup(pid, signal),
+      signal: (signal) => session.signal(signal),
     };
   }
 
@@ -88,14 +90,4 @@ function forwardedSignals(): readonly ForwardedSignal[] {
   // A process without a terminal may be running under `nohup`, so it must ignore SIGHUP.
   const hangUp = new DenoSignals().hasTerminal ? ["SIGHUP" as const] : [];
   return ["SIGINT", "SIGTERM", "SIGQUIT", "SIGUSR1", "SIGUSR2", "SIGWINCH", ...hangUp];
-}
-
-/** Returns whether the group has a process. The signal 0 only checks that. */
-function signalGroup(leader: number, signal: Deno.Signal | 0): boolean {
-  try {
-    Deno.kill(IS_WINDOWS ? leader : -leader, signal);
-    return true;
-  } catch {
-    return false;
-  }
 }

@@ -3,10 +3,12 @@
  * worker dies before it can kill them itself. That happens after kill -9 or when memory runs out.
  * The commands would otherwise keep running while other workers retry their jobs. The *watchdog* is
  * a small shell process that reads the ids of the commands' process groups from a pipe. The pipe
- * closes when the worker ends for any reason, and the watchdog then kills those process groups.
+ * closes when the worker ends for any reason, and the watchdog then kills those process groups,
+ * and the other groups of their sessions.
  */
 
 import { utf8 } from "../../base/bytes.ts";
+import { FIND_GROUPS_SCRIPT } from "./session_groups.ts";
 
 export const WATCHDOG_SCRIPT = `trap '' HUP INT TERM
 groups=' '
@@ -16,7 +18,11 @@ while read -r change group; do
     -) groups="\${groups%% $group *} \${groups#* $group }" ;;
   esac
 done
-for group in $groups; do kill -s KILL -- "-$group"; done`;
+for group in $groups; do kill -s KILL -- "-$group"; done
+[ "$groups" != ' ' ] || exit 0
+sessions=$groups
+${FIND_GROUPS_SCRIPT}
+for group in $found; do kill -s KILL -- "-$group"; done`;
 
 export class Watchdog {
   private readonly writer: WritableStreamDefaultWriter<Uint8Array>;

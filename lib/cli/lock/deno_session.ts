@@ -1,0 +1,48 @@
+/** This module signals a command together with all processes of the session that it leads. */
+
+import { displayText } from "../../base/bytes.ts";
+import { FIND_GROUPS_SCRIPT } from "../work/session_groups.ts";
+
+export class Session {
+  /** The groups other than the leader's, as of the last search. */
+  private otherGroups: number[] = [];
+
+  constructor(private readonly leader: number) {}
+
+  /** A search reads the state of every process, so it runs only when the known groups are gone. */
+  get hasProcesses(): boolean {
+    const exists = (group: number) => signalGroup(group, 0);
+    return exists(this.leader) || this.otherGroups.some(exists) || this.search().some(exists);
+  }
+
+  signal(signal: Deno.Signal): void {
+    signalGroup(this.leader, signal);
+    // Resizing a window sends many signals, and a search delays the renewals of the lock.
+    if (signal === "SIGWINCH") return;
+    for (const group of this.search()) signalGroup(group, signal);
+  }
+
+  private search(): number[] {
+    if (Deno.build.os !== "linux") return [];
+    const args = ["-c", `sessions=" ${this.leader} "\n${FIND_GROUPS_SCRIPT}\necho $found`];
+    try {
+      const { stdout } = new Deno.Command("/bin/sh", { args, clearEnv: true }).outputSync();
+      const groups = new Set(displayText(stdout).match(/\d+/g)?.map(Number));
+      return this.otherGroups = [...groups].filter((group) => group !== this.leader);
+    } catch {
+      // The system has no shell, or cannot start another process.
+      return this.otherGroups;
+    }
+  }
+}
+
+/** Returns whether the group has a process. The signal 0 only checks that. */
+function signalGroup(leader: number, signal: Deno.Signal | 0): boolean {
+  try {
+    // Windows has no process groups.
+    Deno.kill(Deno.build.os === "windows" ? leader : -leader, signal);
+    return true;
+  } catch {
+    return false;
+  }
+}
