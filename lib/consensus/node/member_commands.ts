@@ -101,7 +101,9 @@ export function catchUpText({ entries, from }: { entries: number; from: string }
 export function memberLines(status: NodeStatus): string[] {
   return status.members.map(({ name, address, role, lag, heardMs }) => {
     const lagText = lag === null ? "" : `, ${lag} entries behind`;
-    const lastContact = heardMs === null ? "" : `, heard ${heardMs} ms ago`;
+    const isFollower = status.role === "leader" && name !== status.name;
+    const noContact = isFollower ? ", has not responded to this leader" : "";
+    const lastContact = heardMs === null ? noContact : `, heard ${heardMs} ms ago`;
     return `member ${name} ${address} ${role}${lagText}${lastContact}`;
   });
 }

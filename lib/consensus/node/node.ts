@@ -516,7 +516,10 @@ function memberStatuses(
       replicaId: id,
       address,
       role: membership.voters.includes(id) ? "voter" as const : "learner" as const,
-      lag: memberProgress === undefined ? null : last.index - memberProgress.match,
+      // A new leader assumes that a member has no entries until that member has responded.
+      lag: memberProgress === undefined || heardMs === null
+        ? null
+        : last.index - memberProgress.match,
       heardMs: heardMs === null ? null : Math.round(nowMs - heardMs),
     };
   }).sort((left, right) => left.name < right.name ? -1 : 1);

@@ -115,8 +115,8 @@ const memberCodec = record({
   address: text,
   role: word("voter", "learner"),
   /**
-   * The number of entries by which the member lags. Only the leader reports it, and other nodes
-   * report null.
+   * The number of entries by which the member lags. Only the leader reports it, and only for a
+   * member that has responded to it. It is null otherwise.
    */
   lag: nullable(whole),
   /**

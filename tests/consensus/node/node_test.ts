@@ -10,6 +10,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { tcpSockets } from "../../../lib/consensus/net/tcp.ts";
 import type { Bootstrap } from "../../../lib/consensus/node/bootstrap.ts";
+import { memberLines } from "../../../lib/consensus/node/member_commands.ts";
 import { readIdentity } from "../../../lib/consensus/storage/identity.ts";
 import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
 import { GROUPS_DIRECTORY } from "../../../lib/consensus/storage/layout.ts";
@@ -169,4 +170,17 @@ Deno.test("the leader of a quiescent group keeps reporting contact with live mem
     const members = [...nodes.running.values()].flatMap((node) => node.status().members);
     return members.some(({ heardMs }) => heardMs !== null && heardMs > 500);
   });
+});
+
+Deno.test("a new leader reports no lag for a member that has not responded to it", async () => {
+  await using nodes = new Nodes(3);
+  await nodes.bootstrap();
+  const dead = await nodes.leader();
+  await nodes.put(dead, "b");
+  await nodes.kill(dead);
+  const status = nodes.running.get(await nodes.leader())!.status();
+  const { lag, address } = status.members.find(({ name }) => name === dead)!;
+  assertEquals(lag, null);
+  const line = `member ${dead} ${address} voter, has not responded to this leader`;
+  assert(memberLines(status).includes(line), memberLines(status).join("\n"));
 });
