@@ -29,10 +29,11 @@ export function lineText(bytes: Uint8Array, base64: boolean): string {
   return plain ? text : visible(text);
 }
 
-/** Formats bytes as one word of a line, in quotes if they contain whitespace. */
+/** Formats bytes as one word of a line, in quotes if they contain whitespace or quotes. */
 export function wordText(bytes: Uint8Array, base64: boolean): string {
   const text = lineText(bytes, base64);
-  return /[\s"]/.test(text) && !text.startsWith('"') ? JSON.stringify(text) : text;
+  const isQuoted = text !== displayText(bytes);
+  return /[\s"]/.test(text) && !isQuoted ? JSON.stringify(text) : text;
 }
 
 /**

@@ -103,3 +103,8 @@ Deno.test("changes are lines of text or JSON", () => {
     '{"revision":8,"type":"expire","keyBase64":"/wA="}',
   );
 });
+
+Deno.test("a listed key that begins with a quote cannot be mistaken for another key", () => {
+  const items = [{ ...entry(utf8('b" c')), key: utf8('"a') }];
+  assertEquals(text("list", { kind: "entries", items, more: false }), '"\\"a" b" c');
+});
