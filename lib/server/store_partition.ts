@@ -48,6 +48,7 @@ export class StorePartition extends ServedReplica {
     { clock, logger }: Environment,
   ) {
     super(identity, replica, clock);
+    machine.toDate = (logTimeMs) => replica.time.toDate(logTimeMs, replica.logTimeMs());
     const propose = async (commands: readonly Uint8Array[]) =>
       (await replica.propose(encodeStoreEntry(commands))).response as readonly Packable[];
     this.commands = new TurnBatches(clock, ENTRY_LIMITS, propose);

@@ -52,7 +52,7 @@ class View {
       const [key, entry] = this.nextItem.value;
       bytes += key.length + entry.value.length;
       if (entries.length === KEY_PAGE.keys || (bytes > KEY_PAGE.bytes && entries.length > 0)) break;
-      entries.push(keyValueOf(bytesOf(key), entry));
+      entries.push(keyValueOf(bytesOf(key), entry, entry.expiry?.atMs ?? null));
     }
     return entries;
   }

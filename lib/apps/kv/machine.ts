@@ -25,11 +25,13 @@ const SHORT_BYTES = 64;
 
 export class KvMachine extends AppMachine<Store> {
   protected state: Store;
+  /** Converts the expiry times in responses to dates, which differ while the log is ahead. */
+  toDate = (logTimeMs: number): number => logTimeMs;
 
   /** `stateBytes` is the maximum size of all keys and values, plus a fixed overhead per key. */
   constructor(private readonly stateBytes: number = limits.stateBytes) {
     super(kvApp);
-    this.state = new Store(stateBytes);
+    this.state = this.resetState();
   }
 
   /** The number of changes so far. */
@@ -100,7 +102,7 @@ export class KvMachine extends AppMachine<Store> {
    * into memory.
    */
   private resetState(): Store {
-    this.state = new Store(this.stateBytes);
+    this.state = new Store(this.stateBytes, (logTimeMs) => this.toDate(logTimeMs));
     return this.state;
   }
 

@@ -108,6 +108,7 @@ export class StorePartitionMachine extends KvMachine {
   /** Loading a full store in one step would cause elections in the broker's other partitions. */
   *preload(parts: Iterable<Uint8Array>): Generator<void, () => void, void> {
     const loaded = new StorePartitionMachine();
+    loaded.toDate = (logTimeMs) => this.toDate(logTimeMs);
     yield* loaded.restoreInSteps(parts);
     return () => this.takeStateOf(loaded);
   }

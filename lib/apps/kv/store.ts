@@ -50,8 +50,19 @@ export class Store {
   /** The state of the latest restore from a backup, or null if there was none. */
   restore: StoreRestoreState | null = null;
 
-  /** `stateBytes` is the maximum size of all keys and values, plus a fixed overhead per key. */
-  constructor(private readonly stateBytes: number) {}
+  /**
+   * `stateBytes` is the maximum size of all keys and values, plus a fixed overhead per key. `toDate`
+   * converts a log time for the response to a query.
+   */
+  constructor(
+    private readonly stateBytes: number,
+    private readonly toDate: (logTimeMs: number) => number = (logTimeMs) => logTimeMs,
+  ) {}
+
+  /** Returns the date at which an entry expires, or null. Commands must not depend on it. */
+  expiryDateOf({ expiry }: StoredEntry): number | null {
+    return expiry && this.toDate(expiry.atMs);
+  }
 
   /** The number of changes so far. */
   get revision(): number {

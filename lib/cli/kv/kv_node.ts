@@ -30,6 +30,8 @@ export async function runNode(context: KvContext): Promise<number> {
   return await serve(terminal, signal, (onFatal) => {
     const node = Node.start({ ...options, ...prompt?.nodeOptions(), onFatal });
     const machine = node.machine as KvMachine;
+    machine.toDate = (logTimeMs) =>
+      node.replica?.time.toDate(logTimeMs, node.replica.logTimeMs()) ?? logTimeMs;
     const { clock, logger } = options;
     const watchService = new WatchService({ clock, machine, replica: () => node.replica });
     node.process.rpc.handle(

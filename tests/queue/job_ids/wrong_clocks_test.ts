@@ -158,6 +158,8 @@ Deno.test("clocks: backups hold dates, which a restore converts for a log that i
   ) await callStore(restoreKeysMethod, { step: { ...step, restoreId: "r" } });
   const saved = await callStore(saveKeysMethod, { viewId: "v", first: 0 });
   assertIsDate(saved.entries[0]?.expiresAtMs);
+  assertIsDate((await cluster.settle(client.kv.get("lock")))?.expiresAtMs);
+  assertIsDate((await cluster.settle(client.kv.list())).entries[0].expiresAtMs);
 
   const settings = await cluster.settle(settingsOfWork(client, "g"));
   await cluster.settle(client.createTopic("restored", { partitions: 1 }));

@@ -10,8 +10,12 @@ import { bytesJson, keyText } from "../texts.ts";
 export type { KeyValue };
 
 /** Converts a stored entry to the form that clients receive. */
-export function keyValueOf(key: Uint8Array, { value, revision, expiry }: StoredEntry): KeyValue {
-  return { key, value: bytesOf(value), revision, expiresAtMs: expiry?.atMs ?? null };
+export function keyValueOf(
+  key: Uint8Array,
+  { value, revision }: StoredEntry,
+  expiresAtMs: number | null,
+): KeyValue {
+  return { key, value: bytesOf(value), revision, expiresAtMs };
 }
 
 export function entryJson(entry: KeyValue, base64: boolean): Record<string, unknown> {
@@ -41,7 +45,7 @@ export const get = query({
     const entry = store.entries.get(keyOf(key));
     return entry === undefined
       ? refuse("no_such_key")
-      : valueResponse.encode({ entry: keyValueOf(key, entry) });
+      : valueResponse.encode({ entry: keyValueOf(key, entry, store.expiryDateOf(entry)) });
   },
   response: valueResponse,
 });

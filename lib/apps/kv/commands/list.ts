@@ -58,7 +58,7 @@ function pageOf(store: Store, { prefix, after, limit }: PageQuery) {
     if (items.length >= limit || (bytes > PAGE_BYTES && items.length > 0)) {
       return { items, more: true };
     }
-    items.push(keyValueOf(bytesOf(key), entry));
+    items.push(keyValueOf(bytesOf(key), entry, store.expiryDateOf(entry)));
   }
   return { items, more: false };
 }

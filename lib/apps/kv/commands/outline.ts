@@ -34,7 +34,7 @@ export const outline = {
   },
 } as const;
 
-function* itemsOf({ entries }: Store, query: OutlineQuery): Generator<OutlineItem, void, void> {
+function* itemsOf(store: Store, query: OutlineQuery): Generator<OutlineItem, void, void> {
   const prefix = keyOf(query.prefix);
   const folderOf = (key: string) => {
     const slash = query.hasFolders ? key.indexOf("/", prefix.length) : -1;
@@ -42,10 +42,11 @@ function* itemsOf({ entries }: Store, query: OutlineQuery): Generator<OutlineIte
   };
   for (let after = keyOf(query.after);;) {
     const skipped = folderOf(after);
-    const { value: next } = entries.from(prefix, skipped ? skipped + AFTER_ALL_BYTES : after)
+    const { value: next } = store.entries.from(prefix, skipped ? skipped + AFTER_ALL_BYTES : after)
       .next();
     if (next === undefined) return;
-    const [key, { value, revision, expiry }] = next;
+    const [key, entry] = next;
+    const { value, revision } = entry;
     const folder = folderOf(key);
     yield folder !== null ? { key: bytesOf(folder), entry: null } : {
       key: bytesOf(key),
@@ -53,7 +54,7 @@ function* itemsOf({ entries }: Store, query: OutlineQuery): Generator<OutlineIte
         preview: bytesOf(value.slice(0, PREVIEW_BYTES)),
         sizeBytes: value.length,
         revision,
-        expiresAtMs: expiry?.atMs ?? null,
+        expiresAtMs: store.expiryDateOf(entry),
       },
     };
     after = key;
