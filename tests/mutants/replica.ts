@@ -329,8 +329,9 @@ export const replicaMutants: readonly Mutant[] = [
   {
     name: "restored-state-keeps-the-old-one",
     file: "lib/apps/kv/machine.ts",
-    find: "    this.state = new Store(this.stateBytes);\n    return this.state;",
-    put: "    return this.state;",
+    find:
+      "    this.state = new Store(this.stateBytes, (logTimeMs) => this.toDate(logTimeMs));\n    return this.state;",
+    put: "    return this.state ??= new Store(this.stateBytes);",
     breaks: "A restored snapshot is merged into the previous state.",
     killers: ["tests/apps/kv/state_test.ts"],
   },
