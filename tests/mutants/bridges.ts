@@ -25,9 +25,25 @@ export const bridgeMutants: readonly Mutant[] = [
   {
     name: "row-blamed-for-its-queue",
     file: MOVER,
-    find: "    await this.queue.addMany([]);\n",
+    find: "    await this.queue.addRows([], { requestIds: [], requireRecent });\n",
     put: "",
     breaks: "An invalid setting of a queue marks all its rows as invalid.",
+    killers: [RELAY],
+  },
+  {
+    name: "relay-sends-an-old-read",
+    file: MOVER,
+    find: "ageMs <= MAX_READ_AGE_MS",
+    put: "true",
+    breaks: "A relay that was paused adds jobs again whose ids have expired meanwhile.",
+    killers: [RELAY],
+  },
+  {
+    name: "relayed-row-has-no-stable-request-id",
+    file: "lib/queue/client/queue.ts",
+    find: "encoded, rows?.requestIds)",
+    put: "encoded)",
+    breaks: "A job that is cancelled by its id before its row is deleted comes back.",
     killers: [RELAY],
   },
   {

@@ -65,12 +65,16 @@ export async function validated<Output>(
 ): Promise<Output> {
   const outcome = await schema["~standard"].validate(value);
   if (!outcome.issues) return outcome.value;
-  const { issues } = outcome;
+  throw refusalOf(outcome.issues, action);
+}
+
+/** Returns the error for the issues that a validator has found. */
+export function refusalOf(issues: readonly StandardSchemaIssue[], action: string): TrilogError {
   const more = issues.length > MAX_ISSUES ? [`and ${issues.length - MAX_ISSUES} more`] : [];
   const reason = [...Array.from(issues).slice(0, MAX_ISSUES).map(describeIssue), ...more].join(
     "; ",
   );
-  throw new TrilogError("invalid_argument", `Cannot ${action}: ${printable(reason)}`, {
+  return new TrilogError("invalid_argument", `Cannot ${action}: ${printable(reason)}`, {
     cause: issues,
   });
 }

@@ -1,15 +1,23 @@
 /** This module turns the outbox's rows for one queue into jobs, and deletes the rows. */
 
+import type { Clock } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
+import { withTimeout } from "../../base/retry.ts";
+import { counted } from "../../base/units.ts";
 import { printable } from "../../base/visible.ts";
 import { asError, reportedErrorOf } from "./job_errors.ts";
-import { JsonText } from "./job_json.ts";
+import { JsonText, refusalOf } from "./job_json.ts";
 import type { OutboxRow, OutboxTable } from "./outbox_table.ts";
 import type { Queue } from "./queue.ts";
 import { AddManyError } from "./queue_batches.ts";
 import type { AddOptions, JobToAdd } from "./queue_types.ts";
 import type { InvalidOutboxRow } from "./relay_types.ts";
+import type { StandardSchema } from "./standard_schema.ts";
+
+/** With the 30 seconds for which a request is repeated, this is the shortest lifetime of an id. */
+const MAX_READ_AGE_MS = 30_000;
+const VALIDATION_MS = 10_000;
 
 export interface MoverOptions {
   readonly batchSize: number;
@@ -26,6 +34,7 @@ export class OutboxMover {
   private needsDeletion = false;
 
   constructor(
+    private readonly clock: Clock,
     private readonly table: OutboxTable,
     private readonly queue: Queue,
     private readonly options: MoverOptions,
@@ -35,6 +44,7 @@ export class OutboxMover {
   async moveBatch(): Promise<boolean> {
     const { table, queue, options: { batchSize } } = this;
     await this.deleteSent();
+    const requireRecent = ageCheckOfRead(this.clock);
     const rows = await table.read(queue.name, batchSize);
     if (rows.some(({ id }) => this.sent.has(id))) {
       this.needsDeletion = true;
@@ -48,7 +58,7 @@ export class OutboxMover {
     this.sent.clear();
     if (rows.length === 0) return false;
     try {
-      await this.send(rows);
+      await this.send(await this.validRows(rows), requireRecent);
     } finally {
       this.needsDeletion = this.sent.size > 0;
       await this.deleteSent();
@@ -61,31 +71,52 @@ export class OutboxMover {
     this.needsDeletion = false;
   }
 
-  private async send(rows: readonly OutboxRow[]): Promise<void> {
+  /** Marks the rows that the queue's validator refuses, and returns the others. */
+  private async validRows(rows: readonly OutboxRow[]): Promise<readonly OutboxRow[]> {
+    const { input } = this.queue.declared;
+    if (input === undefined) return rows;
+    const checks = await Promise.all(rows.map((row) => checkRow(this.clock, input, row)));
+    const [valid, failures]: [OutboxRow[], Error[]] = [[], []];
+    for (const [at, { refusal, failure }] of checks.entries()) {
+      if (refusal === undefined) valid.push(rows[at]);
+      else await this.markInvalid(rows[at], refusal);
+      if (failure !== undefined) failures.push(failure);
+    }
+    if (failures.length > 0) {
+      const [cause] = failures;
+      const message = `Cannot validate ${counted(failures.length, "row")} for queue ` +
+        `${this.queue.name}: ${printable(cause.message)}. The worker validates each job again`;
+      this.options.report(new TrilogError("unavailable", message, { cause }), null);
+    }
+    return valid;
+  }
+
+  private async send(rows: readonly OutboxRow[], requireRecent: () => void): Promise<void> {
     // An empty call creates the queue, so that its invalid settings are not blamed on a row.
-    await this.queue.addMany([]);
+    await this.queue.addRows([], { requestIds: [], requireRecent });
     try {
-      await this.queue.addMany(rows.map((row) => jobOf(row, this.options.uniqueForMs)));
+      const jobs = rows.map((row) => jobOf(row, this.options.uniqueForMs));
+      const requestIds = rows.map(({ id }, at) => `outbox/${id}/${jobs[at].id}`);
+      await this.queue.addRows(jobs, { requestIds, requireRecent });
       for (const { id } of rows) this.sent.add(id);
     } catch (thrown) {
       const added = thrown instanceof AddManyError ? thrown.jobs : [];
       for (const [at, job] of added.entries()) if (job !== null) this.sent.add(rows[at].id);
       if (!isCausedByRow(thrown)) throw thrown;
-      await this.sendHalves(rows.filter(({ id }) => !this.sent.has(id)), thrown);
+      // Bisection finds the invalid rows, and sends the others in order.
+      const unsent = rows.filter(({ id }) => !this.sent.has(id));
+      if (unsent.length === 0) throw thrown;
+      if (unsent.length === 1) return await this.markInvalid(unsent[0], thrown);
+      const middle = unsent.length >> 1;
+      await this.send(unsent.slice(0, middle), requireRecent);
+      await this.send(unsent.slice(middle), requireRecent);
     }
   }
 
-  /** Finds the invalid rows among those of a failed call by bisection, and sends the rest in order. */
-  private async sendHalves(rows: readonly OutboxRow[], failure: unknown): Promise<void> {
-    if (rows.length > 1) {
-      const middle = rows.length >> 1;
-      await this.send(rows.slice(0, middle));
-      return await this.send(rows.slice(middle));
-    }
-    const [{ id }] = rows;
+  private async markInvalid({ id }: OutboxRow, failure: unknown): Promise<void> {
     const { table, queue: { name: queue } } = this;
     const reason = printable(reportedErrorOf(failure).message)
-      .replace(/^Cannot add (the job at index \d+|\d+ of \d+ jobs): /, "");
+      .replace(/^Cannot add (the row|\d+ of \d+ jobs): /, "");
     if (!await table.markInvalid(id, reason)) return;
     const message = `Cannot relay row ${id} of table ${table.name} to queue ${queue}: ${reason}`;
     const error = new TrilogError("invalid_argument", message, { cause: asError(failure) });
@@ -93,10 +124,54 @@ export class OutboxMover {
   }
 }
 
-/** An error that is not a `TrilogError` comes from a validator that cannot handle a row's data. */
+/**
+ * Returns a function that throws once a read that begins now is too old. Another relay may have sent
+ * and deleted its rows, and the queue may have forgotten them. Both clocks are read, because the
+ * monotonic one stands still while the machine is suspended.
+ */
+function ageCheckOfRead(clock: Clock): () => void {
+  const [monotonicMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
+  return () => {
+    const ageMs = Math.max(clock.monotonicMs() - monotonicMs, clock.wallMs() - wallMs);
+    if (ageMs <= MAX_READ_AGE_MS) return;
+    const reason = `they were read more than ${MAX_READ_AGE_MS / 1_000} seconds ago`;
+    throw new TrilogError("unavailable", `Cannot send the rows: ${reason}`);
+  };
+}
+
+/** A validator that throws or hangs may depend on a service, so that says nothing about the row. */
+async function checkRow(
+  clock: Clock,
+  input: StandardSchema,
+  { data, dataBytes }: OutboxRow,
+): Promise<{ refusal?: unknown; failure?: Error }> {
+  // Such data was not loaded, and `jobOf` refuses its row.
+  if (dataBytes > limits.largeMessageBytes) return {};
+  let value: unknown;
+  try {
+    value = data === null ? undefined : parsedColumn("data", data);
+  } catch (refusal) {
+    return { refusal };
+  }
+  try {
+    const validate = async () => await input["~standard"].validate(value);
+    const { issues } = await withTimeout(clock, VALIDATION_MS, validate(), () => {
+      const reason = `the validator did not answer within ${VALIDATION_MS / 1_000} seconds`;
+      return new TrilogError("deadline_exceeded", reason);
+    });
+    return issues ? { refusal: refusalOf(issues, "add the row") } : {};
+  } catch (thrown) {
+    return { failure: asError(thrown) };
+  }
+}
+
+/**
+ * An error without a code comes from options that cannot be encoded. The class is not compared,
+ * because the queue may come from another copy of the library.
+ */
 function isCausedByRow(thrown: unknown): boolean {
-  return !(thrown instanceof TrilogError) || thrown.code === "invalid_argument" ||
-    thrown.code === "message_too_large";
+  const { name, code } = asError(thrown) as TrilogError;
+  return name !== "TrilogError" || code === "invalid_argument" || code === "message_too_large";
 }
 
 function jobOf(row: OutboxRow, uniqueForMs: number): JobToAdd<unknown> {

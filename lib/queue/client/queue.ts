@@ -26,7 +26,7 @@ import type {
   JobRetryOptions,
 } from "./job_types.ts";
 import { integerOption, nameOption, requireKnownOptions } from "./options.ts";
-import { AddManyError, sendInChunks } from "./queue_batches.ts";
+import { AddManyError, checkingRequests, type RowSending, sendInChunks } from "./queue_batches.ts";
 import { QueueSetup, requireNoOtherTopic } from "./queue_setup.ts";
 import type {
   AddOptions,
@@ -139,17 +139,34 @@ export class Queue<Input = unknown, Output = unknown, Data = Input, Result = Out
     return await tracing.sendMany(this.name, jobs, (traced) => this.storeMany(traced));
   }
 
+  /**
+   * Like `addMany`, for a relay, which has run the validator itself.
+   *
+   * @internal
+   */
+  addRows(jobs: readonly JobToAdd<Input>[], rows: RowSending): Promise<AddedJob<Result>[]> {
+    const store = (traced: readonly JobToAdd<Input>[]) => this.storeMany(traced, rows);
+    return this.client.tracing?.sendMany(this.name, jobs, store) ?? store(jobs);
+  }
+
   /** Validates all jobs, and then stores them. */
-  private async storeMany(jobs: readonly JobToAdd<Input>[]): Promise<AddedJob<Result>[]> {
-    const { client, name: topic } = this;
+  private async storeMany(
+    jobs: readonly JobToAdd<Input>[],
+    rows?: RowSending,
+  ): Promise<AddedJob<Result>[]> {
+    const { name: topic } = this;
+    const client = rows ? checkingRequests(this.client, rows.requireRecent) : this.client;
     const nowMs = client.clock.wallMs();
     const encoded = await Promise.all(
-      jobs.map(async ({ data, ...options }, at) =>
-        encodeJob(await this.encode(data, `add the job at index ${at}`), options, nowMs)
-      ),
+      jobs.map(async ({ data, ...options }, at) => {
+        const text = rows
+          ? jsonOf(data, "the job") ?? ""
+          : await this.encode(data, `add the job at index ${at}`);
+        return encodeJob(text, options, nowMs);
+      }),
     );
     const { deliveries, error } = await this.withQueue(async () => {
-      const sent = await sendInChunks(client, topic, encoded);
+      const sent = await sendInChunks(client, topic, encoded, rows?.requestIds);
       if (sent.error !== null && sent.deliveries.every((one) => one === null)) throw sent.error;
       return sent;
     });

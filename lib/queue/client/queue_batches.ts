@@ -1,11 +1,10 @@
 /** This module stores the jobs of one call of `queue.addMany`. */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import type { QueueAccess } from "./queue_access.ts";
-import type { EncodedJob } from "./enqueue.ts";
+import type { EncodedJob, EnqueueAccess } from "./enqueue.ts";
 import { enqueueBatch } from "./enqueue_batch.ts";
 import type { AddedJob } from "./job_handle.ts";
-import { identityOf, type UniqueDelivery } from "./job_ids.ts";
+import { identityOf, recentTopicOf, type UniqueDelivery } from "./job_ids.ts";
 
 const CHUNK_JOBS = 1_000;
 const DELIVERY_MS = 30_000;
@@ -29,18 +28,44 @@ export class AddManyError<Result = unknown> extends TrilogError {
   }
 }
 
+/** How a relay sends the jobs of its rows. */
+export interface RowSending {
+  /** For each job, the text by which its partition recognises a repetition, from any relay. */
+  readonly requestIds: readonly string[];
+  /** Is called directly before each request, and throws if the rows must be read again. */
+  readonly requireRecent: () => void;
+}
+
+/** Returns a client that calls `check` directly before each request to a partition. */
+export function checkingRequests(client: EnqueueAccess, check: () => void): EnqueueAccess {
+  return {
+    clock: client.clock,
+    reword: client.reword,
+    newRequestId: () => client.newRequestId(),
+    topic: (name) => client.topic(name),
+    recentTopic: (name) => recentTopicOf(client, name),
+    latestMetadata: async () => await client.latestMetadata?.(),
+    async partitionRequest(topic, partition, method, request, options) {
+      check();
+      return await client.partitionRequest(topic, partition, method, request, options);
+    },
+  };
+}
+
 /** Returns the delivery of each job, and the first error. No chunk is sent after an error. */
 export async function sendInChunks(
-  client: QueueAccess,
+  client: EnqueueAccess,
   topic: string,
   jobs: readonly EncodedJob[],
+  requestIds: readonly string[] = [],
 ): Promise<{ deliveries: (UniqueDelivery | null)[]; error: TrilogError | null }> {
   const deliveries = new Array<UniqueDelivery | null>(jobs.length).fill(null);
   let error: TrilogError | null = null;
   for (let start = 0; start < jobs.length && error === null; start += CHUNK_JOBS) {
     const requestId = client.newRequestId();
     const transport = {
-      identityOf: (index: number) => identityOf(`${requestId}/${index}`),
+      identityOf: (index: number) =>
+        identityOf(requestIds[start + index] ?? `${requestId}/${index}`),
       deadlineMs: DELIVERY_MS,
     };
     const outcomes = await enqueueBatch(

@@ -57,7 +57,7 @@ export class Relay {
     const table = new OutboxTable(clock, query, dialect, name);
     const report = (error: Error, row: InvalidOutboxRow | null) => this.report(error, row);
     this.movers = queues.map((queue) => {
-      const mover = new OutboxMover(table, queue, { batchSize, uniqueForMs, report });
+      const mover = new OutboxMover(clock, table, queue, { batchSize, uniqueForMs, report });
       const onFailure = (thrown: unknown) => this.onFailure(queue.name, asError(thrown));
       return new RelayLoop(clock, intervalMs, () => mover.moveBatch(), onFailure);
     });
@@ -109,7 +109,7 @@ export class Relay {
 
 function queuesOption(given: RelayOptions["queues"]): readonly Queue[] {
   const isValid = Array.isArray(given) && given.length > 0 &&
-    given.every((queue) => typeof queue?.addMany === "function");
+    given.every((queue) => typeof queue?.addRows === "function");
   if (!isValid) throw refusal("queues", "it must list at least one result of client.queue");
   return given as readonly Queue[];
 }

@@ -7,6 +7,7 @@ import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { DatabaseSync } from "node:sqlite";
 import { textOf } from "../../../lib/base/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
+import { resolvesWithin } from "../../../lib/base/retry.ts";
 import { outboxSchema, TrilogError } from "../../../lib/queue/client/mod.ts";
 import { failure, scenario, schema } from "../results/scenario.ts";
 
@@ -78,11 +79,10 @@ Deno.test("a row keeps its text and options, and its times count from its insert
 Deno.test("invalid rows are marked and reported once, and the others are sent in order", () =>
   scenario(async ({ client }) => {
     const box = outbox(client);
-    const input = schema((value) => value.toString() === "wrong" ? undefined : value);
+    const input = schema((value) => value === "wrong" ? undefined : value);
     const invalid = [
       ["{", null, /column data: it is not JSON/],
       ['"wrong"', null, /^n: is wrong/],
-      ["null", null, /toString/],
       ["1", "[]", /column options: it must be an object/],
       ["1", { delay: 5 }, /option "delay": it is unknown/],
       ["1", { delayMs: "5" }, /option delayMs: it is not a number/],
@@ -127,6 +127,74 @@ Deno.test("a relay that was paused after its read neither repeats a job nor dele
     await slow.stop();
   }));
 
+Deno.test("a row whose validator throws or hangs becomes a job, which its worker validates", () =>
+  scenario(async ({ client }) => {
+    const box = outbox(client);
+    let isDown = true;
+    const validate = (value) => {
+      if (isDown && value === 1) throw new Error("the directory is down");
+      if (isDown && value === 2) return new Promise(() => {});
+      return value === 2 ? { issues: [{ message: "is wrong" }] } : { value };
+    };
+    const queue = client.queue("mail", { input: { "~standard": { version: 1, validate } } });
+    for (const data of ["1", "2", "3"]) box.insert("mail", data, { id: data, key: "ann" });
+    const relay = box.relay([queue]);
+    await resolvesWithin(client.clock, 60_000, relay.flush());
+    assertEquals([await box.values("mail"), box.left()], [["1", "2", "3"], []]);
+    assertMatch(box.errors.join("|"), /^Cannot validate 2 rows .*: the directory is down\. [^|]*$/);
+    isDown = false;
+    const worker = queue.process((job) => job.data, { onError() {} });
+    assertEquals(await queue.job({ id: "1" }).result(), 1);
+    await failure(queue.job({ id: "2" }).result(), "job_failed", "is wrong");
+    await Promise.all([worker.stop(), relay.stop()]);
+  }));
+
+Deno.test("a relay that was paused for longer than ids last does not send what it has read", () =>
+  scenario(async ({ client, wait }) => {
+    const box = outbox(client);
+    const queue = client.queue("mail");
+    await queue.counts();
+    // The pause comes as late as possible: after the validation, while metadata is awaited.
+    const { recentTopic } = client;
+    const resumed = Promise.withResolvers();
+    client.recentTopic = (name) => {
+      client.recentTopic = recentTopic;
+      return resumed.promise.then(() => client.recentTopic(name));
+    };
+    box.insert("mail", "1");
+    const paused = box.relay([queue], { uniqueForMs: 60_000 });
+    await wait(1_000);
+    const quick = box.relay([queue], { uniqueForMs: 60_000 });
+    await quick.flush();
+    await quick.stop();
+    await wait(61_000);
+    box.insert("mail", "2");
+    resumed.resolve();
+    await paused.flush();
+    assertEquals([await box.values("mail"), box.left()], [["1", "2"], []]);
+    assertMatch(box.errors[0], /more than 30 seconds ago\. The relay will try again/);
+    await paused.stop();
+  }));
+
+Deno.test("a row that is sent again soon adds no job, even if its id was freed or has expired", () =>
+  scenario(async ({ client, wait }) => {
+    const box = outbox(client);
+    const queue = client.queue("mail");
+    box.insert("mail", "1", { id: "reminder" });
+    box.insert("mail", "2", { uniqueForMs: 1_000 });
+    const query = (sql, values) => sql.startsWith("DELETE") ? [] : box.query(sql, values);
+    const killed = box.relay([queue], { query });
+    await killed.flush().catch(() => {});
+    await killed.stop();
+    assertEquals(await queue.cancel({ id: "reminder" }), 1);
+    await wait(5_000);
+    box.insert("mail", "3", { id: "reminder" });
+    const relay = box.relay([queue]);
+    await relay.flush();
+    assertEquals([await box.values("mail"), box.left()], [["1", "2", "3"], []]);
+    await relay.stop();
+  }));
+
 Deno.test("a row whose deletion fails or has no effect is not sent again after its id has expired", () =>
   scenario(async ({ client, wait }) => {
     const box = outbox(client);
@@ -150,7 +218,7 @@ Deno.test("a queue that fails keeps its rows and delays no other, and an unknown
   scenario(async ({ client, wait }) => {
     const box = outbox(client);
     const broken = client.queue("broken");
-    broken.addMany = async () => {
+    broken.addRows = async () => {
       await wait(2_000);
       throw new TrilogError("invalid_argument", "Cannot configure group broken: it is wrong");
     };
