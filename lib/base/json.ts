@@ -7,11 +7,14 @@
 const MAY_BE_LARGE = /\d{16}|\d[eE]/;
 const NUMBER = /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
 
+/** The text is JSON, but has a number that is larger than any double. */
+export class NumberTooLargeError extends SyntaxError {}
+
 /** Parses `text`. Throws a `SyntaxError` if it is not JSON. */
-export function parseJson(text: string): unknown {
+export function parseJson(text: string, numberOf = exactNumber): unknown {
   if (!MAY_BE_LARGE.test(text)) return JSON.parse(text);
   const revive = (_: string, value: unknown, { source }: { readonly source?: string }) =>
-    typeof value === "number" && source !== undefined ? exactNumber(source) : value;
+    typeof value === "number" && source !== undefined ? numberOf(source) : value;
   return JSON.parse(text, revive as (name: string, value: unknown) => unknown);
 }
 
@@ -95,6 +98,27 @@ export function jsonText(value: unknown): string {
 }
 
 /**
+ * Like {@link exactNumber}, but a literal with a fraction or an exponent stays a double if that loses
+ * no digit. Python and other languages read `1e300` and its 301 digits as different values.
+ */
+export function doubleOrInteger(source: string): number | bigint {
+  const exact = exactNumber(source);
+  if (typeof exact === "number" || !/[.eE]/.test(source)) return exact;
+  const double = Number(source);
+  return exactNumber(double.toExponential()) === exact ? double : exact;
+}
+
+/** Serializes what {@link doubleOrInteger} has parsed, and keeps large doubles apart from integers. */
+export function jsonTextWithDoubles(value: unknown): string {
+  const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
+  return JSON.stringify(value, (_, part) => {
+    if (typeof part === "bigint") return rawJSON(`${part}`);
+    const isLarge = Number.isInteger(part) && !Number.isSafeInteger(part);
+    return isLarge ? rawJSON(part.toExponential()) : part;
+  });
+}
+
+/**
  * Converts a numeric literal such as `-12.5e3`. The result is a `bigint` if it is an integer beyond
  * 2^53 - 1. Throws a `SyntaxError` if it is larger than any double.
  */
@@ -102,7 +126,7 @@ export function exactNumber(source: string): number | bigint {
   const value = Number(source);
   if (Number.isSafeInteger(value) || !Number.isInteger(value)) {
     if (Number.isFinite(value)) return value;
-    throw new SyntaxError(`${source.slice(0, 60)} is too large a number`);
+    throw new NumberTooLargeError(`${source.slice(0, 60)} is too large a number`);
   }
   const [, sign, whole, fraction = "", exponent = "0"] = NUMBER.exec(source) ?? [];
   const digits = `${whole}${fraction}`;

@@ -82,8 +82,8 @@ export const restMutants: readonly Mutant[] = [
   {
     name: "http-prefetch-costs-an-attempt",
     file: "lib/queue/http/work_routes.ts",
-    find: "new LongPoll(queue, exchange, immediate)",
-    put: "new LongPoll(queue, exchange)",
+    find: "new LongPoll(queue, exchange, immediate,",
+    put: "new LongPoll(queue, exchange, null,",
     breaks: "The crash of an HTTP worker costs an attempt of each job that it had not started.",
     killers: ["tests/queue/http/library_routes_test.ts"],
   },

@@ -1,7 +1,7 @@
 /** PURE. This module builds the response to a request that carries one item or a batch of them. */
 
 import { isTemporary, TrilogError } from "../../base/errors.ts";
-import { failure, type HttpResponse, type JsonFields, success } from "./message.ts";
+import { failure, type HttpResponse, type JsonFields, reportedError, success } from "./message.ts";
 
 /** The fields of an item that has succeeded, or the reason why it has failed. */
 export type ItemResult = JsonFields | TrilogError;
@@ -22,7 +22,8 @@ export function batchResponse(
   labels: readonly JsonFields[] = [],
   common: JsonFields = {},
 ): HttpResponse {
-  const results = items.map((item, index) => ({
+  const reported = items.map((item) => item instanceof TrilogError ? reportedError(item) : item);
+  const results = reported.map((item, index) => ({
     ...labels[index],
     ...item instanceof TrilogError
       ? { status: "failure", code: item.code, message: item.message }

@@ -9,7 +9,7 @@ import { limits } from "../../base/limits.ts";
 import type { WorkJob, WorkResponse } from "../protocol/mod.ts";
 import type { Exchange, Queue } from "./exchange.ts";
 import { requestError } from "./message.ts";
-import { sendWorkRequest } from "./work_requests.ts";
+import { newWorkerId, sendWorkRequest } from "./work_requests.ts";
 
 /**
  * The longest wait of one request to the coordinator. A longer poll consists of several such
@@ -29,8 +29,9 @@ export class LongPoll {
     private readonly queue: Queue,
     private readonly exchange: Exchange,
     private readonly immediate: number | null = null,
+    name?: string,
   ) {
-    this.worker = queue.newRequestId();
+    this.worker = newWorkerId(queue, name);
   }
 
   /** Waits for up to `maxJobs` jobs. Rejects with `cancelled` if the client disconnects. */

@@ -5,7 +5,13 @@
  * the method for its type.
  */
 
-import { describeInvalidJson, exceedsJsonLimits, parseJson } from "../../base/json.ts";
+import {
+  describeInvalidJson,
+  doubleOrInteger,
+  exceedsJsonLimits,
+  NumberTooLargeError,
+  parseJson,
+} from "../../base/json.ts";
 import { fileText } from "../../base/text_encoding.ts";
 import { readTime } from "../../base/times.ts";
 import type { Declaration, InputOf } from "./declaration.ts";
@@ -157,8 +163,11 @@ function bodyOf(body: Uint8Array, maxValues: number): [string, unknown][] {
   const text = fileText(body, "the body", "malformed");
   let value: unknown;
   try {
-    value = parseJson(text);
-  } catch {
+    value = parseJson(text, doubleOrInteger);
+  } catch (thrown) {
+    if (thrown instanceof NumberTooLargeError) {
+      throw unreadableRequestError("the body has a number beyond 1.8e308. Send it as a string");
+    }
     throw unreadableRequestError(`the body is ${describeInvalidJson(text)}`);
   }
   if (typeof value !== "object" || value === null || Array.isArray(value)) {

@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { jsonText, parseJson } from "../../base/json.ts";
+import { doubleOrInteger, jsonTextWithDoubles, parseJson } from "../../base/json.ts";
 import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
 import type { JsonFields } from "./message.ts";
 
@@ -185,13 +185,13 @@ export const MAX_JSON_DEPTH = 100;
 export const json: Schema<string> = {
   read(value, path) {
     if (value === undefined) throw invalidParameter(path, "it must be JSON");
-    if (!isDeeperThan(value, MAX_JSON_DEPTH)) return jsonText(value);
+    if (!isDeeperThan(value, MAX_JSON_DEPTH)) return jsonTextWithDoubles(value);
     throw invalidParameter(path, `it is nested more than ${MAX_JSON_DEPTH} levels deep`);
   },
   describe: () => ({}),
   fromText(text) {
     try {
-      return parseJson(text);
+      return parseJson(text, doubleOrInteger);
     } catch {
       return undefined;
     }

@@ -50,7 +50,7 @@ export function sendWorkRequest(
     acceptsEarly: false,
     ...work,
     group,
-    client: "http",
+    client: nameOfWorker(work.worker),
     topics,
     partitionRefs: null,
     fromEnd: false,
@@ -62,6 +62,15 @@ export function sendWorkRequest(
   const access = { ...partitions, managers: queue.managers };
   const coordinator = coordinatorPartitionOf(group);
   return callCoordinatorPartition(access, coordinator, workMethod, request, bounds, topics);
+}
+
+/** The id includes the worker's name, so that every request about its jobs carries that name. */
+export function newWorkerId(queue: Queue, name: string | undefined): string {
+  return name === undefined ? queue.newRequestId() : `${queue.newRequestId()}~${name}`;
+}
+
+function nameOfWorker(id: string): string {
+  return /~(.+)/.exec(id)?.[1] ?? "http";
 }
 
 export function formatJobName(worker: string, job: Delivery): string {

@@ -61,8 +61,8 @@ export function workHandlers(queue: Queue): Handlers<typeof WORKER_ROUTES> {
     reportOutcomes(queue, exchange, input, outcome);
   return {
     async "POST /topics/{topic}/groups/{group}/take"(exchange, input) {
-      const { group, max, wait_seconds, immediate = null } = input;
-      const poll = new LongPoll(queue, exchange, immediate);
+      const { group, max, wait_seconds, immediate = null, worker_name } = input;
+      const poll = new LongPoll(queue, exchange, immediate, worker_name);
       const response = await poll.take(Math.min(MAX_BATCH, max), longPollMs(wait_seconds));
       const retries = response.retries ?? await retriesOf(queue, group, response.jobs);
       return success({
@@ -104,6 +104,7 @@ async function reportOutcomes(
   outcome: Outcome,
 ): Promise<HttpResponse> {
   const items = itemsOf(input);
+  const deaths = new Map<string, JsonFields>();
   const results = await perWorker(items, async (worker, own) => {
     let keepsResults = false;
     const refusals = new Map<string, TrilogError>();
@@ -128,6 +129,12 @@ async function reportOutcomes(
       });
       const response = await sendWorkRequest(queue, exchange, { worker, results });
       ({ keepsResults } = response);
+      for (const { sharePartition, offset, attempt } of response.dead ?? []) {
+        const dead = items.filter(({ delivery }) =>
+          delivery.sharePartition === sharePartition && delivery.offset === offset
+        );
+        for (const { job } of dead) deaths.set(job, { dead_after_attempt: attempt });
+      }
       for (const { code, message, ...delivery } of response.refused ?? []) {
         const error = new TrilogError(isErrorCode(code) ? code : "invalid_argument", message);
         refusals.set(formatJobName(worker, delivery), error);
@@ -143,7 +150,8 @@ async function reportOutcomes(
       return new TrilogError("value_too_large", message);
     };
   });
-  return responseTo(input, items, results);
+  if (input.jobs === undefined) return singleResponse(results[0], deaths.get(items[0].job));
+  return batchResponse(results, items.map(({ job }) => ({ job, ...deaths.get(job) })));
 }
 
 type EncodedItem = Item & { readonly sent: readonly SentMessage[] | null };
@@ -188,7 +196,8 @@ async function renew(queue: Queue, exchange: Exchange, input: JobsInput): Promis
     return ({ delivery }) => lostNames.has(formatJobName(worker, delivery)) ? lostError() : {};
   });
   const lease = leasesMs.length === 0 ? {} : { lease_seconds: Math.min(...leasesMs) / 1_000 };
-  return responseTo(input, items, results, lease);
+  if (input.jobs === undefined) return singleResponse(results[0], lease);
+  return batchResponse(results, items.map(({ job }) => ({ job })), lease);
 }
 
 function itemsOf(
@@ -225,16 +234,6 @@ async function perWorker(
   return await Promise.all(
     items.map((item) => requests.get(item.worker)!.then((result) => result(item), toTrilogError)),
   );
-}
-
-function responseTo(
-  { jobs }: JobsInput,
-  items: readonly Item[],
-  results: readonly ItemResult[],
-  common: JsonFields = {},
-): HttpResponse {
-  if (jobs === undefined) return singleResponse(results[0], common);
-  return batchResponse(results, items.map(({ job }) => ({ job })), common);
 }
 
 function errorOf(error: OutcomeDetails["error"]): JobError | null {

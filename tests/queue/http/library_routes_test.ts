@@ -1,6 +1,7 @@
 /** These tests check the parameters with which a library builds queues and workers on the HTTP API. */
 
-import { assertEquals, assertNotEquals } from "@std/assert";
+import { assertEquals, assertNotEquals, assertStringIncludes } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { RestWorld, SEND, WORK } from "./rest_world.ts";
 
 const GROUP = "/groups/senders";
@@ -68,4 +69,37 @@ Deno.test("steps, cursors, signals and children may have thousands of JSON value
       (await world.ok(`POST ${WORK}/wait`, { job, name: "d", children })).suspended,
       true,
     );
+  }));
+
+Deno.test("a worker's name is stored with its errors, and a response says that a job is dead", () =>
+  RestWorld.run({}, async (world) => {
+    await configure(world, { retries: 1, backoff_seconds: 0 });
+    await world.ok(SEND, { text: "a" });
+    const fail = async (fields: object) => {
+      const { jobs } = await world.ok(`POST ${WORK}/take`, { wait_seconds: 3, ...fields });
+      return await world.ok(`POST ${WORK}/retry`, { job: jobs[0].job, error: "busy" });
+    };
+    assertEquals((await fail({ worker_name: "web.1~a" })).dead_after_attempt, undefined);
+    assertEquals((await fail({})).dead_after_attempt, 2);
+    const { jobs: [{ errors }] } = await world.ok(`GET ${GROUP}/jobs`);
+    assertEquals(errors.map(({ worker }) => worker.split("@")[0]), ["web.1~a", "http"]);
+  }));
+
+Deno.test("large doubles stay doubles, and a number beyond them gets a clear refusal", () =>
+  RestWorld.run({}, async (world) => {
+    await world.ok(SEND, '{"json":[1e300,-1.5e16,10000000000000000,9007199254740993.0]}');
+    const [{ message }] = await world.take();
+    assertEquals(message, "[1e+300,-1.5e+16,10000000000000000,9007199254740993]");
+    const { body } = await world.raw(SEND, `{"json":${10n ** 400n}}`);
+    assertStringIncludes(body, "a number beyond 1.8e308");
+  }));
+
+Deno.test("a message that a full disk refuses fails with disk_full", () =>
+  RestWorld.run({ brokers: 1 }, async (world) => {
+    await world.ok(SEND, { text: "a" });
+    const [{ broker }] = world.cluster.deployment.brokers;
+    broker.servedReplica("mail", 0).space.refusal = () => new TrilogError("disk_full", "Cannot");
+    const { status, body } = await world.raw(SEND, { messages: [{ text: "b" }] });
+    const { code, results } = JSON.parse(body);
+    assertEquals([status, code, results[0].code], [503, "disk_full", "disk_full"]);
   }));

@@ -86,8 +86,12 @@ const error = {
   error: optional(textOr(rawText, jobError), "Why the attempt failed. Long texts are shortened."),
 };
 
+const death = {
+  dead_after_attempt: optional(whole, "If the job is dead, the number of its last attempt."),
+};
+
 const results = optional(
-  list(record("JobResult", { job, ...resultFields })),
+  list(record("JobResult", { job, ...resultFields, ...death })),
   "One result for each item of `jobs`, in the same order.",
 );
 
@@ -101,7 +105,7 @@ function aboutJobs<Item, Details extends Fields>(item: Schema<Item>, details: De
     path,
     takes: { job: optional(jobName, job.description), jobs, ...details },
     rules: { needsOneOf: ["job", "jobs"], excludes: { job: ["jobs"] } },
-    answers: { results },
+    answers: { results, ...death },
     failure: { results },
     isLenient: true,
   } as const;
@@ -127,6 +131,10 @@ export const WORKER_ROUTES = {
       immediate: optional(
         whole,
         "How many of the jobs start at once, if not all do. The others are prefetched, and lose no attempt if their lease expires.",
+      ),
+      worker_name: optional(
+        matching(/^[!-~]{1,100}$/, "1 to 100 printable ASCII characters without spaces"),
+        "The name of the worker in stored errors and in the group's list. The default is `http`.",
       ),
     },
     answers: {
