@@ -120,7 +120,8 @@ def test_progress_that_the_server_refuses_does_not_end_the_worker(client, name, 
 
     @queue.handler
     def run(job):
-        job.progress(10**400)
+        # This passes by the library's own check of the number.
+        job._attempt.reporter.report_progress(job._attempt, 10**400)
         eventually(lambda: "is ignored" in caplog.text or job.aborted.is_set())
         return job.attempt
 

@@ -182,3 +182,53 @@ def test_the_asyncio_forms_work_in_one_event_loop_after_another(server, name):
 
     asyncio.run(jobs())
     asyncio.run(messages())
+
+
+@pytest.mark.parametrize("form", [trilog.Client, trilog.AsyncClient])
+def test_get_results_and_statistics(server, client, name, work, form):
+    def call(method, *arguments, **options):
+        value = getattr(form(server.address).queue(name), method)(*arguments, **options)
+        return asyncio.run(value) if form is trilog.AsyncClient else value
+
+    queue = client.queue(name)
+    queue.handler(lambda job: job.data)
+    later = queue.add("later", id="a/b", delay=3_600)
+    jobs = queue.add_many(range(120))
+    work(queue)
+    eventually(lambda: queue.counts().completed == 120)
+    assert call("get", id="a/b")["address"] == later.address
+    assert call("get", later.address)["message"] == '"later"'
+    assert (call("get", jobs[0].address), call("get", id="other")) == (None, None)
+    with fails_with("invalid_argument", "TOPIC/PARTITION/OFFSET"):
+        call("get", "a")
+    queue.cancel(id="a/b")
+    assert sorted(one.result for one in call("results", 200, state="done")) == list(range(120))
+    assert [(one.id, one.state) for one in call("results", 1)] == [("a/b", "cancelled")]
+    statistics = call("statistics")
+    assert (statistics.results, statistics.running_seconds.samples) == (121, 120)
+
+
+def test_large_numbers_keep_their_types(client, name, work):
+    queue, numbers = client.queue(name, steps=True), [1e300, -1.5e16, 10**16, 10**300]
+
+    @queue.handler
+    def run(job):
+        stored = job.step("copy", lambda _: job.data)
+        job.sleep("nap", 0.01)
+        return [stored, job.wait_for("more").value]
+
+    job = queue.add(numbers)
+    with fails_with("invalid_argument", "integer beyond 1.8e308"):
+        job.signal("more", 10**400)
+    job.signal("more", numbers)
+    work(queue)
+    assert repr(job.result(PATIENCE)) == repr([numbers, numbers])
+
+
+def test_an_input_may_begin_with_a_byte_order_mark(client, name, work):
+    queue = client.queue(name)
+    queue.handler(lambda job: job.data)
+    queue.counts()
+    client.register_producer(name).enqueue("\ufeff[1]")
+    work(queue)
+    assert queue.job(f"{name}/0/0").result(PATIENCE) == [1]

@@ -6,7 +6,7 @@ import pickle
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from decimal import Decimal
-from typing import Literal
+from typing import Generic, Literal, TypeVar
 
 import pydantic
 import pytest
@@ -74,6 +74,44 @@ def test_the_qualifiers_of_a_typed_dict_count_in_postponed_annotations():
     assert convert(Optional, {}, "read") == {}
     with fails_with("invalid_argument", "no field note"):
         convert(Mandatory, {}, "read")
+
+
+def test_the_arguments_of_generic_records_are_converted():
+    T, U = TypeVar("T"), TypeVar("U")
+
+    @dataclass
+    class Page(Generic[T]):
+        items: list[T]
+        first: T | None
+
+    @dataclass
+    class Labelled(Page[U], Generic[T, U]):
+        label: T
+
+    class Sizes(Labelled[Decimal, Size]):
+        pass
+
+    class Response(TypedDict, Generic[T]):
+        page: Page[T]
+
+    small = Size.SMALL
+    for kind, value in [
+        (Page[Item], Page([Item(small, Decimal(1))], None)),
+        (Sizes, Sizes([small], small, Decimal(2))),
+        (Response[Size], {"page": Page([], small)}),
+        (Page, Page([1], "a")),
+    ]:
+        assert convert(kind, as_json(value, "send"), "read") == value
+    with fails_with("invalid_argument", r"items\[0\] is of type str"):
+        convert(Page[int], {"items": ["a"], "first": None}, "read")
+
+
+def test_an_integer_beyond_all_floats_is_refused_clearly():
+    assert as_json([10**308, "9" * 400], "send") == [10**308, "9" * 400]
+    with fails_with("invalid_argument", "integer beyond 1.8e308"):
+        as_json({"n": -(10**400)}, "send")
+    with fails_with("invalid_argument", "too large for a float"):
+        convert(float, 10**400, "read")
 
 
 def test_a_value_has_at_most_100_levels():

@@ -37,3 +37,9 @@ async def pack(job: trilog.AsyncJob[str]) -> bool:
 
     assert_type(await job.step("weigh", weigh), float)
     return await (await packing.add("tea")).result()
+
+
+@orders.on_dead
+def open_ticket(error: BaseException, job: trilog.Job[Order | None]) -> None:
+    assert_type(orders.results(state="dead"), list[trilog.JobResult])
+    assert_type(orders.get(job.address), dict[str, Any] | None)

@@ -29,6 +29,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--concurrency", type=int, metavar="N", help="jobs of each queue that run at a time")
     add("--prefetch", type=int, default=1_000, metavar="N", help="short jobs to fetch ahead (1000)")
     add("--grace", type=float, default=30, metavar="SECONDS", help="time to finish at a stop (30)")
+    add("--name", help="the name of the worker in stored errors (HOST-PID)")
     return parser
 
 
@@ -73,7 +74,11 @@ def main() -> int:
     try:
         queues = [_queue_of(target) for target in options.queues]
         worker = Worker(
-            *queues, concurrency=options.concurrency, prefetch=options.prefetch, grace=options.grace
+            *queues,
+            concurrency=options.concurrency,
+            prefetch=options.prefetch,
+            grace=options.grace,
+            name=options.name,
         )
     except TrilogError as error:
         print(f"trilog: {error} ({error.code})", file=sys.stderr)

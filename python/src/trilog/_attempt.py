@@ -2,10 +2,10 @@
 
 import threading
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from ._definition import Definition
-from ._errors import Suspended, TrilogError
+from ._errors import TrilogError
 from ._options import Fields
 from ._requests import Operation
 
@@ -35,6 +35,10 @@ class Attempt:
         self.started_at = 0.0
         #: What a call of the handler raises once the attempt has its outcome.
         self.end_reason: BaseException | None = None
+        #: The exception with which the attempt has failed.
+        self.failure: BaseException | None = None
+        #: The job that the handler has received. It is kept only for the queue's hooks.
+        self.view: Any = None
         self.aborted_at: float | None = None
         self.is_waiting = False
         self.on_abort: Callable[[], object] | None = None
@@ -63,11 +67,11 @@ class Attempt:
             if self.end_reason is not None:
                 return False
             self.end_reason = reason
+        cause = reason if cause is None else cause
+        if route in ("retry", "reject"):
+            self.failure = cause
         try:
             if self.trace is not None:
-                # A renewal can learn of a suspension before the handler does.
-                is_lost_in_wait = route is None and self.is_waiting
-                cause = cause or (Suspended() if is_lost_in_wait else reason)
                 self.trace.end(route, cause, is_last=self.is_last)
         finally:
             self.reporter.report(self, route, fields)

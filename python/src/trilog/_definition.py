@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from . import _redirection
@@ -27,6 +27,8 @@ class Definition:
     handler: Callable[[Any], Any] | None = None
     #: The number of jobs that the handler runs at a time, unless the worker has its own number.
     concurrency: int = 1
+    #: The functions `on_error` and `on_dead`, if they are declared.
+    hooks: dict[str, Callable[[BaseException, Any], object]] = field(default_factory=dict)
     #: The cluster on which the queue is known to exist. Each test may have its own.
     created_on: Connection | None = None
 
@@ -77,7 +79,7 @@ class Definition:
             elif not (yield from topic_exists(self.name)):
                 yield from self.create_topics()
         except TrilogError as error:
-            if is_outage(error):
+            if is_outage(error) and error.code != "disk_full":
                 # The caller's own request has not been sent, so the caller may safely repeat it.
                 message = f"Cannot create queue {self.name}: {error}"
                 raise TrilogError("unavailable", message) from error

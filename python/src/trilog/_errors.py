@@ -12,6 +12,9 @@ if TYPE_CHECKING:
 class TrilogError(Exception):
     """A failed call. `code` is stable, and the manual's reference of errors lists all codes."""
 
+    #: Whether an earlier attempt of the failed request may have taken effect.
+    _follows_lost_response = False
+
     def __init__(self, code: str, message: str, response: dict[str, Any] | None = None) -> None:
         super().__init__(message)
         self.code = code

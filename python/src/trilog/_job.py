@@ -45,6 +45,8 @@ class BaseJob(Generic[Input]):
         self.key: str | None = attempt.job["key"]
         #: A key for other systems, which is the same in every attempt of this job only.
         self.idempotency_key: str = attempt.job["idempotency_key"]
+        if attempt.queue.hooks:
+            attempt.view = self
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.address}>"

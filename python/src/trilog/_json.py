@@ -3,6 +3,9 @@
 import dataclasses
 import functools
 import json
+import math
+import re
+import sys
 import types
 from collections import abc
 from datetime import date, datetime, time
@@ -18,6 +21,8 @@ from ._errors import TrilogError, invalid
 MAX_VALUE_BYTES = 65_536
 #: A server refuses deeper values, and pickle cannot pass much deeper ones to the lease process.
 _MAX_DEPTH = 100
+#: An integer with fewer digits is within the range of a float.
+_LONG_INTEGER = re.compile(r"(?<!\d)\d{309}")
 
 _COLLECTIONS: dict[Any, Any] = {list: list, abc.Sequence: list, set: set, frozenset: frozenset}
 _FROM_TEXT = (datetime, date, time, UUID, Decimal)
@@ -62,9 +67,17 @@ def as_json(value: object, action: str, max_bytes: int = MAX_VALUE_BYTES) -> Any
     """Returns a copy of a value that consists only of JSON's types."""
     text = dumps(value, action, max_bytes)
     copy = json.loads(text)
+    if _LONG_INTEGER.search(text) and _has_huge_integer(text):
+        raise invalid(action, "it has an integer beyond 1.8e308. Convert that to a string")
     if text.count("[") + text.count("{") > _MAX_DEPTH and _depth_of(copy) > _MAX_DEPTH:
         raise invalid(action, f"it is nested more than {_MAX_DEPTH} levels deep")
     return copy
+
+
+def _has_huge_integer(text: str) -> bool:
+    integers: list[str] = []
+    json.loads(text, parse_int=integers.append)
+    return any(math.isinf(float(digits)) for digits in integers)
 
 
 def _depth_of(value: Any) -> int:
@@ -85,9 +98,31 @@ def convert(kind: Any, value: Any, action: str) -> Any:
         raise invalid(action, str(error)) from error
 
 
+def _is_record(kind: Any) -> bool:
+    origin = get_origin(kind) or kind
+    return dataclasses.is_dataclass(origin) or is_typeddict(origin)
+
+
 @functools.cache
 def _hints_of(kind: Any) -> dict[str, Any]:
-    return get_type_hints(kind)
+    """Returns the types of a record's fields, with the arguments of it and its bases filled in."""
+    origin = get_origin(kind) or kind
+    declared = get_type_hints(origin)
+    hints = dict(declared)
+    for base in filter(_is_record, reversed(vars(origin).get("__orig_bases__", origin.__bases__))):
+        for name, hint in get_type_hints(get_origin(base) or base).items():
+            if declared[name] == hint:
+                hints[name] = _hints_of(base)[name]
+    arguments = dict(zip(getattr(origin, "__parameters__", ()), get_args(kind), strict=False))
+    return {name: _filled_in(hint, arguments) for name, hint in hints.items()}
+
+
+def _filled_in(hint: Any, arguments: dict[Any, Any]) -> Any:
+    if isinstance(hint, TypeVar):
+        return arguments.get(hint, hint)
+    if arguments and get_origin(hint) and (parameters := getattr(hint, "__parameters__", ())):
+        return hint[tuple(arguments.get(one, one) for one in parameters)]
+    return hint
 
 
 def _convert(kind: Any, value: Any, path: str) -> Any:
@@ -105,8 +140,8 @@ def _convert(kind: Any, value: Any, path: str) -> Any:
         if any(type(one) is type(value) and one == value for one in get_args(kind)):
             return value
         raise ValueError(f"{path} is not one of {', '.join(map(repr, get_args(kind)))}")
-    if dataclasses.is_dataclass(origin) or is_typeddict(origin):
-        return _record(origin, _typed(dict, value, path), path)
+    if _is_record(kind):
+        return _record(kind, _typed(dict, value, path), path)
     if origin in (dict, abc.Mapping):
         keys, values = get_args(kind) or (Any, Any)
         return {
@@ -143,8 +178,8 @@ def _count_unknown_fields(kind: Any, value: Any) -> int:
     origin = get_origin(kind) or kind
     if type(value) is not dict:
         return 0
-    if dataclasses.is_dataclass(origin) or is_typeddict(origin):
-        return len(value.keys() - _hints_of(origin).keys())
+    if _is_record(kind):
+        return len(value.keys() - _hints_of(kind).keys())
     if fields := getattr(origin, "model_fields", None):
         return len(value.keys() - {*fields, *(field.alias for field in fields.values())})
     return 0
@@ -163,7 +198,7 @@ def _required_keys_of(kind: Any) -> list[str]:
 
 def _record(kind: Any, value: dict[str, Any], path: str) -> Any:
     """Ignores unknown fields, because a newer deployment may have added them."""
-    hints = _hints_of(kind)
+    hints, kind = _hints_of(kind), get_origin(kind) or kind
     if is_typeddict(kind):
         names, required = list(hints), _required_keys_of(kind)
     else:
@@ -189,6 +224,8 @@ def _collection(origin: Any, kinds: tuple[Any, ...], items: list[Any], path: str
 def _scalar(kind: Any, value: Any, path: str) -> Any:
     # JSON has one type of number, so 1.0 may arrive as 1.
     if kind is float and type(value) is int:
+        if abs(value) > sys.float_info.max:
+            raise ValueError(f"{path} is too large for a float")
         return float(value)
     if kind in (str, int, float, bool, type(None)):
         return _typed(kind, value, path)

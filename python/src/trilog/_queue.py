@@ -15,7 +15,7 @@ from ._handle import AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle, referen
 from ._job import AsyncJob, Job
 from ._json import convert
 from ._options import AddOptions, Fields, SendOptions, Settings, fields_of, message_of
-from ._records import Child, Counts, Input, NewJob, Output
+from ._records import Child, Counts, Ending, Input, JobResult, NewJob, Output, Statistics
 from ._requests import Operation, Request, request_id
 from ._schedules import AsyncSchedules, Schedules
 from ._transport import Transport
@@ -28,6 +28,7 @@ _BATCH_CHARACTERS = 1_000_000
 _BULK_TIMEOUT = 65
 
 Declared = TypeVar("Declared", bound=Callable[..., Any])
+Hook = TypeVar("Hook", bound=Callable[[Any, Any], object])
 
 
 class _Decorator(Protocol):
@@ -94,6 +95,29 @@ class BaseQueue(Generic[Input, Output]):
             return handler
 
         return declare if function is None else declare(function)
+
+    def on_error(self, function: Hook, /) -> Hook:
+        """Declares the function that a worker calls with the error and the job of a failed attempt.
+
+        It may be `async`. If the input was invalid, `job.data` is None.
+        """
+        return self._declare_hook("on_error", function)
+
+    def on_dead(self, function: Hook, /) -> Hook:
+        """Like `on_error`, but once it is durable that the attempt has made its job dead.
+
+        No worker observes a job that dies because its workers crash.
+        """
+        return self._declare_hook("on_dead", function)
+
+    def _declare_hook(self, name: str, function: Hook) -> Hook:
+        action = f"declare {name} of queue {self.name}"
+        if not callable(function):
+            raise invalid(action, "it is not a function")
+        if name in self._definition.hooks:
+            raise invalid(action, "it has one already")
+        self._definition.hooks[name] = function
+        return function
 
     def child(self, data: Input, **options: Unpack[SendOptions]) -> Child[Output]:
         """Describes a job of this queue for `job.children`. This queue needs `steps=True` too."""
@@ -168,18 +192,44 @@ class BaseQueue(Generic[Input, Output]):
         response = yield from self._manage("GET")
         return {name: value for name, value in response.items() if name != "status"}
 
-    def _list(self, limit: int, selection: Selection) -> Operation[list[Fields]]:
-        fields = fields_of(selection, Selection)
-        jobs: list[Fields] = []
-        while len(jobs) < limit:
-            query = {**fields, "limit": min(100, limit - len(jobs))}
-            page = yield from self._manage("GET", "jobs", fields=query)
+    def _statistics(self) -> Operation[Statistics]:
+        response = yield from self._manage("GET", "statistics")
+        statistics: Statistics = convert(Statistics, response, "read the statistics")
+        return statistics
+
+    def _pages(self, route: str, limit: int, fields: Fields) -> Operation[list[Fields]]:
+        if type(limit) is not int or limit < 0:
+            raise invalid("use option limit", "it is not a whole number of 0 or more")
+        items: list[Fields] = []
+        while len(items) < limit:
+            query = {**fields, "limit": min(100, limit - len(items))}
+            page = yield from self._manage("GET", route, fields=query)
             _log_warnings(page)
-            jobs += page["jobs"]
+            items += page[route]
             if page["next"] is None:
                 break
             fields["after"] = page["next"]
-        return jobs
+        return items
+
+    def _list(self, limit: int, selection: Selection) -> Operation[list[Fields]]:
+        return self._pages("jobs", limit, fields_of(selection, Selection))
+
+    def _results(self, limit: int, state: Ending | None) -> Operation[list[JobResult]]:
+        results = yield from self._pages("results", limit, {"state": state} if state else {})
+        return [convert(JobResult, result, "read the results") for result in results]
+
+    def _get(self, address: str | None, id: str | None) -> Operation[Fields | None]:
+        if "id" in (reference := reference_of(address, id)):
+            return next(iter((yield from self._pages("jobs", 1, reference))), None)
+        if not isinstance(address, str) or address.count("/") != 2:
+            raise invalid(f"find job {address!r}", "an address is TOPIC/PARTITION/OFFSET")
+        try:
+            job: Fields = (yield from self._manage("GET", "jobs", *address.split("/")))["job"]
+        except TrilogError as error:
+            if error.code != "no_such_job":
+                raise
+            return None
+        return job
 
     def _change(self, action: str, selection: Selection) -> Operation[int]:
         # A condition that was dropped would select more jobs than intended.
@@ -208,11 +258,20 @@ class BaseQueue(Generic[Input, Output]):
             raise TrilogError("group_not_empty", f"Cannot delete queue {self.name}: {reason}")
         # If the topic remained without its group, the finished jobs could run again.
         if has_topic := (yield from topic_exists(self.name)):
-            yield Request("DELETE", "/topics", {"name": self.name})
+            yield from _ensure_deleted(Request("DELETE", "/topics", {"name": self.name}))
         queue.is_created = False
         if group:
-            yield Request("DELETE", queue.group_path())
+            yield from _ensure_deleted(Request("DELETE", queue.group_path()))
         return has_topic or bool(group)
+
+
+def _ensure_deleted(request: Request) -> Operation[None]:
+    """The repetition of a request whose response was lost finds nothing to delete."""
+    try:
+        yield request
+    except TrilogError as error:
+        if error.code not in ("no_such_topic", "no_such_group"):
+            raise
 
 
 def _log_warnings(response: Fields) -> None:
@@ -252,6 +311,18 @@ class Queue(BaseQueue[Input, Output]):
     def list(self, limit: int = 100, **where: Unpack[Selection]) -> builtins.list[dict[str, Any]]:
         """Returns unfinished jobs with their messages and errors, as the HTTP API does."""
         return self._run(self._list(limit, where))
+
+    def get(self, address: str | None = None, *, id: str | None = None) -> dict[str, Any] | None:
+        """Returns an unfinished job as `list` does, or None if there is no such job."""
+        return self._run(self._get(address, id))
+
+    def results(self, limit: int = 100, *, state: Ending | None = None) -> builtins.list[JobResult]:
+        """Returns stored results, newest first. Their values are not converted."""
+        return self._run(self._results(limit, state))
+
+    def statistics(self) -> Statistics:
+        """Returns percentiles of the waiting and running times, and the size of the results."""
+        return self._run(self._statistics())
 
     def retry(self, **where: Unpack[Selection]) -> int:
         """Makes dead or delayed jobs ready now, and returns their number."""
@@ -317,6 +388,22 @@ class AsyncQueue(BaseQueue[Input, Output]):
     ) -> builtins.list[dict[str, Any]]:
         """See `Queue.list`."""
         return await self._run(self._list(limit, where))
+
+    async def get(
+        self, address: str | None = None, *, id: str | None = None
+    ) -> dict[str, Any] | None:
+        """See `Queue.get`."""
+        return await self._run(self._get(address, id))
+
+    async def results(
+        self, limit: int = 100, *, state: Ending | None = None
+    ) -> builtins.list[JobResult]:
+        """See `Queue.results`."""
+        return await self._run(self._results(limit, state))
+
+    async def statistics(self) -> Statistics:
+        """See `Queue.statistics`."""
+        return await self._run(self._statistics())
 
     async def retry(self, **where: Unpack[Selection]) -> int:
         """See `Queue.retry`."""

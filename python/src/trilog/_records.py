@@ -31,6 +31,8 @@ class FailedAttempt:
     time: datetime
     message: str
     stack: str | None
+    #: The name and the host of the worker, or an empty text.
+    worker: str = ""
 
 
 @dataclass(frozen=True)
@@ -49,6 +51,46 @@ class JobStatus(Generic[Result_co]):
     ready_at: datetime | None
     ended_at: datetime | None
     run_seconds: float | None
+
+
+@dataclass(frozen=True)
+class JobResult:
+    """A stored result. It stands for `count` adjacent jobs, which is usually 1."""
+
+    address: str
+    id: str | None
+    state: Ending
+    count: int
+    attempts: int
+    #: The JSON value, which is not converted to the queue's `output` type.
+    result: Any
+    error: FailedAttempt | None
+    enqueued_at: datetime | None
+    ended_at: datetime | None
+    run_seconds: float | None
+
+
+@dataclass(frozen=True)
+class Percentiles:
+    """Percentiles of a duration in seconds, from up to 1,000 recent `samples`."""
+
+    samples: int
+    p50: float
+    p95: float
+    p99: float
+
+
+@dataclass(frozen=True)
+class Statistics:
+    """How long recent jobs have waited and run, and the size of the stored results."""
+
+    waiting_seconds: Percentiles | None
+    running_seconds: Percentiles | None
+    results: int
+    result_bytes: int
+    oldest_result_age_seconds: float | None
+    evicted_results: int
+    last_eviction_age_seconds: float | None
 
 
 @dataclass(frozen=True)

@@ -4,6 +4,7 @@ An *operation* is a generator that yields requests and receives their responses 
 blocking transport and the asyncio transport run the same operations.
 """
 
+import itertools
 import json
 import random
 import time
@@ -62,7 +63,7 @@ def request_id() -> Fields:
 
 
 def is_outage(error: TrilogError) -> bool:
-    return error.code in ("unavailable", "outcome_unknown")
+    return error.code in ("unavailable", "outcome_unknown", "disk_full")
 
 
 class Servers:
@@ -87,6 +88,10 @@ class Attempts:
         self._failures = 0
         self._untrusted: set[int] = set()
         self._may_have_effect = False
+        #: The message of the last refusal for a full disk.
+        self._disk_full: str | None = None
+        #: The results of a batch's items, with every success that any attempt has reported.
+        self._results: list[Fields] = []
         self._server = servers.current
         self._target = request.path
         self.body: bytes | None = None
@@ -113,9 +118,19 @@ class Attempts:
         if status == 200:
             return fields
         message = fields.get("message", f"the response has status {status}")
-        if status in _TEMPORARY_STATUSES:
-            return self.after_failure(message, was_sent=status != _TOO_MANY_REQUESTS)
-        raise TrilogError(fields.get("code", "internal"), message, fields)
+        results = fields.get("results", [])
+        self._results = [
+            earlier if later is None or (earlier and earlier["status"] == "success") else later
+            for earlier, later in itertools.zip_longest(self._results, results)
+        ]
+        if status not in _TEMPORARY_STATUSES:
+            error = self._error(fields.get("code", "internal"), message, fields)
+            error._follows_lost_response = self._may_have_effect
+            raise error
+        if {one["code"] for one in (fields, *results) if "code" in one} == {"disk_full"}:
+            self._disk_full = message
+            return self.after_failure(message, was_sent=False)
+        return self.after_failure(message, was_sent=status != _TOO_MANY_REQUESTS)
 
     def after_tls_failure(self, reason: str) -> Pause:
         """Waiting corrects no certificate, so each server is tried only once."""
@@ -138,8 +153,14 @@ class Attempts:
             return Pause(min(remaining, backoff * random.uniform(0.5, 1)))
         message = f"Cannot get a response from the cluster: {self._url}: {reason}"
         if self._may_have_effect:
-            raise TrilogError("outcome_unknown", f"{message}. The request may have taken effect")
-        raise TrilogError("unavailable", message)
+            raise self._error("outcome_unknown", f"{message}. The request may have taken effect")
+        if self._disk_full is not None:
+            raise self._error("disk_full", self._disk_full)
+        raise self._error("unavailable", message)
+
+    def _error(self, code: str, message: str, fields: Fields | None = None) -> TrilogError:
+        results = {"results": self._results} if self._results else {}
+        return TrilogError(code, message, {**(fields or {}), **results})
 
     @property
     def _url(self) -> str:

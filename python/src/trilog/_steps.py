@@ -2,6 +2,7 @@
 
 import contextlib
 import hashlib
+import itertools
 import json
 import math
 import time
@@ -100,6 +101,9 @@ class Steps:
         self._ended: dict[str, Fields] = {step["name"]: step for step in attempt.job["steps"]}
         self._used_names: set[str] = set()
         self._wait_name: str | None = None
+        self._save_numbers = itertools.count(1)
+        #: For each cursor, the number of the call whose value is stored.
+        self._stored_saves: dict[str, int] = {}
         #: The messages to send if this attempt completes the job.
         self.scope = Scope(self)
 
@@ -151,10 +155,17 @@ class Steps:
         return (yield from self._store("step", name, fields))["value"]
 
     def save(self, name: str, value: object) -> Operation[None]:
+        """Copies the value at once. The caller runs one of these operations at a time."""
         self.claim("save cursor", name, "cursor")
         fields = self._storable(value, f"store the value of cursor {name!r}")
-        yield from self._store("save", name, fields)
-        self._ended[name] = {"kind": "cursor", **fields}
+        return self._save(name, fields, next(self._save_numbers))
+
+    def _save(self, name: str, fields: Fields, number: int) -> Operation[None]:
+        # Threads do not get a lock in the order in which they have asked for it.
+        if number > self._stored_saves.get(name, 0):
+            yield from self._store("save", name, fields)
+            self._stored_saves[name] = number
+            self._ended[name] = {"kind": "cursor", **fields}
 
     @contextlib.contextmanager
     def waiting(self, wait: Wait) -> Iterator[Fields | None]:
@@ -195,6 +206,7 @@ class Steps:
                 raise Suspended
         finally:
             self._attempt.is_waiting = False
+        self._attempt.require_running()
         return response["value"]
 
     def send(self, topic: str, value: object, options: SendOptions) -> None:
@@ -246,10 +258,15 @@ class Steps:
                 is_obsolete=lambda: attempt.end_reason is not None,
             )
         except TrilogError as error:
-            if error.code == "fenced":
-                attempt.is_waiting = False
+            if error.code == "fenced" and route == "wait" and error._follows_lost_response:
+                # The lost attempt has probably suspended the job, which has since finished.
+                attempt.end(None, {}, Suspended())
+            elif error.code == "fenced":
                 attempt.abort(None, {}, error, time.monotonic())
-            if is_outage(error):
+            elif error.code == "value_too_large":
+                # The job has exceeded a limit of its steps, and is dead already.
+                attempt.end("reject", {"error": str(error)}, PermanentError(str(error)))
+            if is_outage(error) or error.code in ("fenced", "value_too_large"):
                 attempt.require_running()
             raise
         if "attempt" in response:

@@ -9,8 +9,9 @@ from collections.abc import Callable
 
 from .._attempt import Attempt
 from .._definition import Definition
-from .._errors import TrilogError
+from .._errors import Suspended, TrilogError
 from .._options import Fields
+from .hooks import Hooks
 from .outcomes import ended_error, log_failure
 
 log = logging.getLogger("trilog")
@@ -28,7 +29,9 @@ class Dispatcher:
         concurrency: int,
         tell: Callable[..., None],
         is_stopping: Callable[[], bool],
+        hooks: Hooks,
     ) -> None:
+        self.hooks = hooks
         self.queue = queue
         self._concurrency = concurrency
         self._tell = tell
@@ -40,6 +43,7 @@ class Dispatcher:
     def report(self, attempt: Attempt, route: str | None, fields: Fields) -> None:
         # A job that has never started tells the lease process to stop prefetching.
         run_seconds = time.monotonic() - attempt.started_at if attempt.started_at else math.inf
+        self.hooks.before_report(attempt, route, fields)
         self._tell("end", attempt.name, route, fields, run_seconds)
 
     def report_progress(self, attempt: Attempt, value: object) -> None:
@@ -76,9 +80,11 @@ class Dispatcher:
             if attempt.name not in names:
                 continue
             # A renewal can learn of a suspension before the handler does.
-            is_surprise = attempt.started_at and not attempt.is_waiting
+            if attempt.is_waiting:
+                attempt.end(None, {}, Suspended())
+                continue
             error = TrilogError("fenced", f"Cannot continue the job: {reason}")
-            if attempt.abort(None, {}, error, time.monotonic()) and is_surprise:
+            if attempt.abort(None, {}, error, time.monotonic()) and attempt.started_at:
                 log.warning("Job %s was interrupted: %s", attempt.job["address"], reason)
 
     def supervise(self) -> None:

@@ -21,8 +21,8 @@ def main() -> None:
     messages = channel.receive()
     parent, plans = next(messages, (0, []))
     queues = [
-        Leases(queue, concurrency, prefetch, functools.partial(channel.send, number))
-        for number, (queue, concurrency, prefetch) in enumerate(plans)
+        Leases(**plan, tell=functools.partial(channel.send, number))
+        for number, plan in enumerate(plans)
     ]
     ended = threading.Event()
 

@@ -31,10 +31,23 @@ _MAX_UNREPORTED = 1_000
 _INVALID_ITEM = ("invalid_argument", "malformed", "message_too_large", "value_too_large")
 
 
+def may_fail(route: str | None, fields: Fields) -> bool:
+    """Whether an outcome is a failure, or becomes one if the cluster refuses its messages."""
+    return route in ("retry", "reject") or "messages" in fields
+
+
 class Leases:
     def __init__(
-        self, queue: Definition, concurrency: int, prefetch: int, tell: Callable[..., None]
+        self,
+        queue: Definition,
+        concurrency: int,
+        prefetch: int,
+        name: str,
+        has_hooks: bool,
+        tell: Callable[..., None],
     ) -> None:
+        self._name = name
+        self._has_hooks = has_hooks
         self._queue = queue
         self._transport = Transport(queue.connection)
         self._concurrency = concurrency
@@ -131,7 +144,7 @@ class Leases:
         return None
 
     def _take(self, demand: Fields) -> None:
-        fields = {**demand, "wait_seconds": _POLL_SECONDS}
+        fields = {**demand, "wait_seconds": _POLL_SECONDS, "worker_name": self._name}
         limit = RESPONSE_TIMEOUT + _POLL_SECONDS
         path = self._queue.work_path("take")
         request = Request("POST", path, fields, limit, _OUTAGE_SECONDS, lambda: self._is_stopping)
@@ -230,9 +243,11 @@ class Leases:
 
     def _report(self, route: str, items: list[Fields]) -> None:
         path = self._queue.work_path(route)
+        request = Request("POST", path, {"jobs": items}, timeout=math.inf)
         try:
-            self._transport.send(Request("POST", path, {"jobs": items}, timeout=math.inf))
+            response = self._transport.send(request)
         except TrilogError as error:
+            response = error.response
             if "results" in error.response:
                 # The cluster has recorded these failures with their jobs.
                 for result in error.response["results"]:
@@ -247,7 +262,18 @@ class Leases:
                 raise
             else:
                 self._warn(f"A job of queue {self._queue.name} is dead: {error}")
-                self._report("reject", [{"job": items[0]["job"], "error": str(error)}])
+                self._reject(items[0]["job"], error)
+        if self._has_hooks and "results" in response:
+            results = zip(items, response["results"], strict=True)
+            if failures := [result for item, result in results if may_fail(route, item)]:
+                self._tell("reported", failures)
+
+    def _reject(self, name: str, error: TrilogError) -> None:
+        fields = {"job": name, "error": str(error)}
+        request = Request("POST", self._queue.work_path("reject"), fields, timeout=math.inf)
+        response = self._transport.send(request)
+        refusal = {"job": name, "status": "failure", "code": error.code, "message": str(error)}
+        self._tell("reported", [{**response, **refusal}])
 
     def _warn(self, text: str) -> None:
         self._tell("log", logging.WARNING, text)

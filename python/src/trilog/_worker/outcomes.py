@@ -30,7 +30,8 @@ def input_of(attempt: Attempt) -> Any:
     try:
         if "message_base64" in attempt.job:
             raise ValueError("it is not UTF-8")
-        value = json.loads(text) if text else None
+        # The input may be the first line of a file, whose byte order mark `trilog produce` keeps.
+        value = json.loads(text.removeprefix("\ufeff")) if text else None
     except (ValueError, RecursionError) as error:
         raise PermanentError(f"Cannot read the input of the job as JSON: {error}") from None
     try:

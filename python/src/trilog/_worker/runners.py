@@ -20,7 +20,7 @@ from .outcomes import complete, fail, input_of
 Handler = Callable[[Any], Any]
 
 
-def is_async(handler: Handler) -> bool:
+def is_async(handler: Callable[..., Any]) -> bool:
     candidates = handler, inspect.unwrap(handler), type(handler).__call__
     return any(inspect.iscoroutinefunction(candidate) for candidate in candidates)
 

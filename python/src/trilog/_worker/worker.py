@@ -7,6 +7,8 @@ import json
 import logging
 import math
 import os
+import re
+import socket
 import subprocess
 import sys
 import threading
@@ -21,11 +23,14 @@ from .._queue import BaseQueue, checked_concurrency
 from .._redirection import redirected
 from .channel import Channel
 from .dispatcher import Dispatcher
+from .hooks import Hooks
 from .runners import Handler, TaskRunner, ThreadRunner, is_async
 
 log = logging.getLogger("trilog")
 
 _TICK_SECONDS = 0.05
+#: The hooks get this long for the last failures, even if the time to stop is over.
+_LAST_HOOK_SECONDS = 1
 #: The client's timeout in the lease process, after which it says that it waits for the cluster.
 _SETUP_TIMEOUT = 3
 # A terminal and systemd signal all processes of a worker, but this one must outlast the handlers.
@@ -44,7 +49,8 @@ class Worker:
     """Runs the handlers of queues, and applies their settings when it starts. It runs only once.
 
     `concurrency` replaces that of each handler. While jobs are short, up to `prefetch` of each
-    queue are fetched ahead. A stop lets running jobs continue for `grace`.
+    queue are fetched ahead. A stop lets running jobs continue for `grace`. `name` appears in
+    stored errors, and defaults to the host's name and the process id.
     """
 
     def __init__(
@@ -53,11 +59,16 @@ class Worker:
         concurrency: int | None = None,
         prefetch: int = 1_000,
         grace: Duration = 30,
+        name: str | None = None,
     ) -> None:
         if not queues:
             raise invalid("start a worker", "it has no queue")
         if type(prefetch) is not int or prefetch < 0:
             raise invalid("use option prefetch", "it is not a whole number of 0 or more")
+        if name is not None and not (isinstance(name, str) and re.fullmatch("[!-~]{1,100}", name)):
+            reason = "it must have 1 to 100 printable ASCII characters without spaces"
+            raise invalid("use option name", reason)
+        self._name = name
         self._queues = [queue._definition for queue in queues]
         self._handlers: list[Handler] = []
         for queue in self._queues:
@@ -82,7 +93,8 @@ class Worker:
 
     def run(self) -> None:
         """Blocks until the worker has stopped. Raises `TrilogError` if it cannot continue."""
-        if any(map(is_async, self._handlers)):
+        hooks = [hook for queue in self._queues for hook in queue.hooks.values()]
+        if any(map(is_async, self._handlers)) or any(map(is_async, hooks)):
             asyncio.run(self.run_async())
         else:
             self._run(None)
@@ -119,14 +131,17 @@ class Worker:
         listener.start()
         try:
             self._supervise()
-        finally:
-            # This also happens at a KeyboardInterrupt, and then releases the jobs at once.
+        except BaseException:
+            # A KeyboardInterrupt releases the jobs at once.
             self.stop(0)
             self._supervise()
+            raise
+        finally:
             channel.send(0, "exit")
             has_reported = process.wait() == 0
             listener.join()
             channel.close()
+            self._await_hooks()
             for runner in self._runners:
                 runner.close()
         if self._failure is not None:
@@ -135,14 +150,25 @@ class Worker:
             reason = "the cluster is unavailable. Their jobs will run again"
             raise TrilogError("unavailable", f"Cannot report the last outcomes: {reason}")
 
+    def _await_hooks(self) -> None:
+        earliest_end = time.monotonic() + _LAST_HOOK_SECONDS
+        while not all(dispatcher.hooks.is_idle for dispatcher in self._dispatchers):
+            if time.monotonic() >= max(self._abort_at, earliest_end):
+                return log.warning("The worker stops before on_error or on_dead has returned")
+            time.sleep(_TICK_SECONDS)
+
     def _connect(self, channel: Channel, loop: asyncio.AbstractEventLoop | None) -> None:
         self._dispatchers: list[Dispatcher] = []
         self._runners: list[TaskRunner | ThreadRunner] = []
         plans = []
+        host = re.sub("[^!-~]", "_", socket.gethostname())[:80]
+        options = {"prefetch": self._prefetch, "name": self._name or f"{host}-{os.getpid()}"}
         for number, queue in enumerate(self._queues):
             handler, concurrency = self._handlers[number], self._concurrencies[number]
             tell = functools.partial(channel.send, number)
-            dispatcher = Dispatcher(queue, concurrency, tell, lambda: self._abort_at < math.inf)
+            dispatcher = Dispatcher(
+                queue, concurrency, tell, lambda: self._abort_at < math.inf, Hooks(queue, loop)
+            )
             self._dispatchers.append(dispatcher)
             self._runners.append(
                 TaskRunner(dispatcher, handler, loop)
@@ -154,7 +180,8 @@ class Worker:
             declared = [queue.name, queue.partitions, queue.settings]
             name, partitions, settings = json.loads(dumps(declared, "start the worker"))
             bare = Definition(connection, name, None, None, partitions, settings)
-            plans.append((bare, concurrency, self._prefetch))
+            plan = {"queue": bare, "concurrency": concurrency, "has_hooks": bool(queue.hooks)}
+            plans.append({**plan, **options})
         channel.send(os.getpid(), plans)
 
     def _listen(self, channel: Channel) -> None:
@@ -173,6 +200,8 @@ class Worker:
                 self._runners[number].start_jobs()
             elif event == "lost":
                 self._dispatchers[number].lose(*details)
+            elif event == "reported":
+                self._dispatchers[number].hooks.after_report(*details)
             elif event == "log":
                 log.log(details[0], "%s", details[1])
             elif event == "ready":

@@ -1,0 +1,83 @@
+"""Calls the functions `on_error` and `on_dead` of one queue."""
+
+import asyncio
+import contextvars
+import inspect
+import logging
+import threading
+from collections import deque
+from collections.abc import Awaitable
+
+from .._attempt import Attempt
+from .._definition import Definition
+from .._errors import TrilogError
+from .._job import BaseJob
+from .._options import Fields
+from .leases import may_fail
+
+log = logging.getLogger("trilog")
+
+
+class Hooks:
+    """The calls run in order in one thread, so that they delay neither jobs nor supervision."""
+
+    def __init__(self, queue: Definition, loop: asyncio.AbstractEventLoop | None) -> None:
+        self._functions = queue.hooks
+        self._loop = loop
+        self._lock = threading.Lock()
+        self._calls: deque[tuple[str, BaseException, Attempt]] = deque()
+        #: The attempts that the cluster's response may declare dead or failed.
+        self._unconfirmed: dict[str, Attempt] = {}
+        self.is_idle = True
+
+    def before_report(self, attempt: Attempt, route: str | None, fields: Fields) -> None:
+        if self._functions and may_fail(route, fields):
+            self._unconfirmed[attempt.name] = attempt
+            if attempt.failure is not None:
+                self._add("on_error", attempt.failure, attempt)
+
+    def after_report(self, results: list[Fields]) -> None:
+        for result in results:
+            if (attempt := self._unconfirmed.pop(result["job"], None)) is None:
+                continue
+            error = attempt.failure
+            if error is None and result["status"] == "failure":
+                error = TrilogError(result["code"], result["message"])
+                self._add("on_error", error, attempt)
+            # A late report may find the job dead after a later attempt.
+            if error is not None and result.get("dead_after_attempt") == attempt.number:
+                self._add("on_dead", error, attempt)
+
+    def _add(self, name: str, error: BaseException, attempt: Attempt) -> None:
+        if name not in self._functions:
+            return
+        with self._lock:
+            self._calls.append((name, error, attempt))
+            if self.is_idle:
+                self.is_idle = False
+                threading.Thread(target=self._serve, name="trilog-hooks", daemon=True).start()
+
+    def _serve(self) -> None:
+        while True:
+            with self._lock:
+                self.is_idle = not self._calls
+                if self.is_idle:
+                    return
+                call = self._calls.popleft()
+            contextvars.Context().run(self._call, *call)
+
+    def _call(self, name: str, error: BaseException, attempt: Attempt) -> None:
+        try:
+            returned = self._functions[name](error, attempt.view or BaseJob(attempt, None))
+            if not inspect.isawaitable(returned):
+                return
+            if self._loop is None:
+                asyncio.run(_awaited(returned))
+            else:
+                asyncio.run_coroutine_threadsafe(_awaited(returned), self._loop).result()
+        except BaseException:
+            log.exception("Cannot run %s for job %s", name, attempt.job["address"])
+
+
+async def _awaited(awaitable: Awaitable[object]) -> None:
+    await awaitable

@@ -1,0 +1,164 @@
+"""These tests put a proxy that loses, delays or replaces responses in front of a real server."""
+
+import asyncio
+import json
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+import urllib3
+from processes import PATIENCE, eventually, fails_with
+
+import trilog
+from trilog.testing import run_job
+
+
+@pytest.fixture
+def proxy(server):
+    """`rules` maps a method and the end of a path to a function of its body and of `forward`.
+
+    The function returns a status and a body, or None to close the connection.
+    """
+
+    class Proxy(BaseHTTPRequestHandler):
+        def respond(self):
+            body = self.rfile.read(int(self.headers.get("content-length", 0)))
+
+            def forward():
+                url = f"http://{server.address}{self.path}"
+                response = urllib3.request(self.command, url, body=body, timeout=PATIENCE)
+                return response.status, response.json()
+
+            rule = listener.rules.get(f"{self.command} {self.path.rpartition('/')[2]}")
+            if response := rule(json.loads(body), forward) if rule else forward():
+                self.send_response(response[0])
+                self.end_headers()
+                self.wfile.write(json.dumps(response[1]).encode())
+
+        do_GET = do_POST = do_PUT = do_DELETE = respond
+
+        def log_message(self, *arguments):
+            pass
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as listener:
+        listener.rules, listener.address = {}, f"127.0.0.1:{listener.server_port}"
+        listener.workers = []
+        threading.Thread(target=listener.serve_forever, args=(0.02,), daemon=True).start()
+        with ThreadPoolExecutor() as threads:
+
+            def work(queue):
+                listener.workers.append(trilog.Worker(queue))
+                threads.submit(listener.workers[-1].run)
+
+            listener.work = work
+            yield listener
+            for worker in listener.workers:
+                worker.stop(0)
+        listener.shutdown()
+
+
+@pytest.mark.parametrize("is_finished", [False, True])
+def test_a_wait_whose_response_is_lost_still_suspends_its_handler(proxy, client, name, is_finished):
+    queue = trilog.Client(proxy.address).queue(name, steps=True, lease=30 if is_finished else 2)
+    raised, jobs = [], []
+
+    @queue.handler
+    def run(job):
+        jobs.append(job)
+        try:
+            job.wait_for("review")
+        except BaseException as error:
+            raised.append(type(error))
+            raise
+
+    def lose(body, forward):
+        del proxy.rules["POST wait"]
+        forward()
+        if is_finished:
+            client.queue(name).cancel(address=jobs[0].address)
+        else:
+            # A renewal learns first that the delivery has ended.
+            eventually(lambda: jobs[0]._attempt.end_reason)
+
+    proxy.rules["POST wait"] = lose
+    queue.add(None)
+    proxy.work(queue)
+    eventually(lambda: raised)
+    assert (raised, jobs[0].aborted.is_set()) == ([trilog.Suspended], False)
+
+
+def test_concurrent_saves_are_stored_in_the_order_of_their_calls(proxy, name):
+    queue, stored = trilog.Client(proxy.address).queue(name, steps=True), []
+
+    def refuse_first(body, forward):
+        stored.append(body["value"])
+        return None if len(stored) == 1 else forward()
+
+    @queue.handler
+    async def run(job):
+        done = []
+
+        async def finish(item):
+            done.append(item)
+            await job.save("done", done)
+
+        await asyncio.gather(*map(finish, "abc"))
+        return job.saved("done")
+
+    proxy.rules["POST save"] = refuse_first
+    proxy.work(queue)
+    assert queue.add(None).result(PATIENCE) == ["a", "b", "c"]
+    assert list(map("".join, stored)) == ["a", "a", "ab", "abc"]
+
+
+def test_a_save_that_a_later_one_has_overtaken_is_not_stored(client, name):
+    queue = client.queue(name, steps=True)
+
+    @queue.handler
+    def run(job):
+        # The first thread is held up before it gets the lock.
+        earlier = job._steps.save("page", 1)
+        job.save("page", 2)
+        job._run(earlier)
+
+    assert run_job(queue, None).steps == {"page": 2}
+
+
+def test_a_full_disk_is_reported_with_the_jobs_that_were_stored(proxy, name):
+    queue = trilog.Client(proxy.address).queue(name)
+    queue.counts()
+    queue._transport._servers.connection = trilog.Client(
+        proxy.address, timeout=0.3
+    )._transport.connection
+    full = {"status": "failure", "code": "disk_full", "message": "Cannot: the disk is full"}
+    proxy.rules["POST messages"] = lambda body, forward: (503, full)
+    with fails_with("disk_full", "the disk is full"):
+        queue.add(1)
+
+    first = [{"status": "success", "address": f"{name}/0/0", "duplicate": False}]
+    proxy.rules["POST messages"] = lambda body, forward: (
+        503,
+        {**full, "results": [first.pop() if first else full, full]},
+    )
+    with fails_with("disk_full") as caught:
+        queue.add_many([1, 2])
+    assert [job and job.address for job in caught.value.added] == [f"{name}/0/0", None]
+
+    losses = [None]
+    proxy.rules["POST messages"] = lambda body, forward: losses.pop() if losses else (503, full)
+    with fails_with("outcome_unknown"):
+        queue.add(1)
+
+
+def test_a_deletion_whose_response_is_lost_deletes_the_whole_queue(proxy, server, name):
+    queue = trilog.Client(proxy.address).queue(name)
+    queue.add(1)
+
+    def lose(body, forward):
+        proxy.rules.clear()
+        forward()
+
+    proxy.rules["DELETE topics"] = lose
+    assert queue.delete()
+    assert urllib3.request("GET", f"http://{server.address}/groups/{name}").status == 404
