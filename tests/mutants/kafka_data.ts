@@ -4,6 +4,22 @@ import type { Mutant } from "./mutant.ts";
 
 export const kafkaDataMutants: readonly Mutant[] = [
   {
+    name: "session-ignores-epoch",
+    file: "lib/queue/kafka/fetch_sessions.ts",
+    find: "session.epoch !== sessionEpoch",
+    put: "false",
+    breaks: "A consumer that has missed a response is never told about that response's offsets.",
+    killers: ["tests/queue/kafka/fetch_sessions_test.ts"],
+  },
+  {
+    name: "session-watches-unread-partition",
+    file: "lib/queue/kafka/fetch_session.ts",
+    find: "offset >= end && ",
+    put: "",
+    breaks: "Messages that found no room in a response are not sent in the next ones.",
+    killers: ["tests/queue/kafka/fetch_sessions_test.ts"],
+  },
+  {
     name: "fetch-exceeds-max-bytes",
     file: "lib/queue/broker/fetching.ts",
     find: "this.allowedBytes = allowedBytes;",

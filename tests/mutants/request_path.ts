@@ -38,7 +38,7 @@ export const requestPathMutants: readonly Mutant[] = [
   {
     name: "fetch-skips-barrier",
     file: "lib/queue/kafka/fetching.ts",
-    find: "if (opener.barriers.length > 0) await Promise.all(opener.barriers);",
+    find: "await Promise.all(this.barriers.splice(0));",
     put: "",
     breaks: "A new leader serves a Kafka fetch before its read barrier.",
     killers: ["tests/queue/kafka/fetching_test.ts"],

@@ -23,7 +23,7 @@ import type { Location } from "../partition/offset_index.ts";
 import { largeHeaderIn } from "../partition/pieces.ts";
 import type { FetchRequest, FetchResponse } from "../protocol/mod.ts";
 import type { Entry } from "../../consensus/raft/types.ts";
-import { FetchWaits } from "./fetch_waits.ts";
+import { FetchWaits, type WatchedPartition } from "./fetch_waits.ts";
 import type { ServedPartition } from "./served_partition.ts";
 import { storedBatch } from "./stored_batches.ts";
 
@@ -52,6 +52,14 @@ export interface ResponsePath {
   sent(): Promise<void>;
 }
 
+/** The partitions of a fetch that get a reader only when they change, which `hasMore` reports. */
+export interface UnopenedPartitions extends WatchedPartition {
+  /** Whether a partition could not be opened, which ends the wait. */
+  readonly hasErrors: boolean;
+  /** Adds the readers of the changed partitions to those of the fetch. */
+  openChanged(): Promise<void> | null;
+}
+
 interface FetchLimits extends Pick<FetchRequest, "minBytes" | "maxBytes" | "maxWaitMs"> {
   /** Returns the signal that cancels the wait. It is called only if a wait takes long. */
   readonly signal: () => AbortSignal;
@@ -62,6 +70,7 @@ interface FetchLimits extends Pick<FetchRequest, "minBytes" | "maxBytes" | "maxW
   readonly afterWait?: () => Promise<unknown> | null;
   /** If this is given, large responses wait for each other, which bounds their memory. */
   readonly path?: ResponsePath | undefined;
+  readonly unopened?: UnopenedPartitions | undefined;
 }
 
 export class FetchService {
@@ -123,25 +132,33 @@ export class FetchService {
    */
   async readUntilEnough(readers: readonly BatchReader[], fetchLimits: FetchLimits): Promise<void> {
     const { clock, budget } = this;
-    const { minBytes, maxBytes, maxWaitMs, signal, afterWait, path } = fetchLimits;
+    const { minBytes, maxBytes, maxWaitMs, signal, afterWait, path, unopened } = fetchLimits;
     const endMs = clock.monotonicMs() + Math.min(maxWaitMs, MAX_WAIT_MS);
     let isWaiting = false;
     let isCancelled = false;
-    if (path !== undefined) { for (const reader of readers) reader.deferLargeBatch(); }
+    let prepared = 0;
     try {
       for (;;) {
         // One new message may wake thousands of fetches, so the work per event-loop turn is
         // limited.
         if (budget.isExhausted) await this.waitForBudget(fetchLimits);
-        if (!isWaiting) { for (const reader of readers) reader.attempt(requireInRange); }
+        while (unopened?.hasMore) {
+          const opening = unopened.openChanged();
+          if (opening !== null) await opening;
+        }
+        for (; prepared < readers.length; prepared += 1) {
+          if (path !== undefined) readers[prepared].deferLargeBatch();
+          readers[prepared].attempt(requireInRange);
+        }
         const isEnough = this.readAvailable(readers, maxBytes) >= Math.min(minBytes, maxBytes);
-        if (isEnough || isCancelled || readers.some(endsWaiting)) break;
+        if (isEnough || isCancelled || unopened?.hasErrors || readers.some(endsWaiting)) break;
         const leftMs = endMs - clock.monotonicMs();
         if (leftMs <= 0) break;
         if (!isWaiting) this.registerWaiter(readers);
         isWaiting = true;
         for (const reader of readers) reader.discardBatches();
-        isCancelled = await this.waits.wait(readers, leftMs, endMs, signal) === "cancelled";
+        const watched = unopened === undefined ? readers : [...readers, unopened];
+        isCancelled = await this.waits.wait(watched, leftMs, endMs, signal) === "cancelled";
         const barrier = afterWait?.();
         if (barrier) await barrier;
       }

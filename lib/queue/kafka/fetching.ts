@@ -2,37 +2,38 @@
  * This module handles Fetch. Stored batches are sent whole and are never decoded; only their base
  * offset and leader epoch are patched. `portable_batches.ts` makes the exceptions.
  * A fetch that finds too little data waits until more arrives in any of its partitions.
+ * In a fetch session (`fetch_session.ts`), it opens only the partitions that have changed.
  */
 
 import { limits } from "../../base/limits.ts";
 import { emptyBatch, patchLeaderEpoch } from "../batch/batch_header.ts";
-import { BatchReader, FetchService, type Isolation, needsReadBarrier } from "../broker/fetching.ts";
+import {
+  BatchReader,
+  FetchService,
+  type Isolation,
+  needsReadBarrier,
+  type UnopenedPartitions,
+} from "../broker/fetching.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import { AbortMarkers, isEmptyBatch } from "./abort_markers.ts";
 import { type Handler, type RequestContext, requireLogin } from "./dispatcher.ts";
 import { kafkaError, readErrorCodeOf } from "./error_codes.ts";
+import type {
+  FetchRequest,
+  FetchSession,
+  PartitionRequest,
+  PartitionResponse,
+  RequestedPartition,
+  RequestedTopic,
+  TopicRequest,
+  TopicResponse,
+} from "./fetch_session.ts";
+import { FetchSessions } from "./fetch_sessions.ts";
 import type { KafkaHost } from "./host.ts";
 import { EpochCheck, reportsCurrentTerm } from "./leader_epochs.ts";
-import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import { clientDisconnected, mapPartitions } from "./time_slicing.ts";
 import { BatchConverter, needsConversion } from "./portable_batches.ts";
 import { partitionFor, topicNameOf } from "./producing.ts";
-
-type Request = KafkaRequest<"Fetch">;
-type TopicRequest = Request["topics"][number];
-type PartitionRequest = TopicRequest["partitions"][number];
-type TopicResponse = KafkaResponse<"Fetch">["responses"][number];
-type PartitionResponse = TopicResponse["partitions"][number];
-
-/** A requested partition, with either the reader that collects its batches or an error code. */
-interface RequestedPartition {
-  readonly request: PartitionRequest;
-  outcome: BatchReader | number;
-}
-
-interface RequestedTopic extends Pick<TopicRequest, "topic" | "topicId"> {
-  readonly partitions: readonly RequestedPartition[];
-}
 
 /** A request with up to this many topics and partitions is opened without time slices. */
 const MAX_SHORT_REQUEST_ITEMS = 256;
@@ -42,10 +43,6 @@ const MAX_SHORT_REQUEST_ITEMS = 256;
  * are kept small.
  */
 const UNREAD_BYTES_THRESHOLD = limits.clientsBufferBytes / 4;
-
-/** The session epochs of a fetch that opens a session, and of one that closes or has none. */
-const OPENING_EPOCH = 0;
-const FINAL_EPOCH = -1;
 
 /** Tracks the total size of the responses that a broker's Kafka clients have not read yet. */
 export class UnreadResponses {
@@ -72,38 +69,52 @@ export function fetchHandler(host: KafkaHost, unreadResponses: UnreadResponses):
   const fetchService = new FetchService(host.clock, Infinity);
   const epochCheck = new EpochCheck(host.clock);
   const converter = new BatchConverter(host.clock);
+  const sessions = new FetchSessions(host.clock, host.random);
   return async (request, context) => {
-    // Fetch sessions (KIP-227) are not supported, so an incremental fetch, which lists only the
-    // changed partitions, is refused. A request that opens or closes a session, or has no session,
-    // lists all its partitions and can be served.
-    if (request.sessionEpoch !== OPENING_EPOCH && request.sessionEpoch !== FINAL_EPOCH) {
-      return { errorCode: kafkaError.fetchSessionIdNotFound, responses: [] };
-    }
-    const maxBytes = Math.min(request.maxBytes, unreadResponses.maxResponseBytes);
-    const opener = new PartitionOpener(host, epochCheck, context, request, maxBytes);
     const { signal, responsePath: path } = context.peer;
     if (signal.aborted) throw clientDisconnected("answer the request");
-    const topics = isShort(request)
-      ? request.topics.map((topic) => opener.openTopic(topic))
-      : await mapPartitions(host.clock, request.topics, opener.open.bind(opener), signal);
-    if (opener.barriers.length > 0) await Promise.all(opener.barriers);
-    const readers: BatchReader[] = [];
-    let { minBytes, maxWaitMs } = request;
-    for (const { partitions } of topics) {
-      for (const { outcome } of partitions) {
-        if (typeof outcome === "number") maxWaitMs = 0;
-        else readers.push(outcome);
-      }
-    }
-    const fetchLimits = { minBytes, maxBytes, maxWaitMs, signal: () => signal, path };
-    await fetchService.readUntilEnough(readers, fetchLimits);
+    const session = sessions.resolve(request, context);
+    if (typeof session === "number") return { errorCode: session, responses: [] };
+    const maxBytes = Math.min(request.maxBytes, unreadResponses.maxResponseBytes);
+    const opener = new PartitionOpener(host, epochCheck, context, request, maxBytes);
+    const opening = session === null ? opener.openAll(request.topics) : null;
+    if (opening !== null) await opening;
+    const { readers, topics } = opener;
+    await fetchService.readUntilEnough(readers, {
+      minBytes: request.minBytes,
+      maxBytes,
+      maxWaitMs: opener.hasErrors ? 0 : request.maxWaitMs,
+      signal: () => signal,
+      path,
+      unopened: session === null ? undefined : new UnopenedInSession(session, opener),
+    });
     if (readers.some(needsConversion)) await converter.convert(readers, maxBytes, signal);
     host.metrics?.recordFetch(readers.flatMap(({ batches }) => batches));
-    return { responses: topics.map((topic) => topicResponse(host, topic, context)) };
+    const responses = topics.map((topic) => topicResponse(host, topic, context));
+    if (session === null) return { responses };
+    return { sessionId: session.id, responses: session.respond(topics, responses) };
   };
 }
 
-function isShort({ topics }: Request): boolean {
+/** Opens the partitions of a session as they become pending. */
+class UnopenedInSession implements UnopenedPartitions {
+  /** The session reports the changes of all its partitions. */
+  constructor(readonly partition: FetchSession, private readonly opener: PartitionOpener) {}
+
+  get hasMore(): boolean {
+    return this.partition.hasPending;
+  }
+
+  get hasErrors(): boolean {
+    return this.opener.hasErrors;
+  }
+
+  openChanged(): Promise<void> | null {
+    return this.opener.openAll(this.partition.takePending());
+  }
+}
+
+function isShort(topics: readonly TopicRequest[]): boolean {
   let items = topics.length;
   for (const { partitions } of topics) items += partitions.length;
   return items <= MAX_SHORT_REQUEST_ITEMS;
@@ -116,11 +127,15 @@ export function isolationOf(isolationLevel: number): Isolation {
 
 /** Checks the partitions of one request, and creates their readers. */
 class PartitionOpener {
+  readonly topics: RequestedTopic[] = [];
+  readonly readers: BatchReader[] = [];
+  /** Whether a partition has an error code instead of a reader. */
+  hasErrors = false;
   /**
    * The read barriers that must complete before any partition is read. One that fails replaces the
    * reader of its partition with an error code.
    */
-  readonly barriers: Promise<unknown>[] = [];
+  private readonly barriers: Promise<unknown>[] = [];
   /** The partitions that have been opened, by the name or the id of their topic. */
   private readonly seen = new Map<string, Set<number>>();
   private readonly isolation: Isolation;
@@ -129,18 +144,49 @@ class PartitionOpener {
     private readonly host: KafkaHost,
     private readonly epochCheck: EpochCheck,
     private readonly context: RequestContext,
-    { isolationLevel }: Request,
+    { isolationLevel }: FetchRequest,
     private readonly maxBytes: number,
   ) {
     this.isolation = isolationOf(isolationLevel);
   }
 
-  openTopic(request: TopicRequest): RequestedTopic {
+  /** Adds to `topics` and `readers`. Returns null if that needs neither time slices nor barriers. */
+  openAll(requests: readonly TopicRequest[]): Promise<void> | null {
+    if (!isShort(requests)) {
+      const { host: { clock }, context: { peer: { signal } } } = this;
+      return mapPartitions(clock, requests, this.open.bind(this), signal)
+        .then((topics) => this.addAfterBarriers(topics));
+    }
+    const topics = requests.map((topic) => this.openTopic(topic));
+    if (this.barriers.length > 0) return this.addAfterBarriers(topics);
+    this.add(topics);
+    return null;
+  }
+
+  private async addAfterBarriers(topics: readonly RequestedTopic[]): Promise<void> {
+    await Promise.all(this.barriers.splice(0));
+    this.add(topics);
+  }
+
+  private add(topics: readonly RequestedTopic[]): void {
+    for (const topic of topics) {
+      this.topics.push(topic);
+      for (const { outcome } of topic.partitions) {
+        if (typeof outcome === "number") this.hasErrors = true;
+        else this.readers.push(outcome);
+      }
+    }
+  }
+
+  private openTopic(request: TopicRequest): RequestedTopic {
     const { topic, topicId, partitions } = request;
     return { topic, topicId, partitions: partitions.map((one) => this.open(one, request)) };
   }
 
-  open(request: PartitionRequest, { topic: name, topicId }: TopicRequest): RequestedPartition {
+  private open(
+    request: PartitionRequest,
+    { topic: name, topicId }: TopicRequest,
+  ): RequestedPartition {
     const { host, context, isolation } = this;
     const { partition: index, currentLeaderEpoch, fetchOffset, partitionMaxBytes } = request;
     // Refuse duplicates. Otherwise, a partition that is listed 100,000 times would be checked

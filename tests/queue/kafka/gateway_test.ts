@@ -95,7 +95,7 @@ Deno.test("a fetch waits until it has the minimum bytes or its wait time expires
   assertEquals((await waiting).from, [0, 1, 2]);
 });
 
-withClient.test("a fetch session is refused, so each fetch must list its partitions", async (client) => {
+withClient.test("only a fetch that continues a session needs a known session id", async (client) => {
   const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 1, isolationLevel: 0, topics: [] };
   const codeOf = async (sessionId: number, sessionEpoch: number) =>
     (await client.ask("Fetch", 7, { ...request, sessionId, sessionEpoch })).errorCode;

@@ -15,6 +15,7 @@ const messageSetNote = "message set"
 func init() {
 	Register(Scenario{Name: "old-formats", Runs: 2, Run: oldFormats})
 	Register(Scenario{Name: "fetch-sessions", Runs: 1, Run: fetchSessions})
+	Register(Scenario{Name: "incremental-fetches", Runs: 3, Run: incrementalFetches})
 	Register(Scenario{Name: "acks", Runs: 2, Run: acknowledgements})
 	Accept(Accepted{
 		API: "Produce", Field: "(outcome), Topics.Partitions.ErrorCode",
@@ -23,11 +24,6 @@ func init() {
 		Applies: func(d Difference) bool {
 			return d.Note == messageSetNote && (d.Version < 3 && d.Is(Disconnected, Answered) || d.Is(87, 0))
 		},
-	}, Accepted{
-		API: "Fetch", Field: "SessionID",
-		When:    "trilog never opens a fetch session (KIP-227), and returns the session id 0.",
-		Reason:  "Sessions are optional, and Kafka also declines one when its cache is full. Clients then list all partitions in each request.",
-		Applies: func(d Difference) bool { return d.Values[Kafka] != int32(0) && d.Values[Trilog] == int32(0) },
 	})
 }
 
@@ -99,6 +95,34 @@ func fetchSessions(r *Run) {
 		fetch("unknown session", Both[int32]{7, 7}, Pick[int32](r, 1, 100, -2))
 		fetch("closing an unknown session", Both[int32]{7, 7}, -1)
 	}
+}
+
+// incrementalFetches changes the partitions and offsets of a session while messages arrive.
+func incrementalFetches(r *Run) {
+	c, topic := r.NewClient(), r.CreateTopic("t", 3)
+	version := Pick[int16](r, 7, 12, 13, 17)
+	var ids Both[int32]
+	ends := make([]int64, 3)
+	fetch := func(epoch int32, offsets []int64, forgotten ...int32) Both[*kmsg.FetchResponse] {
+		return Send[*kmsg.FetchResponse](c, func(s Side) kmsg.Request {
+			request := topic.FetchRequest(s, offsets...)
+			request.SessionID, request.SessionEpoch = ids[s], epoch
+			request.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: topic.Name, TopicID: topic.ID[s], Partitions: forgotten}}
+			return request
+		}, Version(version))
+	}
+	opened := fetch(0, ends)
+	ids = Both[int32]{opened[Kafka].SessionID, opened[Trilog].SessionID}
+	for epoch := int32(1); epoch <= 12; epoch++ {
+		if partition := r.IntN(6); partition < len(ends) {
+			topic.Produce(c, int32(partition), NewBatch(Record{Value: []byte("value")}))
+			ends[partition]++
+		}
+		fetch(epoch+1, nil)
+		fetch(epoch, ends[:r.IntN(4)], Pick(r, nil, nil, []int32{2}, []int32{0, 1})...)
+	}
+	version = map[bool]int16{true: 13, false: 12}[version < 13]
+	fetch(13, nil)
 }
 
 // acknowledgements checks that a failed request with acks=0 closes the connection, which is the only

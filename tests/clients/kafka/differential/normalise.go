@@ -83,6 +83,10 @@ func (c *comparison) equivalent(name string, pair Both[any]) (isEqual, isDecided
 	case "Generation", "MemberEpoch", "GroupEpoch", "AssignmentEpoch", "Epoch":
 		// trilog's groups share a counter for generations.
 		isEqual = both(func(_ Side, epoch int64) bool { return epoch > 0 })
+	case "SessionID":
+		// The id 0 means that the response belongs to no session.
+		isAnyAbsent := pair[Kafka] == int32(0) || pair[Trilog] == int32(0)
+		return pair[Kafka] == pair[Trilog] || !isAnyAbsent && c.run.ids.pair(name, pair), true
 	case "Port":
 		isEqual = both(func(side Side, port int64) bool {
 			return strings.HasSuffix(c.run.systems.addresses[side], fmt.Sprint(":", port))
