@@ -1,8 +1,8 @@
-/** This module builds the tables that compare trilog with one other system in each row. */
+/** This module builds the tables that compare trilog with one other system or load in each row. */
 
 import { markdownTable } from "../../../tests/readme_table.ts";
 import { median } from "../figures.ts";
-import { DEFAULT_ROUNDS, type Row } from "./part.ts";
+import { DEFAULT_ROUNDS, PREVIOUS, type Row } from "./part.ts";
 import { formatFigure } from "./rows.ts";
 
 export interface Result {
@@ -14,6 +14,11 @@ export interface Result {
 }
 
 const TITLES = ["load", "beside", "its figure", "trilog", "ratio"];
+
+function valuesOf(results: readonly Result[], { title }: Row, name: string): number[] {
+  return results.filter(({ row, system }) => row === title && system === name)
+    .map(({ value }) => value);
+}
 
 /** Formats the median, and the number of rounds if one has failed or fewer were asked for. */
 function figureOf(values: readonly number[], { unit }: Row): string {
@@ -42,9 +47,7 @@ export function comparisonTable(
   const hasTargets = showsTargets &&
     pairs.some(([{ targets }, system]) => targets?.[system] !== undefined);
   const lines = pairs.flatMap(([row, other]) => {
-    const [theirs, ours] = [other, "trilog"].map((name) =>
-      results.filter((one) => one.row === row.title && one.system === name).map((one) => one.value)
-    );
+    const [theirs, ours] = [other, "trilog"].map((name) => valuesOf(results, row, name));
     if (theirs.length + ours.length === 0) return [];
     const ratio = median(ours) / median(theirs);
     return [[
@@ -55,4 +58,27 @@ export function comparisonTable(
   });
   if (lines.length === 0) return null;
   return markdownTable(hasTargets ? [...TITLES, "target", "result"] : TITLES, lines);
+}
+
+/** Returns a table of the rows that have a baseline, or null if none of them was measured. */
+export function baselineTable(results: readonly Result[], rows: readonly Row[]): string | null {
+  const lines = rows.flatMap((row) =>
+    ["trilog", PREVIOUS].flatMap((system) => {
+      const { baseline } = row;
+      const values = valuesOf(results, row, system);
+      if (baseline === undefined || values.length === 0) return [];
+      const baseValues = valuesOf(results, baseline.row, system);
+      const ratio = median(values) / median(baseValues);
+      return [[
+        ...[row.title, system, figureOf(values, row), figureOf(baseValues, baseline.row)],
+        ...[
+          ratio.toFixed(2),
+          `at most ${baseline.limit}`,
+          ratio <= baseline.limit ? "met" : "missed",
+        ],
+      ]];
+    })
+  );
+  const titles = ["load", "system", "figure", "its baseline", "ratio", "target", "result"];
+  return lines.length === 0 ? null : markdownTable(titles, lines);
 }

@@ -49,6 +49,10 @@ function titleOf({ rate, partitions }: SteadyLoad): string {
   return `${formatInteger(rate)}/s, ${counted(partitions, "partition")}`;
 }
 
+export function titleWithProducers(load: SteadyLoad): string {
+  return `${titleOf(load)}, ${counted(load.producers, "producer")}`;
+}
+
 /** Returns the methods of a load that the program in steady/ generates. */
 function generated(
   load: SteadyLoad,
@@ -95,7 +99,7 @@ function warmUp(load: SteadyLoad): Load {
 }
 
 function besideKafka(load: SteadyLoad): Load {
-  const title = `${titleOf(load)}, ${counted(load.producers, "producer")}`;
+  const title = titleWithProducers(load);
   const limit = load.rate >= 10_000 ? 0.5 : 1;
   const rows = delayRows(title, "Kafka", { p50Ms: limit, p99Ms: limit });
   return { rows, warmUps: 0, ...generated(load, () => STEADY_ROUND) };

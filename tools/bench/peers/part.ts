@@ -22,6 +22,8 @@ export interface Row {
    * They are lower limits for rates, and upper limits otherwise.
    */
   readonly targets?: Readonly<Record<string, number | undefined>>;
+  /** The upper limit for trilog's figure divided by its own figure in another row. */
+  readonly baseline?: { readonly row: Row; readonly limit: number };
 }
 
 export interface Context {

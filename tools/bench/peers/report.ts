@@ -4,7 +4,7 @@ import { join } from "@std/path";
 import { outputOf } from "../../../tests/programs.ts";
 import { markdownTable, writeReadmeTable } from "../../../tests/readme_table.ts";
 import { barChart } from "./chart.ts";
-import { comparisonTable, type Result } from "./comparison.ts";
+import { baselineTable, comparisonTable, type Result } from "./comparison.ts";
 import { type Part, PREVIOUS, type Row, type TableName } from "./part.ts";
 import type { Peer } from "./peer.ts";
 import { median } from "../figures.ts";
@@ -39,7 +39,9 @@ function rowsOf({ loads }: Part): Row[] {
 }
 
 function rowsIn(results: readonly Result[]): Row[] {
-  return PARTS.flatMap(rowsOf).filter(({ title }) => results.some(({ row }) => row === title));
+  // Two parts may measure the same row.
+  const byTitle = new Map(PARTS.flatMap(rowsOf).map((row) => [row.title, row]));
+  return [...byTitle.values()].filter(({ title }) => results.some(({ row }) => row === title));
 }
 
 function partsIn(table: TableName): Part[] {
@@ -80,7 +82,8 @@ export function printedTablesOf(results: readonly Result[], peers: readonly Peer
     previousRows.map((row) => [row, PREVIOUS] as const),
   ].map((pairs) => comparisonTable(results, pairs, { showsTargets: true }));
   const ofPage = pageTablesOf(results, peers);
-  return [...withTargets, ofPage.get("transactions"), ofPage.get("peers")]
+  const baselines = baselineTable(results, rowsIn(results));
+  return [baselines, ...withTargets, ofPage.get("transactions"), ofPage.get("peers")]
     .filter((table) => typeof table === "string");
 }
 

@@ -6,8 +6,10 @@
 import { formatInteger, median } from "../figures.ts";
 import { memoryMiB, percentOfCore } from "../processor_time.ts";
 import { EVERYDAY_PARTS } from "./everyday.ts";
+import { hasGo } from "./go_client.ts";
 import { hasJava, hasKcat } from "./kafka_clients.ts";
 import { type Load, type Part, PREVIOUS, type Row, type Unit } from "./part.ts";
+import { quietPartitions } from "./partitions.ts";
 import type { Nodes } from "./peer.ts";
 
 const ALL_PEERS = ["Kafka", "NATS JetStream", "RabbitMQ", "etcd"];
@@ -18,7 +20,11 @@ const IDLE_MS = 3_000;
  * more because its loads are smaller.
  */
 const FIRST_WARM_UPS = { librdkafka: 4, producer: 8 };
-const TARGETS = { librdkafka: { Kafka: 1, [PREVIOUS]: 0.95 }, producer: {} };
+const TARGETS = {
+  librdkafka: { Kafka: 1, [PREVIOUS]: 0.95 },
+  producer: { Kafka: 0.9, [PREVIOUS]: 0.95 },
+};
+const JAVA_MESSAGES = [300_000, 40_000];
 
 function shape(size: number, count: number): string {
   return `${size === 1_024 ? "1 KiB" : `${size} B`}, ${count} partition${count === 1 ? "" : "s"}`;
@@ -29,14 +35,19 @@ function rate(title: string, isInChart = false, field = "perSecond"): Row {
 }
 
 /** `messages` holds the message counts for the sizes 100 B and 1 KiB. */
-function kafkaLoads(client: "librdkafka" | "producer", title: string, messages: number[]): Load[] {
-  return PARTITION_COUNTS.flatMap((partitions) =>
+function kafkaLoads(
+  client: "librdkafka" | "producer",
+  title: string,
+  messages: number[],
+  partitionCounts = PARTITION_COUNTS,
+): Load[] {
+  return partitionCounts.flatMap((partitions) =>
     [100, 1_024].map((size, at): Load => ({
       rows: [{
         ...rate(`${title}, ${shape(size, partitions)}`, partitions === 8),
         targets: TARGETS[client],
       }],
-      warmUps: at > 0 ? 0 : partitions === 1 ? FIRST_WARM_UPS[client] : 1,
+      warmUps: at > 0 ? 0 : partitions === partitionCounts[0] ? FIRST_WARM_UPS[client] : 1,
       run({ kafka }, { clients, scale }) {
         const thousands = Math.ceil(messages[at] * scale / 1_000);
         return kafka && clients[client](kafka, { partitions, size, messages: thousands * 1_000 });
@@ -140,7 +151,14 @@ export const PARTS: readonly Part[] = [
     name: "java",
     peers: ["Kafka"],
     canRun: hasJava,
-    loads: [...kafkaLoads("producer", "Kafka's producer", [300_000, 40_000]), consuming()],
+    loads: [...kafkaLoads("producer", "Kafka's producer", JAVA_MESSAGES), consuming()],
+  },
+  {
+    name: "partitions",
+    peers: ["Kafka", PREVIOUS],
+    tables: ["peers", "targets"],
+    canRun: () => hasGo() && hasJava(),
+    loads: [quietPartitions(), ...kafkaLoads("producer", "Kafka's producer", JAVA_MESSAGES, [500])],
   },
   {
     name: "own",

@@ -5,11 +5,13 @@
  * rows are written to docs/figures.md and its chart after each load. A failure costs only its own
  * figures. It is listed at the end, and makes the exit status 1.
  *
- *     --only PART,...    any of idle, floor, steady, transactions, librdkafka, java, own, store,
- *                        failover (default: all); consecutive parts share one Kafka cluster
+ *     --only PART,...    any of idle, floor, steady, transactions, librdkafka, java, partitions,
+ *                        own, store, failover (default: all); consecutive parts share one Kafka
+ *                        cluster
  *     --rounds N         the number of measurements, of which the median is used (default 5)
  *     --kills N          the number of trilog leaders to kill (default 100)
- *     --previous BINARY  also measures another build of trilog, in floor, librdkafka and failover
+ *     --previous BINARY  also measures another build of trilog, in floor, librdkafka, partitions
+ *                        and failover
  *     --print            prints the results without writing any file
  *     --scale X          multiplies the everyday loads and Kafka's bulk loads by X, to try the
  *                        benchmark itself; implies --print
