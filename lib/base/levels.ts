@@ -127,6 +127,8 @@ export const INSPECT_PERMISSION_LEVEL = FOURTH_LEVEL;
 export const TICK_GAPS_LEVEL = FOURTH_LEVEL;
 /** A work group records the deliveries of the jobs that were released at the second level. */
 export const KEY_CLAIMS_LEVEL = FOURTH_LEVEL;
+/** A quiescent partition replicates occasional writes without waking. */
+export const QUIESCENT_WRITES_LEVEL = FOURTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 4;

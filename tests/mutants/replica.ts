@@ -6,6 +6,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const BEATS = "tests/consensus/multiraft/heartbeat_coalescing_test.ts";
+const QUIESCENT_WRITES = "tests/consensus/multiraft/quiescent_writes_test.ts";
 const CHECKPOINTS = "tests/consensus/multiraft/checkpoints_test.ts";
 const SNAPSHOTS = "tests/consensus/multiraft/snapshots_test.ts";
 const QUEUE = "tests/consensus/multiraft/write_queue_test.ts";
@@ -300,6 +301,46 @@ export const replicaMutants: readonly Mutant[] = [
     breaks: "A group whose replica is missing on a follower quiesces repeatedly, and wakes other " +
       "groups.",
     killers: [BEATS],
+  },
+  {
+    name: "quiescent-writes-at-any-level",
+    file: "lib/consensus/multiraft/replica.ts",
+    find: " && this.level >= QUIESCENT_WRITES_LEVEL",
+    put: "",
+    breaks: "Followers of an earlier release wake, receive no heartbeats and campaign.",
+    killers: [QUIESCENT_WRITES],
+  },
+  {
+    name: "overdue-write-stays-quiescent",
+    file: "lib/consensus/multiraft/quiescent_writes.ts",
+    find: "nowMs - unannounced.dueSinceMs >= GRACE_MS",
+    put: "false",
+    breaks: "Lost entries of a quiescent group are not sent again.",
+    killers: [QUIESCENT_WRITES],
+  },
+  {
+    name: "notice-not-in-digest",
+    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    find: "hashOf(group, term, noticeIndex)",
+    put: "hashOf(group, term)",
+    breaks: "A follower that has lost a commit notice never applies the last entries.",
+    killers: [QUIESCENT_WRITES],
+  },
+  {
+    name: "notice-promise-not-recorded",
+    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    find: "replica.rollbackCheck.recordSent(heartbeatOf(this.self, id, notice));",
+    put: "",
+    breaks: "A leader with an intact log concludes that its files were rolled back.",
+    killers: [QUIESCENT_WRITES],
+  },
+  {
+    name: "notice-checksum-ignored",
+    file: "lib/consensus/multiraft/quiescent_writes.ts",
+    find: "replica.divergence.onChecksum(from, { index, checksum, wantsChecksums: false });",
+    put: "",
+    breaks: "A diverged state goes unnoticed while its group is quiescent.",
+    killers: [QUIESCENT_WRITES],
   },
   {
     name: "fence-ignored",

@@ -21,7 +21,7 @@
  * - Every replica computes a checksum after every 256th entry (more often for large entries) and
  *   after each leader's first entry. It keeps the last 32.
  * - A leader sends its newest checksum to all members every 100 ms. It sends the checksum at the
- *   end of the log once per second and before the group quiesces.
+ *   end of the log once per second, before the group quiesces, and in each commit notice.
  * - A new leader queries all members after its first entry, and holds client responses until a
  *   quorum agrees.
  * - A leader that wants to trim to an unconfirmed checkpoint queries all members every 100 ms, and
@@ -320,6 +320,13 @@ export class DivergenceDetector<HostedReplica extends ComparedReplica> {
     const { machine, appliedIndex, raft } = this.replica;
     if (machine.checksum === undefined || appliedIndex < raft.lastIndex) return;
     this.sendToAll(this.checksumLastApplied(), false);
+  }
+
+  /** Returns the checksum of the current state for a commit notice, or 0 if the state has none. */
+  checksumForNotice(): number {
+    if (this.replica.machine.checksum === undefined) return 0;
+    this.sentIndex = this.checksumLastApplied();
+    return this.local.get(this.sentIndex)!;
   }
 
   /**

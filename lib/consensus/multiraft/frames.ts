@@ -9,7 +9,14 @@ import { TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { decodeMembership, encodeMembership } from "../raft/membership.ts";
 import { messageToWire } from "../raft/message.ts";
-import { type AppendRequest, EntryKind, type Message, type SnapshotMeta } from "../raft/types.ts";
+import {
+  type AppendRequest,
+  EntryKind,
+  type HeartbeatRequest,
+  type Message,
+  type ReplicaId,
+  type SnapshotMeta,
+} from "../raft/types.ts";
 
 /** The kinds of frames. Never reuse a number. */
 export const FrameKind = {
@@ -50,6 +57,8 @@ export const FrameKind = {
   stateSum: 29,
   /** The sender reports its address, because the receiver may have an outdated one. */
   address: 30,
+  /** A quiescent leader reports that its log is committed. See quiescent_writes.ts. */
+  commitNotice: 31,
 } as const;
 
 /**
@@ -136,6 +145,23 @@ export const claimCodec = record({ index: whole, term: whole });
 
 export const quiesceCodec = record({ term: whole, lastIndex: whole });
 export type Quiesce = Decoded<typeof quiesceCodec>;
+
+/** All members have the log up to `index`. `checksum` is that of the state after that entry. */
+export const commitNoticeCodec = record({ term: whole, index: whole, checksum: whole });
+export type CommitNotice = Decoded<typeof commitNoticeCodec>;
+
+/** No leader opens a round with this number, so it marks the heartbeat of a notice. */
+export const NOTICE_ROUND = 0;
+
+/** Returns the heartbeat for which a notice stands. */
+export function heartbeatOf(
+  from: ReplicaId,
+  to: ReplicaId,
+  { term, index }: CommitNotice,
+): HeartbeatRequest {
+  const indexes = { commit: index, synced: index };
+  return { kind: "heartbeat_request", from, to, term, ...indexes, round: NOTICE_ROUND, leaseMs: 0 };
+}
 
 /** A leader's offer of a snapshot. */
 export interface SnapshotOffer {

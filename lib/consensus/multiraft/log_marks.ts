@@ -2,7 +2,8 @@
  * This module calls `LogStore.mark` on the log of each active group once per second, but on at most
  * about a hundred logs per second. A "mark" records how far the log has been synced. Writing a mark
  * opens and writes a file, which costs as much as a small batch of messages. An idle group marks
- * its log once, when it stops its timers ("quiesces").
+ * its log once, when it stops its timers ("quiesces"). A group that can be written without waking
+ * requests a mark instead, then and after such writes.
  */
 
 import type { Replica } from "./replica.ts";
@@ -10,15 +11,38 @@ import type { Replica } from "./replica.ts";
 const MARK_INTERVAL_MS = 1_000;
 const MAX_MARKS_PER_SECOND = 100;
 
+/** A requested mark is written after this time at the latest, however many there are. */
+export const MAX_REQUEST_DELAY_MS = 5_000;
+/** After this long without a request, the process is idle and catches up at the higher rate. */
+const IDLE_MS = 200;
+const CATCH_UP_MARKS_PER_SECOND = 1_000;
+/** A late tick does not make up for more than this time, because marks block the process. */
+const MAX_TICK_MS = 100;
+
 export class LogMarks {
   private roundStartMs = -Infinity;
   /** Replicas that are still to be marked in this round. */
   private waiting: Replica[] = [];
   private perTick = 1;
+  /** The time of each replica's first request since its last mark, oldest first. */
+  private readonly requested = new Map<Replica, number>();
+  private lastRequestMs = -Infinity;
+  private lastTickMs = -Infinity;
 
   constructor(private readonly active: ReadonlySet<Replica>, private readonly tickMs: number) {}
 
+  request(replica: Replica, nowMs: number): void {
+    if (!this.requested.has(replica)) this.requested.set(replica, nowMs);
+    this.lastRequestMs = nowMs;
+  }
+
+  /** Forgets a replica that was closed. */
+  forget(replica: Replica): void {
+    this.requested.delete(replica);
+  }
+
   tick(nowMs: number): void {
+    this.markRequested(nowMs);
     if (this.waiting.length === 0 && nowMs - this.roundStartMs >= MARK_INTERVAL_MS) {
       this.roundStartMs = nowMs;
       this.waiting = [...this.active];
@@ -27,6 +51,19 @@ export class LogMarks {
     }
     for (const replica of this.waiting.splice(0, this.perTick)) {
       if (this.active.has(replica)) replica.store.mark();
+    }
+  }
+
+  private markRequested(nowMs: number): void {
+    const isIdle = nowMs - this.lastRequestMs >= IDLE_MS;
+    const perSecond = isIdle ? CATCH_UP_MARKS_PER_SECOND : MAX_MARKS_PER_SECOND;
+    let allowed = perSecond * Math.min(nowMs - this.lastTickMs, MAX_TICK_MS) / 1_000;
+    this.lastTickMs = nowMs;
+    for (const [replica, sinceMs] of this.requested) {
+      if (allowed < 0.5 && nowMs - sinceMs < MAX_REQUEST_DELAY_MS) return;
+      allowed -= 1;
+      this.requested.delete(replica);
+      replica.store.mark();
     }
   }
 }

@@ -45,7 +45,7 @@ import {
   onSnapshotSent,
   sendDeferred,
 } from "./replication.ts";
-import { caughtUpMembers, isIdle, nextDeadlineMs, statusOf } from "./status.ts";
+import { caughtUpMembers, isFullyReplicated, isIdle, nextDeadlineMs, statusOf } from "./status.ts";
 import type {
   Entry,
   Index,
@@ -241,6 +241,11 @@ export class Raft {
   /** A cheap way to read {@link RaftStatus.idle}. */
   get isIdle(): boolean {
     return isIdle(this.core);
+  }
+
+  /** See {@link isFullyReplicated}. */
+  get isFullyReplicated(): boolean {
+    return isFullyReplicated(this.core);
   }
 
   /** A cheap way to read {@link RaftStatus.nextDeadlineMs}. */

@@ -57,6 +57,15 @@ export function isIdle(core: Core): boolean {
   return true;
 }
 
+/** Whether this node is a leader without local work, and every member has stored its whole log. */
+export function isFullyReplicated(core: Core): boolean {
+  if (core.leadership === null || !isLocallyIdle(core)) return false;
+  for (const { match } of core.leadership.progress.values()) {
+    if (match !== core.log.commit) return false;
+  }
+  return true;
+}
+
 /** Whether this node has no local work, regardless of what other members lack. */
 function isLocallyIdle(core: Core): boolean {
   const { log, leadership } = core;

@@ -196,7 +196,10 @@ export class Broker {
     });
     const { hosting, access } = this;
     this.reconciler = this.newReconciler();
-    const activity = () => host.hasWoken ? null : this.reconciler.activity;
+    const activity = () => {
+      const checks = host.hasWoken ? null : this.reconciler.activity;
+      return checks === null ? null : checks + host.commitNotices;
+    };
     this.reports = new ReplicaReports(hosting, clock, activity);
     const runtime = { clock: calendar, random, ...newRequestId && { newRequestId } };
     const queue = this.queue = Client.unconnected({ bootstrap, caller, ...runtime });

@@ -8,7 +8,11 @@
 
 /** The fields of a partition that show whether it has been active. */
 export interface PartitionActivity {
-  readonly replica: { readonly quiescent: boolean; readonly awakeSinceMs: number };
+  readonly replica: {
+    readonly quiescent: boolean;
+    readonly awakeSinceMs: number;
+    readonly lastNoticeMs: number;
+  };
 }
 
 const QUIESCENT_PER_ROUND = 1_000;
@@ -38,7 +42,7 @@ export class MaintenanceRounds {
     this.version = version;
     return partitions.filter(({ replica }, at) =>
       at % roundsPerCycle === this.round % roundsPerCycle || !replica.quiescent ||
-      replica.awakeSinceMs >= lastMs
+      Math.max(replica.awakeSinceMs, replica.lastNoticeMs) >= lastMs
     );
   }
 }

@@ -116,7 +116,10 @@ function startOfItsKind(
 
 function openReplica(
   manifest: ReplicaManifest,
-  storage: Pick<Parameters<Host["open"]>[0], "machine" | "store" | "compaction" | "storesDueTimes">,
+  storage: Pick<
+    Parameters<Host["open"]>[0],
+    "machine" | "store" | "compaction" | "storesDueTimes" | "writesWhileQuiescent"
+  >,
   options: ReplicaStartOptions,
 ): Replica {
   return options.host.open({
@@ -135,7 +138,8 @@ function startPartition(
 ): ServedPartition {
   const machine = new PartitionMachine();
   // The log holds the messages, so only retention may delete its entries.
-  const replica = openReplica(manifest, { machine, store, compaction: "manual" }, options);
+  const storage = { machine, store, compaction: "manual", writesWhileQuiescent: true } as const;
+  const replica = openReplica(manifest, storage, options);
   const partition = new ServedPartition(manifest, machine, replica, options.clock);
   partition.compaction = () =>
     options.assignments.replica(manifest.raftGroupId)?.compaction ?? null;

@@ -21,11 +21,11 @@ const REPORT_ALL_MS = 15_000;
 export class ReplicaReports {
   /**
    * The last report of each quiescent partition that this broker leads, and the time at which the
-   * partition had last become active.
+   * partition had last become active, and the last entry that it had applied.
    */
   private readonly quiescentReports = new WeakMap<
     ServedReplica,
-    { readonly report: LedPartition; readonly awakeSinceMs: number }
+    { readonly report: LedPartition; readonly awakeSinceMs: number; readonly appliedIndex: number }
   >();
   private last:
     | { readonly lists: ReplicaLists; readonly atMs: number; readonly state: string }
@@ -61,10 +61,11 @@ export class ReplicaReports {
     for (const partition of this.hosting.served()) {
       const { replica } = partition;
       if (!replica.isLeader) continue;
-      const { quiescent, awakeSinceMs } = replica;
+      const { quiescent, awakeSinceMs, appliedIndex } = replica;
       const cached = quiescent ? this.quiescentReports.get(partition) : undefined;
-      // Segments may be deleted while a partition is quiescent.
+      // Messages may be written and segments deleted while a partition is quiescent.
       const isSame = cached?.awakeSinceMs === awakeSinceMs &&
+        cached.appliedIndex === appliedIndex &&
         cached.report.sizeBytes === replica.store.bytes();
       if (isSame) {
         led.push(cached.report);
@@ -76,7 +77,7 @@ export class ReplicaReports {
       const { raftGroupId, epoch, offsetRange } = partition;
       const extent = { ...offsetRange, sizeBytes: replica.store.bytes() };
       const report = { raftGroupId, epoch, term: status.term, membershipIndex, voters, ...extent };
-      if (quiescent) this.quiescentReports.set(partition, { report, awakeSinceMs });
+      if (quiescent) this.quiescentReports.set(partition, { report, awakeSinceMs, appliedIndex });
       led.push(report);
     }
     return led;

@@ -15,6 +15,7 @@ const CODECS: Readonly<Record<number, Codec<object>>> = {
   [frames.FrameKind.snapshotChunk]: frames.chunkCodec,
   [frames.FrameKind.snapshotRefused]: frames.refusedCodec,
   [frames.FrameKind.quiesce]: frames.quiesceCodec,
+  [frames.FrameKind.commitNotice]: frames.commitNoticeCodec,
   [frames.FrameKind.beat]: frames.coalescedHeartbeatCodec,
   [frames.FrameKind.beatReply]: frames.coalescedHeartbeatCodec,
   [frames.FrameKind.acknowledged]: frames.claimCodec,

@@ -193,6 +193,7 @@ export class SimNode extends SimMachine {
       compaction: system.compaction,
       // One node in three sends every entry to both followers, so that most runs cover both ways.
       batchesFollower: this.world.nodes.indexOf(this) % 3 !== 2,
+      writesWhileQuiescent: system.compaction === "manual",
       sliceBytes: options.sliceBytes,
       rejoinFence: this.hostedGroups.rejoinFences.get(group.name),
     });

@@ -62,7 +62,13 @@ export interface Node {
   fatal: unknown;
 }
 
-type HostSettingKeys = "observer" | "quiesceAfterMs" | "lease" | "raft" | "batchesFollower";
+type HostSettingKeys =
+  | "observer"
+  | "quiesceAfterMs"
+  | "lease"
+  | "raft"
+  | "batchesFollower"
+  | "writesWhileQuiescent";
 type LogSettingKeys = "newMachine" | "segmentBytes" | "compaction" | "sliceBytes";
 type Settings = Partial<Pick<TestCluster, HostSettingKeys | LogSettingKeys>>;
 
@@ -87,6 +93,7 @@ export class TestCluster extends VirtualTime {
   segmentBytes = 64 * 1024;
   quiesceAfterMs = 1_000;
   batchesFollower = false;
+  writesWhileQuiescent = false;
   compaction: Compaction = "previous";
   /** Overrides of the production Raft settings. */
   readonly raft: Partial<ReturnType<typeof raftOptions>> = {};
@@ -155,9 +162,16 @@ export class TestCluster extends VirtualTime {
     });
     const machine = this.newMachine();
     const raft = { ...raftOptions(TIMING, this.lease), ...this.raft };
-    const { compaction, sliceBytes, batchesFollower } = this;
+    const { compaction, sliceBytes, batchesFollower, writesWhileQuiescent } = this;
     const observer = this.observer?.(node);
-    const settings = { raft, compaction, sliceBytes, observer, batchesFollower };
+    const settings = {
+      raft,
+      compaction,
+      sliceBytes,
+      observer,
+      batchesFollower,
+      writesWhileQuiescent,
+    };
     node.host.open({ group, machine, store, ...settings });
   }
 

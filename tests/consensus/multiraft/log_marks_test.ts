@@ -1,7 +1,7 @@
 /** These tests check the rate at which the logs of active groups are marked. */
 
 import { assertEquals } from "@std/assert";
-import { LogMarks } from "../../../lib/consensus/multiraft/log_marks.ts";
+import { LogMarks, MAX_REQUEST_DELAY_MS } from "../../../lib/consensus/multiraft/log_marks.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 
 Deno.test("active logs are marked one after another, at most a hundred per second", () => {
@@ -24,4 +24,25 @@ Deno.test("active logs are marked one after another, at most a hundred per secon
   assertEquals(most, 1);
   assertEquals([...marked.keys()].length, 249);
   assertEquals(new Set(marked.values()), new Set([2]));
+});
+
+Deno.test("requested marks are paced while requests continue, but none waits for long", () => {
+  const marks = new LogMarks(new Set(), 10);
+  const unmarked = new Set<Replica>();
+  const request = (count: number, nowMs: number) => {
+    for (let at = 0; at < count; at += 1) {
+      const replica = { store: { mark: () => unmarked.delete(replica) } } as unknown as Replica;
+      unmarked.add(replica);
+      marks.request(replica, nowMs);
+    }
+  };
+  request(2_000, 0);
+  for (let nowMs = 100; nowMs <= MAX_REQUEST_DELAY_MS; nowMs += 100) {
+    request(5, nowMs);
+    marks.tick(nowMs);
+    if (nowMs === 1_000) assertEquals(unmarked.size, 2_050 - 100);
+  }
+  assertEquals(unmarked.size, 250, "only the later requests remain");
+  for (const afterMs of [200, 300, 400]) marks.tick(MAX_REQUEST_DELAY_MS + afterMs);
+  assertEquals(unmarked.size, 0, "an idle process catches up");
 });

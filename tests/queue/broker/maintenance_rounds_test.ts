@@ -4,7 +4,10 @@ import { assertEquals } from "@std/assert";
 import { MaintenanceRounds } from "../../../lib/queue/broker/maintenance_rounds.ts";
 
 const quiescent = (count: number) =>
-  Array.from({ length: count }, () => ({ replica: { quiescent: true, awakeSinceMs: 0 } }));
+  Array.from(
+    { length: count },
+    () => ({ replica: { quiescent: true, awakeSinceMs: 0, lastNoticeMs: 0 } }),
+  );
 
 Deno.test("a round checks a thousand quiescent partitions, or all of them after the assignments change", () => {
   const [rounds, partitions] = [new MaintenanceRounds(), quiescent(3_000)];
@@ -20,6 +23,8 @@ Deno.test("a partition that has been active since the last round is in the next 
   rounds.next(partitions, 1, 10);
   partitions[0].replica.quiescent = false;
   partitions[1].replica.awakeSinceMs = 15;
+  partitions[3].replica.lastNoticeMs = 15;
   const next = rounds.next(partitions, 1, 20);
-  assertEquals([next.length, next[0], next[1]], [1_002, partitions[0], partitions[1]]);
+  assertEquals([next.length, next[0], next[1]], [1_003, partitions[0], partitions[1]]);
+  assertEquals(next.includes(partitions[3]), true);
 });
