@@ -58,7 +58,11 @@ export class FetchSessions {
     if (session?.id !== sessionId) return kafkaError.fetchSessionIdNotFound;
     if (session.epoch !== sessionEpoch) return kafkaError.invalidFetchSessionEpoch;
     if (session.usesTopicIds !== usesTopicIds) return kafkaError.fetchSessionTopicIdError;
-    return this.update(peer, session, request) ? session : kafkaError.fetchSessionIdNotFound;
+    if (!this.update(peer, session, request)) return kafkaError.fetchSessionIdNotFound;
+    if (session.entries > 0) return session;
+    // As in Kafka, a session ends when it forgets its last partition.
+    this.close(peer);
+    return null;
   }
 
   private open(request: FetchRequest, peer: KafkaPeer, usesTopicIds: boolean): FetchSession | null {

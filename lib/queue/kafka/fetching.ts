@@ -80,10 +80,11 @@ export function fetchHandler(host: KafkaHost, unreadResponses: UnreadResponses):
     const opening = session === null ? opener.openAll(request.topics) : null;
     if (opening !== null) await opening;
     const { readers, topics } = opener;
+    const hasPartitions = session !== null || readers.length > 0;
     await fetchService.readUntilEnough(readers, {
       minBytes: request.minBytes,
       maxBytes,
-      maxWaitMs: opener.hasErrors ? 0 : request.maxWaitMs,
+      maxWaitMs: hasPartitions && !opener.hasErrors ? request.maxWaitMs : 0,
       signal: () => signal,
       path,
       unopened: session === null ? undefined : new UnopenedInSession(session, opener),

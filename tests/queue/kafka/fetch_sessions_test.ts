@@ -114,6 +114,13 @@ test("a forgotten partition is left out until it is listed again", async (consum
   assertEquals(await consumer.fetch({ a: 1, b: 0 }), { a: [], b: [0] });
 });
 
+test("a session ends at once when it forgets its last partition", async (consumer, _, world) => {
+  const { clock } = world.brokers;
+  const startMs = clock.monotonicMs();
+  assertEquals(await consumer.fetch({}, { ...LONG_WAIT, forget: TOPICS }), {});
+  assertEquals([consumer.sessionId, clock.monotonicMs()], [0, startMs]);
+});
+
 test("partitions take turns if a response has room for only one", async (consumer, write) => {
   for (const topic of [...TOPICS, ...TOPICS]) await write(topic);
   const fetch = (offsets = {}) => consumer.fetch(offsets, { maxBytes: 1 });
