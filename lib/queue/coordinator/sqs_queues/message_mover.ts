@@ -18,6 +18,7 @@ import { deadLetterSourceOf } from "../../protocol/sqs_origin.ts";
 import { NOT_BEFORE_HEADER } from "../../protocol/work.ts";
 import { isTopicDeletedError } from "../leadership.ts";
 import type { SharePartition } from "../machine.ts";
+import type { JobState } from "../work_groups/table/job_states.ts";
 import type { PickedMessage } from "./message_picker.ts";
 import type { QueueContext } from "./queue_groups.ts";
 
@@ -30,13 +31,23 @@ const DEFAULT_PER_SECOND = 500;
  */
 const VISIBILITY_MS = 20_000;
 const REQUEST_MS = 5_000;
+/** A batch starts no send after this time, so that its messages are deleted while they are hidden. */
+const SENDING_MS = VISIBILITY_MS - 2 * REQUEST_MS;
 const RETRY_DELAY_MS = 1_000;
+
+/** An end offset for each share partition of the queue that the task `id` empties. */
+interface TaskEnds {
+  readonly id: string;
+  readonly ends: ReadonlyMap<number, number>;
+}
 
 export class MessageMover {
   /** The share partitions whose task is being worked on. */
   private readonly busy = new Set<number>();
   /** For each share partition, the queue's end offsets when its task first found no visible message. */
-  private readonly drainEnds = new Map<number, { id: string; ends: Map<number, number> }>();
+  private readonly drainEnds = new Map<number, TaskEnds>();
+  /** For each share partition, the queue's end offsets when its task was started. */
+  private readonly startEnds = new Map<number, TaskEnds>();
 
   constructor(private readonly context: QueueContext, private readonly logger: Logger) {}
 
@@ -81,25 +92,30 @@ export class MessageMover {
       const startMs = clock.monotonicMs();
       const next = await this.moveBatch(source, task);
       if (next !== task) await this.store(source, next);
-      if (next.status !== "running") this.drainEnds.delete(source.number);
       const batchMs = 1_000 * (next.moved - task.moved) / (task.maxPerSecond ?? DEFAULT_PER_SECOND);
       const pauseMs = next === task ? RETRY_DELAY_MS : startMs + batchMs - clock.monotonicMs();
       if (pauseMs > 0 && next.status === "running") await sleep(clock, pauseMs);
     }
+    this.drainEnds.delete(source.number);
+    this.startEnds.delete(source.number);
   }
 
   /** Moves the next messages, and returns the task as it is afterwards. */
   private async moveBatch(source: SharePartition, task: MoveTask): Promise<MoveTask> {
-    const { sqs } = this.context.coordinator;
+    const { clock, coordinator: { sqs } } = this.context;
     const { group, topic, raftGroupId: partitionId } = source;
-    // The task stops after `toMove` messages. It cannot continue until the queue is empty, because
-    // messages that fail again return to this queue.
+    // The task cannot continue until the queue is empty, because messages that fail again return to
+    // this queue. It stops after `toMove` messages, unless later arrivals were among them.
+    const left = task.toMove - task.moved;
+    if (left <= 0) {
+      const state = await this.stateOfEarlierMessages(source, task);
+      if (state !== "visible") return state === "gone" ? { ...task, status: "completed" } : task;
+    }
     const maxMessages = Math.min(
       BATCH_MESSAGES,
       task.maxPerSecond ?? Infinity,
-      task.toMove - task.moved,
+      left > 0 ? left : Infinity,
     );
-    if (maxMessages <= 0) return { ...task, status: "completed" };
     const receive = () =>
       sqs.receive({
         ...{ group, topic, partitionId, requestId: task.id, maxMessages },
@@ -117,25 +133,52 @@ export class MessageMover {
     }
     let sent = 0;
     let failure: MoveTask["failure"] = null;
+    const endMs = clock.monotonicMs() + SENDING_MS;
     try {
       // One message at a time keeps the order of a FIFO queue.
-      while (sent < picked.length && (failure = await this.send(task, picked[sent])) === null) {
+      while (sent < picked.length && clock.monotonicMs() < endMs) {
+        failure = await this.send(task, picked[sent]);
+        if (failure !== null) break;
         sent += 1;
       }
     } catch (thrown) {
       if (toTrilogError(thrown).code === "not_leader") throw thrown;
       this.logger.warn("Cannot move a message yet", { reason: toTrilogError(thrown).message });
     }
-    await sqs.change(
+    const results = await sqs.change(
       group,
       picked.map((message, at) => (
         { receipt: sqs.messageOf(message, 0).receipt, visibilityMs: at < sent ? null : 0 }
       )),
     );
-    if (sent === 0 && failure === null) return task;
-    const moved = task.moved + sent;
-    const status = failure !== null ? "failed" : moved >= task.toMove ? "completed" : "running";
-    return { ...task, moved, status, failure };
+    // A FIFO queue refuses to delete a message that has become visible, so it is moved again.
+    const deleted = results.slice(0, sent).filter((result) => result === "done").length;
+    if (deleted === 0 && failure === null) return task;
+    const status = failure === null ? "running" : "failed";
+    return { ...task, moved: task.moved + deleted, status, failure };
+  }
+
+  /** Returns what has become of the messages that the queue had when a task was started. */
+  private async stateOfEarlierMessages(
+    { group, number }: SharePartition,
+    { id, startedAtMs }: MoveTask,
+  ): Promise<"gone" | "hidden" | "visible"> {
+    const { queue, partition: { machine, replica } } = this.context;
+    if (this.startEnds.get(number)?.id !== id) {
+      const ends = new Map<number, number>();
+      for (const one of machine.sharePartitionsOf(group)) {
+        ends.set(one.number, await queue.offset(one.topic, one.partition, "time", startedAtMs));
+      }
+      this.startEnds.set(number, { id, ends });
+    }
+    const { ends } = this.startEnds.get(number)!;
+    const hasAny = (states: readonly JobState[], dueByMs?: number) =>
+      machine.sharePartitionsOf(group).some(({ number, table }) =>
+        !table.listIn(states, 0, ends.get(number) ?? 0, dueByMs).next().done
+      );
+    if (hasAny(["waiting", "invisible"], replica.logTimeMs())) return "visible";
+    if (hasAny(["invisible", "leased"])) return "hidden";
+    return hasAny(["blocked"]) ? "visible" : "gone";
   }
 
   /**
