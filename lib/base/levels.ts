@@ -111,6 +111,8 @@ export const FOURTH_LEVEL = 4;
 export const EARLY_DELIVERY_LEVEL = FOURTH_LEVEL;
 /** An unknown Kafka producer starts at sequence number 0, unless the leader lets it resume. */
 export const FIRST_SEQUENCE_LEVEL = FOURTH_LEVEL;
+/** The dead letters of a FIFO queue are spread over partitions by their message group. */
+export const FIFO_LETTERS_LEVEL = FOURTH_LEVEL;
 /** Work groups store the results of jobs, and workers report progress. */
 export const JOB_RESULTS_LEVEL = FOURTH_LEVEL;
 /** Jobs have steps, waits and children, and coordinators send their messages from an outbox. */

@@ -104,9 +104,10 @@ sqsTest("purged messages do not return when the dead-letter queue is gone", asyn
 });
 
 /** Runs a move task to its end, and returns its status and the number of moved messages. */
-async function moveAll(sqs: Endpoint, queue: string) {
+async function moveAll(sqs: Endpoint, queue: string, destination?: string) {
   const SourceArn = arnOf(queue);
-  await sqs.ok("StartMessageMoveTask", { SourceArn });
+  const DestinationArn = destination && arnOf(destination);
+  await sqs.ok("StartMessageMoveTask", { SourceArn, DestinationArn });
   for (;; await sqs.sleep(200)) {
     const [task] = (await sqs.ok("ListMessageMoveTasks", { SourceArn })).Results!;
     if (task.Status !== "RUNNING") return [task.Status, task.ApproximateNumberOfMessagesMoved];
@@ -164,3 +165,59 @@ sqsTest(
     assertEquals([await total(sqs, QueueUrl), await total(sqs, dead)], [SENT, 0]);
   },
 );
+
+for (const suffix of ["", ".fifo"]) {
+  sqsTest(`later arrivals in dead${suffix} do not end a move task early`, async (sqs) => {
+    const dead = await sqs.create(`dead${suffix}`);
+    await sqs.create(`mail${suffix}`, redriveTo(`dead${suffix}`));
+    const target = await sqs.create(`target${suffix}`);
+    const send = (body: string) => {
+      const fifo = suffix && { MessageGroupId: body, MessageDeduplicationId: body };
+      return sqs.ok("SendMessage", { QueueUrl: dead, MessageBody: body, ...fifo });
+    };
+    await send("old");
+    assertEquals(await sqs.bodies(dead), ["old"]);
+    const SourceArn = arnOf(`dead${suffix}`);
+    await sqs.ok("StartMessageMoveTask", { SourceArn, DestinationArn: arnOf(`target${suffix}`) });
+    await sqs.sleep(1_000);
+    await send("new");
+    await sqs.sleep(5_000);
+    await send("newer");
+    const status = async () =>
+      (await sqs.ok("ListMessageMoveTasks", { SourceArn })).Results[0].Status;
+    while (await status() === "RUNNING") await sqs.sleep(1_000);
+    assertEquals(await status(), "COMPLETED");
+    assert((await sqs.bodies(target)).includes("old"));
+  });
+}
+
+sqsTest("a FIFO dead-letter queue with several partitions keeps a group's order", async (sqs) => {
+  await sqs.cluster.program.client.createTopic("dead.fifo", { partitions: 3 });
+  const dead = await sqs.create("dead.fifo");
+  const QueueUrl = await sqs.create("mail.fifo", redriveTo("dead.fifo"));
+  const sent = ["1", "2", "3", "4", "5", "6"];
+  for (const MessageBody of sent) {
+    const ids = { MessageGroupId: "g", MessageDeduplicationId: MessageBody };
+    await sqs.ok("SendMessage", { QueueUrl, MessageBody, ...ids });
+  }
+  assertEquals(await sqs.bodies(QueueUrl, { VisibilityTimeout: 0 }), sent);
+  while (await total(sqs, QueueUrl) > 0) await sqs.bodies(QueueUrl);
+  assertEquals(await sqs.bodies(dead, { MaxNumberOfMessages: 1 }), ["1"]);
+  assertEquals(await sqs.bodies(dead), []);
+});
+
+sqsTest("a move task empties a FIFO queue although its destination is slow", async (sqs) => {
+  const dead = await sqs.create("dead.fifo");
+  const QueueUrl = await sqs.create("mail.fifo", redriveTo("dead.fifo"));
+  for (let sent = 0; sent < 12; sent += 1) {
+    const ids = { MessageGroupId: "g", MessageDeduplicationId: String(sent) };
+    await sqs.ok("SendMessage", { QueueUrl: dead, MessageBody: "m", ...ids });
+  }
+  for (const { broker } of sqs.cluster.deployment.brokers) {
+    const { firstBatches } = broker.servedReplica("mail.fifo", 0);
+    const admit = firstBatches.admit.bind(firstBatches);
+    firstBatches.admit = (...batch) => sqs.sleep(2_200).then(() => admit(...batch));
+  }
+  assertEquals(await moveAll(sqs, "dead.fifo", "mail.fifo"), ["COMPLETED", 12]);
+  assertEquals([await total(sqs, QueueUrl), await total(sqs, dead)], [12, 0]);
+});

@@ -8,7 +8,7 @@
 
 import { sleep } from "../../../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../../../base/errors.ts";
-import { JOB_MANAGEMENT_LEVEL } from "../../../../base/levels.ts";
+import { FIFO_LETTERS_LEVEL, JOB_MANAGEMENT_LEVEL } from "../../../../base/levels.ts";
 import type { CoordinatorCommand } from "../../commands.ts";
 import type { JobChanges } from "../table/changes.ts";
 import { classesOf, type JobRange } from "../table/job_states.ts";
@@ -16,8 +16,10 @@ import { endOf, type MessageSource } from "../message_source.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { SharePartition } from "../../machine.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
+import { partitionOfKey } from "../../../batch/murmur2.ts";
 import type { PartitionRef } from "../../../protocol/coordinators.ts";
 import type { LetterLag, UnsentLetters } from "../../../protocol/dead_letters.ts";
+import { sqsGroupOf } from "../../../protocol/sqs.ts";
 import type { WorkSettings } from "../../../protocol/work.ts";
 import { isRefusal, LetterBacklog, RETRY_DELAY_MS } from "./letter_backlog.ts";
 import { nowFor } from "../retention_time.ts";
@@ -219,7 +221,7 @@ export class DeadLetters {
         if (job?.state !== "dead" || table.deadLetterPartitions === 0) continue;
         if (!isRetry && backlog.isRefused(job)) continue;
         // The group may since have switched to a dead-letter topic with fewer partitions.
-        const target = partitions[record.offset % table.deadLetterPartitions % partitions.length];
+        const target = partitions[this.partitionFor(sharePartition, record) % partitions.length];
         if (await this.send(target, sharePartition, job, record)) copied.push(job);
         else if (isRetry) break;
       }
@@ -228,6 +230,18 @@ export class DeadLetters {
         await changeInRound((changes) => this.markCopied(sharePartition, copied, changes));
       }
     }
+  }
+
+  /** The letters of one message group of a FIFO queue share a partition, which keeps their order. */
+  private partitionFor(
+    { group, topic, table }: SharePartition,
+    { key, offset }: BatchRecord,
+  ): number {
+    const { machine, level } = this.options;
+    const isFifoQueue = group === sqsGroupOf(topic) && machine.group(group)?.settings.ordered;
+    return isFifoQueue && key !== null && level() >= FIFO_LETTERS_LEVEL
+      ? partitionOfKey(key.slice(), table.deadLetterPartitions)
+      : offset % table.deadLetterPartitions;
   }
 
   /** Sends a job's letter. Returns false if the dead-letter topic does not accept this letter. */
