@@ -7,6 +7,22 @@ const killers = ["tests/queue/sqs/fifo_delays_slow_test.ts"];
 
 export const sqsDeliveryMutants: readonly Mutant[] = [
   {
+    name: "sqs-move-ends-by-count",
+    file: "lib/queue/coordinator/sqs_queues/message_mover.ts",
+    find: 'if (hasAny(["invisible", "leased"])) return "hidden";',
+    put: "",
+    breaks: "A move task completes with later arrivals, and leaves a hidden message behind.",
+    killers: ["tests/queue/sqs/dead_letters_test.ts"],
+  },
+  {
+    name: "sqs-outdated-settings-return",
+    file: "lib/queue/coordinator/sqs_queues/queue_groups.ts",
+    find: "isOutdated ? last.queue : requested",
+    put: "requested",
+    breaks: "The cache of another server brings back a redrive policy that was removed.",
+    killers: ["tests/queue/sqs/attribute_changes_test.ts"],
+  },
+  {
     name: "sqs-delay-reorders",
     file: "lib/queue/sqs/actions/outgoing_message.ts",
     find: "queue.isFifo && delayMs > 0",

@@ -1,6 +1,7 @@
 /** These tests cover the SQS actions for queues, their attributes, tags and policies. */
 
 import { assertEquals, assertNotEquals, assertObjectMatch } from "@std/assert";
+import { resetWork } from "../../../lib/queue/client/work_groups.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { urlOf } from "./requests.ts";
 import { arnOf, redriveTo, sqsTest } from "./sqs_world.ts";
@@ -172,4 +173,35 @@ sqsTest("a dead letter keeps its identity, and a move task returns it", async (s
   await sqs.ok("SetQueueAttributes", { QueueUrl: dead, Attributes: { RedriveAllowPolicy } });
   const denied = { QueueName: "more", Attributes: redriveTo("dead") };
   assertEquals(await sqs.outcome("CreateQueue", denied), invalid);
+});
+
+sqsTest("a new queue does not inherit the settings of a group without partitions", async (sqs) => {
+  const { client } = sqs.cluster.program;
+  for (const topic of ["mail", "other"]) await client.createTopic(topic, { partitions: 1 });
+  await client.enqueue("mail", "m");
+  // These steps need only the permission to consume the other topic.
+  await client.jobs("sqs.mail").configure({ topics: ["other"] });
+  await client.jobs("sqs.mail").pause();
+  const [{ partition, raftGroupId }] = (await client.topic("other")).partitions;
+  await resetWork(client, "sqs.mail", [{ topic: "other", partition, raftGroupId, offset: null }]);
+  assertEquals(await sqs.bodies(await sqs.create("mail")), ["m"]);
+});
+
+sqsTest("a compacted topic refuses only the message without a group", async (sqs) => {
+  await sqs.cluster.program.client.createTopic("prices", { partitions: 1, compact: true });
+  const message = { QueueUrl: await sqs.create("prices"), MessageBody: "m" };
+  const inputs = [message, { ...message, MessageGroupId: "tea" }];
+  const outcomes = await Promise.all(inputs.map((input) => sqs.outcome("SendMessage", input)));
+  assertEquals(outcomes, ["400 InvalidParameterValue", "200"]);
+});
+
+sqsTest("a purge covers a partition that has just been added", async (sqs) => {
+  const { client } = sqs.cluster.program;
+  const QueueUrl = await sqs.create("mail");
+  await client.alterTopic("mail", { partitions: 2 });
+  await client.refresh();
+  await client.producer().send("mail", { value: "m", partition: 1 });
+  await sqs.ok("PurgeQueue", { QueueUrl });
+  await sqs.sleep(5_000);
+  assertEquals(await sqs.bodies(QueueUrl), []);
 });

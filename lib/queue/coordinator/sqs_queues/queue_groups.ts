@@ -29,21 +29,39 @@ export interface QueueContext {
 const UNLIMITED_RETRIES = 1_000_000_000;
 /** The interval at which a queue in use is checked, because its dead-letter queue may come or go. */
 const CHECK_INTERVAL_MS = 5_000;
+/** How long other servers may still send the settings that a change of attributes has replaced. */
+const OUTDATED_MS = 3_000;
+
+interface Check {
+  readonly queue: QueueSettings;
+  readonly atMs: number;
+  /** The settings that `queue` has replaced, or null if they are unknown. */
+  readonly replaced: QueueSettings | null;
+  /** When a server last had `queue` directly from the managers. */
+  readonly confirmedAtMs: number;
+}
 
 export class QueueGroups {
-  private readonly lastChecks = new Map<string, { queue: QueueSettings; atMs: number }>();
+  private readonly lastChecks = new Map<string, Check>();
   private readonly lock = new KeyedMutex<string>(Infinity);
 
   constructor(private readonly context: QueueContext) {}
 
   /**
    * Resolves when the queue's group has these settings and partitions. Rejects with `no_such_topic`
-   * or `topic_replaced` if the caller's metadata is out of date.
+   * or `topic_replaced` if the caller's metadata is out of date. Cached settings are ignored if
+   * the latest ones have just replaced them.
    */
-  async prepare(queue: QueueSettings, partitionIds: readonly string[]): Promise<void> {
-    if (this.isPrepared(queue, partitionIds)) return;
-    await this.lock.run(queue.name, async () => {
-      if (this.isPrepared(queue, partitionIds)) return;
+  async prepare(
+    requested: QueueSettings,
+    partitionIds: readonly string[],
+    source: "cached" | "latest",
+  ): Promise<void> {
+    const isCached = source === "cached";
+    if (isCached && this.isPrepared(this.unlessOutdated(requested), partitionIds)) return;
+    await this.lock.run(requested.name, async () => {
+      const queue = isCached ? this.unlessOutdated(requested) : requested;
+      if (isCached && this.isPrepared(queue, partitionIds)) return;
       const isComplete = this.hasPartitions(queue.name, partitionIds);
       if (!isComplete) {
         const current = await this.forgetDeleted(queue.name);
@@ -56,22 +74,34 @@ export class QueueGroups {
       const topics = this.context.partition.machine.sharePartitionsOf(sqsGroupOf(queue.name));
       if (!topics.some(({ topic }) => topic === queue.name)) this.refuseForeignGroup(queue.name);
       await this.configure(queue, isComplete);
-      this.lastChecks.set(queue.name, { queue, atMs: this.context.clock.monotonicMs() });
+      const atMs = this.context.clock.monotonicMs();
+      const last = this.lastChecks.get(queue.name);
+      const { replaced, confirmedAtMs } = last && areSame(last.queue, queue)
+        ? last
+        : { replaced: last?.queue ?? null, confirmedAtMs: -Infinity };
+      const check = { queue, atMs, replaced, confirmedAtMs: isCached ? confirmedAtMs : atMs };
+      this.lastChecks.set(queue.name, check);
     });
   }
 
+  /** Returns the settings that a queue has now, which may be newer than those of a request. */
+  currentSettings(requested: QueueSettings): QueueSettings {
+    return this.lastChecks.get(requested.name)?.queue ?? requested;
+  }
+
   /**
-   * Ends the polls of a deleted queue, and deletes its group unless the queue exists again. Rejects
-   * if a foreign group has the name, so that a new queue could not use it.
+   * Ends the polls of a deleted queue, and deletes its group if that has no partitions, so that a new
+   * queue inherits no settings. Rejects if a foreign group has the name, so that a new queue could
+   * not use it.
    */
   remove(name: string): Promise<void> {
     const { coordinator, partition: { machine } } = this.context;
     return this.lock.run(name, async () => {
-      const current = await this.forgetDeleted(name);
+      await this.forgetDeleted(name);
       this.lastChecks.delete(name);
       coordinator.sqs.check();
       const group = sqsGroupOf(name);
-      if (current.length === 0 && machine.sharePartitionsOf(group).length === 0) {
+      if (machine.sharePartitionsOf(group).length === 0) {
         await coordinator.delete(group).catch((thrown) => {
           // Workers of another protocol must not make the deletion of the queue fail.
           if (toTrilogError(thrown).code !== "group_not_empty") throw thrown;
@@ -94,9 +124,14 @@ export class QueueGroups {
   private isPrepared(queue: QueueSettings, partitionIds: readonly string[]): boolean {
     const last = this.lastChecks.get(queue.name);
     return last !== undefined && this.context.clock.monotonicMs() - last.atMs < CHECK_INTERVAL_MS &&
-      last.queue.isFifo === queue.isFifo && last.queue.redrive?.queue === queue.redrive?.queue &&
-      last.queue.redrive?.maxReceiveCount === queue.redrive?.maxReceiveCount &&
-      this.hasPartitions(queue.name, partitionIds);
+      areSame(last.queue, queue) && this.hasPartitions(queue.name, partitionIds);
+  }
+
+  private unlessOutdated(requested: QueueSettings): QueueSettings {
+    const last = this.lastChecks.get(requested.name);
+    if (!last?.replaced || !areSame(last.replaced, requested)) return requested;
+    const isOutdated = this.context.clock.monotonicMs() - last.confirmedAtMs < OUTDATED_MS;
+    return isOutdated ? last.queue : requested;
   }
 
   private hasPartitions(name: string, partitionIds: readonly string[]): boolean {
@@ -165,4 +200,10 @@ export class QueueGroups {
     }
     coordinator.wake();
   }
+}
+
+function areSame(one: QueueSettings, other: QueueSettings): boolean {
+  return one.isFifo === other.isFifo && one.retentionMs === other.retentionMs &&
+    one.redrive?.queue === other.redrive?.queue &&
+    one.redrive?.maxReceiveCount === other.redrive?.maxReceiveCount;
 }

@@ -70,11 +70,14 @@ export class SqsService {
   constructor(private readonly options: SqsServiceOptions) {}
 
   serve(): void {
-    this.handleQueue(configureQueueMethod, () => ({}));
+    this.handleQueue(configureQueueMethod, () => ({}), "latest");
     this.handleQueue(receiveMessagesMethod, async (queues, request, call) => (
       { messages: await receiveInTurn(queues, request, call) }
     ));
-    this.handleQueue(countMessagesMethod, (queues, { queue }) => countMessages(queues, queue));
+    this.handleQueue(
+      countMessagesMethod,
+      (queues, { queue }) => countMessages(queues, queues.groups.currentSettings(queue)),
+    );
     this.handleQueue(purgeQueueMethod, async (queues, { queue, partitionIds, endOffsets }) => {
       await purgeMessages(queues, queue.name, partitionIds, endOffsets);
       return {};
@@ -169,9 +172,10 @@ export class SqsService {
   private handleQueue<Request extends QueueRequest, Reply>(
     method: Method<Request, Reply>,
     run: (queues: Queues, request: Request, call: Call) => Reply | Promise<Reply>,
+    source: "cached" | "latest" = "cached",
   ): void {
     this.handle(method, async (queues, request, call) => {
-      await queues.groups.prepare(request.queue, request.partitionIds);
+      await queues.groups.prepare(request.queue, request.partitionIds, source);
       await requireRaisedLevel(queues.partition, queues.coordinator);
       return await run(queues, request, call);
     });
@@ -197,11 +201,11 @@ function receiveInTurn(
 }
 
 async function receive(
-  { coordinator: { sqs, recentRequests }, partition: { replica }, attempts }: Queues,
+  { coordinator: { sqs, recentRequests }, partition: { replica }, attempts, groups }: Queues,
   request: RequestOf<typeof receiveMessagesMethod>,
   call: Call,
 ): Promise<DeliveredMessage[]> {
-  const { queue: { name: topic, retentionMs }, partitionIds: [partitionId], attemptId } = request;
+  const { queue: { name: topic }, partitionIds: [partitionId], attemptId } = request;
   const { requestId, maxMessages, visibilityMs, maxWaitMs } = request;
   if (maxMessages !== 0) requireMessageCount(maxMessages);
   validDelayMs("the visibility", visibilityMs);
@@ -214,7 +218,10 @@ async function receive(
     requestId,
     maxMessages,
     visibilityMs,
-    retentionMs,
+    // The retention period may change while the poll waits.
+    get retentionMs() {
+      return groups.currentSettings(request.queue).retentionMs;
+    },
     appliesRedrive: true,
     maxWaitMs,
     isCancelled,

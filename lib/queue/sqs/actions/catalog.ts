@@ -3,6 +3,7 @@
 import { isValidName } from "../../../base/limits.ts";
 import {
   type ClusterMetadata,
+  compactionOf,
   COORDINATOR_TOPIC,
   type QueueSettings,
   sqsGroupOf,
@@ -20,6 +21,8 @@ export interface Queue extends QueueSettings {
   readonly id: string;
   /** Whether `CreateQueue` has been called for the topic. Only such topics are listed. */
   readonly isDeclared: boolean;
+  readonly isCompacted: boolean;
+  readonly partitionCount: number;
   readonly stored: StoredValues;
   /** The settable attributes, with their defaults. */
   readonly attributes: StoredValues;
@@ -60,7 +63,8 @@ export class Catalog {
   }
 
   private queueOf({ name, partitions, settings: { retentionMs } }: TopicMetadata): Queue {
-    const stored = storedValuesOf(this.options.get(name) ?? []);
+    const options = this.options.get(name) ?? [];
+    const stored = storedValuesOf(options);
     const isFifo = isFifoName(name);
     const redrive = redriveOf(stored.RedrivePolicy);
     // The redrive policy is ignored if its dead-letter queue is missing or is this queue itself.
@@ -74,6 +78,8 @@ export class Catalog {
       clusterId: this.metadata.clusterId,
       id: partitions[0].raftGroupId,
       isDeclared: stored.CreatedTimestamp !== undefined,
+      isCompacted: compactionOf(options) !== null,
+      partitionCount: partitions.length,
       stored,
       attributes: withDefaults({ ...stored, MessageRetentionPeriod }, isFifo),
     };

@@ -93,6 +93,11 @@ export function outgoingMessageOf(
       `One or more parameters ${fault}. Reason: Message must be shorter than ${maxBytes} bytes.`,
     );
   }
+  // The partition would refuse the whole batch, which also has the messages of other requests.
+  if (queue.isCompacted && input.MessageGroupId === undefined) {
+    const reason = "its topic is compacted, so a message needs a MessageGroupId as its key";
+    throw parameterError(`Cannot send to queue ${queue.name}: ${reason}`);
+  }
   checkToken("MessageGroupId", input.MessageGroupId);
   checkToken("MessageDeduplicationId", input.MessageDeduplicationId);
   const timestampMs = Math.floor(clock.wallMs());

@@ -28,7 +28,7 @@ const MAX_AGE_MS = 1_000;
  * The cache is not refreshed while it is unused. If it has been unused for this long, the next
  * request therefore waits for a refresh.
  */
-const IDLE_MS = 5_000;
+const IDLE_MS = 2_000;
 /** How long a request waits for the managers before it uses the cached state of its queue. */
 const MAX_WAIT_MS = 500;
 const PRODUCER_OPTIONS = { lingerMs: 2, deliveryMs: REQUEST_MS, bufferBytes: 128 * 1024 * 1024 };
@@ -54,6 +54,8 @@ export class QueueCache {
    */
   private knownVersion = 0;
   private requestedAtMs = -Infinity;
+  /** While the first refresh after an idle time is running, requests wait for it until this time. */
+  private catchUpEndMs = -Infinity;
   private hasRefreshFailed = false;
   private running: Promise<Catalog> | null = null;
   private next: Promise<Catalog> | null = null;
@@ -68,8 +70,10 @@ export class QueueCache {
    * queue is not in the cache.
    */
   async recent(name: string): Promise<Queue> {
-    const ageMs = this.client.clock.monotonicMs() - this.requestedAtMs;
-    if (ageMs >= IDLE_MS || this.catalog?.find(name) === undefined) return await this.current(name);
+    const nowMs = this.client.clock.monotonicMs();
+    const ageMs = nowMs - this.requestedAtMs;
+    const isOutdated = ageMs >= IDLE_MS || nowMs < this.catchUpEndMs;
+    if (isOutdated || this.catalog?.find(name) === undefined) return await this.current(name);
     if (ageMs >= MAX_AGE_MS) this.refreshInBackground();
     return this.catalog.find(name)!;
   }
@@ -94,7 +98,9 @@ export class QueueCache {
 
   /** Returns a catalog that includes every change that was completed before the call. */
   latest(): Promise<Catalog> {
-    this.requestedAtMs = this.client.clock.monotonicMs();
+    const nowMs = this.client.clock.monotonicMs();
+    if (nowMs - this.requestedAtMs >= IDLE_MS) this.catchUpEndMs = nowMs + MAX_WAIT_MS;
+    this.requestedAtMs = nowMs;
     if (this.running === null) return this.running = this.refresh();
     // The managers may have answered the running refresh before this call, so another must follow.
     return this.next ??= this.running.catch(() => {}).then(() => {
@@ -136,6 +142,7 @@ export class QueueCache {
       throw thrown;
     } finally {
       this.running = null;
+      this.catchUpEndMs = -Infinity;
     }
   }
 

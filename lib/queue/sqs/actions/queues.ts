@@ -125,6 +125,11 @@ export const deleteQueue: Action<"DeleteQueue"> = async ({ QueueUrl }, context) 
 export const purgeQueue: Action<"PurgeQueue"> = async ({ QueueUrl }, context) => {
   const queue = await currentQueue(context, "admin", QueueUrl);
   const messages = messagesOf(context, queue);
+  // The purge covers the partitions in the client's metadata, which may lack some that were added.
+  const { client } = context;
+  if ((client.partitionCount(queue.name) ?? Infinity) < queue.partitionCount) {
+    await client.latestMetadata();
+  }
   await messages.purge();
   // The purge has succeeded. This wait only lets the queue count 0 when the action returns.
   if (queue.redrive !== null) await messages.flushDeadLetters().catch(() => {});

@@ -17,6 +17,7 @@ import { longPoll } from "./long_polls.ts";
 import { checkRange, checkToken, valueError } from "./parameters.ts";
 import { messagesOf, recentQueue } from "./queue_access.ts";
 import { MAX_VISIBILITY_SECONDS, MAX_WAIT_SECONDS } from "./queue_attributes.ts";
+import { queueCacheOf } from "./queue_cache.ts";
 import { presenterOf } from "./received_message.ts";
 
 interface Entry {
@@ -36,9 +37,11 @@ export const receiveMessage: Action<"ReceiveMessage"> = async (input, context) =
   checkToken("ReceiveRequestAttemptId", attemptId);
   const visibilityMs = Number(VisibilityTimeout ?? queue.attributes.VisibilityTimeout) * 1_000;
   const waitMs = Number(WaitTimeSeconds ?? queue.attributes.ReceiveMessageWaitTimeSeconds) * 1_000;
-  const messages = messagesOf(context, queue);
-  const forward = (waitMs: number, signal: AbortSignal) =>
-    messages.receive({ maxMessages: MaxNumberOfMessages, visibilityMs, waitMs, attemptId, signal });
+  const options = { maxMessages: MaxNumberOfMessages, visibilityMs, attemptId };
+  // The coordinator adopts the attributes in a request, and they may change while a poll is held.
+  const forward = async (waitMs: number, signal: AbortSignal) =>
+    messagesOf(context, await queueCacheOf(context).recent(queue.name))
+      .receive({ ...options, waitMs, signal });
   const received = waitMs > 0
     ? await longPoll(context, { queue, waitMs, isRepeatable: attemptId !== undefined, forward })
     : await forward(0, context.signal);
@@ -47,7 +50,9 @@ export const receiveMessage: Action<"ReceiveMessage"> = async (input, context) =
     context.authorize("consume", queue.name);
   } catch (refusal) {
     // The caller lost its permission while it waited, so others should get the messages at once.
-    await messages.changeVisibility(received.map(({ receipt }) => ({ receipt, visibilityMs: 0 })));
+    await messagesOf(context, queue).changeVisibility(
+      received.map(({ receipt }) => ({ receipt, visibilityMs: 0 })),
+    );
     throw refusal;
   }
   return { Messages: received.map(presenterOf(context, queue, input)) };
