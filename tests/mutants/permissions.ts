@@ -6,9 +6,26 @@ const TABLE = "tests/queue/access/permissions_test.ts";
 const GROUPS = "tests/queue/access/group_permissions_test.ts";
 const WAITING = "tests/queue/access/waiting_requests_test.ts";
 const OWNERS = "tests/queue/access/transaction_owners_test.ts";
+const SHARED = "tests/queue/access/shared_groups_test.ts";
 const STREAM = "tests/queue/http/stream_reconnect_test.ts";
 
 export const permissionMutants: readonly Mutant[] = [
+  {
+    name: "worker-id-spans-groups",
+    file: "lib/queue/coordinator/work_groups/dispatch/workers.ts",
+    find: "return `${group} ${id}`;",
+    put: "return id;",
+    breaks: "A user releases the running jobs of another user's group, which then run twice.",
+    killers: [SHARED],
+  },
+  {
+    name: "group-checked-before-its-creation",
+    file: "lib/queue/coordinator/service/work_permissions.ts",
+    find: "this.access.required ? this.mutex.run(group, checkAndChange) : checkAndChange()",
+    put: "checkAndChange()",
+    breaks: "A user that creates a group together with another one receives its dead letters.",
+    killers: [SHARED],
+  },
   {
     name: "gateway-acts-as-server",
     file: "lib/queue/access/delegation.ts",

@@ -93,7 +93,7 @@ async function awaitEnd(
   // A server that is stopping gives its requests only two seconds.
   const stopping = new AbortController();
   const timer = every(queue.clock, CHECK_MS, () => {
-    if (exchange.isServerStopping()) stopping.abort();
+    if (exchange.isServerStopping() || !isAuthorized(exchange)) stopping.abort();
   });
   try {
     const signal = AbortSignal.any([exchange.signal, stopping.signal]);
@@ -105,9 +105,19 @@ async function awaitEnd(
     return response;
   } catch (thrown) {
     if (!stopping.signal.aborted) throw thrown;
+    exchange.reauthorize();
     return await reader.read();
   } finally {
     timer.cancel();
+  }
+}
+
+function isAuthorized(exchange: Exchange): boolean {
+  try {
+    exchange.reauthorize();
+    return true;
+  } catch {
+    return false;
   }
 }
 

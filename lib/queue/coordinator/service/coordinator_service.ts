@@ -66,6 +66,7 @@ import {
   saveJobsMethod,
   saveSharePartitionMethod,
   traceJobMethod,
+  UNCHANGED_SETTINGS,
   workMethod,
   type WorkRequest,
   type WorkResponse,
@@ -96,7 +97,7 @@ import { QueueMessages } from "./queue_messages.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import { QueueGroupGuard } from "../sqs_queues/queue_group_guard.ts";
 import { bytesOfCompletions, withSpace } from "./step_space.ts";
-import { WorkPermissions } from "./work_permissions.ts";
+import { GroupChangeLock, WorkPermissions } from "./work_permissions.ts";
 import { partitionLabel } from "../../protocol/partition_label.ts";
 
 export interface CoordinatorServiceOptions {
@@ -145,12 +146,15 @@ export class CoordinatorService {
   private readonly sqs: SqsService;
   private readonly queueGroups: QueueGroupGuard;
   private readonly sentMessages: SentMessages;
+  private readonly changeLock: GroupChangeLock;
+  private usersVersion = 0;
 
   constructor(private readonly options: CoordinatorServiceOptions) {
     this.scanBudget = new ScanBudget(options.clock);
     this.jobMetrics = new JobMetrics(options.clock);
     this.queueGroups = new QueueGroupGuard(options);
     this.sentMessages = new SentMessages(options);
+    this.changeLock = new GroupChangeLock(options.access);
     this.sqs = new SqsService({
       ...options,
       handle: this.handle.bind(this),
@@ -187,6 +191,7 @@ export class CoordinatorService {
       ...this.options,
       queueGroups: this.queueGroups,
       sentMessages: this.sentMessages,
+      changeLock: this.changeLock,
       handle: this.handle.bind(this),
       coordinatorOf: this.coordinator.bind(this),
     };
@@ -242,8 +247,9 @@ export class CoordinatorService {
       workMethod,
       (coordinatorPartition, request, call) => this.work(coordinatorPartition, request, call),
     );
-    this.handleGroup(describeWorkMethod, (coordinatorPartition, coordinator, { group }) => {
-      return describeWorkGroup(this.options.clock, coordinatorPartition, coordinator, group);
+    this.handleGroup(describeWorkMethod, (partition, coordinator, { group }, call) => {
+      const showsIds = this.permissions(partition, group, call).mayConsumeAll();
+      return describeWorkGroup(this.options.clock, partition, coordinator, group, showsIds);
     }, "inspect");
     this.handleGroup(traceJobMethod, traceJob);
     this.handleGroup(deadJobsMethod, async (_, coordinator, { group, act: action }) => ({
@@ -347,10 +353,12 @@ export class CoordinatorService {
         if (topic) access.authorize(call.principal, "produce", topic);
       }
       const coordinator = await this.coordinator(coordinatorPartition);
-      this.permissions(coordinatorPartition, request.group, call).requireToAdd(
-        sharePartition === null ? [] : [sharePartition.topic],
-      );
-      await restoreSharePartition(coordinatorPartition, queue, request);
+      await this.changeLock.run(request.group, () => {
+        this.permissions(coordinatorPartition, request.group, call).requireToAdd(
+          sharePartition === null ? [] : [sharePartition.topic],
+        );
+        return restoreSharePartition(coordinatorPartition, queue, request);
+      });
       coordinator.wake();
       return {};
     });
@@ -440,6 +448,7 @@ export class CoordinatorService {
     for (const [coordinatorPartition, { work }] of this.leaderships) {
       if (work !== null) this.sqs.step(coordinatorPartition, work);
     }
+    this.followUsers();
     this.jobMetrics.observe(() => this.leaderships.keys().flatMap(({ machine }) => machine.list()));
     for (const coordinatorPartition of this.options.coordinatorPartitions()) {
       if (!coordinatorPartition.replica.isLeader || this.leaderships.has(coordinatorPartition)) {
@@ -448,6 +457,13 @@ export class CoordinatorService {
       // This fails if the replica loses the leadership meanwhile, which is harmless.
       this.leadership(coordinatorPartition).catch(() => {});
     }
+  }
+
+  /** Makes the requests that wait for a job check their login and permissions again. */
+  private followUsers(): void {
+    if (this.usersVersion === this.options.access.version) return;
+    this.usersVersion = this.options.access.version;
+    for (const { work } of this.leaderships.values()) work?.results.waiters.wakeAll();
   }
 
   private async followTopics(): Promise<void> {
@@ -597,6 +613,13 @@ export class CoordinatorService {
     const coordinator = await this.coordinator(coordinatorPartition);
     const permissions = this.permissions(coordinatorPartition, group, call);
     permissions.requireToWork(request);
+    if (access.required && permissions.isChangedBy(request)) {
+      await this.changeLock.run(group, () => {
+        this.permissions(coordinatorPartition, group, call).requireToWork(request);
+        return coordinator.registration.prepare(request);
+      });
+      request = { ...request, settings: UNCHANGED_SETTINGS };
+    }
     const isRevoked = () =>
       hasLoginEnded(call) ||
       !topics.every((topic) => access.allows(call.principal, "consume", topic));

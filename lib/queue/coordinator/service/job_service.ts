@@ -14,6 +14,7 @@ import {
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { PartitionRequest } from "../../client/access.ts";
 import { formatJobAddress } from "../../client/job_address.ts";
+import { requireLogin } from "../../protocol/calls.ts";
 import {
   changeJobsMethod,
   type ConfigureRequest,
@@ -59,7 +60,7 @@ import { restorableResults, savedIds, savedResults } from "./result_backup_servi
 import { followTopic } from "./added_partitions.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import type { TransactionOptions } from "./transaction_service.ts";
-import { WorkPermissions } from "./work_permissions.ts";
+import { type GroupChangeLock, WorkPermissions } from "./work_permissions.ts";
 import { noSuchPartition } from "./work_service.ts";
 
 export interface JobServiceOptions extends Pick<TransactionOptions, "access" | "queue" | "handle"> {
@@ -67,6 +68,7 @@ export interface JobServiceOptions extends Pick<TransactionOptions, "access" | "
   /** Returns the cluster's feature level, or null if it is not known yet. */
   readonly clusterLevel: () => number | null;
   readonly queueGroups: QueueGroupGuard;
+  readonly changeLock: GroupChangeLock;
   readonly coordinatorOf: (partition: CoordinatorPartition) => Promise<WorkGroupCoordinator>;
 }
 
@@ -154,7 +156,10 @@ function serveResults(options: JobServiceOptions): void {
   const handle = groupHandler(options);
   handle(jobStatusMethod, (group, request) => {
     const { coordinator, call: { signal, principal } } = group;
-    const current = () => group.current();
+    const current = () => {
+      requireLogin(group.call);
+      return group.current();
+    };
     const mayRead = (topic: string) => options.access.allows(principal, "inspect", topic);
     return awaitStatus({ ...options, coordinator, signal, current, mayRead }, request);
   });
@@ -206,9 +211,11 @@ export function serveJobs(options: JobServiceOptions): void {
   handle(changeJobsMethod, changeJobs);
   handle(configureWorkMethod, async (group, request) => {
     await options.queueGroups.requireToChange(group.call.principal, group.name);
-    const { permissions, coordinator } = group;
-    permissions.requireToConfigure(request);
-    await coordinator.registration.configure(atClusterLevel(options, group, request));
+    const { coordinator } = group;
+    await options.changeLock.run(group.name, () => {
+      group.permissions.requireToConfigure(request);
+      return coordinator.registration.configure(atClusterLevel(options, group, request));
+    });
     coordinator.wake();
     return {};
   });

@@ -12,6 +12,7 @@ import type { Client } from "../../client/client.ts";
 import { sendOneMessage } from "../../client/one_message.ts";
 import { recordsFrom } from "../../client/partition_reads.ts";
 import {
+  COORDINATOR_TOPIC,
   fetchMethod,
   fetchRangesMethod,
   MAX_FETCHED_RANGES,
@@ -39,6 +40,10 @@ export class QueueMessages implements MessageSource {
   constructor(private readonly queue: Client) {}
 
   async partitions(topic: string): Promise<PartitionRef[]> {
+    if (topic === COORDINATOR_TOPIC) {
+      const message = `Cannot use a topic in a work group: topic ${topic} is internal`;
+      throw new TrilogError("invalid_argument", message);
+    }
     const { partitions } = await this.queue.topic(topic);
     return partitions.map(({ partition, raftGroupId }) => ({ topic, partition, raftGroupId }));
   }

@@ -227,7 +227,7 @@ async function signalJob(
   const action = `Cannot send signal ${visible(name)}`;
   const valueProblem = value === null ? null : problemOfJson(value, MAX_RESULT_BYTES);
   if (valueProblem !== null) throw new TrilogError("value_too_large", `${action}: ${valueProblem}`);
-  if (!machine.group(groupName)?.settings.steps) throw stepsDisabledError(action, groupName);
+  if (!group.context().group.settings.steps) throw stepsDisabledError(action, groupName);
   const current = () => group.context();
   const lookup = { ...options, coordinator, signal, current, mayRead: mayProduce };
   const job = await locateJob(lookup, request);

@@ -3,6 +3,7 @@
  * check is about the topics that a group consumes and about its dead-letter topic.
  */
 
+import { KeyedMutex } from "../../../base/keyed_mutex.ts";
 import { type Access, CLUSTER, type Principal } from "../../access/access.ts";
 import { topicsOrAny } from "../../access/group_visibility.ts";
 import type { WorkGroup } from "../machine.ts";
@@ -74,11 +75,19 @@ export class WorkPermissions {
     if (this.access.allows(this.principal, "admin", CLUSTER)) return;
     const { topics, settings } = request;
     if (topics.length === 0) this.requireOwnership();
-    const changesSettings = mayChangeSettings(request) &&
-      Object.values(settings).some((value) => value !== null);
-    if (changesSettings) this.requireConsume(this.topics);
+    if (changesSettings(request)) this.requireConsume(this.topics);
     this.requireDeadLetters(settings.deadLetters);
     this.requireToAdd(topics);
+  }
+
+  /** Returns whether a worker's request would change the group's settings or add a topic. */
+  isChangedBy(request: WorkRequest): boolean {
+    const current = this.topics;
+    return changesSettings(request) || !request.topics.every((topic) => current.includes(topic));
+  }
+
+  mayConsumeAll(): boolean {
+    return this.topics.every((topic) => this.access.allows(this.principal, "consume", topic));
   }
 
   /** Checks the permissions for changing the group's settings and adding topics to it. */
@@ -96,5 +105,25 @@ export class WorkPermissions {
 
   private get topics(): string[] {
     return [...new Set(this.group?.sharePartitions.values().map(({ topic }) => topic))];
+  }
+}
+
+function changesSettings(request: WorkRequest): boolean {
+  return mayChangeSettings(request) &&
+    Object.values(request.settings).some((value) => value !== null);
+}
+
+/**
+ * Runs the changes of a group's topics and settings one at a time, each together with its check.
+ * The permissions follow from those topics and settings. Two users could otherwise both pass while
+ * the group is missing, and one would then receive the dead letters of the other's topic.
+ */
+export class GroupChangeLock {
+  private readonly mutex = new KeyedMutex<string>(Infinity);
+
+  constructor(private readonly access: Access) {}
+
+  run<T>(group: string, checkAndChange: () => Promise<T>): Promise<T> {
+    return this.access.required ? this.mutex.run(group, checkAndChange) : checkAndChange();
   }
 }

@@ -4,7 +4,9 @@
  * and an open job is either waiting or running.
  */
 
+import { utf8 } from "../../../base/bytes.ts";
 import type { Clock } from "../../../base/clock.ts";
+import { crc32c } from "../../../base/crc32c.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { JOB_SCAN_LEVEL } from "../../../base/levels.ts";
 import type { Client } from "../../client/client.ts";
@@ -30,11 +32,13 @@ import type { SavedTable } from "../work_groups/table/work_table.ts";
 /** The fields that identify a share partition. */
 type SharePartitionKey = Pick<SharePartition, "group" | "topic" | "partition">;
 
+/** A request with a worker's id can release that worker's jobs, so `showsIds` needs `consume`. */
 export function describeWorkGroup(
   clock: Clock,
   coordinatorPartition: CoordinatorPartition,
   workCoordinator: WorkGroupCoordinator,
   name: string,
+  showsIds: boolean,
 ): WorkDescription {
   const nowMs = clock.monotonicMs();
   const { settings, createdAtMs, sharePartitions } = coordinatorPartition.machine.group(name)!;
@@ -42,7 +46,7 @@ export function describeWorkGroup(
   const workers = workCoordinator.workersOf(name).map((
     { id, client, host, jobs, lastContactMs },
   ) => ({
-    worker: id,
+    worker: showsIds ? id : crc32c(utf8(id)).toString(16),
     client,
     host,
     jobs: jobs.size,

@@ -34,7 +34,7 @@ import { countFitting, countFittingResults } from "./failures/failure_batch.ts";
 import { GroupLimits, mayPrefetch } from "./limits/group_limits.ts";
 import { JobTimeouts } from "./failures/job_timeouts.ts";
 import { GroupRegistration } from "./group_registration.ts";
-import { RecentDeliveries, Worker, Workers } from "./dispatch/workers.ts";
+import { RecentDeliveries, Worker, workerKeyOf, Workers } from "./dispatch/workers.ts";
 import { LeaseExpiry } from "./failures/lease_expiry.ts";
 import { RecentRequests } from "./recent_activity.ts";
 import { jobCounts } from "./job_counts.ts";
@@ -423,7 +423,12 @@ export class WorkGroupCoordinator {
   ): Promise<WorkResponse> {
     const { group, worker: id, client, sequence } = request;
     const nowMs = this.options.clock.monotonicMs();
-    const worker = this.workers.recordContact(id, nowMs, () => new Worker(id, group, client, host));
+    const key = workerKeyOf(group, id);
+    const worker = this.workers.recordContact(
+      key,
+      nowMs,
+      () => new Worker(id, group, client, host),
+    );
     if (sequence > 0 && worker.lastResponse?.sequence === sequence) {
       // The cached response may contain a lease length that a renewal has shortened since.
       return { ...await worker.lastResponse.response, leaseMs: this.announceLease(worker) };
@@ -821,9 +826,9 @@ export class WorkGroupCoordinator {
   }
 
   /** Returns the lease length for a response, and records that the worker has received it. */
-  private announceLease({ id, group }: Worker, renewed: readonly Delivery[] = []): number {
+  private announceLease({ key, group }: Worker, renewed: readonly Delivery[] = []): number {
     const leaseMs = this.leaseMsOf(group);
-    this.workers.recordLeaseLength(id, leaseMs, renewed);
+    this.workers.recordLeaseLength(key, leaseMs, renewed);
     return leaseMs;
   }
 

@@ -27,6 +27,7 @@ export interface LeasedJob extends Delivery {
 }
 
 export class Worker {
+  readonly key: string;
   lastContactMs = 0;
   /**
    * A lower bound for the leases of the worker's jobs, or null before it has received a lease
@@ -48,7 +49,17 @@ export class Worker {
     readonly group: string,
     readonly client: string,
     readonly host: string,
-  ) {}
+  ) {
+    this.key = workerKeyOf(group, id);
+  }
+}
+
+/**
+ * Clients choose the ids, and permissions are checked for one group, so an id must not reach the
+ * worker of another group.
+ */
+export function workerKeyOf(group: string, id: string): string {
+  return `${group} ${id}`;
 }
 
 /** A job whose delivery id, attempt number and steps are filled in when its entry is committed. */
@@ -97,9 +108,9 @@ export class Workers {
   }
 
   /** Records contact with a worker and returns it. An unknown worker is created with `make`. */
-  recordContact(id: string, nowMs: number, make: () => Worker): Worker {
-    let worker = this.workers.get(id);
-    if (worker === undefined) this.workers.set(id, worker = make());
+  recordContact(key: string, nowMs: number, make: () => Worker): Worker {
+    let worker = this.workers.get(key);
+    if (worker === undefined) this.workers.set(key, worker = make());
     worker.lastContactMs = nowMs;
     return worker;
   }
@@ -115,7 +126,7 @@ export class Workers {
   ): void {
     if (deliveries.length === 0) return;
     // The lease starts when the worker receives the job, however long its request has waited.
-    const worker = this.recordContact(receiver.id, sinceMs, () => receiver);
+    const worker = this.recordContact(receiver.key, sinceMs, () => receiver);
     worker.leaseMs = Math.min(worker.leaseMs ?? leaseMs, leaseMs);
     for (const { sharePartition, offset, delivery, timestampMs = null } of deliveries) {
       let leases = this.leases.get(sharePartition);
@@ -143,8 +154,8 @@ export class Workers {
    * worker, because the worker may renew less often from now on. A shorter length applies only to
    * the `renewed` jobs, because HTTP clients and share consumers keep a deadline for each job.
    */
-  recordLeaseLength(id: string, leaseMs: number, renewed: readonly Delivery[] = []): void {
-    const worker = this.workers.get(id);
+  recordLeaseLength(key: string, leaseMs: number, renewed: readonly Delivery[] = []): void {
+    const worker = this.workers.get(key);
     if (worker === undefined) return;
     if (leaseMs > (worker.leaseMs ?? 0)) {
       for (const job of worker.jobs.values()) job.leaseMs = Math.max(job.leaseMs, leaseMs);
@@ -228,7 +239,7 @@ export class Workers {
 
   remove(worker: Worker): void {
     for (const job of [...worker.jobs.values()]) this.unassign(job);
-    this.workers.delete(worker.id);
+    this.workers.delete(worker.key);
   }
 }
 

@@ -5,7 +5,7 @@ import { formatDuration } from "../../../../base/units.ts";
 import { validDelayMs } from "../../../protocol/delays.ts";
 import type { ConfigureRequest } from "../../../protocol/jobs.ts";
 import { SQS_GROUP_PREFIX } from "../../../protocol/sqs.ts";
-import { COORDINATOR_TOPIC, type WorkSettings } from "../../../protocol/work.ts";
+import type { WorkSettings } from "../../../protocol/work.ts";
 import { mergeSettings } from "../work_rules.ts";
 
 export const MIN_LEASE_MS = 1_000;
@@ -81,7 +81,6 @@ function withStepSettings(
   if (!steps && outcomes !== null) throw refusal("a topic of outcomes needs the setting steps too");
   if (!steps) return { ...settings, steps, outcomes };
   if (group.startsWith(SQS_GROUP_PREFIX)) throw refusal("the receivers of SQS would ignore steps");
-  if (outcomes === COORDINATOR_TOPIC) throw refusal(`topic ${outcomes} is internal`);
   if (outcomes !== null && topics.includes(outcomes)) {
     throw refusal(`it would consume its own topic of outcomes ${outcomes}, and so never end`);
   }

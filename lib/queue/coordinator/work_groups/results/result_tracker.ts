@@ -153,7 +153,7 @@ export class ResultTracker {
   recordProgress(worker: Worker, { progress }: WorkRequest): void {
     for (const reported of progress ?? []) {
       const leased = this.options.workers.leaseOf(reported);
-      const isHeld = leased?.worker.id === worker.id && leased.delivery === reported.delivery;
+      const isHeld = leased?.worker.key === worker.key && leased.delivery === reported.delivery;
       if (!isHeld || leased.progress === reported.value) continue;
       leased.progress = reported.value;
       this.waiters.wake(reported.sharePartition, reported.offset, reported.offset + 1);

@@ -1,0 +1,103 @@
+/** These tests check that a user's own work groups give it no access to those of other users. */
+
+import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import { toTrilogError } from "../../../lib/base/errors.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { rejectsWith } from "../../refusals.ts";
+import { SecuredCluster, type UserSession } from "./secured_cluster.ts";
+
+/** Another group with the same coordinator partition as `mail`. */
+const OTHER = Array.from({ length: 999 }, (_, at) => `g${at}`)
+  .find((name) => coordinatorPartitionOf(name) === coordinatorPartitionOf("mail"))!;
+
+const outcomeOf = (promise: Promise<unknown>) =>
+  promise.then(() => "done", (thrown) => toTrilogError(thrown).code);
+
+Deno.test("the id of a worker is hidden from inspect, and releases no job from another group", () =>
+  SecuredCluster.run(async (cluster) => {
+    const { root } = cluster;
+    await cluster.produce("orders", "1");
+    const web = await cluster.addUser("web", "inspect orders", "consume other");
+    await root.work("mail", ["orders"], { worker: "w", sequence: 1, maxJobs: 1, maxWaitMs: 2_000 });
+    const idSeenBy = async (user: UserSession) =>
+      (await user.callCoordinator("mail", protocol.describeWorkMethod, { group: "mail" }))
+        .workers[0].worker;
+    assertEquals(await idSeenBy(root), "w");
+    assertNotEquals(await idSeenBy(web), "w");
+    await web.work(OTHER, ["other"], { worker: "w", sequence: 2 });
+    assertEquals((await root.client.jobs("mail").describe()).counts.running, 1);
+  }));
+
+Deno.test("of two users that create a group at once, the second needs the first one's topics", () =>
+  SecuredCluster.run(async (cluster) => {
+    const shop = await cluster.addUser("shop", "consume orders");
+    const other = await cluster.addUser("other", "consume other", "produce dead");
+    const creations = [
+      (user: UserSession, group: string, topic: string, deadLetters: string | null) =>
+        user.client.jobs(group).configure({ topics: [topic], ...deadLetters && { deadLetters } }),
+      (user: UserSession, group: string, topic: string, deadLetters: string | null) => {
+        const settings = { ...protocol.UNCHANGED_SETTINGS, deadLetters };
+        return user.work(group, [topic], { sequence: 1, settings });
+      },
+    ];
+    // The first requests also connect, which would keep the two users apart.
+    for (const create of creations) await create(shop, "first", "orders", null);
+    for (const create of creations) await create(other, "second", "other", null);
+    for (const create of creations) {
+      const group = cluster.newName();
+      const outcomes = await Promise.all([
+        outcomeOf(create(shop, group, "orders", null)),
+        outcomeOf(create(other, group, "other", "dead")),
+      ]);
+      assertEquals(outcomes.sort(), ["done", "not_authorized"]);
+      assertEquals((await cluster.root.client.jobs(group).describe()).topics.length, 1);
+    }
+  }));
+
+Deno.test("a work group can neither consume the internal topic nor send dead letters to it", () =>
+  SecuredCluster.run(async ({ root }) => {
+    const [jobs, deadLetters] = [root.client.jobs("mail"), protocol.COORDINATOR_TOPIC];
+    const settings = { ...protocol.UNCHANGED_SETTINGS, deadLetters };
+    const uses = [
+      () => jobs.configure({ topics: ["orders"], deadLetters }),
+      () => root.work("mail", ["orders"], { sequence: 1, settings }),
+      () => jobs.configure({ topics: [protocol.COORDINATOR_TOPIC] }),
+      () => root.work("mail", [protocol.COORDINATOR_TOPIC], { sequence: 1 }),
+    ];
+    for (const use of uses) await rejectsWith("invalid_argument", use, "is internal");
+    assertEquals(await jobs.exists(), false);
+  }));
+
+Deno.test("a wait for a job ends soon after its user has lost its permission or its login", () =>
+  SecuredCluster.run(async (cluster) => {
+    await cluster.root.client.jobs("mail").configure({ topics: ["orders"], steps: true });
+    await cluster.produce("orders", "1");
+    const address = "orders/0/0";
+    const revocations = [
+      (user: UserSession) => cluster.setGrant(user, "inspect orders", false),
+      (user: UserSession) => cluster.removeUser(user),
+      (user: UserSession) => cluster.changePassword(user),
+    ];
+    for (const revoke of revocations) {
+      const web = await cluster.addUser(cluster.newName(), "inspect orders");
+      const { parts } = await web.http("GET /groups/mail/job/stream", { address });
+      const waits = Promise.all([
+        Array.fromAsync(parts!).then((events) => events.join("")),
+        web.http("GET /groups/mail/job", { address, wait_seconds: 25 }).then(({ body }) => body),
+        outcomeOf(web.client.jobs("mail").job(address).result({ timeoutMs: 60_000 })),
+      ]);
+      await cluster.sleep(1_000);
+      await revoke(web);
+      const ended = await Promise.race([waits, cluster.sleep(3_000)]);
+      assert(ended, "the waits have ended");
+      for (const text of ended) assert(/unauthorized|not_authorized/.test(text), text);
+    }
+  }));
+
+Deno.test("a signal tells a user that may not create the group that the group is missing", () =>
+  SecuredCluster.run(async (cluster) => {
+    const web = await cluster.addUser("web", "produce orders", "inspect orders");
+    const { address } = await web.client.enqueue("orders", "1");
+    await rejectsWith("no_such_group", () => web.client.jobs("mail").job(address).signal("go"));
+  }));
