@@ -1,6 +1,6 @@
 /** These tests check that a user's own work groups give it no access to those of other users. */
 
-import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertNotEquals } from "@std/assert";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
@@ -27,6 +27,13 @@ Deno.test("the id of a worker is hidden from inspect, and releases no job from a
     assertNotEquals(await idSeenBy(web), "w");
     await web.work(OTHER, ["other"], { worker: "w", sequence: 2 });
     assertEquals((await root.client.jobs("mail").describe()).counts.running, 1);
+
+    await cluster.produce("other", "1");
+    const worker = root.client.work("other", { group: "rest", retries: 0 });
+    await (await worker.next())!.reject({ error: "no such mailbox" });
+    await worker.stop();
+    const [{ errors }] = (await web.client.jobs("rest").list()).jobs;
+    assertMatch(errors[0].worker, /^\w{0,6}\.\.\.@/);
   }));
 
 Deno.test("of two users that create a group at once, the second needs the first one's topics", () =>

@@ -4,9 +4,7 @@
  * and an open job is either waiting or running.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
 import type { Clock } from "../../../base/clock.ts";
-import { crc32c } from "../../../base/crc32c.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { JOB_SCAN_LEVEL } from "../../../base/levels.ts";
 import type { Client } from "../../client/client.ts";
@@ -27,12 +25,12 @@ import type {
 } from "../../protocol/mod.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import { hasSteps } from "../work_groups/steps/step_context.ts";
+import { abbreviatedWorkerId } from "../work_groups/worker_ids.ts";
 import type { SavedTable } from "../work_groups/table/work_table.ts";
 
 /** The fields that identify a share partition. */
 type SharePartitionKey = Pick<SharePartition, "group" | "topic" | "partition">;
 
-/** A request with a worker's id can release that worker's jobs, so `showsIds` needs `consume`. */
 export function describeWorkGroup(
   clock: Clock,
   coordinatorPartition: CoordinatorPartition,
@@ -46,7 +44,7 @@ export function describeWorkGroup(
   const workers = workCoordinator.workersOf(name).map((
     { id, client, host, jobs, lastContactMs },
   ) => ({
-    worker: showsIds ? id : crc32c(utf8(id)).toString(16),
+    worker: showsIds ? id : abbreviatedWorkerId(id),
     client,
     host,
     jobs: jobs.size,

@@ -12,6 +12,7 @@ import { textIndexFields } from "../../../protocol/jobs.ts";
 import { FIELD_BYTES } from "../results/result_batch.ts";
 import { indexesOf } from "./failure_log.ts";
 import { TextTable } from "./text_table.ts";
+import { abbreviatedWorkerId } from "../worker_ids.ts";
 
 /** The size of the message and the stack of one error together. */
 export const MAX_ERROR_BYTES = 2_048;
@@ -68,7 +69,9 @@ export class FailureBatch {
   add({ sharePartition, offset, delivery }: Delivery, worker: WorkerName | null, error: JobError) {
     const bytes = this.table.bytes + (this.attempts.length + 1) * ATTEMPT_BYTES;
     if (bytes + WORKER_BYTES + MAX_ERROR_BYTES > ENTRY_ERROR_BYTES) return;
-    const name = worker === null ? "" : `${worker.client || worker.id}@${worker.host}`;
+    const name = worker === null
+      ? ""
+      : `${worker.client || abbreviatedWorkerId(worker.id)}@${worker.host}`;
     const indexes = indexesOf(this.table, { worker: name, ...clippedError(error) });
     const last = this.attempts.at(-1);
     const isContiguous = last?.sharePartition === sharePartition && last.to === offset &&
