@@ -27,6 +27,8 @@ const ADMITTED_BETWEEN_READINGS = 1 / 8;
 const MIN_ADMITTED_BYTES = 64 * 1024;
 /** The time after which a write that did not fit no longer makes the disk count as full. */
 const SHORTAGE_MS = 10_000;
+/** A reading of the free space is reused for about as long as a write takes to reach the disk. */
+const RECENT_READING_MS = 5;
 
 export interface DiskSpaceOptions {
   readonly disk: Disk;
@@ -51,12 +53,14 @@ export class DiskSpace {
   private unwrittenBytes = 0;
   /** The last write that did not fit. */
   private shortage: { readonly bytes: number; readonly untilMs: number } | null = null;
+  private recentRoom = { bytes: 0, atMs: -Infinity };
   private state: "starting" | "idle" | "check_scheduled" | "stopped" = "starting";
 
   constructor(private readonly options: DiskSpaceOptions) {
     this.disk = new SpareDisk(options.disk, {
       onWritten: (bytes) => {
         this.writtenBytes += bytes;
+        this.recentRoom.bytes -= bytes;
         this.unwrittenBytes = Math.max(0, this.unwrittenBytes - bytes);
         if (this.hasGrown) this.checkSoon();
       },
@@ -122,6 +126,15 @@ export class DiskSpace {
     // Under a quota, the file system reports space that the spare file could not get.
     const freeBytes = this.disk.isSpent ? 0 : this.freeBytes();
     return { isFull: this.isFull, roomBytes: freeBytes + this.disk.sizeBytes };
+  }
+
+  /** Returns the room that {@link report} shows, without a system call for each of many steps. */
+  recentRoomBytes(): number {
+    const atMs = this.options.clock.monotonicMs();
+    if (atMs - this.recentRoom.atMs >= RECENT_READING_MS) {
+      this.recentRoom = { bytes: this.report().roomBytes, atMs };
+    }
+    return this.recentRoom.bytes;
   }
 
   metricFamilies(): MetricFamily[] {

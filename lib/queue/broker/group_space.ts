@@ -57,7 +57,7 @@ export class GroupSpace implements ReplicaSpace {
   optionalRoomBytes(): number {
     const { local } = this.broker;
     // A peer that is briefly disconnected has no room for cleanup, but its disk is not full.
-    const roomBytes = this.isFull() ? this.cleanupRoomBytes() : local.report().roomBytes;
+    const roomBytes = this.isFull() ? this.cleanupRoomBytes() : local.recentRoomBytes();
     return roomBytes - local.disk.targetBytes / 2;
   }
 

@@ -24,6 +24,7 @@ import {
   statusOf,
   statusWith,
 } from "../work_groups/results/job_status.ts";
+import type { JobState } from "../work_groups/table/job_states.ts";
 
 export interface StatusLookup {
   readonly clock: Clock;
@@ -71,7 +72,10 @@ export async function awaitStatus(
     }
     if (owner) {
       const waitMs = Math.min(remainingMs, msUntilReady(context, owner.table.at(job.offset)));
-      result = await coordinator.results.waiters.wait(owner.number, job.offset, waitMs, signal);
+      // Each step changes its job, which does not concern a caller that waits for the end.
+      const isPending = () => request.until !== "change" && isOpen(owner.table.at(job.offset));
+      const { waiters } = coordinator.results;
+      result = await waiters.wait(owner.number, job.offset, waitMs, signal, isPending);
     } else await sleep(clock, Math.min(remainingMs, START_POLL_MS));
     if (result !== null || current().group.sharePartitions.has(job.raftGroupId)) continue;
     if (await existingAddress(lookup, job) === null) return { job: null, keepsResults };
@@ -97,6 +101,10 @@ function isAnswer(
 ): boolean {
   if (until === "change") return version !== knownVersion;
   return hasEnded(state) || (until === "result" && !keepsResults);
+}
+
+function isOpen(job: { readonly state: JobState } | null): boolean {
+  return job?.state === "waiting" || job?.state === "leased";
 }
 
 /** A job becomes ready without a log entry, so nothing would wake its waiters. */
