@@ -422,30 +422,44 @@ export function labelledMetric<Name extends MetricName>(
 
 /** Collects the series of several metrics. A metric without a series is omitted. */
 export class MetricCollector {
-  private readonly series = new Map<MetricName, Series[]>();
+  private readonly collected = new Map<MetricName, MetricFamily & { samples: Sample[] }>();
 
   add<Name extends MetricName>(
     name: Name,
     labelValues: LabelValues<NoInfer<Name>>,
     value: number,
   ): void {
-    if (!this.series.has(name)) this.series.set(name, []);
-    this.series.get(name)!.push([labelValues as readonly string[], value]);
+    let family = this.collected.get(name);
+    if (family === undefined) this.collected.set(name, family = familyOf(name, []));
+    const labels = labelsOf(name, labelValues as readonly string[]);
+    family.samples.push({ suffix: "", labels, value });
   }
 
   families(): MetricFamily[] {
-    return [...this.series].map(([name, series]) => familyOf(name, series));
+    return [...this.collected.values()];
   }
 }
 
-function familyOf(name: MetricName, series: readonly Series[]): MetricFamily {
-  const { type, help, labels: labelNames }: MetricDeclaration = METRICS[name];
+function familyOf(
+  name: MetricName,
+  series: readonly Series[],
+): MetricFamily & { samples: Sample[] } {
+  const { type, help }: MetricDeclaration = METRICS[name];
   const samples: Sample[] = [];
   for (const [labelValues, value] of series) {
-    const labels: string[] = [];
-    labelNames.forEach((label, at) => labels.push(label, labelValues[at]));
+    const labels = labelsOf(name, labelValues);
     if (value instanceof Histogram) samples.push(...histogramSamples(value, labels));
     else samples.push({ suffix: "", labels, value });
   }
   return { name, type, help, samples };
+}
+
+function labelsOf(name: MetricName, values: readonly string[]): string[] {
+  const { labels: names }: MetricDeclaration = METRICS[name];
+  const labels = new Array<string>(2 * names.length);
+  for (let at = 0; at < names.length; at += 1) {
+    labels[2 * at] = names[at];
+    labels[2 * at + 1] = values[at];
+  }
+  return labels;
 }

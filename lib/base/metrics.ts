@@ -69,58 +69,55 @@ export function histogramSamples(histogram: Histogram, labels: readonly string[]
   return samples;
 }
 
-/**
- * Merges the families of several processes by combining the samples of families with the same name.
- */
-export function mergeFamilies(families: Iterable<MetricFamily>): MetricFamily[] {
+/** Merges families with the same name, and adds together their samples that have equal labels. */
+export function sumFamilies(families: Iterable<MetricFamily>): MetricFamily[] {
   const merged = new Map<string, MetricFamily>();
   for (const family of families) {
     const existing = merged.get(family.name);
     const samples = existing === undefined
       ? family.samples
-      : [...existing.samples, ...family.samples];
+      : sumByLabels([...existing.samples, ...family.samples]);
     merged.set(family.name, { ...family, samples });
   }
   return [...merged.values()];
 }
 
-/** Returns the family with samples that have equal labels added together. */
-export function sumByLabels(family: MetricFamily): MetricFamily {
+function sumByLabels(samples: readonly Sample[]): Sample[] {
   const sums = new Map<string, Sample>();
-  for (const sample of family.samples) {
+  for (const sample of samples) {
     const key = [sample.suffix, ...sample.labels].join("\n");
     sums.set(key, { ...sample, value: sample.value + (sums.get(key)?.value ?? 0) });
   }
-  return { ...family, samples: [...sums.values()] };
+  return [...sums.values()];
 }
 
-/** Returns the family with one more label on every sample. */
-export function withLabel(family: MetricFamily, name: string, value: string): MetricFamily {
-  const samples = family.samples.map((sample) => ({
-    ...sample,
-    labels: [name, value, ...sample.labels],
-  }));
-  return { ...family, samples };
+/** One process's part of a family. */
+export interface LabelledFamily {
+  /** The alternating names and values of the labels that precede those of every sample. */
+  readonly labels: readonly string[];
+  readonly family: MetricFamily;
 }
 
-/** Formats the families in the Prometheus text format, version 0.0.4. */
-export function prometheusText(families: readonly MetricFamily[]): string {
-  return families.map(({ name, type, help, samples }) => {
-    const lines = [`# HELP ${name} ${escapeHelp(help)}`, `# TYPE ${name} ${type}`];
+/** Formats the parts of one family in the Prometheus text format, version 0.0.4. */
+export function prometheusText(parts: readonly LabelledFamily[]): string {
+  const { name, type, help } = parts[0].family;
+  const lines = [`# HELP ${name} ${escapeHelp(help)}\n# TYPE ${name} ${type}\n`];
+  for (const { labels: commonLabels, family: { samples } } of parts) {
+    const common = appendLabels("", commonLabels);
     for (const { suffix, labels, value } of samples) {
-      lines.push(`${name}${suffix}${labelText(labels)} ${value}`);
+      const text = appendLabels(common, labels);
+      lines.push(`${name}${suffix}${text === "" ? "" : `{${text}}`} ${value}\n`);
     }
-    return `${lines.join("\n")}\n`;
-  }).join("");
+  }
+  return lines.join("");
 }
 
-function labelText(labels: readonly string[]): string {
-  if (labels.length === 0) return "";
-  const parts: string[] = [];
+function appendLabels(start: string, labels: readonly string[]): string {
+  let text = start;
   for (let at = 0; at < labels.length; at += 2) {
-    parts.push(`${labels[at]}="${escapeLabel(labels[at + 1])}"`);
+    text += `${text === "" ? "" : ","}${labels[at]}="${escapeLabel(labels[at + 1])}"`;
   }
-  return `{${parts.join(",")}}`;
+  return text;
 }
 
 function escapeHelp(text: string): string {
@@ -128,7 +125,7 @@ function escapeHelp(text: string): string {
 }
 
 function escapeLabel(text: string): string {
-  return escapeHelp(text).replaceAll('"', '\\"');
+  return /["\\\n]/.test(text) ? escapeHelp(text).replaceAll('"', '\\"') : text;
 }
 
 /** Returns the value of a label, or an empty string if there is no such label. */

@@ -6,7 +6,7 @@
 
 import type { Timer } from "../base/clock.ts";
 import { toTrilogError, TrilogError } from "../base/errors.ts";
-import { type Histogram, mergeFamilies, type MetricFamily, sumByLabels } from "../base/metrics.ts";
+import { type Histogram, sumFamilies } from "../base/metrics.ts";
 import { every } from "../base/periodic.ts";
 import type { ProcessOptions } from "../consensus/multiraft/process.ts";
 import { isWildcard } from "../consensus/net/address.ts";
@@ -19,6 +19,7 @@ import { readIdentity } from "../consensus/storage/identity.ts";
 import { Access } from "../queue/access/access.ts";
 import type { Broker, BrokerOptions } from "../queue/broker/broker.ts";
 import type { MetadataMachine } from "../queue/metadata/machine.ts";
+import { serve } from "../queue/protocol/calls.ts";
 import { metricsMethod } from "../queue/protocol/mod.ts";
 import { type KafkaSettings, startBroker } from "./broker.ts";
 import type { ClusterApiOptions } from "./cluster_api.ts";
@@ -95,7 +96,7 @@ export function startServer(options: ServerOptions): StartedServer {
     void manager.stop();
     throw thrown;
   }
-  mergeSharedMethods(process.rpc, broker.process.rpc);
+  mergeSharedMethods(process.rpc, broker);
   const { ready } = manager;
   const isRegistered = () => broker.registering === null;
   const http = options.openHttp({ process, access, managers, ready, isRegistered });
@@ -138,25 +139,21 @@ const SHARED_METRICS = [
 ];
 
 /** Combines the methods that both the manager and the broker serve. */
-function mergeSharedMethods(managerSide: RpcServer, brokerSide: RpcServer): void {
+function mergeSharedMethods(managerSide: RpcServer, broker: Broker): void {
   const principal = { kind: "peer" } as const;
-  const handlersOf = (name: string) =>
-    [managerSide, brokerSide].map((rpc) => rpc.handler(name, principal));
-  const [managerView, brokerView] = handlersOf(raftViewMethod.name);
+  const [managerView, brokerView] = [managerSide, broker.process.rpc]
+    .map((rpc) => rpc.handler(raftViewMethod.name, principal));
   managerSide.handle(
     raftViewMethod.name,
     async (params, call) => await managerView(params, call) ?? await brokerView(params, call),
   );
-  const metricsHandlers = handlersOf(metricsMethod.name);
-  managerSide.handle(metricsMethod.name, async (params, call: Call) => {
-    const [first, second] = await Promise.all(
-      metricsHandlers.map(async (handler) =>
-        metricsMethod.answer.decode(await handler(params, call), metricsMethod.name).families
-      ),
-    );
-    const brokerFamilies = second.filter(({ name }) => !SHARED_METRICS.includes(name));
-    const families: MetricFamily[] = mergeFamilies([...first, ...brokerFamilies]).map(sumByLabels);
-    return metricsMethod.answer.encode({ families });
+  const managerMetrics = managerSide.handler(metricsMethod.name, principal);
+  serve(managerSide, metricsMethod, async (request, call: Call) => {
+    const packed = await managerMetrics(metricsMethod.request.encode(request), call);
+    const { families } = metricsMethod.answer.decode(packed, metricsMethod.name);
+    const brokerFamilies = (await broker.metricFamilies(call))
+      .filter(({ name }) => !SHARED_METRICS.includes(name));
+    return { families: sumFamilies([...families, ...brokerFamilies]) };
   });
 }
 

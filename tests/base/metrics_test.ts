@@ -5,9 +5,8 @@ import {
   Histogram,
   histogramSamples,
   LATENCY_BOUNDS_SECONDS,
-  mergeFamilies,
   prometheusText,
-  withLabel,
+  sumFamilies,
 } from "../../lib/base/metrics.ts";
 import { singleSampleFamily } from "./metric_family.ts";
 
@@ -24,25 +23,33 @@ Deno.test("a histogram's buckets are cumulative and include their bound", () => 
   assertEquals(Math.round(sum.value * 1e6), 60_001_101);
 });
 
-Deno.test("families of several servers are merged, each under one name", () => {
-  const of = (server: string, value: number) =>
-    withLabel(singleSampleFamily("gauge", "x", "An x.", value), "server", server);
-  const merged = mergeFamilies([
-    of("a", 1),
-    singleSampleFamily("counter", "y", "A y.", 3),
-    of("b", 2),
-  ]);
+Deno.test("the families of several servers appear under one name", () => {
+  const of = (server: string, value: number) => (
+    { labels: ["server", server], family: singleSampleFamily("gauge", "x", "An x.", value) }
+  );
   assertEquals(
-    prometheusText(merged),
-    "# HELP x An x.\n# TYPE x gauge\n" + 'x{server="a"} 1\nx{server="b"} 2\n' +
-      "# HELP y A y.\n# TYPE y counter\ny 3\n",
+    prometheusText([of("a", 1), of("b", 2)]),
+    "# HELP x An x.\n# TYPE x gauge\n" + 'x{server="a"} 1\nx{server="b"} 2\n',
+  );
+});
+
+Deno.test("samples with equal names and labels are added together", () => {
+  const [x, y] = ["x", "y"].map((name) => singleSampleFamily("counter", name, "Help.", 3));
+  const labelled = { ...x, samples: [{ suffix: "", labels: ["a", "b"], value: 1 }] };
+  assertEquals(
+    sumFamilies([x, y, labelled, x]).map((family) => prometheusText([{ labels: [], family }])),
+    [
+      '# HELP x Help.\n# TYPE x counter\nx 6\nx{a="b"} 1\n',
+      "# HELP y Help.\n# TYPE y counter\ny 3\n",
+    ],
   );
 });
 
 Deno.test("labels and help are escaped", () => {
-  const family = withLabel(singleSampleFamily("gauge", "x", "a\\b\nc", 1), "name", 'say "a\\b"\n');
+  const family = singleSampleFamily("gauge", "x", "a\\b\nc", 1);
   assertEquals(
-    prometheusText([family]),
-    '# HELP x a\\\\b\\nc\n# TYPE x gauge\nx{name="say \\"a\\\\b\\"\\n"} 1\n',
+    prometheusText([{ labels: ["name", 'say "a\\b"\n', "c", '"', "d", "\\", "e", "\n"], family }]),
+    "# HELP x a\\\\b\\nc\n# TYPE x gauge\n" +
+      'x{name="say \\"a\\\\b\\"\\n",c="\\"",d="\\\\",e="\\n"} 1\n',
   );
 });

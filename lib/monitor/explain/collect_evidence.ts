@@ -86,10 +86,16 @@ export async function readContacts(
   callServer: CallServer,
   deadlineMs: number = SERVER_TIMEOUT_MS,
 ): Promise<Map<string, Contact>> {
+  // The manager and the broker of one server share their address and their metrics.
+  const servers = new Set([...managers, ...brokers].map(({ address }) => address));
+  const responses = new Map([...servers].map((address) => [
+    address,
+    callServer(address, metricsMethod, { asker: "explain" }, deadlineMs),
+  ]));
   const contact = async ({ id, address }: Server, probe: Promise<unknown>) => {
     // Metrics are expensive with thousands of partitions, so a server that is slow to return them
     // still counts as reachable.
-    const metrics = callServer(address, metricsMethod, { asker: "explain" }, deadlineMs).then(
+    const metrics = responses.get(address)!.then(
       ({ families }) => reportsIn(id, families),
       () => ({ freeBytes: null }),
     );

@@ -152,6 +152,7 @@ export class Broker {
    * is null afterwards.
    */
   private registration: PromiseWithResolvers<void> | null = deferred();
+  private readonly metricsThrottle: ResponseThrottle;
   private readonly timers: Timer[] = [];
   private readonly rounds = new MaintenanceRounds();
   private stopping = false;
@@ -159,6 +160,7 @@ export class Broker {
   private constructor(private readonly options: BrokerOptions) {
     const { clock, logger, random, newRequestId, managers: bootstrap } = options;
     this.clock = clock;
+    this.metricsThrottle = new ResponseThrottle(clock);
     this.access = options.access ?? new Access(false);
     const space = this.space = this.newDiskSpace();
     const syncs = new DeferredSyncs(space.disk);
@@ -217,7 +219,7 @@ export class Broker {
     const finishedOffsets = new FinishedOffsets(this.coordinatorLink);
     this.finishedMessages = new FinishedMessages(finishedOffsets, clock, logger);
     this.offsetCleaner = new OffsetCleaner(queue, this.coordinators, logger);
-    this.jobIds = new JobIds(this.coordinatorLink, () => this.knownLevel(), logger);
+    this.jobIds = new JobIds(this.coordinatorLink, () => this.knownLevel(), this.metrics, logger);
     this.logStarts = new LogStarts(caller, logger);
   }
 
@@ -550,11 +552,7 @@ export class Broker {
     serve(rpc, leadersMethod, ({ groups }) => ({ leaders: this.knownLeaders(groups) }));
     this.coordinators.serve();
     serveBrokerDelegated(rpc);
-    const rateLimiter = new ResponseThrottle(this.clock);
-    serve(rpc, metricsMethod, async (_, call) => {
-      await rateLimiter.acquire(call);
-      return { families: await this.metricFamilies() };
-    });
+    serve(rpc, metricsMethod, async (_, call) => ({ families: await this.metricFamilies(call) }));
     this.process.listen();
     this.reconciler.start();
     void this.managerLink.run();
@@ -592,7 +590,9 @@ export class Broker {
     return [...this.hosting.partitions()].filter(({ replica }) => replica.isLeader);
   }
 
-  private async metricFamilies(): Promise<MetricFamily[]> {
+  /** Returns this broker's metrics. Frequent calls are delayed. */
+  async metricFamilies(call: Call): Promise<MetricFamily[]> {
+    await this.metricsThrottle.acquire(call);
     const { fetching: { waiting }, reconciler: { electionsWon }, retention: { compaction } } = this;
     const ledPartitions = this.ledPartitions();
     const committedOffsets = await collectOffsetMetrics(this.coordinatorLink, ledPartitions);

@@ -11,7 +11,12 @@ import type { Logger } from "../../base/logger.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { Applied } from "../../consensus/multiraft/replica.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
-import { type BatchHeader, producerOf, readBatchHeader } from "../batch/batch_header.ts";
+import {
+  type BatchHeader,
+  FIRST_SINGLE_BATCH_PRODUCER_ID,
+  producerOf,
+  readBatchHeader,
+} from "../batch/batch_header.ts";
 import { type CommandOf, encodeCommand, produceResponse } from "../partition/commands.ts";
 import { requireIdHash } from "../partition/id_table.ts";
 import { entriesOfLarge } from "../partition/pieces.ts";
@@ -26,6 +31,7 @@ import {
   validDelayMs,
 } from "../protocol/mod.ts";
 import { requireClusterLevel } from "../replica/cluster_level.ts";
+import type { BrokerMetrics } from "./broker_metrics.ts";
 import { type CoordinatorPreparation, requireLevel } from "./feature_level.ts";
 import { checkBatch, checkUnlessLarge } from "./producing.ts";
 import { proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
@@ -39,6 +45,8 @@ const ACTION = "use job ids in";
 
 type UniqueMessage = RequestOf<typeof appendUniqueMethod>["following"][number];
 type UniqueCommand = CommandOf<"append_unique">;
+/** A batch of messages without ids, which is its own log entry. */
+type PlainBatch = { readonly kind: "batch"; readonly batch: Uint8Array };
 
 export class JobIds {
   private readonly removals: BackgroundTasks;
@@ -47,6 +55,7 @@ export class JobIds {
   constructor(
     private readonly coordinators: CoordinatorPreparation,
     private readonly clusterLevel: () => number | null,
+    private readonly metrics: Pick<BrokerMetrics, "recordProduce">,
     logger: Logger,
   ) {
     this.removals = new BackgroundTasks(logger, "cannot remove expired job ids");
@@ -74,7 +83,12 @@ export class JobIds {
       for (const { batch } of following) {
         trace.recordSender(producerOf(batch), call.caller.name, call.from);
       }
-      return await proposeAll(partition, [command, ...following]);
+      const responses = proposeAll(partition, [command, ...following]);
+      for (const [at, { kind, batch }] of following.entries()) {
+        if (kind !== "batch") continue;
+        void this.metrics.recordProduce(batch, responses.then((all) => resultOf(all[at + 1])));
+      }
+      return await responses;
     };
     const [first, ...others] = header === null
       ? await partition.largeBatches.admit(batch, "trilog", call.signal, append)
@@ -146,18 +160,23 @@ function commandOf({ replica }: ServedPartition, message: UniqueMessage): Unique
 /**
  * Returns the commands of the messages before the first invalid one. The state machine can then
  * refuse one only for lack of capacity, in which case it appends none of the later ones either,
- * because all entries have the same timestamp. No message can therefore overtake another.
+ * because all entries have the same timestamp. No message can therefore overtake another. Messages
+ * without ids would still fit into a full table of ids, so they are accepted only if it cannot fill.
  */
 function acceptedPrefix(
   partition: ServedPartition,
   messages: readonly UniqueMessage[],
   firstBytes: number,
-): UniqueCommand[] {
+): (UniqueCommand | PlainBatch)[] {
   const { machine, replica } = partition;
+  const unappliedEntries = replica.raft.lastIndex - replica.appliedIndex;
+  const mayIdsFill = machine.ids.room < unappliedEntries + MAX_UNIQUE_MESSAGES;
   let bytes = firstBytes;
   const fitting = messages.slice(0, MAX_UNIQUE_MESSAGES - 1)
     .filter(({ batch }) => (bytes += batch.length) <= limits.batchBytes);
-  return untilRefusal(fitting, (message) => {
+  const end = mayIdsFill ? fitting.findIndex(({ idHash }) => idHash.length === 0) : -1;
+  return untilRefusal(end < 0 ? fitting : fitting.slice(0, end), (message) => {
+    if (message.idHash.length === 0) return plainBatchOf(partition, message.batch);
     const command = commandOf(partition, message);
     const header = checkBatch(partition, message.batch);
     machine.requireCapacityForId(header, message.idHash, replica.logTimeMs());
@@ -165,14 +184,25 @@ function acceptedPrefix(
   });
 }
 
+/** Accepts only the batch of a single-batch request, which needs no checks of its producer. */
+function plainBatchOf(partition: ServedPartition, batch: Uint8Array): PlainBatch {
+  const header = checkBatch(partition, batch);
+  if (header.isTransactional || header.producerId < FIRST_SINGLE_BATCH_PRODUCER_ID) {
+    const message = `Cannot produce to ${partition.label}: the batch belongs to a producer`;
+    throw new TrilogError("invalid_argument", message);
+  }
+  partition.machine.requireCapacity(header, partition.replica.logTimeMs());
+  return { kind: "batch", batch: batch.slice() };
+}
+
 /** Appends commands as consecutive entries, and returns their responses. */
 async function proposeAll(
   { replica }: ServedPartition,
-  commands: readonly UniqueCommand[],
+  commands: readonly (UniqueCommand | PlainBatch)[],
 ): Promise<Packable[]> {
   const responses: Packable[] = [];
   const collect = ({ response }: Applied) => void responses.push(response);
-  const entries = commands.map((command) => encodeCommand(command));
+  const entries = commands.map((one) => one.kind === "batch" ? one.batch : encodeCommand(one));
   collect(await replica.proposeTogether(entries, replica.logTimeMs(), collect));
   return responses;
 }

@@ -12,7 +12,12 @@ import { partitionOfKey } from "../batch/murmur2.ts";
 import { isLargeMessage, sizeLimitsOf } from "../batch/size_limits.ts";
 import { MAX_UNIQUE_MESSAGES, produceMethod } from "../protocol/mod.ts";
 import { type EncodedJob, type EnqueueAccess, topicForDelay } from "./enqueue.ts";
-import { appendUniquePrefix, type UniqueDelivery } from "./job_ids.ts";
+import {
+  appendUniquePrefix,
+  type PlainJobs,
+  type UniqueDelivery,
+  type UniqueJob,
+} from "./job_ids.ts";
 
 export interface BatchTransport {
   /**
@@ -24,7 +29,7 @@ export interface BatchTransport {
   readonly deadlineMs: number;
 }
 
-/** Jobs that one request appends to a partition: either all have an id or none has. */
+/** The jobs of one log entry, which are one job with an id or consecutive jobs without ids. */
 interface Append {
   readonly partition: number;
   readonly indexes: number[];
@@ -57,13 +62,23 @@ export async function enqueueBatch(
   const plan = appendsByPartition(jobs, partitions.length, transport.identityOf(0));
   await Promise.all(plan.map(async (appends) => {
     let error: TrilogError | null = null;
-    for (const { partition, indexes } of appends) {
-      while (indexes.length > 0) {
-        const sent: UniqueDelivery[] | TrilogError = error ??
-          await send(access, topic, jobs, { partition, indexes }, transport).catch(toTrilogError);
-        if (sent instanceof Error) error = sent;
-        const outcomes = sent instanceof Error ? indexes.map(() => sent) : sent;
-        for (const outcome of outcomes) results[indexes.shift()!] = outcome;
+    let mayMix = true;
+    while (appends.length > 0) {
+      const request = nextRequest(jobs, appends, mayMix);
+      const sent: UniqueDelivery[] | TrilogError = error ??
+        await send(access, topic, jobs, request, transport).catch(toTrilogError);
+      if (sent instanceof Error) error = sent;
+      const count = sent instanceof Error ? request.length : sent.length;
+      // A leader that has stopped before jobs without ids would probably do so every time.
+      if (count < request.length && !hasId(jobs, request[count])) mayMix = false;
+      for (const [at, append] of appends.splice(0, count).entries()) {
+        for (const [position, index] of append.indexes.entries()) {
+          results[index] = sent instanceof Error ? sent : {
+            ...sent[at],
+            offset: sent[at].offset + position,
+            duplicate: sent[at].duplicate && hasId(jobs, append),
+          };
+        }
       }
     }
   }));
@@ -84,8 +99,7 @@ function appendsByPartition(
     plan.set(partition, appends);
     const last = appends.at(-1);
     const isJoined = last !== undefined && last.bytes + sizeBytes <= limits.messageBytes &&
-      (id === undefined) === (jobs[last.indexes[0]].id === undefined) &&
-      (id === undefined || last.indexes.length < MAX_UNIQUE_MESSAGES);
+      id === undefined && !hasId(jobs, last);
     if (isJoined) {
       last.indexes.push(index);
       last.bytes += sizeBytes;
@@ -94,35 +108,52 @@ function appendsByPartition(
   return [...plan.values()];
 }
 
-/** Sends one `Append`, and returns the deliveries of all its jobs or of the first few. */
+function hasId(jobs: readonly EncodedJob[], { indexes }: Append): boolean {
+  return jobs[indexes[0]].id !== undefined;
+}
+
+/** Returns the first appends that fit into one request. Only a job with an id can lead others. */
+function nextRequest(
+  jobs: readonly EncodedJob[],
+  appends: readonly Append[],
+  mayMix: boolean,
+): Append[] {
+  const request = appends.slice(0, hasId(jobs, appends[0]) ? MAX_UNIQUE_MESSAGES : 1);
+  let bytes = 0;
+  const end = request.findIndex((append, at) => {
+    bytes += append.bytes;
+    return at > 0 && (bytes > limits.messageBytes || !(mayMix || hasId(jobs, append)));
+  });
+  return end < 0 ? request : request.slice(0, end);
+}
+
+/** Sends one request, and returns the first delivery of each of its appends or of the first few. */
 async function send(
   access: EnqueueAccess,
   topic: string,
   jobs: readonly EncodedJob[],
-  { partition, indexes }: Omit<Append, "bytes">,
+  appends: readonly Append[],
   { identityOf, deadlineMs }: BatchTransport,
 ): Promise<UniqueDelivery[]> {
-  if (jobs[indexes[0]].id !== undefined) {
-    const unique = indexes.map((index) => {
-      const { id, message, dueAtMs, uniqueForMs } = jobs[index];
-      return { id: id!, message, dueAtMs, uniqueForMs, identity: identityOf(index) };
-    });
-    return await appendUniquePrefix(access, topic, unique, { deadlineMs });
-  }
-  const builder = new BatchBuilder();
   const nowMs = access.clock.wallMs();
-  for (const { key, value, headers } of indexes.map((index) => jobs[index].message)) {
-    builder.add(key, value, nowMs, headers);
+  const [first, ...others] = appends.map(({ partition, indexes }): UniqueJob | PlainJobs => {
+    const { id, message, dueAtMs, uniqueForMs } = jobs[indexes[0]];
+    const identity = identityOf(indexes[0]);
+    if (id !== undefined) return { id, message, dueAtMs, uniqueForMs, identity };
+    const builder = new BatchBuilder();
+    for (const { key, value, headers } of indexes.map((index) => jobs[index].message)) {
+      builder.add(key, value, nowMs, headers);
+    }
+    const producerId = FIRST_SINGLE_BATCH_PRODUCER_ID + identity;
+    return { partition, batch: builder.finish({ producerId, producerEpoch: 0, baseSequence: 0 }) };
+  });
+  if ("id" in first) {
+    return await appendUniquePrefix(access, topic, [first, ...others], { deadlineMs });
   }
-  const producerId = FIRST_SINGLE_BATCH_PRODUCER_ID + identityOf(indexes[0]);
-  const batch = builder.finish({ producerId, producerEpoch: 0, baseSequence: 0 });
+  const { partition, batch } = first;
   const request = { batch, acks: "quorum" } as const;
   const response = await access.partitionRequest(topic, partition, produceMethod, request, {
     deadlineMs,
   });
-  return indexes.map((_, at) => ({
-    partition,
-    offset: response.baseOffset! + at,
-    duplicate: false,
-  }));
+  return [{ partition, offset: response.baseOffset!, duplicate: false }];
 }

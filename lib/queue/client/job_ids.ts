@@ -20,6 +20,7 @@ import { noSuchPartition } from "./routing.ts";
 /** How long an id is remembered after its job is due, unless the caller chooses another time. */
 export const DEFAULT_UNIQUE_FOR_MS = 3_600_000;
 const REQUEST_MS = 5_000;
+const NO_ID = new Uint8Array(0);
 /** The number of partitions that a lookup asks at a time. */
 const CONCURRENT_LOOKUPS = 32;
 
@@ -44,6 +45,12 @@ export interface UniqueOptions {
 
 export interface UniqueJob extends Omit<UniqueOptions, "partition" | "deadlineMs"> {
   readonly message: EncodedMessage;
+}
+
+/** The batch of a single-batch request, whose messages have no ids. */
+export interface PlainJobs {
+  readonly batch: Uint8Array;
+  readonly partition: number;
 }
 
 export interface UniqueDelivery {
@@ -74,29 +81,38 @@ export async function appendUnique(
   message: EncodedMessage,
   { partition, deadlineMs, ...options }: UniqueOptions,
 ): Promise<UniqueDelivery> {
-  const jobs = [{ message, ...options }];
+  const jobs = [{ message, ...options }] as const;
   return (await appendUniquePrefix(access, topic, jobs, { partition, deadlineMs }))[0];
 }
 
 /**
  * Appends jobs with one request, in their order, and returns the deliveries of at least the first.
  * The jobs without a delivery were not appended by this call. It rejects if the first job fails.
+ * The delivery of a batch is that of its first message.
  */
 export async function appendUniquePrefix(
   access: JobIdAccess,
   topic: string,
-  jobs: readonly UniqueJob[],
+  jobs: readonly [UniqueJob, ...(UniqueJob | PlainJobs)[]],
   { deadlineMs, ...options }: Pick<UniqueOptions, "partition" | "deadlineMs">,
 ): Promise<UniqueDelivery[]> {
-  const [first, ...others] = jobs.map(({ message, id, identity, dueAtMs, uniqueForMs }) => ({
-    batch: singleMessageBatch(message, message.timestampMs ?? access.clock.wallMs(), identity),
-    idHash: idHashOf(validJobId(id)),
-    dueAtMs,
-    uniqueForMs,
-  }));
-  const keys = jobs.map(({ message, id }) => message.key?.slice() ?? utf8(id));
+  const [first, ...others] = jobs.map((job) => {
+    if ("batch" in job) return { batch: job.batch, idHash: NO_ID, dueAtMs: 0, uniqueForMs: 0 };
+    const { message, id, identity, dueAtMs, uniqueForMs } = job;
+    const batch = singleMessageBatch(
+      message,
+      message.timestampMs ?? access.clock.wallMs(),
+      identity,
+    );
+    return { batch, idHash: idHashOf(validJobId(id)), dueAtMs, uniqueForMs };
+  });
+  const selectors = jobs.map((job) =>
+    "batch" in job ? job.partition : options.partition ?? job.message.key?.slice() ?? utf8(job.id)
+  );
   return await withCurrentTopic(access, topic, async ({ partitions }) => {
-    const targets = keys.map((key) => options.partition ?? partitionOfKey(key, partitions.length));
+    const targets = selectors.map((one) =>
+      typeof one === "number" ? one : partitionOfKey(one, partitions.length)
+    );
     const [partition] = targets;
     if (partition >= partitions.length) throw noSuchPartition(topic, partition, partitions.length);
     const end = targets.findIndex((target) => target !== partition);

@@ -10,7 +10,7 @@
 
 import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
 import { metric } from "../../base/metric_catalog.ts";
-import { mergeFamilies, type MetricFamily, prometheusText, withLabel } from "../../base/metrics.ts";
+import { type MetricFamily, prometheusText } from "../../base/metrics.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { metadataMethod } from "../protocol/mod.ts";
 import type { Exchange, Queue } from "./exchange.ts";
@@ -34,6 +34,8 @@ export interface Observation {
 /** The readiness probe fails if no quorum responds within this time. */
 const READY_MS = 1_000;
 const SCRAPE_MS = 1_000;
+/** Formatting this much text takes a few milliseconds. */
+const CHARACTERS_PER_TURN = 256 * 1024;
 const PROMETHEUS = "text/plain; version=0.0.4; charset=utf-8";
 
 export function observationHandlers(
@@ -84,23 +86,24 @@ interface ServerMetrics {
 }
 
 /**
- * Formats the metrics of all servers as Prometheus text. It yields to the event loop after each
- * metric family, because with ten thousand partitions formatting the whole text takes as long as an
- * election timeout.
+ * Formats the metrics of all servers as Prometheus text. It regularly yields to the event loop,
+ * because with ten thousand partitions formatting the whole text takes as long as an election
+ * timeout.
  */
 async function formatMetrics(metrics: readonly ServerMetrics[], clock: Clock): Promise<string> {
-  const families = metrics.flatMap(({ role, server, families }) =>
-    families.map((family) => ({ role, server, family }))
+  // The role is needed because a manager and a broker may have the same name, such as that of
+  // their machine.
+  const parts = metrics.flatMap(({ role, server, families }) =>
+    families.map((family) => ({ labels: ["server", server, "role", role], family }))
   );
   let output = "";
-  for (const sameName of Map.groupBy(families, ({ family }) => family.name).values()) {
-    await yieldToEventLoop(clock);
-    // The role is needed because a manager and a broker may have the same name, such as that of
-    // their machine.
-    const labelledFamilies = sameName.map(({ role, server, family }) =>
-      withLabel(withLabel(family, "role", role), "server", server)
-    );
-    output += prometheusText(mergeFamilies(labelledFamilies));
+  let yieldedAt = -Infinity;
+  for (const sameName of Map.groupBy(parts, ({ family }) => family.name).values()) {
+    if (output.length - yieldedAt >= CHARACTERS_PER_TURN) {
+      await yieldToEventLoop(clock);
+      yieldedAt = output.length;
+    }
+    output += prometheusText(sameName);
   }
   return output;
 }

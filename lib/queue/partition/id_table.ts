@@ -89,6 +89,11 @@ export class IdTable {
     return (this.firstToExpire()?.expiresAtMs ?? Infinity) <= timeMs;
   }
 
+  /** The number of further ids that fit even if none expires. */
+  get room(): number {
+    return this.limits.ids - this.ids.size;
+  }
+
   /** Throws `storage_full` if the id is new and the table has no room for it. */
   requireCapacity(idHash: Uint8Array, timeMs: number): void {
     if (this.ids.size < this.limits.ids || this.hasExpired(timeMs)) return;

@@ -52,7 +52,8 @@ export const appendUniqueMethod = batchMethod(
     ...uniqueFields,
     /**
      * Further messages, which are appended in the same write. The leader stops before the first one
-     * that it cannot append, and the caller sends the rest again.
+     * that it cannot append, and the caller sends the rest again. An item with an empty `idHash` is a
+     * batch of any number of messages without ids. A leader of an earlier release stops before it.
      */
     following: t.list(t.record(uniqueFields)),
   },

@@ -5,7 +5,7 @@
 
 import * as t from "../../base/codec.ts";
 import type { MetricFamily, MetricType, Sample } from "../../base/metrics.ts";
-import { pack, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { readMethod } from "./method.ts";
 
 /** The codec for any number, which MessagePack encodes natively. */
@@ -14,11 +14,31 @@ const number: t.Codec<number> = {
   decode: (packed) => typeof packed === "number" ? packed : NaN,
 };
 
+const checkedSample = t.record<Sample>({ suffix: t.label, labels: t.list(t.text), value: number });
+
+/** The same format without copies of the labels, because a broker has thousands of samples. */
+const sample: t.Codec<Sample> = {
+  encode: ({ suffix, labels, value }) => [suffix, labels, value],
+  decode(packed, description) {
+    if (Array.isArray(packed) && packed.length === 3) {
+      const [suffix, labels, value] = packed;
+      if (suffix === "" && typeof value === "number" && areTexts(labels)) {
+        return { suffix, labels, value };
+      }
+    }
+    return checkedSample.decode(packed, description);
+  },
+};
+
+function areTexts(packed: Packable): packed is readonly string[] {
+  return Array.isArray(packed) && packed.every((item) => typeof item === "string");
+}
+
 const families = t.list(t.record<MetricFamily>({
   name: t.label,
   type: t.word<MetricType>("counter", "gauge", "histogram"),
   help: t.text,
-  samples: t.list(t.record<Sample>({ suffix: t.label, labels: t.list(t.text), value: number })),
+  samples: t.list(sample),
 }));
 /**
  * The maximum number of values, which is enough for all samples of the largest broker. The frame

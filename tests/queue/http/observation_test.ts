@@ -82,7 +82,10 @@ Deno.test("metrics of all servers come as one text, and a server without an answ
 Deno.test("other work goes on while the metrics of thousands of partitions are written", async () => {
   const families = Array.from(
     { length: 50 },
-    (_, at) => singleSampleFamily("gauge", `trilog_${at}`, "", at),
+    (_, at) => ({
+      ...singleSampleFamily("gauge", `trilog_${at}`, "", at),
+      samples: new Array(3_000).fill({ suffix: "", labels: ["topic", "mail"], value: at }),
+    }),
   );
   const api = await Api.start({ observation: { metrics: () => Promise.resolve(families) } });
   showServers(api, ["b1", "b2"]);
@@ -93,7 +96,7 @@ Deno.test("other work goes on while the metrics of thousands of partitions are w
   };
   api.queue.clock.nextTurn(count);
   const { body } = await api.raw("GET /metrics");
-  assert(body.includes("trilog_49"), body);
+  assert(body.includes("trilog_49"));
   assertEquals(turns, 50);
 });
 

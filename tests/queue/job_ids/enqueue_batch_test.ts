@@ -6,13 +6,17 @@ import { enqueueBatch } from "../../../lib/queue/client/enqueue_batch.ts";
 import { identityOf } from "../../../lib/queue/client/job_ids.ts";
 import { World } from "../../cli/backup/world.ts";
 
-function jobsOf(...ids: string[]): EncodedJob[] {
-  return ids.map((id) => encodeJob(id, { id }, 0));
+/** A name in capitals stands for a job without an id. */
+function jobsOf(...names: string[]): EncodedJob[] {
+  return names.map((name) => encodeJob(name, /^[A-Z]/.test(name) ? {} : { id: name }, 0));
 }
 
 /** Returns each job's offset, followed by `!` for a duplicate, or the code of its error. */
-async function send({ client }: World, jobs: readonly EncodedJob[]): Promise<string> {
-  const requestId = client.newRequestId();
+async function send(
+  { client }: World,
+  jobs: readonly EncodedJob[],
+  requestId = client.newRequestId(),
+): Promise<string> {
   const results = await enqueueBatch(client, "mail", jobs, {
     identityOf: (index) => identityOf(`${requestId} ${index}`),
     deadlineMs: 30_000,
@@ -55,4 +59,55 @@ Deno.test("enqueueBatch: the jobs before a refused one are stored, and none afte
     "1 2 invalid_argument invalid_argument",
   );
   assertEquals(await world.settle(send(world, [d, e, b])), "3 4 1!");
+});
+
+/** Counts the requests of the world's client, after `change` has seen them. */
+function watchRequests({ client }: World, change = (request) => request) {
+  const counter = { requests: 0 };
+  const original = client.partitionRequest.bind(client);
+  client.partitionRequest = (topic, partition, method, request, options) => {
+    counter.requests += 1;
+    return original(topic, partition, method, change(request), options);
+  };
+  return counter;
+}
+
+Deno.test("enqueueBatch: jobs with and without ids share requests, and keep their order", async () => {
+  const world = await start();
+  const counter = watchRequests(world);
+  const names = Array.from({ length: 300 }, (_, at) => `${at % 3 === 0 ? "b" : "B"}${at}`);
+  const offsets = names.map((_, at) => at + 1).join(" ");
+  const { metrics } = world.leaderOf("mail")!.machine.broker;
+  assertEquals(await world.settle(send(world, jobsOf(...names), "first")), offsets);
+  assertEquals([counter.requests, metrics.produced.messages], [2, 200]);
+  assertEquals(await world.settle(send(world, jobsOf(...names), "first")), offsets);
+  assertEquals(await world.settle(send(world, jobsOf("C", "a", "D", "c"))), "301 0! 302 303");
+});
+
+Deno.test("enqueueBatch: a leader that refuses mixed jobs gets them separately, and only once", async () => {
+  const world = await start();
+  const jobs = jobsOf("b", "B", "C", "c", "D", "d", "e");
+  assertEquals(await world.settle(send(world, jobs.slice(0, 4), "first")), "1 2 3 4");
+  // To an earlier release, an empty hash is as invalid as this one.
+  const counter = watchRequests(world, (request) => ({
+    ...request,
+    following: request.following?.map((one) =>
+      one.idHash.length === 0 ? { ...one, idHash: new Uint8Array(1) } : one
+    ),
+  }));
+  assertEquals(await world.settle(send(world, jobs, "first")), "1 2 3 4 5 6 7");
+  assertEquals(counter.requests, 5);
+});
+
+Deno.test("enqueueBatch: no job without an id overtakes one that a full table of ids refuses", async () => {
+  const world = await start();
+  const { machine } = world.leaderOf("mail")!.served;
+  for (const { broker } of world.cluster.deployment.brokers) {
+    broker.servedReplica("mail", 0).machine.ids.limits = { ids: 2, schedules: 1 };
+  }
+  assertEquals(
+    await world.settle(send(world, jobsOf("b", "B", "c", "C"))),
+    "1 2 storage_full storage_full",
+  );
+  assertEquals(machine.endOffset, 3);
 });

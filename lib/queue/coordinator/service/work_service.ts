@@ -71,15 +71,18 @@ export function offsetsInPartitions(
   machine: GroupMachine,
   raftGroupIds: readonly string[],
 ): PartitionProgress[] {
-  const workGroups = machine.list();
+  const sharePartitions = Map.groupBy(
+    machine.list().flatMap(({ sharePartitions }) => [...sharePartitions.values()]),
+    ({ raftGroupId }) => raftGroupId,
+  );
   const subscribers = subscribersByTopic(machine.members);
   return raftGroupIds.flatMap((raftGroupId) => {
     const tables = machine.storedOffsets.get(raftGroupId);
-    const work = workGroups.flatMap(({ name: group, sharePartitions }) => {
-      const table = sharePartitions.get(raftGroupId)?.table;
-      if (table === undefined) return [];
+    const shared = sharePartitions.get(raftGroupId);
+    if (tables === undefined && shared === undefined && subscribers.size === 0) return [];
+    const work = (shared ?? []).map(({ group, table }) => {
       const { touchedTo: next, oldestOpen, touchedOpen: open } = table;
-      return [{ group, next, oldestOpen, open }];
+      return { group, next, oldestOpen, open };
     });
     const { groups, consumers } = offsetsForMetrics(tables);
     const listed = new Set(groups.map(({ group }) => group));
