@@ -30,6 +30,7 @@ import { stepBackupMutants } from "./step_backups.ts";
 import { storeBackupMutants } from "./store_backups.ts";
 import type { Mutant } from "./mutant.ts";
 import { operationsMutants } from "./operations.ts";
+import { idleQueueMutants } from "./idle_queues.ts";
 import { pacingMutants } from "./pacing.ts";
 import { permissionMutants } from "./permissions.ts";
 import { queueMutants } from "./queue.ts";
@@ -62,6 +63,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...journalMutants,
   ...writeBufferMutants,
   ...pacingMutants,
+  ...idleQueueMutants,
   ...replicaMutants,
   ...clockMutants,
   ...certificateMutants,

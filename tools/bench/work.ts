@@ -2,10 +2,11 @@
  * This benchmark (`deno task bench:work`) runs the same jobs on three trilog servers, on three
  * RabbitMQ nodes, and on BullMQ with a Redis that syncs every write and with one at its defaults.
  * It then measures a backlog of a million jobs, a million that are due at random times, jobs whose
- * results are kept, and a full table of results. It writes tables in the manual, unless a
- * system is left out or the loads are scaled.
+ * results are kept, a full table of results, and idle queues. It writes tables in the manual, unless
+ * a system is left out or the loads are scaled.
  *
- *     --only PARTS       run only these of: queues, one-job, scattered, results, full-table, earlier
+ *     --only PARTS       run only these of: queues, one-job, scattered, results, full-table,
+ *                        idle-queues, earlier
  *     --rounds N         the number of measurements of throughput and latency (default 3)
  *     --earlier FOLDER   also measure the build in FOLDER/dist with that checkout's client library,
  *                        and compare the two builds in the part `earlier`
@@ -20,6 +21,7 @@ import { resolve, toFileUrl } from "@std/path";
 import { binary, Harness, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
 import { formatInteger, measureInterleaved, median, report, spread } from "./figures.ts";
 import { measureFullResults } from "./full_results.ts";
+import { measureIdleQueues } from "./idle_queues.ts";
 import { type JobQueue, rabbitJobs, trilogJobs } from "./job_queues.ts";
 import { bullmqJobs, bullmqTitle, REDIS_SYNCED } from "./peers/bullmq.ts";
 import { rabbitmq } from "./peers/rabbitmq.ts";
@@ -356,12 +358,19 @@ async function fillResultTable(): Promise<void> {
   console.log("The target is under 10 ms for a lookup after the load.");
 }
 
+function compareIdleQueues({ systems }: Systems): Promise<void> {
+  const builds = systems.filter(({ kind }) => kind !== "peer");
+  const rounds = Number(flags.rounds);
+  return measureIdleQueues({ builds, rounds, mark: markOf("idle queues"), scaled });
+}
+
 const PARTS: Record<string, (systems: Systems) => Promise<void>> = {
   "queues": compareQueues,
   "one-job": compareSingleJobs,
   "scattered": compareScattered,
   "results": compareResults,
   "full-table": fillResultTable,
+  "idle-queues": compareIdleQueues,
   "earlier": compareBuilds,
 };
 

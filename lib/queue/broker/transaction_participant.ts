@@ -136,9 +136,10 @@ export class TransactionParticipant {
    */
   async resolveStale(): Promise<void> {
     const { machine, replica } = this.partition;
+    if (this.isChecking || !replica.isLeader) return;
     const beforeMs = replica.logTimeMs() - STALE_TRANSACTION_MS;
     const stale = [...machine.transactions.open].filter(({ timeMs }) => timeMs < beforeMs);
-    if (this.isChecking || !replica.isLeader || stale.length === 0) return;
+    if (stale.length === 0) return;
     this.isChecking = true;
     try {
       for (const { producerId, producerEpoch, firstOffset } of stale) {

@@ -44,6 +44,11 @@ export class BrokerProbes {
     return this.brokers.get(address)?.silentSinceMs ?? Infinity;
   }
 
+  /** Whether every broker has answered its probes. */
+  get areAnswered(): boolean {
+    return [...this.brokers.values()].every(({ silentSinceMs }) => silentSinceMs === null);
+  }
+
   /** Sends the probes that are due. */
   send(nowMs: number): void {
     for (const [address, broker] of this.brokers) {

@@ -82,6 +82,8 @@ const PREFETCH_WAIT_MS = 50;
 const REQUEST_TIMEOUT_MS = 15_000;
 /** The timeout of the request that a worker sends when it leaves. */
 const LEAVE_TIMEOUT_MS = 500;
+/** The interval at which a worker that holds jobs checks their leases and their progress. */
+const CHECK_INTERVAL_MS = 100;
 const MAX_FETCH_BYTES = 1024 * 1024;
 const MAX_RESULTS = 5_000;
 /** The size of the errors and values in one request, so that it fits into a frame. */
@@ -294,7 +296,6 @@ export class JobPrefetcher {
   private take(maxJobs: number, nowMs: number): readonly WorkJob[] | Promise<readonly WorkJob[]> {
     if (this.failure !== null) throw this.failure;
     if (this.isStopped) return [];
-    this.checkTimer ??= every(this.clock, 100, () => this.check());
     this.releaseUnstarted(nowMs);
     const jobs = maxJobs === 1 && this.fetched.length > 0
       ? [this.fetched.shift()!.job]
@@ -386,6 +387,9 @@ export class JobPrefetcher {
     if (response.isEarly) this.reportByMs = Math.min(this.reportByMs, sinceMs + EARLY_REPORT_MS);
     const jobs = [...response.jobs];
     for (const job of jobs) this.leasedJobs.add(job);
+    if (jobs.length > 0 && !this.isStopped && this.failure === null) {
+      this.checkTimer ??= every(this.clock, CHECK_INTERVAL_MS, () => this.check());
+    }
     while (jobs.length > 0 && this.waiters.length > 0) {
       const { maxJobs, resolve } = this.waiters.shift()!;
       resolve(jobs.splice(0, maxJobs));
@@ -646,6 +650,12 @@ export class JobPrefetcher {
    * worker has.
    */
   private check(): void {
+    if (this.leasedJobs.size === 0) {
+      this.checkTimer?.cancel();
+      this.checkTimer = null;
+      this.reportByMs = Infinity;
+      return;
+    }
     const nowMs = this.clock.monotonicMs();
     this.releaseUnstarted(nowMs);
     const progress = this.knowsResults && !this.isSendingProgress
@@ -657,9 +667,7 @@ export class JobPrefetcher {
       void this.sendRequest({ ...NO_JOBS, progress }, [], [...this.leasedJobs.values()])
         .finally(() => this.isSendingProgress = false);
     }
-    if (this.leasedJobs.size === 0) this.reportByMs = Infinity;
-    const dueMs = Math.min(this.lastRenewalMs + this.leaseMs / 3, this.reportByMs);
-    if (this.leasedJobs.size === 0 || nowMs < dueMs) return;
+    if (nowMs < Math.min(this.lastRenewalMs + this.leaseMs / 3, this.reportByMs)) return;
     void this.sendRequest(NO_JOBS, [], [...this.leasedJobs.values()]);
   }
 }

@@ -61,6 +61,8 @@ export class LeaderWatch {
   private readonly pending = new Set<PendingRequest>();
   private timer: Timer | null = null;
   private timerDueMs = 0;
+  /** Before this time no request is suspect, provided that all probes are answered. */
+  private calmUntilMs = -Infinity;
   private averageLatencyMs = 0;
   private round = 0;
   /** The time since which at least one request has been suspect, or null if none is. */
@@ -89,6 +91,7 @@ export class LeaderWatch {
       const suspectAtMs = startMs + longPollMs + (isProbed ? LONG_POLL_MS : this.patienceMs);
       const pending = { route, suspectAtMs, isProbed, fail: reject };
       this.pending.add(pending);
+      this.calmUntilMs = Math.min(this.calmUntilMs, calmUntilMsOf(pending));
       if (this.timerDueMs > suspectAtMs) this.cancelCheck();
       this.scheduleCheck(false);
       const forget = () => {
@@ -136,13 +139,30 @@ export class LeaderWatch {
     this.timer = clock.after(delayMs, () => {
       this.timer = null;
       const nowMs = clock.monotonicMs();
-      if (nowMs - this.timerDueMs < MAX_CHECK_DELAY_MS) this.check();
+      const isCalm = this.isCalm(nowMs);
+      if (isCalm) this.endSuspicion();
+      else if (nowMs - this.timerDueMs < MAX_CHECK_DELAY_MS) this.check();
       if (this.pending.size === 0) return;
-      const isCalm = (pending: PendingRequest) =>
-        pending.isProbed && this.suspectAtMsOf(pending) > nowMs + PROBED_CHECK_INTERVAL_MS;
-      this.scheduleCheck([...this.pending.values()].every(isCalm));
+      this.scheduleCheck(isCalm);
       this.probes?.send(nowMs);
     });
+  }
+
+  /**
+   * Returns whether all requests are probed and none is about to be suspect. It rarely examines
+   * them, because a process with many idle queues has a long poll for each.
+   */
+  private isCalm(nowMs: number): boolean {
+    const horizonMs = nowMs + PROBED_CHECK_INTERVAL_MS;
+    if (this.calmUntilMs > horizonMs && this.probes?.areAnswered) return true;
+    const all = [...this.pending];
+    this.calmUntilMs = all.reduce((least, one) => Math.min(least, calmUntilMsOf(one)), Infinity);
+    return all.every((pending) => pending.isProbed && this.suspectAtMsOf(pending) > horizonMs);
+  }
+
+  private endSuspicion(): void {
+    this.suspectSinceMs = null;
+    this.queryDelayMs = 0;
   }
 
   /**
@@ -170,8 +190,7 @@ export class LeaderWatch {
   /** Returns whether a request is suspect and the next query is due. */
   private isDue(nowMs: number): boolean {
     if (![...this.pending.values()].some((pending) => nowMs >= this.suspectAtMsOf(pending))) {
-      this.suspectSinceMs = null;
-      this.queryDelayMs = 0;
+      this.endSuspicion();
       return false;
     }
     this.suspectSinceMs ??= nowMs;
@@ -210,6 +229,10 @@ export class LeaderWatch {
       this.queriedBrokers.delete(broker);
     }
   }
+}
+
+function calmUntilMsOf({ isProbed, suspectAtMs }: PendingRequest): number {
+  return isProbed ? suspectAtMs : -Infinity;
 }
 
 function leaderMovedError({ address }: Route): TrilogError {

@@ -88,6 +88,11 @@ export class GroupMachine implements StateMachine {
   outbox = new Outbox();
   moves = new MoveTable();
   readonly recentReceives = new RecentReceives();
+  /**
+   * Counts the applied commands and restored snapshots. It is not part of the replicated state. The
+   * leader's periodic checks skip what cannot have changed while it stays the same.
+   */
+  revision = 0;
   /** Called whenever the members of a group have changed. */
   onMembersChanged: () => void = () => {};
   onResult: (result: StoredResult, isStored: boolean) => void = () => {};
@@ -161,6 +166,7 @@ export class GroupMachine implements StateMachine {
    * is invalid, or if the leader that proposed it had been deposed.
    */
   apply(bytes: Uint8Array, context: ApplyContext): Packable {
+    this.revision += 1;
     try {
       // A new coordinator partition's log is briefly at feature level 1, although its commands were
       // introduced at level 2.
@@ -230,6 +236,7 @@ export class GroupMachine implements StateMachine {
     return () => {
       this.restoreState(state);
       Object.assign(this, tables);
+      this.revision += 1;
     };
   }
 

@@ -61,6 +61,8 @@ export class ReplicaMover {
   private readonly moveTasks: BackgroundTasks;
   private lastPlanMs = -Infinity;
   private lastMoveMs = -Infinity;
+  /** A revision of the metadata that needs no move however much time passes, or null. */
+  private settledRevision: number | null = null;
   /**
    * The token bucket for new replicas, and the time of its last update. The bucket's balance is
    * negative after a large partition has started copying.
@@ -81,8 +83,13 @@ export class ReplicaMover {
     this.trackDeadBrokers();
     const nowMs = this.options.clock.monotonicMs();
     if (this.moveTasks.isBusy() || nowMs - this.lastPlanMs < this.planDelayMs(nowMs)) return;
+    const { revision } = this.options.machine;
+    const isRequested = nowMs < this.rebalanceUntilMs;
+    if (revision === this.settledRevision && !isRequested) return;
     this.lastPlanMs = nowMs;
     const moves = this.plan(MAX_CONCURRENT_MOVES);
+    const dependsOnTime = isRequested || this.deadSinceMs.size > 0 || this.copyBudget.bytes <= 0;
+    this.settledRevision = moves.length === 0 && !dependsOnTime ? revision : null;
     if (moves.length === 0) return;
     this.lastMoveMs = nowMs;
     const { logger, leadership } = this.options;

@@ -109,6 +109,8 @@ export function readCommand(bytes: Uint8Array): { readonly name: string; readonl
 }
 
 export class MetadataMachine implements StateMachine {
+  /** Counts the applied commands and restored snapshots. It is not part of the replicated state. */
+  revision = 0;
   private current = new MetadataState();
   private readonly placementListeners: (() => void)[] = [];
   private readonly groupListeners: (() => void)[] = [];
@@ -141,6 +143,7 @@ export class MetadataMachine implements StateMachine {
   }
 
   apply(command: Uint8Array, context: ApplyContext): Uint8Array {
+    this.revision += 1;
     const { placementVersion } = this.current;
     const generation = nextGroupGeneration(this.current);
     const users = this.current.counters.get(USERS);
@@ -204,6 +207,7 @@ export class MetadataMachine implements StateMachine {
       section.load(state, data, version);
     }
     this.current = state;
+    this.revision += 1;
     notify(this.placementListeners);
     notify(this.groupListeners);
     notify(this.userListeners);

@@ -97,10 +97,12 @@ interface PendingRequest extends JobRequest {
 /** The interval between checks for due jobs and expired leases. */
 const CHECK_INTERVAL_MS = 50;
 /**
- * The interval while the coordinator is at rest, which means that it has no workers and nothing is
+ * The interval while the coordinator is at rest, which means that no job is running and nothing is
  * about to become due. These checks share one wake-up with the other periodic tasks of the process.
  */
 const REST_INTERVAL_MS = 200;
+/** A request that waits this long for jobs allows a rest, and so may time out one rest late. */
+const LONG_WAIT_MS = 10_000;
 /**
  * After a round with this many requests, the next round first reads pending network input, so that
  * more requests share one entry.
@@ -471,7 +473,7 @@ export class WorkGroupCoordinator {
     const unrecorded = this.early.unrecorded(request);
     if (unrecorded.length > 0) await this.adopt(worker, unrecorded);
     if (request.maxJobs > 0 && this.early.accepts(request)) void this.early.keepConfirmed();
-    this.wake();
+    if (!this.isAtRest || request.maxWaitMs < LONG_WAIT_MS) this.wake();
     if (this.stopped) throw notLeaderError();
     return await new Promise<WorkResponse>((resolve, reject) => {
       const deadlineMs = this.options.clock.monotonicMs() + request.maxWaitMs;
@@ -865,8 +867,8 @@ export class WorkGroupCoordinator {
     const isSupplyAtRest = this.supply.check(REST_INTERVAL_MS);
     this.sqs.check();
     this.isAtRest = isSupplyAtRest && !this.deadLetters.hasWork && this.sqs.isAtRest &&
-      this.workers.isEmpty && this.waitingRequests.length === 0 &&
-      this.options.machine.outbox.isEmpty;
+      !this.workers.holdJobs && this.options.machine.outbox.isEmpty &&
+      this.waitingRequests.every(({ request }) => request.maxWaitMs >= LONG_WAIT_MS);
     const nowMs = this.options.clock.monotonicMs();
     const hasTimedOutRequest = this.waitingRequests.some(({ deadlineMs }) => deadlineMs <= nowMs);
     if (this.leaseExpiry.check() || this.timeouts.check() || hasTimedOutRequest) this.schedule();

@@ -83,6 +83,8 @@ export class JobSupply implements JobSource {
   private readonly rotations = new Map<string, Rotation>();
   /** The share partitions that the next call of {@link endRound} must visit. */
   private readonly active = new Set<PartitionJobs>();
+  /** The share partitions that {@link check} visits. The others are idle. */
+  private readonly watched = new Set<PartitionJobs>();
   /** The workers that have been assigned a suspect (see `job_picker.ts`) in the current round. */
   private readonly suspectHolders = new Set<Worker>();
   private readonly reportedAsFull = new WeakSet<SharePartition>();
@@ -91,6 +93,9 @@ export class JobSupply implements JobSource {
   private isInRound = false;
   private requestCount = 0;
   private reviewedMs = -Infinity;
+  /** The revisions of the state machine at the last check and at the last review. */
+  private checkedRevision = -1;
+  private reviewedRevision = -1;
   private readonly beganAtSecondLevel: boolean;
   /** For each share partition, the end of its table when this term left feature level 2. */
   private readonly secondLevelEnds = new WeakMap<SharePartition, number>();
@@ -111,6 +116,10 @@ export class JobSupply implements JobSource {
   assign(group: WorkGroup, pending: JobRequest, maxJobs: number, round: Round): boolean {
     const { request, worker, jobs } = pending;
     const partitions = requestedPartitions(group, request).map((one) => this.jobsOf(group, one));
+    if (partitions.every(({ isIdle }) => isIdle)) {
+      for (const partition of partitions) partition.recordRequest();
+      return false;
+    }
     const rotation = this.open(group, partitions, round);
     const picker = new JobPicker(partitions, round, this.options.withholdsFreshJobs(group));
     const { hasSuspects } = picker;
@@ -127,6 +136,7 @@ export class JobSupply implements JobSource {
   open({ name }: WorkGroup, partitions: readonly PartitionJobs[], round: Round): Rotation {
     for (const partition of partitions) {
       this.active.add(partition);
+      this.watched.add(partition);
       partition.open(round);
     }
     let rotation = this.rotations.get(name);
@@ -160,13 +170,22 @@ export class JobSupply implements JobSource {
   }
 
   check(restMs: number): boolean {
-    const { clock, logTimeMs, isAwaited, schedule } = this.options;
+    const { clock, machine, logTimeMs, isAwaited, schedule } = this.options;
     const nowMs = logTimeMs();
     if (clock.monotonicMs() - this.reviewedMs >= REVIEW_INTERVAL_MS) this.review(nowMs);
+    if (machine.revision !== this.checkedRevision) {
+      this.checkedRevision = machine.revision;
+      for (const partition of this.partitions.values()) this.watched.add(partition);
+    }
     let isAtRest = this.partitions.size > 0;
-    for (const partition of this.partitions.values()) {
-      const { group, table } = partition.sharePartition;
-      partition.check();
+    for (const partition of this.watched) {
+      const { number, group, table } = partition.sharePartition;
+      const isListed = this.partitions.get(number) === partition;
+      if (isListed) partition.check();
+      if (!isListed || partition.isIdle) {
+        this.watched.delete(partition);
+        continue;
+      }
       if (partition.hasChanges) this.active.add(partition);
       const dueInMs = table.earliestMs() - nowMs;
       const isWanted = dueInMs <= 0 && isAwaited(group);
@@ -182,6 +201,8 @@ export class JobSupply implements JobSource {
     this.isInRound = false;
     this.partitions.clear();
     this.active.clear();
+    this.watched.clear();
+    this.reviewedRevision = -1;
     // The scans pause until the next review, because the next entry may well fail too.
     this.reviewedMs = this.options.clock.monotonicMs();
   }
@@ -207,6 +228,7 @@ export class JobSupply implements JobSource {
     for (const sharePartition of sharePartitions) {
       const partition = this.jobsOf(group, sharePartition);
       targets.set(partition, Infinity);
+      this.watched.add(partition);
       partition.scan.refreshEnd().then(() => {
         const { endOffset } = partition.scan;
         const isFar = endOffset - sharePartition.table.next > MAX_AWAITED_OFFSETS;
@@ -253,6 +275,8 @@ export class JobSupply implements JobSource {
   /** Follows the share partitions that were added or removed. */
   private review(nowMs: number): void {
     const { machine, clock } = this.options;
+    if (machine.revision === this.reviewedRevision && this.watched.size === 0) return;
+    this.reviewedRevision = machine.revision;
     this.reviewedMs = clock.monotonicMs();
     for (const [number, partition] of this.partitions) {
       if (!this.isCurrent(partition)) this.partitions.delete(number);
@@ -294,15 +318,25 @@ export class JobSupply implements JobSource {
       recordTable: () => this.options.machine.records,
       settings: () => this.options.machine.group(sharePartition.group)?.settings,
       onRead: () => {
+        this.watched.add(partition);
         wake();
         if (this.isCurrent(partition)) this.continueWith(partition, true);
       },
+      onSilence: () => {
+        this.watched.add(partition);
+        partition.scan.wake();
+        // Without a waiting request, the next check starts the read.
+        const isAwaited = this.options.isAwaited(sharePartition.group);
+        if (isAwaited && this.isCurrent(partition)) partition.scan.read(false);
+      },
       onFailed: (thrown) => {
+        this.watched.add(partition);
         wake();
         onReadFailed(sharePartition, thrown);
       },
     });
     this.partitions.set(sharePartition.number, partition);
+    this.watched.add(partition);
     return partition;
   }
 

@@ -123,11 +123,23 @@ export class PartitionJobs {
     return scan.isWaiting && (order?.wanted ?? null) === null && table.count("leased") === 0;
   }
 
+  /** Whether the partition has no unfinished job, and needs no attention until its read ends. */
+  get isIdle(): boolean {
+    const { order, scan, sharePartition: { table } } = this;
+    return scan.isFollowingEnd && table.oldestOpen === table.next && !this.hasChanges &&
+      (order?.wanted ?? null) === null;
+  }
+
+  /** Records that a worker has asked for jobs. */
+  recordRequest(): void {
+    this.requestedMs = this.options.clock.monotonicMs();
+  }
+
   /** Prepares the queues for the requests of a round. */
   open(round: Round): void {
     if (this.requestedIn === round) return;
     this.requestedIn = round;
-    this.requestedMs = this.options.clock.monotonicMs();
+    this.recordRequest();
     this.scan.wake();
     this.prepare(round);
   }
@@ -191,7 +203,8 @@ export class PartitionJobs {
   check(): void {
     this.scan.read(false);
     this.readAhead.readForKeys();
-    if (!this.isInUse && this.areKeysChecked && !this.hasChanges) this.readAhead.clear();
+    const isUnused = !this.isInUse && this.areKeysChecked && !this.hasChanges;
+    if (isUnused || this.isIdle) this.readAhead.clear();
   }
 
   /** Makes the next round check the keys of the jobs that have become due. */

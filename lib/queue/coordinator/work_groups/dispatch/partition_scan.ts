@@ -35,8 +35,10 @@ export interface PartitionScanOptions {
   readonly isInUse: () => boolean;
   /** Called with a page whose messages workers will probably need soon. */
   readonly cache: (fetched: FetchedRecords) => void;
-  /** Called when a read has ended, whether or not it has found anything. */
+  /** Called when a read has ended, unless it was a long one that has found nothing. */
   readonly onRead: () => void;
+  /** Called when a long read has found nothing. */
+  readonly onSilence: () => void;
   readonly onFailed: (thrown: unknown) => void;
 }
 
@@ -50,8 +52,10 @@ interface ScannedPage {
 
 /** The pause after a read that has found nothing or failed, in a partition without workers. */
 const IDLE_PAUSE_MS = 2_000;
-/** The time for which a read waits for messages if nothing else about the partition matters. */
+/** The longest time for which a read waits for messages if nothing else about the partition matters. */
 const LONG_READ_MS = 50_000;
+/** Long reads end at multiples of this time, so that those of many partitions are renewed together. */
+const LONG_READ_STEP_MS = 10_000;
 /** A long read is assumed to return a new message within this time, even across a failover. */
 const MAX_READ_LAG_MS = 3_000;
 export const READ_RETRY_DELAY_MS = 200;
@@ -103,6 +107,12 @@ export class PartitionScan {
   /** Whether the scan waits for a read or pauses, and so needs no prompt call of {@link read}. */
   get isWaiting(): boolean {
     return this.isReading || this.options.clock.monotonicMs() < this.pausedUntilMs;
+  }
+
+  /** Whether the table covers all that the scan has read, and a read is waiting for more. */
+  get isFollowingEnd(): boolean {
+    return this.isReading && this.page === null &&
+      this.admittedTo <= this.options.sharePartition.table.next;
   }
 
   /** Ends the pause of an idle scan. */
@@ -222,7 +232,8 @@ export class PartitionScan {
   }
 
   private async run(reading: Promise<void>): Promise<void> {
-    const { clock, onRead, onFailed } = this.options;
+    const { clock, onRead, onSilence, onFailed } = this.options;
+    const startedMs = clock.monotonicMs();
     try {
       await reading;
     } catch (thrown) {
@@ -232,7 +243,9 @@ export class PartitionScan {
     } finally {
       this.isReading = false;
     }
-    onRead();
+    const wasLong = clock.monotonicMs() - startedMs >= LONG_READ_MS - LONG_READ_STEP_MS;
+    if (!wasLong || this.page !== null || this.hasChanges) return onRead();
+    onSilence();
   }
 
   private async readPage(isUrgent: boolean): Promise<void> {
@@ -270,10 +283,11 @@ export class PartitionScan {
   }
 
   private async readLong(offset: number): Promise<FetchedRecords> {
-    const { messages, sharePartition, budget } = this.options;
+    const { clock, messages, sharePartition, budget } = this.options;
+    const waitMs = LONG_READ_MS - Math.floor(clock.monotonicMs()) % LONG_READ_STEP_MS;
     budget.longReads += 1;
     try {
-      return await messages.read(sharePartition, offset, LONG_READ_MS);
+      return await messages.read(sharePartition, offset, waitMs);
     } finally {
       budget.longReads -= 1;
     }

@@ -99,8 +99,8 @@ export class Workers {
     return [...this.workers.values()].filter((worker) => worker.group === group);
   }
 
-  get isEmpty(): boolean {
-    return this.workers.size === 0;
+  get holdJobs(): boolean {
+    return this.leases.size > 0;
   }
 
   all(): IterableIterator<Worker> {

@@ -6,6 +6,7 @@
  * duplicate. A job that cannot be copied stays dead and does not block other jobs.
  */
 
+import { cachedByVersion } from "../../../../base/cached.ts";
 import { sleep } from "../../../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../../../base/errors.ts";
 import { FIFO_LETTERS_LEVEL, JOB_MANAGEMENT_LEVEL } from "../../../../base/levels.ts";
@@ -48,6 +49,17 @@ export class DeadLetters {
   /** It is null below feature level 3. */
   private secondLevelLetters: SecondLevelLetters | null = null;
   private nextDropMs = 0;
+  /** A revision of the state machine at which a check found nothing to do, or null. */
+  private revisionWithoutWork: number | null = null;
+  /** The share partitions that list copied jobs. */
+  private readonly withCopies = cachedByVersion(
+    () => this.options.machine.revision,
+    () =>
+      this.options.machine.list().flatMap(({ settings, sharePartitions }) =>
+        [...sharePartitions.values()].filter(({ table }) => table.count("copied") > 0)
+          .map((sharePartition) => ({ sharePartition, settings }))
+      ),
+  );
   /** Whether the last check found dead jobs to copy. */
   hasWork = false;
 
@@ -58,12 +70,15 @@ export class DeadLetters {
     const { machine, clock } = this.options;
     if (clock.monotonicMs() >= this.nextDropMs) void this.dropOldCopies();
     this.followLevel();
+    if (machine.revision === this.revisionWithoutWork) return;
     this.hasWork = false;
+    let isSettled = this.stoppedGroups.size === 0;
     for (const { name, settings: { deadLetters }, sharePartitions } of machine.list()) {
       if (deadLetters === null || this.stoppedGroups.has(name)) continue;
       for (const sharePartition of sharePartitions.values()) {
         if (sharePartition.table.count("dead") === 0) {
-          if (!this.backlogs.get(sharePartition)?.copying) this.backlogs.delete(sharePartition);
+          if (this.backlogs.get(sharePartition)?.copying) isSettled = false;
+          else this.backlogs.delete(sharePartition);
           this.secondLevelLetters?.forget(sharePartition);
           continue;
         }
@@ -80,6 +95,7 @@ export class DeadLetters {
           .finally(() => backlog.copying = null);
       }
     }
+    if (isSettled && !this.hasWork) this.revisionWithoutWork = machine.revision;
   }
 
   /**
@@ -163,14 +179,15 @@ export class DeadLetters {
   }
 
   private async dropOldCopies(): Promise<void> {
-    const { machine, clock, logTimeMs, time, changeInRound } = this.options;
-    const nowIn = ({ table }: SharePartition) =>
-      nowFor(table.earliestMs(COPIED), { logMs: logTimeMs(), trustedMs: time.trustedMs() });
-    const overdue = () =>
-      machine.list().flatMap(({ settings, sharePartitions }) =>
-        [...sharePartitions.values()].filter((one) => hasOldCopies(one, settings, nowIn(one)))
-          .map((sharePartition) => ({ sharePartition, settings }))
+    const { clock, logTimeMs, time, changeInRound } = this.options;
+    const overdue = () => {
+      const now = { logMs: logTimeMs(), trustedMs: time.trustedMs() };
+      return this.withCopies().map((one) => (
+        { ...one, nowMs: nowFor(one.sharePartition.table.earliestMs(COPIED), now) }
+      )).filter(({ sharePartition, settings, nowMs }) =>
+        hasOldCopies(sharePartition, settings, nowMs)
       );
+    };
     this.nextDropMs = Infinity;
     try {
       // A round drops the jobs of one share partition, which bounds the size of its entry.
@@ -178,7 +195,7 @@ export class DeadLetters {
         await changeInRound((changes) => {
           const [next] = overdue();
           if (next === undefined) return;
-          dropOldCopies(next.sharePartition, next.settings, nowIn(next.sharePartition), changes);
+          dropOldCopies(next.sharePartition, next.settings, next.nowMs, changes);
         });
       }
     } catch {

@@ -28,7 +28,7 @@ export class JobTimeouts {
 
   /** Returns whether any attempt has timed out, in which case {@link collect} must be called. */
   check(): boolean {
-    return this.hasTimedOut ||= !this.timedOut().next().done;
+    return this.hasTimedOut ||= this.options.workers.holdJobs && !this.timedOut().next().done;
   }
 
   /** Adds the changes and errors that fail the attempts which have timed out. */

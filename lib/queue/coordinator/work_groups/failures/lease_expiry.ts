@@ -12,6 +12,7 @@
  * jobs may still have that length.
  */
 
+import { cachedByVersion } from "../../../../base/cached.ts";
 import { SUSPECT_JOBS_LEVEL } from "../../../../base/levels.ts";
 import type { JobChanges } from "../table/changes.ts";
 import { LEASE_EXPIRED } from "./failure_batch.ts";
@@ -34,6 +35,8 @@ export interface LeaseExpiryOptions extends CoordinatorLeadership {
 const MAX_MISSED_CHECKS = 4;
 /** How often the coordinator checks whether a group's former lease length is still in use. */
 const FORMER_LEASE_CHECK_MS = 1_000;
+/** How often the leases of workers are checked while none of them holds a job. */
+const IDLE_WORKER_CHECK_MS = 1_000;
 
 export class LeaseExpiry {
   /**
@@ -45,6 +48,13 @@ export class LeaseExpiry {
   private lastCheckMs: number;
   private hasExpired = false;
   private formerLeasesCheckedMs = -Infinity;
+  private workersCheckedMs = -Infinity;
+  /** A revision of the state machine at which no group could have orphans, or null. */
+  private revisionWithoutOrphans: number | null = null;
+  private readonly groupsWithFormerLease = cachedByVersion(
+    () => this.options.machine.revision,
+    () => this.options.machine.list().filter(({ formerLeaseMs }) => formerLeaseMs > 0),
+  );
 
   constructor(private readonly options: LeaseExpiryOptions) {
     this.startedMs = this.lastCheckMs = options.clock.monotonicMs();
@@ -57,11 +67,13 @@ export class LeaseExpiry {
   recordFailedProposal(): void {
     const nowMs = this.options.clock.monotonicMs();
     for (const { name } of this.options.machine.list()) this.orphans.set(name, nowMs);
+    this.revisionWithoutOrphans = null;
   }
 
   /** Call it when a group has been deleted. */
   forget(group: string): void {
     this.orphans.delete(group);
+    this.revisionWithoutOrphans = null;
   }
 
   /** Records that checks were left out on purpose, so that the gap does not count as a stall. */
@@ -71,11 +83,24 @@ export class LeaseExpiry {
 
   /** Returns whether any lease has expired, in which case {@link collect} must be called. */
   check(): boolean {
-    const { machine, workers } = this.options;
     const nowMs = this.compensateForStall();
     this.lowerFormerLeases(nowMs);
-    return this.hasExpired ||= [...workers.all()].some((worker) => this.isExpired(worker, nowMs)) ||
-      machine.list().some((group) => nowMs - this.orphansSinceMs(group) > longestLeaseMs(group));
+    return this.hasExpired ||= this.hasExpiredWorker(nowMs) || this.mayHaveExpiredOrphans(nowMs);
+  }
+
+  private hasExpiredWorker(nowMs: number): boolean {
+    const { workers } = this.options;
+    if (!workers.holdJobs && nowMs - this.workersCheckedMs < IDLE_WORKER_CHECK_MS) return false;
+    this.workersCheckedMs = nowMs;
+    return [...workers.all()].some((worker) => this.isExpired(worker, nowMs));
+  }
+
+  private mayHaveExpiredOrphans(nowMs: number): boolean {
+    const { machine } = this.options;
+    if (machine.revision === this.revisionWithoutOrphans) return false;
+    const groups = machine.list().filter((group) => this.orphansSinceMs(group) < Infinity);
+    if (groups.length === 0) this.revisionWithoutOrphans = machine.revision;
+    return groups.some((group) => nowMs - this.orphansSinceMs(group) > longestLeaseMs(group));
   }
 
   /** Returns whether the worker's shortest lease has expired. */
@@ -91,9 +116,8 @@ export class LeaseExpiry {
   private lowerFormerLeases(nowMs: number): void {
     if (nowMs - this.formerLeasesCheckedMs < FORMER_LEASE_CHECK_MS) return;
     this.formerLeasesCheckedMs = nowMs;
-    const { machine, workers, run } = this.options;
-    for (const group of machine.list()) {
-      if (group.formerLeaseMs === 0) continue;
+    const { workers, run } = this.options;
+    for (const group of this.groupsWithFormerLease()) {
       const leaseMs = Math.max(group.settings.leaseMs, workers.longestLeaseMs(group.name));
       if (leaseMs >= group.formerLeaseMs) continue;
       // An orphan may still have the former lease length.

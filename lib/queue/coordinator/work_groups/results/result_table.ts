@@ -63,6 +63,15 @@ export class ResultTable {
     else if (!this.groups.has(group)) this.groups.set(group, new GroupResults());
   }
 
+  /** Returns the log time before which no result expires. */
+  earliestExpiryMs(keepMsOf: (group: string) => number): number {
+    return this.groups.entries().reduce(
+      (earliestMs, [name, { oldest }]) =>
+        Math.min(earliestMs, (oldest?.endedAtMs ?? Infinity) + keepMsOf(name)),
+      Infinity,
+    );
+  }
+
   /** Returns whether {@link expire} would delete any result. */
   hasExpired(time: RetentionTime, keepMsOf: (group: string) => number): boolean {
     return this.groups.entries().some(([name, { oldest }]) =>

@@ -3,6 +3,7 @@
  * rounds, keeps the progress and the timings of jobs, and wakes the requests that wait for a job.
  */
 
+import { cachedByVersion } from "../../../../base/cached.ts";
 import { TrilogError } from "../../../../base/errors.ts";
 import { MAX_PROGRESS_BYTES, type WireJobStatistics } from "../../../protocol/job_results.ts";
 import type { WorkJob, WorkRequest, WorkResponse, WorkResult } from "../../../protocol/work.ts";
@@ -50,6 +51,12 @@ export class ResultTracker {
   readonly waiters: JobWaiters;
   private readonly timings = new JobTimings();
   private nextExpiryCheckMs = 0;
+  private readonly keepMsOf = (group: string) =>
+    this.options.machine.keepResultsMs(group) + EXPIRY_DELAY_MS;
+  private readonly earliestExpiryMs = cachedByVersion(
+    () => this.options.machine.revision,
+    () => this.options.machine.results.earliestExpiryMs(this.keepMsOf),
+  );
   /** The latest batch with completions. Waiters get the values that it has omitted from here. */
   private lastBatch: ResultBatch | null = null;
 
@@ -196,8 +203,8 @@ export class ResultTracker {
     if (clock.monotonicMs() < this.nextExpiryCheckMs) return;
     this.nextExpiryCheckMs = clock.monotonicMs() + SECOND_MS;
     const now = { logMs: logTimeMs(), trustedMs: Math.max(0, Math.floor(time.trustedMs())) };
-    const keepMsOf = (group: string) => machine.keepResultsMs(group) + EXPIRY_DELAY_MS;
-    if (!machine.results.hasExpired(now, keepMsOf)) return;
+    if (now.logMs < this.earliestExpiryMs()) return;
+    if (!machine.results.hasExpired(now, this.keepMsOf)) return;
     // If the entry is lost, the next check writes it again.
     run({ kind: "expire_results", trustedMs: now.trustedMs }).catch(() => {});
   }

@@ -1,0 +1,40 @@
+/** These mutants affect what idle queues skip, and requests with both kinds of jobs. */
+
+import type { Mutant } from "./mutant.ts";
+
+const IDLE = "tests/queue/work_groups/idle_queues_test.ts";
+
+export const idleQueueMutants: readonly Mutant[] = [
+  {
+    name: "idle-partition-stays-watched",
+    file: "lib/queue/coordinator/work_groups/dispatch/job_supply.ts",
+    find: "if (!isListed || partition.isIdle) {",
+    put: "if (!isListed) {",
+    breaks: "Every idle queue is checked five times a second.",
+    killers: [IDLE],
+  },
+  {
+    name: "long-read-not-renewed",
+    file: "lib/queue/coordinator/work_groups/dispatch/job_supply.ts",
+    find: "if (isAwaited && this.isCurrent(partition)) partition.scan.read(false);",
+    put: "",
+    breaks: "A job that arrives just after a long read has ended waits for the next check.",
+    killers: [IDLE],
+  },
+  {
+    name: "cached-value-never-changes",
+    file: "lib/base/cached.ts",
+    find: "cached?.version !== version",
+    put: "cached === null",
+    breaks: "The results of an idle queue never expire.",
+    killers: [IDLE],
+  },
+  {
+    name: "plain-jobs-overtake-refused-id",
+    file: "lib/queue/broker/job_ids.ts",
+    find: "machine.ids.room < unappliedEntries + MAX_UNIQUE_MESSAGES",
+    put: "false",
+    breaks: "A job without an id is stored behind one that was refused, and is reported as failed.",
+    killers: ["tests/queue/job_ids/enqueue_batch_test.ts"],
+  },
+];
