@@ -47,7 +47,8 @@ Deno.test("enqueueBatch: jobs with ids share one write, and keep their order in 
     const next = 3 * round + 1;
     assertEquals(await world.settle(sent), `${next} 0! ${next + 1} ${next}! ${next + 2}`);
     machine.start();
-    await world.cluster.run(500);
+    // The leadership must settle, because a new leader appends an entry of its own.
+    await world.cluster.run(3_000);
   }
 });
 
