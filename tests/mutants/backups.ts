@@ -11,6 +11,15 @@ const RESTORE = "tests/cli/backup/restore_slow_test.ts";
 
 export const backupMutants: readonly Mutant[] = [
   {
+    name: "stalled-restore-rewinds-offsets",
+    file: "lib/cli/backup/restore_resumable.ts",
+    find: '["positions", "schedule"]',
+    put: '["schedule"]',
+    breaks: "A second run of a finished restore overwrites the offsets that groups have committed.",
+    killers: ["tests/cli/backup/omissions_test.ts"],
+    filter: "a stalled run",
+  },
+  {
     name: "commit-ignores-backup",
     file: "lib/queue/coordinator/transactions/commit_barrier.ts",
     find: "return this.leases.size > 0;",

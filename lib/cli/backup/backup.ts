@@ -35,7 +35,7 @@ import { printResult } from "../../terminal/terminal.ts";
 import { counted } from "../../base/units.ts";
 import { ConsistentBackup } from "./backup_cut.ts";
 import { readWithoutCut } from "./backup_direct.ts";
-import { BackupWriter } from "./backup_file.ts";
+import { BackupWriter, levelFor, type Part } from "./backup_file.ts";
 import { pagesOfResults } from "./backup_results.ts";
 import { writeSchedules } from "./backup_schedules.ts";
 import {
@@ -126,7 +126,7 @@ export async function backUp(
     messages += count;
     options.progress.add(count, bytes);
   };
-  const context = { client, writer, limits, warn, progress: { add } };
+  const context = { client, writer: upToLevel(writer, maxLevel), limits, warn, progress: { add } };
   const level = await clusterLevel(client.managers);
   const readMetadata = metadataReader(context, level);
   const consistentBackup = withData && level >= CONSISTENT_BACKUPS_LEVEL
@@ -159,6 +159,23 @@ export async function backUp(
   await yieldToEventLoop(client.clock);
   writer.finish();
   return { topics, messages, ...store && { keys: store.keys } };
+}
+
+/** Returns a writer that throws for a part that a cluster at `maxLevel` could not restore. */
+function upToLevel(writer: BackupWriter, maxLevel: number): BackupContext["writer"] {
+  const add = (part: Part) => {
+    const needed = levelFor(part);
+    if (needed <= maxLevel) return writer.add(part);
+    const subject = "group" in part
+      ? `group ${part.group}`
+      : "topic" in part
+      ? `topic ${part.topic}`
+      : "the cluster";
+    const action = `Cannot back up ${subject} for feature level ${maxLevel}`;
+    const reason = `it needs feature level ${needed}. Raise --max-level, or leave it out`;
+    throw new TrilogError("unsupported_version", `${action}: ${reason}`);
+  };
+  return { add };
 }
 
 /**

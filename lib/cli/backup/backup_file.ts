@@ -42,6 +42,7 @@ import {
   JOB_ERRORS_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
+  LARGE_BATCHES_LEVEL,
   SCHEDULES_LEVEL,
   STORE_LEVEL,
   TOPIC_OPTIONS_LEVEL,
@@ -51,6 +52,7 @@ import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { scheduleDefinition } from "../../queue/protocol/schedules.ts";
 import { resultPage } from "../../queue/protocol/job_results.ts";
 import { failurePage } from "../../queue/protocol/jobs.ts";
+import { raisedLimitOf } from "../../queue/protocol/message_limit.ts";
 import { stepsPage } from "../../queue/protocol/step_backups.ts";
 import { topicOptions } from "../../queue/protocol/topic_options.ts";
 import { keyValue } from "../../queue/protocol/store_format.ts";
@@ -117,7 +119,7 @@ const partCodecs = {
 type Kind = keyof typeof partCodecs;
 
 /** Returns the feature level that a cluster needs to restore a part. */
-function levelFor(part: Part): number {
+export function levelFor(part: Part): number {
   if (part.kind === "schedule") return SCHEDULES_LEVEL;
   if (part.kind === "store") return STORE_LEVEL;
   if (part.kind === "user") {
@@ -137,7 +139,10 @@ function levelFor(part: Part): number {
     return CONSISTENT_BACKUPS_LEVEL;
   }
   if (part.kind === "work_lane") return COORDINATOR_LEVEL;
-  return part.kind === "topic" && part.options !== null ? TOPIC_OPTIONS_LEVEL : FIRST_LEVEL;
+  // A topic keeps its large batches after its limit was lowered.
+  if (part.kind === "batch" && part.bytes.length > limits.batchBytes) return LARGE_BATCHES_LEVEL;
+  if (part.kind !== "topic" || part.options === null) return FIRST_LEVEL;
+  return raisedLimitOf(part.options) > 0 ? LARGE_BATCHES_LEVEL : TOPIC_OPTIONS_LEVEL;
 }
 
 export type Part = {

@@ -12,13 +12,18 @@ import { counted } from "../../base/units.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { callCoordinatorOf } from "../../queue/client/coordinators.ts";
 import { StoreRestore } from "../../queue/client/store_backup.ts";
-import { deleteWork, resolveDead, workGroups } from "../../queue/client/work_groups.ts";
+import {
+  deleteWork,
+  resolveDead,
+  settingsOfWork,
+  workGroups,
+} from "../../queue/client/work_groups.ts";
 import * as protocol from "../../queue/protocol/mod.ts";
 import { clusterLevel } from "../shared/managers_client.ts";
 import { levelOfBackup } from "./backup_file.ts";
 import type { BackupContext, SavedOffset } from "./backup_source.ts";
 import { pagesOfKeys, sizeOfKeys } from "./backup_store.ts";
-import { Pipeline } from "./concurrency.ts";
+import { mapConcurrently, Pipeline } from "./concurrency.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 import { type BatchesStep, planRestore, RESTORE_LIMITS, type Step } from "./restore_plan.ts";
 import { type BackupSummary, restoreIdOf } from "./restore_summary.ts";
@@ -30,6 +35,8 @@ const MANAGER_TIMEOUT_MS = 30_000;
  */
 const LONG_TIMEOUT_MS = 90_000;
 const CONCURRENT_STEPS = 16;
+/** Servers accept these steps for open topics too, where they would undo the changes of clients. */
+const OVERWRITING_STEPS: readonly Step["kind"][] = ["positions", "schedule"];
 
 /**
  * Throws `topic_exists` if a topic of the backup already exists, unless this restore created it.
@@ -62,6 +69,7 @@ export class ResumableRestore {
   private readonly store: StoreRestore;
   /** The end offset that each partition's leader last reported, by `TOPIC/PARTITION`. */
   private readonly endOffsets = new Map<string, number>();
+  private readonly groupSettings = new Map<string, protocol.WorkSettings>();
 
   constructor(
     private readonly client: Client,
@@ -97,12 +105,13 @@ export class ResumableRestore {
       );
     }
     let isStarted = restoreTopics.length > 0 || this.store.state !== null;
+    let kind: Step["kind"] | null = null;
     try {
       const pipeline = new Pipeline(CONCURRENT_STEPS);
-      let kind: Step["kind"] | null = null;
       for (const step of planRestore(summary, this.sizes)) {
         if (step.kind !== kind) {
           await pipeline.drain();
+          if (OVERWRITING_STEPS.includes(step.kind) && await this.hasEndedElsewhere()) break;
           await this.prepareFor(step);
         }
         kind = step.kind;
@@ -115,6 +124,37 @@ export class ResumableRestore {
     } catch (thrown) {
       throw isStarted ? withAdvice(toTrilogError(thrown)) : thrown;
     }
+    if (kind === "open") return;
+    const reason = "another command has finished or abandoned this restore, or deleted its topics";
+    const advice = "If `trilog topic list` lacks them, run the same command again";
+    throw new TrilogError(
+      "invalid_argument",
+      `Cannot restore ${summary.file}: ${reason}. ${advice}`,
+    );
+  }
+
+  /** Returns whether no topic of this restore is closed any more, so that clients may be using them. */
+  private async hasEndedElsewhere(): Promise<boolean> {
+    if (this.summary.topics.length === 0) return false;
+    const topics = await restoredTopics(this.client);
+    return !topics.some(({ restoreId, isOpen }) => restoreId === this.restoreId && !isOpen);
+  }
+
+  /** A coordinator keeps the settings of a group that already consumes a topic. */
+  private async warnOfKeptSettings(): Promise<void> {
+    await mapConcurrently([...this.groupSettings], CONCURRENT_STEPS, async ([group, saved]) => {
+      const current = await settingsOfWork(this.client, group) ?? saved;
+      const names = (Object.keys(saved) as (keyof typeof saved)[])
+        .filter((name) => current[name] !== saved[name]);
+      if (names.length === 0) return;
+      const effect = saved.keepResultsMs && !current.keepResultsMs
+        ? ", so its results are omitted"
+        : "";
+      this.warnings.push(
+        `group ${group} keeps the settings that it has in this cluster${effect}; ` +
+          `the backup differs in ${names.join(", ")}`,
+      );
+    });
   }
 
   /** Throws `unsupported_version` if the cluster's feature level is too low for the backup. */
@@ -138,7 +178,10 @@ export class ResumableRestore {
   }
 
   private async prepareFor({ kind }: Step): Promise<void> {
-    if (kind === "open") return await this.restoreKeys();
+    if (kind === "open") {
+      await this.warnOfKeptSettings();
+      return await this.restoreKeys();
+    }
     if (kind === "topic" || kind === "users") return;
     const topics = this.summary.topics.slice(0, 1).map(({ topic }) => topic);
     await this.client.managers.request(
@@ -171,6 +214,7 @@ export class ResumableRestore {
         return this.sendBatches(step);
       case "jobs": {
         const { request } = step;
+        this.groupSettings.set(request.group, request.settings);
         return callCoordinatorOf(
           client,
           request.group,

@@ -2,7 +2,12 @@
  * This module implements `trilog cluster level`, which shows or raises a cluster's feature level.
  */
 
-import { describeBlockingServers, type LevelState } from "../../consensus/node/level_service.ts";
+import { HIGHEST_LEVEL } from "../../base/levels.ts";
+import {
+  describeBlockingServers,
+  HOW_TO_SUPPORT_LEVEL,
+  type LevelState,
+} from "../../consensus/node/level_service.ts";
 import { levelMethod } from "../../queue/manager/cluster_level.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { printResult } from "../../terminal/terminal.ts";
@@ -26,10 +31,14 @@ export async function showLevel(
  * Describes the feature level. `missing` lists the servers that delay the next level, and `inMs` is
  * the time until that level is enabled automatically.
  */
-function levelText(
+export function levelText(
   { level, next, missing, inMs, obstacle }: LevelState,
 ): string {
-  if (next === null) return `level ${level}; no server supports a higher one`;
+  if (next === null) {
+    const text = `level ${level}; no server supports a higher one`;
+    if (level >= HIGHEST_LEVEL) return text;
+    return `${text}\nfor level ${HIGHEST_LEVEL}, upgrade the servers, or restart them without --max-level`;
+  }
   if (obstacle !== null) {
     const blocked = `level ${level}; level ${next} is blocked: ${obstacle}`;
     return [blocked, ...describeBlockingServers(missing)].join("\n");
@@ -38,6 +47,7 @@ function levelText(
     return `level ${level}; all servers support level ${next}: it is raised in ` +
       `${roundedDuration(inMs)}, or now with --raise`;
   }
-  return [`level ${level}; level ${next} is waiting for:`, ...describeBlockingServers(missing)]
-    .join("\n");
+  const advice = missing.some(({ connected }) => connected) ? [HOW_TO_SUPPORT_LEVEL] : [];
+  const waiting = `level ${level}; level ${next} is waiting for:`;
+  return [waiting, ...describeBlockingServers(missing), ...advice].join("\n");
 }

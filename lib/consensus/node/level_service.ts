@@ -71,6 +71,9 @@ export interface LevelServiceOptions extends NodeContext {
   readonly afterMs?: number | undefined;
 }
 
+/** A handshake does not say whether a server's release or its flag limits its level. */
+export const HOW_TO_SUPPORT_LEVEL = "Upgrade these servers, or restart them without --max-level";
+
 const CHECK_INTERVAL_MS = 1_000;
 
 export class LevelService {
@@ -168,7 +171,8 @@ export class LevelService {
     const code = missing.every((participant) => participant.connected)
       ? "unsupported_version"
       : "unavailable";
-    throw new TrilogError(code, `Cannot raise the feature level to ${next}: ${state}`);
+    const advice = missing.some(({ connected }) => connected) ? `. ${HOW_TO_SUPPORT_LEVEL}` : "";
+    throw new TrilogError(code, `Cannot raise the feature level to ${next}: ${state}${advice}`);
   }
 
   private async raiseTo(replica: Replica, level: number): Promise<void> {

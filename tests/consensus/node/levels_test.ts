@@ -56,7 +56,7 @@ Deno.test("the feature level waits for the last member, names it, and then rises
   });
   assertMatch(
     refusal.message,
-    /Cannot raise the feature level to \d: k3 supports only feature level 1/,
+    /Cannot raise the feature level to \d: k3 supports only feature level 1.* without --max-level/,
   );
   assertEquals(replica!.level, 1);
   assertEquals(nodes.running.get("k1")!.process.directory.level, 1, "the way back is open");

@@ -4,6 +4,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
+import { JOB_RESULTS_LEVEL, levelOf } from "../../../base/levels.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import { CLUSTER } from "../../access/access.ts";
 import type { Client } from "../../client/client.ts";
@@ -147,6 +148,21 @@ export function jobsPage(
   const saved = table.save(request.from, limit, savesClaims(coordinatorPartition, request.group));
   const page = { topic, partition, ...withDates(saved, coordinatorPartition) };
   return { partitionId, number, next: table.touchedTo, page };
+}
+
+/**
+ * Returns true for one page of each backup that omits the results of a group. Such a backup is not
+ * refused, because queues keep results by default, and a backup without them is better than none.
+ */
+export function omitsResults(
+  { machine }: CoordinatorPartition,
+  { group, from, limit }: RequestOf<typeof saveJobsMethod>,
+  { number }: ResponseOf<typeof saveJobsMethod>,
+  { caller }: Call,
+): boolean {
+  if (levelOf(caller) >= JOB_RESULTS_LEVEL || from > 0 || limit <= 1) return false;
+  return machine.results.of(group) !== undefined &&
+    machine.sharePartitionsOf(group).every((one) => one.number <= number);
 }
 
 async function restoreJobs(

@@ -76,7 +76,7 @@ import { encodeCommand, groupResponse, type OffsetCommand } from "../../partitio
 import { type GroupOffsets, offsetMethods } from "./offset_service.ts";
 import { verifyPartition } from "./transaction_status.ts";
 import type { StoredOffsetTables } from "./offset_cleaning.ts";
-import { jobsPage, serveCoordinatorBackups } from "./backup_service.ts";
+import { jobsPage, omitsResults, serveCoordinatorBackups } from "./backup_service.ts";
 import { followAllTopics } from "./added_partitions.ts";
 import { serveJobs } from "./job_service.ts";
 import { outboxTransport } from "./outbox_transport.ts";
@@ -215,7 +215,17 @@ export class CoordinatorService {
   private serveBackups(): void {
     this.handleGroup(
       saveJobsMethod,
-      (coordinatorPartition, _, request) => jobsPage(coordinatorPartition, request),
+      (coordinatorPartition, _, request, call) => {
+        const page = jobsPage(coordinatorPartition, request);
+        if (omitsResults(coordinatorPartition, request, page, call)) {
+          const fields = { group: request.group, from: call.from };
+          this.options.logger.warn(
+            "the backup command of an earlier release omits results",
+            fields,
+          );
+        }
+        return page;
+      },
     );
     serveCoordinatorBackups({
       ...this.options,

@@ -1,0 +1,85 @@
+/** These tests check that backups, restores and upgrades say what they cannot do. */
+
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { levelOfBackup } from "../../../lib/cli/backup/backup_file.ts";
+import { levelText } from "../../../lib/cli/cluster/level.ts";
+import { omitsResults } from "../../../lib/queue/coordinator/service/backup_service.ts";
+import { restoreJobsMethod } from "../../../lib/queue/protocol/mod.ts";
+import { rejectsWith } from "../../refusals.ts";
+import { beforeRequests, World } from "./world.ts";
+
+async function worldWithQueue(): Promise<World> {
+  const world = await World.start(1);
+  await world.settle(world.client.queue("q", { partitions: 1, ordered: true }).configure({}));
+  await world.settle(world.client.jobs("q").configure({ keepResultsMs: 60_000 }));
+  await world.produce("q", "1", "2");
+  return world;
+}
+
+Deno.test("a backup fails if its file would need a level above --max-level", async () => {
+  const world = await World.start(1);
+  await world.createTopic("mail");
+  await world.settle(world.client.jobs("senders").configure({ topics: ["mail"] }));
+  const backUpFor = (maxLevel: number) => () => world.backUp({ maxLevel });
+  await rejectsWith("unsupported_version", backUpFor(1), "group senders for feature level 1");
+  await world.settle(world.client.createTopic("big", { maxMessageBytes: 4_000_000 }));
+  await rejectsWith("unsupported_version", backUpFor(2), "topic big for feature level 2");
+  assertEquals(levelOfBackup(await backUpFor(3)()), 3);
+});
+
+Deno.test("a stalled run of a restore does not rewind offsets after another run has finished", async () => {
+  const source = await worldWithQueue();
+  await source.commit("readers", "q", 1);
+  const file = await source.backUp();
+  const world = await World.start(2);
+  const stalled = world.startRestore(file);
+  let resume = null;
+  beforeRequests(
+    stalled,
+    (method) => method === restoreJobsMethod.name && new Promise((resolve) => resume = resolve),
+  );
+  await world.cluster.until("the first run stalls", () => resume !== null);
+  await world.settle(world.startRestore(file).done);
+  await world.commit("readers", "q", 2);
+  resume();
+  await rejectsWith("invalid_argument", () => world.settle(stalled.done), "another command");
+  assertEquals((await world.committed("readers", "q")).offset, 2);
+});
+
+Deno.test("a restore warns of a group that keeps its own settings", async () => {
+  const file = await (await worldWithQueue()).backUp();
+  const world = await World.start(2);
+  await world.createTopic("other");
+  await world.settle(world.client.jobs("q").configure({ topics: ["other"] }));
+  const { restore, done } = world.startRestore(file);
+  await world.settle(done);
+  assertEquals(restore.warnings, [
+    "group q keeps the settings that it has in this cluster, so its results are omitted; " +
+    "the backup differs in ordered, keepResultsMs",
+  ]);
+});
+
+Deno.test("one request of a backup by an earlier release is reported as omitting results", () => {
+  const machine = {
+    results: { of: (group: string) => group === "kept" ? {} : undefined },
+    sharePartitionsOf: () => [{ number: 1 }, { number: 2 }],
+  };
+  const omits = ({ level = 3, number = 2, ...changes }) => {
+    const request = { group: "kept", from: 0, limit: 10, ...changes };
+    return omitsResults({ machine }, request, { number }, { caller: { level } });
+  };
+  const others = [{ level: 4 }, { number: 1 }, { group: "plain" }, { from: 1 }, { limit: 1 }];
+  assertEquals([omits({}), others.filter(omits)], [true, []]);
+});
+
+Deno.test("cluster level names --max-level if that flag may hold the level back", () => {
+  const state = { level: HIGHEST_LEVEL - 1, next: null, missing: [], inMs: null, obstacle: null };
+  const waitingFor = (connected: boolean) =>
+    levelText({ ...state, next: HIGHEST_LEVEL, missing: [{ name: "s1", level: 3, connected }] });
+  assertStringIncludes(levelText(state), "without --max-level");
+  assertStringIncludes(waitingFor(true), "without --max-level");
+  for (const text of [waitingFor(false), levelText({ ...state, level: HIGHEST_LEVEL })]) {
+    assertEquals(text.includes("--max-level"), false);
+  }
+});
