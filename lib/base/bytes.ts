@@ -14,8 +14,6 @@ export function utf8(text: string): Uint8Array {
 /** Returns the size of a well-formed string in UTF-8, without encoding it. */
 export function utf8Length(text: string): number {
   let length = text.length;
-  // The regular expression is faster than the loop, except for short texts.
-  if (length > 32 && !/[^\0-\x7f]/.test(text)) return length;
   for (let at = 0; at < text.length; at += 1) {
     const unit = text.charCodeAt(at);
     // A pair of surrogates takes four bytes.

@@ -5,7 +5,7 @@ import math
 import threading
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 from .._batches import MAX_BATCH, batches
@@ -21,8 +21,6 @@ _POLL_SECONDS = 1
 _PROGRESS_INTERVAL = 0.25
 #: The worker prefetches as many jobs as it runs in this time.
 _PREFETCH_SECONDS = 0.1
-#: While prefetched jobs are waiting, outcomes are collected for this long to fill a request.
-_LINGER_SECONDS = 0.01
 #: Each JSON value takes two characters, and a request may have 50,000 values.
 _BATCH_CHARACTERS = 90_000
 #: An outage is logged once it has lasted this long.
@@ -83,11 +81,8 @@ class Leases:
                 self._leased.discard(name)
             else:
                 self._outcomes.append((route, {"job": name, **fields}))
-            # Waking the other threads for every job would cost more than running a quick job.
-            if len(self._outcomes) == 1 or self._is_report_due():
                 self._has_outcomes.notify()
-            if self._demand() is not None:
-                self._has_room.notify()
+            self._has_room.notify()
 
     def set_progress(self, name: str, value: object) -> None:
         with self._lock:
@@ -138,19 +133,14 @@ class Leases:
     def _await_demand(self) -> Fields | None:
         with self._lock:
             while not self._is_stopping:
-                if (demand := self._demand()) is not None:
-                    return demand
+                immediate = max(0, self._concurrency - len(self._open))
+                ahead = self._concurrency * _PREFETCH_SECONDS / max(self._mean_run_seconds, 1e-6)
+                ahead = min(self._prefetch, int(ahead)) if self._may_prefetch else 0
+                room = min(MAX_BATCH, self._concurrency + ahead - len(self._open))
+                is_worthwhile = immediate > 0 or room >= max(1, min(MAX_BATCH, ahead // 2))
+                if is_worthwhile and len(self._leased) - len(self._open) < _MAX_UNREPORTED:
+                    return {"max": room, "immediate": min(room, immediate)}
                 self._has_room.wait()
-        return None
-
-    def _demand(self) -> Fields | None:
-        immediate = max(0, self._concurrency - len(self._open))
-        ahead = self._concurrency * _PREFETCH_SECONDS / max(self._mean_run_seconds, 1e-6)
-        ahead = min(self._prefetch, int(ahead)) if self._may_prefetch else 0
-        room = min(MAX_BATCH, self._concurrency + ahead - len(self._open))
-        is_worthwhile = immediate > 0 or room >= max(1, min(MAX_BATCH, ahead // 2))
-        if is_worthwhile and len(self._leased) - len(self._open) < _MAX_UNREPORTED:
-            return {"max": room, "immediate": min(room, immediate)}
         return None
 
     def _take(self, demand: Fields) -> None:
@@ -192,7 +182,7 @@ class Leases:
                     else {"job": name}
                     for name in self._leased
                 ]
-            for batch in _batches_of(items):
+            for batch in batches(items, _size_of, _BATCH_CHARACTERS):
                 self._renew(batch)
             if has_progress:
                 time.sleep(_PROGRESS_INTERVAL)
@@ -238,7 +228,6 @@ class Leases:
         while True:
             with self._lock:
                 self._has_outcomes.wait_for(lambda: self._outcomes or self._is_ending)
-                self._has_outcomes.wait_for(self._is_report_due, _LINGER_SECONDS)
                 outcomes, self._outcomes = self._outcomes, []
             if not outcomes:
                 return
@@ -246,15 +235,11 @@ class Leases:
             for route, item in outcomes:
                 by_route[route].append(item)
             for route, items in by_route.items():
-                for batch in _batches_of(items):
+                for batch in batches(items, _size_of, _BATCH_CHARACTERS):
                     self._report(route, batch)
                     with self._lock:
                         self._leased.difference_update(item["job"] for item in batch)
                         self._has_room.notify()
-
-    def _is_report_due(self) -> bool:
-        has_prefetched = len(self._open) > self._concurrency
-        return len(self._outcomes) >= MAX_BATCH or not has_prefetched or self._is_ending
 
     def _report(self, route: str, items: list[Fields]) -> None:
         path = self._queue.work_path(route)
@@ -294,15 +279,5 @@ class Leases:
         self._tell("log", logging.WARNING, text)
 
 
-def _batches_of(items: list[Fields]) -> Iterator[list[Fields]]:
-    """Measures single items only if their batch is too large, because that is much slower."""
-    for start in range(0, len(items), MAX_BATCH):
-        batch = items[start : start + MAX_BATCH]
-        if _size_of(batch) <= _BATCH_CHARACTERS:
-            yield batch
-        else:
-            yield from batches(batch, _size_of, _BATCH_CHARACTERS)
-
-
-def _size_of(item: object) -> int:
+def _size_of(item: Fields) -> int:
     return len(dumps(item, "report the job"))
