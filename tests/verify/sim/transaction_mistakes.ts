@@ -28,4 +28,5 @@ export const TRANSACTION_MISTAKES: readonly TransactionMistake[] = [
   { mutant: "new-connection-inherits-no-ticket", seed: 4, faults: ["successor"] },
   { mutant: "retried-offsets-reordered", seed: 4, faults: ["successor"] },
   { mutant: "epoch-of-the-entry", seed: 26, faults: ["crash"] },
+  { mutant: "late-init-fences-its-producer", seed: 10_024, faults: ["hold_request"] },
 ];

@@ -4,7 +4,11 @@
  */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { TRANSACTION_FAULT_KINDS } from "../../../lib/verify/sim/transactions/options.ts";
+import {
+  LIBRDKAFKA_2_FROM,
+  TRANSACTION_FAULT_KINDS,
+  transactionOptionsOf,
+} from "../../../lib/verify/sim/transactions/options.ts";
 import { MUTANTS } from "../../mutants/mutants.ts";
 import { copyOfTree, mutated } from "../../mutants/tree.ts";
 import { runDeno } from "../../programs.ts";
@@ -32,6 +36,15 @@ Deno.test("seeds of transactions keep every invariant and make progress after he
       assert(acknowledged > 20 * runs && aborted > 5 * runs, JSON.stringify(operations));
     },
   );
+});
+
+Deno.test("seeds of transactions with librdkafka 2 keep every invariant", async () => {
+  const seeds = seedsFrom(LIBRDKAFKA_2_FROM, 64)
+    .filter((seed) => transactionOptionsOf(seed).isLibrdkafka2);
+  const count = sweepSize({ sample: 1, full: seeds.length });
+  await cleanSweep(seeds, count, { system: "transactions" }, ({ operations }) => {
+    assert(operations.acknowledged > 0 && operations.aborted > 0, JSON.stringify(operations));
+  });
 });
 
 let copy: string | undefined;

@@ -38,6 +38,8 @@ export interface RemoteClusterOptions {
    * If set, each connection first sends this client software name (KIP-511), as current clients do.
    */
   readonly softwareName?: string;
+  /** The version that is sent with that name. */
+  readonly softwareVersion?: string;
 }
 
 const ATTEMPT_TIMEOUT_MS = 10_000;
@@ -208,9 +210,10 @@ export class RemoteCluster {
     const { clock, sockets, isPrivate = false, user, newNonce } = this.options;
     const connection = await RemoteConnection.open(address, sockets, clock, this.attemptTimeoutMs);
     connection.isPipelined = this.options.isPipelined ?? false;
-    const { softwareName: clientSoftwareName } = this.options;
+    const { softwareName: clientSoftwareName, softwareVersion: clientSoftwareVersion = "1" } =
+      this.options;
     if (clientSoftwareName !== undefined) {
-      await connection.call("ApiVersions", 3, { clientSoftwareName, clientSoftwareVersion: "1" });
+      await connection.call("ApiVersions", 3, { clientSoftwareName, clientSoftwareVersion });
     }
     if (user === null) return connection;
     try {

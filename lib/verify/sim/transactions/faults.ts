@@ -10,9 +10,10 @@ import type { TransactionFaultKind, TransactionOptions } from "./options.ts";
 
 /**
  * The steps of a transaction. They add participants (the partitions and groups that the transaction
- * writes to), write messages, commit offsets, and end the transaction.
+ * writes to), write messages, commit offsets, and end the transaction. After an abort, librdkafka 2
+ * also obtains a new epoch.
  */
-export type Step = "add" | "produce" | "offsets" | "end";
+export type Step = "add" | "produce" | "offsets" | "end" | "init";
 
 /**
  * A hold, which delays all data in one direction of one connection, beginning with a chosen
@@ -52,6 +53,7 @@ export type TransactionFault<Kind extends keyof Fields = keyof Fields> = FaultOf
  */
 const FIRST_FAULT_MS = 2_000;
 const STEPS: readonly Step[] = ["add", "produce", "produce", "offsets", "end", "end"];
+const LIBRDKAFKA_2_STEPS: readonly Step[] = [...STEPS, "init", "init"];
 const BROKERS = [1, 2, 3];
 
 /** Returns the faults of a seed, sorted by time. */
@@ -68,11 +70,11 @@ function draw(
   random: Prng,
   kind: TransactionFaultKind,
   atMs: number,
-  { programs }: TransactionOptions,
+  { programs, isLibrdkafka2 }: TransactionOptions,
 ): TransactionFault {
   const program = random.below(programs);
   const forMs = random.between(500, 6_000);
-  const step = random.pick(STEPS);
+  const step = random.pick(isLibrdkafka2 ? LIBRDKAFKA_2_STEPS : STEPS);
   const [node, ...others] = random.shuffled(BROKERS);
   const delayMs = random.below(20);
   switch (kind) {

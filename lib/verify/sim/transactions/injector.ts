@@ -9,6 +9,7 @@ import { displayText, viewOf } from "../../../base/bytes.ts";
 import { apis } from "../../../queue/kafka/messages/mod.ts";
 import {
   addParticipantsMethod,
+  beginProducerMethod,
   closeTransactionsMethod,
   endTransactionMethod,
   produceMethod,
@@ -30,6 +31,7 @@ const REQUESTS: Readonly<Record<Step, { readonly key: number; readonly method: s
   produce: { key: apis.Produce.key, method: produceMethod.name },
   offsets: { key: apis.TxnOffsetCommit.key, method: transactionOffsetsMethod.name },
   end: { key: apis.EndTxn.key, method: endTransactionMethod.name },
+  init: { key: apis.InitProducerId.key, method: beginProducerMethod.name },
 };
 /** The byte position of the API key in a Kafka request, which follows the length. */
 const API_KEY_POSITION = 4;

@@ -1,7 +1,8 @@
 /**
  * This module implements a transactional producer that uses Kafka's protocol as the Java client and
  * librdkafka do without KIP-890. It keeps the same epoch across transactions, so a late request
- * looks like a current one. It reports the responses that would harm the real client.
+ * looks like a current one. Only librdkafka 2 under its usual software name gets a new epoch with
+ * each abort. The producer reports the responses that would harm the real client.
  */
 
 import { utf8 } from "../../../base/bytes.ts";
@@ -32,6 +33,10 @@ interface Batch {
 const NO_IDENTITY: ProducerIdentity = { producerId: -1, producerEpoch: -1 };
 const PRODUCE_VERSIONS = { java: 11, librdkafka: 10 } as const;
 const MAX_RANDOM_BACKOFF_MS = 60;
+const LIBRDKAFKA_2 = { softwareName: "librdkafka", softwareVersion: "2.16.0" };
+const FENCED: readonly number[] = [kafkaError.producerFenced, kafkaError.invalidProducerEpoch];
+/** The shortest time after which a client or a broker gives up on a request and sends it again. */
+const MIN_REQUEST_TIMEOUT_MS = 300;
 
 /**
  * A transactional producer. Each step resolves with whether it succeeded, and after a failure the
@@ -57,21 +62,27 @@ export class KafkaTransactionalProducer {
   private readonly sequences = new Map<number, number>();
   /** The partitions that the open transaction has added. */
   private readonly added = new Set<number>();
+  private beganAtMs = 0;
+  /** Whether a copy of an InitProducerId without a former epoch may still be in the network. */
+  private mayFenceItself = false;
 
   constructor(
     private readonly process: ClientProcess,
     private readonly ledger: Ledger,
     private readonly transactionalId: string,
+    private readonly isLibrdkafka2: boolean,
   ) {
     const { random } = process;
-    const timeoutMs = random.pick([300, 1_000, 3_000, 10_000]);
-    this.session = new KafkaSession(process, timeoutMs, () => ledger.isUndisturbed = false);
+    const timeoutMs = random.pick([MIN_REQUEST_TIMEOUT_MS, 1_000, 3_000, 10_000]);
+    const onDisturbance = () => ledger.isUndisturbed = false;
+    const software = isLibrdkafka2 ? LIBRDKAFKA_2 : undefined;
+    this.session = new KafkaSession(process, timeoutMs, onDisturbance, software);
     this.coordinator = { key: transactionalId, keyType: 1 };
     this.transactionTimeoutMs = random.pick([3_000, 20_000, 20_000]);
     this.maxInFlight = random.pick([1, 5]);
     this.maxTimeouts = random.pick([1, Infinity]);
-    this.reusesSequences = random.chance(0.5);
-    this.client = random.pick(["java", "librdkafka"]);
+    this.reusesSequences = isLibrdkafka2 || random.chance(0.5);
+    this.client = isLibrdkafka2 ? "librdkafka" : random.pick(["java", "librdkafka"]);
   }
 
   disconnect(): Promise<void> {
@@ -80,12 +91,17 @@ export class KafkaTransactionalProducer {
 
   /** Obtains a new epoch, unless the current one is still usable after the last transaction. */
   async begin(): Promise<void> {
-    const { transactionalId, transactionTimeoutMs, coordinator, session } = this;
+    const { transactionalId, transactionTimeoutMs, coordinator, session, process: { clock } } =
+      this;
     this.added.clear();
     while (this.needsEpoch) {
       const request = { transactionalId, transactionTimeoutMs, ...this.identity };
+      const startMs = clock.monotonicMs();
       const { code, response: { producerId, producerEpoch } } = await session
         .callCoordinator(coordinator, "InitProducerId", 4, request, ({ errorCode }) => errorCode);
+      this.mayFenceItself ||= this.identity === NO_IDENTITY && !this.ledger.isUndisturbed &&
+        clock.monotonicMs() - startMs >= MIN_REQUEST_TIMEOUT_MS;
+      if (FENCED.includes(code)) this.checkFencing();
       // A producer can be fenced by its own late InitProducerId. The application then creates a new
       // producer.
       this.needsEpoch = code !== kafkaError.none;
@@ -93,6 +109,7 @@ export class KafkaTransactionalProducer {
       this.sequences.clear();
       await session.backOff();
     }
+    this.beganAtMs = clock.monotonicMs();
   }
 
   /** Writes one batch for each key to a partition of the output. */
@@ -178,7 +195,10 @@ export class KafkaTransactionalProducer {
     const request = { transactionalId, ...identity, committed };
     const { code } = await session
       .callCoordinator(coordinator, "EndTxn", 3, request, ({ errorCode }) => errorCode);
-    return this.check(code);
+    const isOk = this.check(code);
+    if (committed || !this.isLibrdkafka2) return isOk;
+    this.ledger.assertInvariant(!isOk, `the abort of ${transactionalId} has kept its epoch`);
+    return code === kafkaError.unknownProducerId;
   }
 
   /**
@@ -263,6 +283,15 @@ export class KafkaTransactionalProducer {
   /** Returns whether a request succeeded. After any final error, the producer needs a new epoch. */
   private check(code: number): boolean {
     this.needsEpoch ||= code !== kafkaError.none;
+    const mayHaveTimedOut =
+      this.process.clock.monotonicMs() - this.beganAtMs > this.transactionTimeoutMs / 2;
+    if (FENCED.includes(code) && !mayHaveTimedOut) this.checkFencing();
     return code === kafkaError.none;
+  }
+
+  /** A delayed copy of the InitProducerId that follows each abort must not fence librdkafka 2. */
+  private checkFencing(): void {
+    const isExpected = !this.isLibrdkafka2 || this.mayFenceItself;
+    this.ledger.assertInvariant(isExpected, `${this.transactionalId} is fenced without a cause`);
   }
 }

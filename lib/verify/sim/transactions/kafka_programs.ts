@@ -28,6 +28,7 @@ abstract class KafkaProgram extends Program {
     this.process,
     this.ledger,
     `id-${this.name}`,
+    this.options.isLibrdkafka2,
   );
   private hasEnded = false;
 

@@ -34,6 +34,7 @@ export const RETRIABLE: readonly number[] = [
   kafkaError.unstableOffsetCommit,
 ];
 export const BACKOFF_MS = 20;
+const UNKNOWN_SOFTWARE = { softwareName: "trilog-sim", softwareVersion: "1" };
 
 /** A transactional id or a group id, for which a coordinator can be looked up. */
 export interface CoordinatorKey {
@@ -54,10 +55,11 @@ export class KafkaSession {
     readonly process: ClientProcess,
     timeoutMs: number,
     private readonly onDisturbance: () => void = () => {},
+    software = UNKNOWN_SOFTWARE,
   ) {
     const { deployment, clock, sockets } = process;
     const bootstrap = deployment.brokers.map(({ address }) => address);
-    const anonymous = { user: null, newNonce: () => "", softwareName: "trilog-sim" };
+    const anonymous = { user: null, newNonce: () => "", ...software };
     const options = { bootstrap, clock, sockets, attemptTimeoutMs: timeoutMs, isPipelined: true };
     this.cluster = new RemoteCluster({ ...options, ...anonymous });
   }

@@ -35,8 +35,13 @@ export const WORKLOADS = [
 ] as const;
 export type Workload = typeof WORKLOADS[number];
 
+/** From this seed on, the Kafka producers of every second seed of a workload are librdkafka 2. */
+export const LIBRDKAFKA_2_FROM = 10_000;
+
 export interface TransactionOptions {
   readonly workload: Workload;
+  /** Whether Kafka producers report the software name by which brokers recognise librdkafka 2. */
+  readonly isLibrdkafka2: boolean;
   /** The number of programs that run the workload. */
   readonly programs: number;
   /** Whether the output topic is compacted. */
@@ -64,6 +69,8 @@ export function transactionOptionsOf(
   const workload = WORKLOADS[seed % WORKLOADS.length];
   return {
     workload,
+    isLibrdkafka2: seed >= LIBRDKAFKA_2_FROM && workload.startsWith("kafka") &&
+      Math.floor(seed / WORKLOADS.length) % 2 === 0,
     programs: workload === "kafka_members" ? 2 : random.between(1, 2),
     isCompacted: random.chance(0.25),
     faultsMs: 12_000,

@@ -3,6 +3,7 @@
 import type { Prng } from "../../../base/prng.ts";
 import type { Deployment } from "../deployment/deployment.ts";
 import type { Ledger } from "./ledger.ts";
+import type { TransactionOptions } from "./options.ts";
 
 /** The longest time that a program works between two steps of a transaction. */
 export const MAX_THINK_TIME_MS = 60;
@@ -24,6 +25,7 @@ export abstract class Program {
     /** The number by which faults refer to the program, counted from 0. */
     protected readonly number: number,
     protected readonly random: Prng,
+    protected readonly options: TransactionOptions,
   ) {
     this.name = `p${number + 1}`;
   }

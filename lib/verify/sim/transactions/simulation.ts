@@ -53,7 +53,8 @@ export class TransactionSimulation extends Simulation<TransactionOptions, Transa
     this.operator = new Operator(deployment, "operator", random.fork());
     this.programs = Array.from(
       { length: options.programs },
-      (_, number) => new PROGRAMS[options.workload](deployment, ledger, number, random.fork()),
+      (_, number) =>
+        new PROGRAMS[options.workload](deployment, ledger, number, random.fork(), options),
     );
     this.readers = PARTITIONS.map((partition) => {
       const process = new ClientProcess(deployment, `reader${partition}`, random.fork());
