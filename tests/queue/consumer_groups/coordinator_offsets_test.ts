@@ -121,6 +121,14 @@ Deno.test("an import that a change of leader interrupts restarts, and no partial
   await rejectsWith("topic_replaced", () => coordinator.keeper.ensureImported(other));
 });
 
+Deno.test("a request that names another topic is refused during an import too", async () => {
+  const { keeper: manager } = new CoordinatorFixture();
+  const imports = [0, 0].map((partition) => manager.ensureImported(topicPartition(partition)));
+  const other = { ...topicPartition(0), topic: "other" };
+  await rejectsWith("topic_replaced", () => manager.ensureImported(other));
+  await Promise.all(imports);
+});
+
 Deno.test("a coordinator that resumes from an older state has older offsets, and does not import again", async () => {
   const coordinator = new CoordinatorFixture();
   coordinator.partitions[0].command(kafkaCommit("g", 1));

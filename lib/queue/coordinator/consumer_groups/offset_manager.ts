@@ -76,7 +76,10 @@ export class OffsetManager {
       throw new TrilogError("topic_replaced", `Cannot use ${topic}/${partition}: ${reason}`);
     }
     const inFlight = this.importsInFlight.get(raftGroupId);
-    if (inFlight !== undefined) return await inFlight;
+    // Permissions are checked by topic name, so this request's name must be compared afterwards.
+    if (inFlight !== undefined) {
+      return await inFlight.then(() => this.ensureImported(topicPartition));
+    }
     const started = this.importOffsets(topicPartition).finally(() =>
       this.importsInFlight.delete(raftGroupId)
     );
