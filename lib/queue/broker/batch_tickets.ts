@@ -52,6 +52,13 @@ export interface BatchTicket {
   grant(header: BatchHeader, ticket: string): void;
 }
 
+export class BatchTicketRejected extends TrilogError {
+  constructor(label: string) {
+    const reason = "the batch may belong to an aborted transaction; send it again";
+    super("unavailable", `Cannot produce to ${label}: ${reason}`);
+  }
+}
+
 /** What a leader knows in one term about the connections of a producer since its last abort. */
 interface Writers {
   readonly ticket: string;
@@ -103,8 +110,7 @@ export class BatchTickets {
       : writers.last === connection || (writers.last === null && this.isFirstAfterAbort(header));
     if (!isProven && (!isExempt || reusesSequence || connection.aborted)) {
       ticket.grant(header, current);
-      const reason = "the batch may belong to an aborted transaction; send it again";
-      throw new TrilogError("unavailable", `Cannot produce to ${label}: ${reason}`);
+      throw new BatchTicketRejected(label);
     }
     if (writers === null) return;
     if (this.isFirstAfterAbort(header)) writers.first ??= { connection, isProven };

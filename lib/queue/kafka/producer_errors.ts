@@ -4,19 +4,20 @@
  * example, rejoins its group if it has been fenced, and stops after INVALID_TXN_STATE.
  */
 
+import { isTemporary } from "../../base/errors.ts";
 import { coordinatorPartitionOf } from "../client/coordinators.ts";
 import { type ProducerIdentity, transactionalIdsMethod } from "../protocol/mod.ts";
 import type { KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "./error_codes.ts";
 import { type GroupsHost, requestOnBehalfOf } from "./groups/host.ts";
 
-/** Asks the producer's coordinator. The result is INVALID_TXN_STATE if that does not respond. */
+/** Asks the producer's coordinator. Returns null if that is unavailable, so that the client must retry. */
 export async function whyNoTransaction(
   host: Pick<GroupsHost, "queue" | "managers">,
   peer: KafkaPeer,
   id: string | null,
   { producerId, producerEpoch }: ProducerIdentity,
-): Promise<KafkaErrorCode> {
+): Promise<KafkaErrorCode | null> {
   const { invalidTransactionState, invalidProducerIdMapping, invalidProducerEpoch } = kafkaError;
   if (!id) return invalidTransactionState;
   const request = requestOnBehalfOf(
@@ -26,9 +27,11 @@ export async function whyNoTransaction(
     transactionalIdsMethod,
     { id },
   );
-  const response = await request.catch(() => null);
-  if (response === null) return invalidTransactionState;
-  const [current] = response.ids;
-  if (current?.producerId !== producerId) return invalidProducerIdMapping;
-  return current.producerEpoch === producerEpoch ? invalidTransactionState : invalidProducerEpoch;
+  try {
+    const [current] = (await request).ids;
+    if (current?.producerId !== producerId) return invalidProducerIdMapping;
+    return current.producerEpoch === producerEpoch ? invalidTransactionState : invalidProducerEpoch;
+  } catch (thrown) {
+    return isTemporary(thrown) ? null : invalidTransactionState;
+  }
 }

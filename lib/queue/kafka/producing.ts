@@ -17,12 +17,21 @@ import {
 } from "../batch/batch_header.ts";
 import { batchOfMessageSet, isMessageSet } from "../batch/message_set.ts";
 import { NotInTransaction } from "../batch/varint.ts";
-import type { BatchTicket, RejectionCost } from "../broker/batch_tickets.ts";
+import {
+  type BatchTicket,
+  BatchTicketRejected,
+  type RejectionCost,
+} from "../broker/batch_tickets.ts";
 import { batchAt } from "../broker/fetching.ts";
 import { MissingKeysError } from "../broker/missing_keys.ts";
 import { ServedPartition } from "../broker/served_partition.ts";
-import { type Handler, type RequestContext, requirePermission } from "./dispatcher.ts";
-import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
+import {
+  type Handler,
+  type KafkaPeer,
+  type RequestContext,
+  requirePermission,
+} from "./dispatcher.ts";
+import { kafkaError, type KafkaErrorCode, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost, TopicPermission } from "./host.ts";
 import { LargeBatches, MIRROR_CLIENT_ID } from "./large_batches.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
@@ -36,11 +45,12 @@ import { UnrecordedBatches } from "./unrecorded_batches.ts";
 const MAX_RECORD_ERRORS = 1_000;
 /** The highest version of Produce that kafkajs sends. */
 const LAST_KAFKAJS_VERSION = 7;
+const FRANZ_GO = "kgo";
 /**
  * The software names of the Java client, sarama, franz-go and kafka-python. Some of their releases
  * share librdkafka's versions of Produce, but none is harmed by a rejection.
  */
-const RETRYING_CLIENTS = ["apache-kafka-java", "sarama", "kgo", "kafka-python"];
+const RETRYING_CLIENTS = ["apache-kafka-java", "sarama", FRANZ_GO, "kafka-python"];
 
 export type PartitionResponse = KafkaResponse<
   "Produce"
@@ -167,14 +177,23 @@ async function append(
     if (partition === undefined) unrecorded.recordRefusal(incoming);
     const { batch } = incoming;
     const recordErrors = recordErrorsOf(thrown);
-    const usualCode = kafkaErrorOf(thrown);
-    const code = context.peer.librdkafka?.refusalOf(batch, usualCode) ?? usualCode;
+    const code = refusalCodeOf(context.peer, batch, thrown);
     const logStartOffset = reportsStartOffset(code, batch) ? partition?.startOffset : -1;
     const errorCode = thrown instanceof NotInTransaction
-      ? await whyNoTransaction(host, context.peer, transactionalId, readBatchHeader(batch))
+      ? await whyNoTransaction(host, context.peer, transactionalId, readBatchHeader(batch)) ??
+        kafkaError.notEnoughReplicas
       : code;
     return { index, errorCode, errorMessage, recordErrors, baseOffset: -1, logStartOffset };
   }
+}
+
+function refusalCodeOf(peer: KafkaPeer, batch: Uint8Array, thrown: unknown): KafkaErrorCode {
+  // After the usual code, franz-go would wait up to five seconds for its next metadata refresh.
+  if (thrown instanceof BatchTicketRejected && peer.softwareName === FRANZ_GO) {
+    return kafkaError.requestTimedOut;
+  }
+  const code = kafkaErrorOf(thrown);
+  return peer.librdkafka?.refusalOf(batch, code) ?? code;
 }
 
 /** Returns the time of the batch at an offset, or null if it has been deleted or cannot be read. */

@@ -271,3 +271,11 @@ Deno.test("delayed offsets are all rejected, although they are pipelined", async
   const codes = await pipeline(cluster, old, producer, [2, 3]);
   assertEquals(codes, [unknownTopicOrPartition, unknownTopicOrPartition]);
 });
+
+Deno.test("franz-go's batch is rejected with a code that needs no metadata refresh", async () => {
+  const { cluster, current, producer } = await after("abort", "kgo");
+  await succeed(() => current.addPartition(producer));
+  await succeedOnRetry(kafkaError.requestTimedOut, () => current.produce(producer, 1, "T2", 10));
+  await succeed(() => current.end(producer, "commit"));
+  assertEquals(await cluster.committed(), ["T2"]);
+});

@@ -1,7 +1,9 @@
 /** These tests check transactions whose topic has been recreated, or whose producer is fenced. */
 
 import { assertEquals } from "@std/assert";
+import { displayText } from "../../../lib/base/bytes.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { transactionalIdsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { type Connection, KafkaCluster, succeed, TOPIC } from "./kafka_cluster.ts";
 
 async function recreateTopic(connection: Connection): Promise<void> {
@@ -60,4 +62,22 @@ Deno.test("a replaced producer learns that it is fenced from a partition that it
   assertEquals(await connection.produce(replaced, 0, "late"), invalidProducerEpoch);
   assertEquals(await connection.sendOffset(replaced, 1), invalidProducerEpoch);
   assertEquals(await connection.produce(current, 0, "early"), invalidTransactionState);
+});
+
+Deno.test("a replaced producer must retry if its coordinator cannot say that it is fenced", async () => {
+  const cluster = await KafkaCluster.start();
+  const { brokers, streams } = cluster.time.deployment;
+  const leader = cluster.leaderOf(TOPIC, 0);
+  const others = brokers.filter((broker) => broker !== leader);
+  const connection = await cluster.connect();
+  let replaced = await connection.init();
+  for (let number = 0; cluster.coordinatorOf(replaced) === leader; number += 1) {
+    replaced = await connection.init(`copier-${number}`);
+  }
+  await connection.init(replaced.transactionalId);
+  streams.onWritten = (_, bytes) => {
+    if (!displayText(bytes).includes(transactionalIdsMethod.name)) return;
+    for (const broker of others) broker.process.pause();
+  };
+  assertEquals(await connection.produce(replaced, 0, "late"), kafkaError.notEnoughReplicas);
 });

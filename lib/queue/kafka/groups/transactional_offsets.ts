@@ -180,7 +180,8 @@ async function storeOffsets(
     }
   } catch (thrown) {
     const errorCode = toTrilogError(thrown).code === "no_transaction"
-      ? await whyNoTransaction(host, context.peer, transactionalId, request)
+      ? await whyNoTransaction(host, context.peer, transactionalId, request) ??
+        kafkaError.coordinatorLoadInProgress
       : errorCodeOf(thrown, context.version);
     for (const commit of toStore) commit.errorCode = errorCode;
   }
