@@ -155,3 +155,14 @@ Deno.test("after any changes, the table matches a model that tracks each job sep
     }
   }
 });
+
+Deno.test("from level 4 on, a late report completes a job that has its dead letter", () => {
+  const completed = [3, 4].map((level) => {
+    const table = WorkTable.beginAt(0, level);
+    for (const kind of ["lease", "reject", "copy", "finish"] as const) {
+      table.apply(change(kind, 0, 1, { delivery: 7 }), { index: 7, timeMs: 1, level });
+    }
+    return table.count("finished") - table.totals.uncompleted;
+  });
+  assertEquals(completed, [0, 1]);
+});

@@ -11,6 +11,7 @@
 import * as t from "../../../../base/codec.ts";
 import {
   JOB_COUNTS_LEVEL,
+  JOB_RESULTS_LEVEL,
   JOB_SCAN_LEVEL,
   KEY_CLAIMS_LEVEL,
   levelOf,
@@ -413,7 +414,10 @@ export class WorkTable {
     if (isFailure && levelOf(context) >= JOB_COUNTS_LEVEL) totals.failedAttempts += count;
     if (kind === "cancel") totals.cancelled += count;
     if (kind === "expire") totals.expired += count;
-    // A copied job was counted as finished when it was copied.
+    // A copied job was counted as finished when it was copied, but a late report may complete it.
+    if (state === "copied" && kind === "finish" && levelOf(context) >= JOB_RESULTS_LEVEL) {
+      totals.uncompleted = Math.max(0, totals.uncompleted - count);
+    }
     if (state === "copied") return;
     if (kind === "lose") this.lostCount += count;
     if (kind === "lose" && levelOf(context) >= JOB_COUNTS_LEVEL) totals.lastLossMs = context.timeMs;
