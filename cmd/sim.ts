@@ -54,6 +54,7 @@ const FAULT_DESCRIPTIONS: Readonly<Record<AnyFaultKind, string>> = {
   lost_move: "a partition loses two replicas while it is moved",
   worker: "a worker of a work group dies, stops or is paused",
   pause_all: "all servers are paused for hours",
+  early_loss: "a coordinator fails during an early delivery (only if selected)",
   hold_request: "a client's request is delayed",
   hold_forwarded: "a request forwarded to a coordinator is delayed",
   hold_decision: "a coordinator's commit or abort is delayed",

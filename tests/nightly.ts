@@ -67,6 +67,7 @@ function stepsOf(seed: number): [name: string, words: string[]][] {
     })),
     "seeds/jobs": jobModel,
     "seeds/sqs-jobs": [...jobModel, "--sqs"],
+    "seeds/early-jobs": [...jobModel, "--early"],
     "seeds/scenarios": ["task", "scenarios", "--seed", seed],
     "seeds/year": ["task", "year", "--seed", seed],
     "sweeps": ["run", "-A", "--no-check", "tests/run.ts", "--jobs", jobs, ...sweepFiles()],

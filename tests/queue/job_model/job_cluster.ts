@@ -16,6 +16,7 @@ import { UNTIL_DONE } from "../../../lib/queue/protocol/topic_options.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { Deployment } from "../../../lib/verify/sim/deployment/deployment.ts";
 import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
+import { EarlyDeliveries } from "../../../lib/verify/sim/deployment/work_early.ts";
 import { serversOptions } from "../../server/virtual_servers.ts";
 import { temporaryFile } from "../../surroundings.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
@@ -34,6 +35,8 @@ export type ServerFault = typeof SERVER_FAULTS[number];
 const DEADLINE_MS = 20_000;
 /** The time from the restart of a server until all clients have recovered. */
 const RECOVERY_MS = 2_500;
+/** The time for which a new coordinator holds a group with early delivery, as the manual states it. */
+export const HOLD_MS = 3_000;
 
 export class JobCluster {
   private programs = 0;
@@ -43,6 +46,8 @@ export class JobCluster {
   private deployment: Deployment;
   /** The process of the test's own client. */
   program: ClientProcess;
+  /** Observes the library's workers, once the group has early delivery. */
+  early: EarlyDeliveries | null = null;
 
   private constructor(readonly virtual: VirtualCluster, readonly names: Names) {
     ({ deployment: this.deployment, program: this.program } = virtual);
@@ -59,6 +64,10 @@ export class JobCluster {
 
   get client() {
     return this.program.client;
+  }
+
+  get links() {
+    return this.deployment.links;
   }
 
   get addresses(): string[] {
@@ -80,8 +89,22 @@ export class JobCluster {
   }
 
   newProgram(kind: string): ClientProcess {
-    const { deployment, virtual: { random } } = this;
-    return new ClientProcess(deployment, `${kind}${++this.programs}`, random.fork());
+    const { deployment, early, virtual: { random } } = this;
+    const program = new ClientProcess(deployment, `${kind}${++this.programs}`, random.fork());
+    if (early === null) return program;
+    const askLeader = program.client.askLeader.bind(program.client);
+    program.client.askLeader = async (route, method, request, deadlineMs) => {
+      const response = await askLeader(route, method, request, deadlineMs);
+      const isWork = method.name === protocol.workMethod.name;
+      if (isWork) early.observe(program.name, response as protocol.WorkResponse);
+      return response;
+    };
+    return program;
+  }
+
+  async deliverEarly(): Promise<EarlyDeliveries> {
+    await this.client.jobs(this.names.group).configure({ earlyDelivery: true });
+    return this.early = new EarlyDeliveries(this.deployment, this.names.group);
   }
 
   private request<Request, Reply>(
@@ -136,7 +159,11 @@ export class JobCluster {
       if (fault === "pause") machine.process.resume();
       else machine.start();
     }
-    await this.sleep(RECOVERY_MS);
+    await this.awaitRecovery();
+  }
+
+  awaitRecovery(): Promise<void> {
+    return this.sleep(this.early === null ? RECOVERY_MS : HOLD_MS + 1_000);
   }
 
   /** Restarts the servers one by one with a build that supports a level, and raises the level. */

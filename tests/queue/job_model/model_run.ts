@@ -318,7 +318,7 @@ export class ModelRun {
   }
 
   /** Records a fault of the servers for as long as `fault` runs. */
-  private async disturb(what: string, attempts: number, fault: () => Promise<void>): Promise<void> {
+  async disturb(what: string, attempts: number, fault: () => Promise<void>): Promise<void> {
     const { cluster } = this;
     const times = { fromMs: cluster.nowMs, toMs: Infinity, recoveredMs: Infinity };
     const hazard = { what, isServerFault: true, attempts, ...times };

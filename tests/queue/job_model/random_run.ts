@@ -37,7 +37,7 @@ const FEATURES = [
   "backup",
   "schedule",
 ] as const;
-type Feature = typeof FEATURES[number];
+export type Feature = typeof FEATURES[number];
 
 /** The feature levels at which a run starts and ends. */
 type Levels = readonly [start: number, end: number];
@@ -134,9 +134,11 @@ export function runResultSeed(seed: number): Promise<Verdict> {
   });
 }
 
-class RandomDirector {
+export class RandomDirector {
   /** The operations that run in the background. */
   private readonly pending: Promise<unknown>[] = [];
+  /** Whether some jobs never stop failing. They make up most of the work of a long run. */
+  hasEndlessJobs = true;
   private isFailing = false;
   private concurrencyBeforePause: number | null = null;
 
@@ -160,6 +162,27 @@ class RandomDirector {
     if (features.has("schedule") && run.hasThirdLevel()) {
       await withSchedule(run, this.operatorName, random.pick(["latest", "all"]), secondRound);
     } else await secondRound();
+    await this.drain();
+  }
+
+  /** Runs a few random operations, then starts a fault, and continues until that is over. */
+  async operateDuring(fault: () => Promise<void>): Promise<void> {
+    const { run, random } = this;
+    for (let count = 0; count < 8 || this.isFailing; count += 1) {
+      await this.operate();
+      await run.sleep(count < 8 ? random.pick([0, 5, 50]) : 400);
+    }
+    this.fail(fault);
+    while (this.isFailing) {
+      await this.operate();
+      await run.sleep(random.pick([5, 400, 1_000]));
+    }
+    await Promise.all(this.pending.splice(0));
+  }
+
+  /** Lets the remaining jobs succeed. */
+  async drain(): Promise<void> {
+    const { run } = this;
     if (run.history.settings.concurrency === 0) await this.togglePause();
     run.isDraining = true;
     this.startWorker();
@@ -287,7 +310,8 @@ class RandomDirector {
   private script(): Script {
     const { random } = this;
     const steps = Array.from({ length: random.pick([0, 0, 1, 1, 2, 5]) }, () => this.failure());
-    if (steps.length > 0 && random.chance(0.15)) return (runs) => steps[runs % steps.length];
+    const isEndless = steps.length > 0 && random.chance(0.15) && this.hasEndlessJobs;
+    if (isEndless) return (runs) => steps[runs % steps.length];
     const last = { ...SUCCEED, forMs: this.duration() };
     return (runs) => steps[runs] ?? last;
   }

@@ -1,20 +1,32 @@
 /**
  * This script runs the model test for more seeds than the test suite does, or for one scenario:
  *
- *     deno run -A tests/queue/job_model/sweep.ts FIRST_SEED [COUNT] [--jobs] [--sqs | --ordered | --results]
+ *     deno run -A tests/queue/job_model/sweep.ts FIRST_SEED [COUNT] [--jobs] [KIND]
  *     deno run -A tests/queue/job_model/sweep.ts "part of a scenario's name"
+ *
+ * KIND is `--sqs`, `--ordered`, `--results` or `--early`.
  */
 
+import { type EarlyVerdict, runEarlySeed } from "./early_run.ts";
 import { intervalText, jobText } from "./model/history.ts";
 import type { Verdict } from "./model_run.ts";
 import { runOrderedSeed } from "./ordered_run.ts";
 import { runQueueSeed, runResultSeed, runSeed } from "./random_run.ts";
 import { runScenario, SCENARIOS } from "./scenarios.ts";
 
-async function print(name: string, run: () => Promise<Verdict>): Promise<void> {
+async function print(
+  name: string,
+  run: () => Promise<Verdict & Partial<EarlyVerdict>>,
+): Promise<void> {
   const startMs = performance.now();
-  const { history: { jobs, workers, runs, endMs }, report } = await run();
-  const size = `${jobs.size} jobs, ${runs.length} runs, ${Math.round(endMs / 1_000)} virtual s`;
+  const { history: { jobs, workers, runs, endMs }, report, counts = {} } = await run();
+  const size = Object.entries({
+    jobs: jobs.size,
+    runs: runs.length,
+    ...counts,
+    "virtual s": Math.round(endMs / 1_000),
+  })
+    .map(([unit, count]) => `${count} ${unit}`).join(", ");
   const seconds = ((performance.now() - startMs) / 1_000).toFixed(1);
   console.log(`${name}: ${report === "" ? "ok" : "FAILED"} (${size}, ${seconds} s)`);
   if (report === "") return;
@@ -32,6 +44,8 @@ const runOf = Deno.args.includes("--sqs")
   ? runOrderedSeed
   : Deno.args.includes("--results")
   ? runResultSeed
+  : Deno.args.includes("--early")
+  ? runEarlySeed
   : runSeed;
 const isSeed = /^\d+$/.test(first);
 for (let seed = Number(first); isSeed && seed < Number(first) + Number(count); seed += 1) {

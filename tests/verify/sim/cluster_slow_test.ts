@@ -32,7 +32,7 @@ Deno.test("seeds of the whole cluster lose nothing and make progress after heali
       // A sample that had every rare fault and operation would take three times as long.
       if (!IS_FULL_SWEEP) return;
       const missing = [...DEPLOYMENT_FAULT_KINDS, "loss", "cut"].filter((kind) =>
-        !faultsFired[kind]
+        !faultsFired[kind] && kind !== "early_loss"
       );
       assertEquals(missing, [], "every kind of fault must really have happened");
       // Few jobs die, and only in the seeds whose work group has few retries.
@@ -71,3 +71,19 @@ Deno.test("a partition is recovered although the lost leader's last message arri
 Deno.test("a rebuilt manager applies the first commands at the same feature level as the others", async () => {
   await cleanRun(3_012, { system: "cluster" });
 });
+
+const EARLY_SWEEPS = [
+  ["servers", ["early_loss"]],
+  ["cluster", ["early_loss", "crash", "power", "pause", "partition", "slow_disk", "disk_full"]],
+] as const;
+
+for (const [system, kinds] of EARLY_SWEEPS) {
+  Deno.test(`early deliveries whose entries are lost keep their guarantees (${system})`, async () => {
+    const count = sweepSize({ sample: 1, full: 20 });
+    const options = { system, kinds, faultsMs: 12_000 };
+    await cleanSweep(seedsFrom(8, 20), count, options, ({ operations }, runs) => {
+      const { early, lostEntries, adopted } = operations;
+      assert(early > 10 * runs && lostEntries > 0 && adopted > 0, JSON.stringify(operations));
+    });
+  });
+}

@@ -73,6 +73,11 @@ interface Fields extends SharedFields, OperatorFields {
   /** A worker dies or stops and is replaced, or is paused for a while. */
   worker: { number: number; how: "kill" | "stop" | "pause"; forMs: number };
   /**
+   * The coordinator is cut off from the other servers as soon as a worker has an early delivery. It
+   * may also be ended or paused. With `stranded`, that worker can reach no other server either.
+   */
+  early_loss: { how: "kill" | "power" | "pause" | "partition" | "stranded"; forMs: number };
+  /**
    * A server is killed and restarted on the same disk with a build that supports feature levels up
    * to `level`.
    */
@@ -122,6 +127,7 @@ export function deploymentScheduleOf(seed: number, options: DeploymentOptions): 
     ...relocations(seed, options),
     ...upgrades(seed, options),
     ...workerFaults(seed, options),
+    ...earlyLosses(seed, options),
     ...deadLetterFaults(options),
     ...growthFaults(options),
   ];
@@ -208,6 +214,17 @@ function workerFaults(seed: number, { work, faultsMs }: DeploymentOptions): Depl
   return faults;
 }
 
+function earlyLosses(seed: number, { work, faultsMs }: DeploymentOptions): DeploymentFault[] {
+  if (!work?.isEarly) return [];
+  const random = new Prng(seed ^ WORK_SALT ^ 3);
+  const faults: DeploymentFault[] = [];
+  for (let atMs = random.below(2_000); atMs < faultsMs; atMs += random.between(1_000, 4_000)) {
+    const how = random.pick(["kill", "power", "pause", "partition", "stranded"] as const);
+    faults.push({ kind: "early_loss", atMs, how, forMs: random.pick([50, 1_000, 5_000]) });
+  }
+  return faults;
+}
+
 /**
  * Generates faults that add partitions to the dead-letter topic while dead letters are being sent.
  */
@@ -224,11 +241,11 @@ function growthFaults({ growth, electionTimeoutMs: forMs }: DeploymentOptions): 
 }
 
 /** The kinds of faults that are scheduled separately from the others. */
-type SeparatelyScheduled = "starve" | "worker" | "pause_all" | Relocation;
+type SeparatelyScheduled = "starve" | "worker" | "pause_all" | "early_loss" | Relocation;
 type Relocation = typeof RELOCATIONS[number];
 
 function isSeparatelyScheduled(kind: DeploymentFaultKind): kind is SeparatelyScheduled {
-  return kind === "starve" || kind === "worker" || kind === "pause_all" ||
+  return kind === "starve" || kind === "worker" || kind === "pause_all" || kind === "early_loss" ||
     (RELOCATIONS as readonly string[]).includes(kind);
 }
 

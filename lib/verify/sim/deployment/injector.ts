@@ -16,6 +16,7 @@ import { DamageBudget } from "./damage_budget.ts";
 import { LostMajorities } from "./lost_majorities.ts";
 import type { Machine } from "./machine.ts";
 import type { Operator } from "./operator.ts";
+import type { EarlyDeliveries } from "./work_early.ts";
 
 export class DeploymentInjector extends FaultInjector<DeploymentFault, Machine> {
   private readonly damageBudget: DamageBudget;
@@ -27,6 +28,7 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault, Machine> 
     private readonly clients: readonly string[],
     private readonly operator: Operator,
     private readonly slots: Readonly<Record<"consumer" | "worker", readonly MemberSlot[]>>,
+    private readonly early: EarlyDeliveries | null = null,
   ) {
     super(deployment, deployment.links);
     this.damageBudget = new DamageBudget(deployment);
@@ -40,6 +42,7 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault, Machine> 
 
   override heal(): void {
     this.deployment.links.quality = goodLinks;
+    this.early?.disarm();
     super.heal();
   }
 
@@ -79,6 +82,9 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault, Machine> 
       case "consumer":
       case "worker":
         return this.slots[fault.kind][fault.number].injectFault(fault.how, fault.forMs);
+      case "early_loss":
+        this.loseEarlyDelivery(fault);
+        return false;
       case "restart":
         return this.restart(this.machineOf(fault), fault.forMs);
       case "crash_point":
@@ -144,6 +150,24 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault, Machine> 
       this.deployment.crash(machine, how, forMs);
     };
     return true;
+  }
+
+  private loseEarlyDelivery({ kind, how, forMs }: DeploymentFault<"early_loss">): void {
+    const { early, deployment } = this;
+    early?.disarm();
+    early?.arm(({ leader, worker, restore }) => {
+      this.fired.add(kind);
+      const { process } = leader;
+      const unreachable = how === "stranded" ? early.serversBesides(leader) : [];
+      const reconnect = deployment.links.isolate(worker, unreachable);
+      if (how === "kill" || how === "power") deployment.crash(leader, how, forMs);
+      if (how === "pause") process.pause();
+      this.afterUnlessHealed(forMs, () => {
+        process.resume();
+        restore();
+        reconnect();
+      });
+    });
   }
 
   private join(): boolean {

@@ -45,6 +45,8 @@ export interface WorkPlan {
   readonly retries: number;
   /** Whether dead jobs are copied to {@link DEAD_LETTERS}. */
   readonly hasDeadLetterTopic: boolean;
+  /** Whether first attempts are delivered before their entry is committed. */
+  readonly isEarly: boolean;
 }
 
 /** A partition and the name of its Raft group. */
@@ -144,12 +146,16 @@ const DRAWN_KINDS = [
  */
 export const RELOCATIONS = ["new_address", "new_manager", "lost_move"] as const;
 
-/** All kinds of faults of a deployment. The kind `worker` adds a work group whose workers fail. */
+/**
+ * All kinds of faults of a deployment. The kind `worker` adds a work group whose workers fail.
+ * `early_loss` adds one with early delivery, and occurs only if the caller selects it.
+ */
 export const DEPLOYMENT_FAULT_KINDS = [
   ...DRAWN_KINDS,
   ...RELOCATIONS,
   "worker",
   "pause_all",
+  "early_loss",
 ] as const;
 
 export type DeploymentFaultKind = typeof DEPLOYMENT_FAULT_KINDS[number];
@@ -222,6 +228,9 @@ export function deploymentOptionsOf(
     ],
   };
   const options = { ...drawn, ...overrides };
+  if (options.kinds.includes("early_loss")) {
+    return { ...options, work: { ...workPlanOf(seed), ordered: false, isEarly: true } };
+  }
   return options.kinds.includes("worker") ? { ...options, work: workPlanOf(seed) } : options;
 }
 
@@ -267,6 +276,7 @@ function workPlanOf(seed: number): WorkPlan {
     ordered: random.chance(0.5),
     retries: random.pick([0, 1, 2, 1_000]),
     hasDeadLetterTopic: random.chance(0.6),
+    isEarly: false,
   };
 }
 

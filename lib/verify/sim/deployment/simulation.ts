@@ -76,7 +76,13 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
     const slots = { consumer: this.consumers, worker: this.work.slots };
     this.copiers = new Copiers(deployment, options.copiers, new Prng(seed ^ 0x2b7e1));
     this.pauseAll = new PauseAll(deployment, seed);
-    this.injector = new DeploymentInjector(deployment, names, this.operator, slots);
+    this.injector = new DeploymentInjector(
+      deployment,
+      names,
+      this.operator,
+      slots,
+      this.work.early,
+    );
   }
 
   override async run(): Promise<void> {
@@ -89,6 +95,7 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
     const ready = this.operator.createTopics([...options.topics, ...copies, ...this.work.topics]);
     const slots = [...this.work.slots, ...this.copiers.slots];
     ready.then(() => {
+      void this.work.configure(this.operator);
       for (const program of [...producers, ...otherClients, ...consumers, this.reader, ...slots]) {
         program.start();
       }

@@ -22,6 +22,12 @@ import type {
 } from "../../../queue/protocol/work.ts";
 import { BrokenInvariant } from "../oracle.ts";
 
+/**
+ * The time within which a worker must report an early delivery, as the manual states it. Until a
+ * coordinator has confirmed the report, this time replaces a longer lease.
+ */
+export const EARLY_LEASE_MS = 2_000;
+
 /** One request of a worker to the group coordinator. */
 export interface Call {
   readonly request:
@@ -45,6 +51,8 @@ interface Delivery {
    * expires, the delivery does not count as an attempt.
    */
   readonly isPrefetched: boolean;
+  /** Whether the job was delivered early, and no response has shown since that this is recorded. */
+  isUnconfirmed: boolean;
   /**
    * The worker's result and the time at which it was first sent. Until then, they are null and
    * Infinity.
@@ -117,6 +125,7 @@ export class WorkChecker {
     private readonly coordinatorWasRecovered: () => boolean,
     readonly coordinatorTerm: () => number | null,
     private readonly ordered = false,
+    private readonly earlyLeaseMs = EARLY_LEASE_MS,
   ) {}
 
   recordRequest(call: Call): void {
@@ -130,7 +139,7 @@ export class WorkChecker {
     }
   }
 
-  recordResponse(call: Call, { jobs, lost }: WorkResponse, nowMs: number): void {
+  recordResponse(call: Call, { jobs, lost, isEarly }: WorkResponse, nowMs: number): void {
     const { request: { worker, results, leased }, sentMs } = call;
     this.unanswered.delete(call);
     for (const result of results) {
@@ -151,15 +160,22 @@ export class WorkChecker {
     for (const key of confirmed) {
       const delivery = this.deliveries.get(key);
       if (delivery === undefined) continue;
-      delivery.mayHaveExpired = false;
+      delivery.mayHaveExpired = delivery.isUnconfirmed = false;
       delivery.renewedBy = call;
     }
     this.leases.set(worker, Math.max(this.leaseEndMs(worker), sentMs + this.leaseMs));
     const immediate = call.request.immediate ?? Infinity;
-    jobs.forEach((job, at) => this.deliver(job, call, nowMs, at >= immediate));
+    jobs.forEach((job, at) =>
+      this.deliver(job, call, nowMs, { isPrefetched: at >= immediate, isUnconfirmed: isEarly })
+    );
   }
 
-  private deliver(job: WorkJob, call: Call, nowMs: number, isPrefetched: boolean): void {
+  private deliver(
+    job: WorkJob,
+    call: Call,
+    nowMs: number,
+    kind: Pick<Delivery, "isPrefetched" | "isUnconfirmed">,
+  ): void {
     const { request: { worker }, sentMs } = call;
     const jobId = jobIdOf(job);
     const history = this.histories.get(jobId) ?? { deliveries: [], doneMs: Infinity };
@@ -179,7 +195,8 @@ export class WorkChecker {
         if (one.worker === worker || one.outcome !== null || one.mayHaveExpired) return false;
         // A delayed response may deliver a job that another worker has by now.
         const isFirst = one.job.delivery < job.delivery;
-        return nowMs < (isFirst ? this.jobLeaseEndMs(one) : this.leaseEndMs(worker));
+        if (isFirst) return nowMs < this.jobLeaseEndMs(one);
+        return nowMs < Math.min(this.leaseEndMs(worker), this.earlyEndMs(kind, sentMs));
       });
       assertInvariant(
         other === undefined,
@@ -192,7 +209,7 @@ export class WorkChecker {
       worker,
       requestedMs: sentMs,
       atMs: nowMs,
-      isPrefetched,
+      ...kind,
       outcome: null,
       reportedMs: Infinity,
       wasInTime: false,
@@ -235,9 +252,18 @@ export class WorkChecker {
    * renews the lease. After the coordinator has changed, only a call that lists the job as `leased`
    * renews it.
    */
-  private jobLeaseEndMs({ worker, renewedBy: { term, sentMs } }: Delivery): number {
+  private jobLeaseEndMs(delivery: Delivery): number {
+    const { worker, renewedBy: { term, sentMs } } = delivery;
     const isSameCoordinator = term !== null && term === this.coordinatorTerm();
-    return isSameCoordinator ? this.leaseEndMs(worker) : sentMs + this.leaseMs;
+    const endMs = isSameCoordinator ? this.leaseEndMs(worker) : sentMs + this.leaseMs;
+    return Math.min(endMs, this.earlyEndMs(delivery, sentMs));
+  }
+
+  private earlyEndMs(
+    { isUnconfirmed }: Pick<Delivery, "isUnconfirmed">,
+    requestedMs: number,
+  ): number {
+    return isUnconfirmed ? requestedMs + this.earlyLeaseMs : Infinity;
   }
 
   /**
@@ -321,14 +347,15 @@ export class WorkChecker {
 
   /**
    * Checks that each delivery raises the attempt number by one, unless the previous delivery was
-   * released, or was prefetched and may have expired.
+   * released, or was prefetched or unconfirmed and may have expired.
    */
   private auditAttempts(jobId: string, deliveries: readonly Delivery[]): void {
     const inOrder = deliveries.toSorted((left, right) => left.job.delivery - right.job.delivery);
     inOrder.forEach(({ job: { attempt }, atMs }, at) => {
       const before = at === 0 ? null : inOrder[at - 1];
       const wasReleased = before?.outcome === "release";
-      const mayBeFree = wasReleased || (before?.isPrefetched === true && !before.wasInTime);
+      const mayBeUncounted = before !== null && (before.isPrefetched || before.isUnconfirmed);
+      const mayBeFree = wasReleased || (mayBeUncounted && !before.wasInTime);
       const minAttempt = (before?.job.attempt ?? 0) + (mayBeFree ? 0 : 1);
       // Deliveries whose responses were lost also count.
       const lost = [...this.unanswered].filter(({ sentMs }) => sentMs < atMs).length;

@@ -4,6 +4,7 @@
  */
 
 import { textOf } from "../../../base/bytes.ts";
+import { sleep } from "../../../base/clock.ts";
 import type { Prng } from "../../../base/prng.ts";
 import type { BatchRecord } from "../../../queue/batch/batch_reader.ts";
 import type { WorkTable } from "../../../queue/coordinator/work_groups/table/work_table.ts";
@@ -14,7 +15,8 @@ import { type ClientProcess, readAll } from "./clients.ts";
 import { type Deployment, numberedNames } from "./deployment.ts";
 import { DEAD_LETTERS, type TopicPlan, type WorkPlan } from "./options.ts";
 import type { ScannedPartition } from "./reference.ts";
-import { type DeadLetter, WorkChecker } from "./work_checker.ts";
+import { type DeadLetter, EARLY_LEASE_MS, WorkChecker } from "./work_checker.ts";
+import { EarlyDeliveries } from "./work_early.ts";
 import { WORK_GROUP, WorkerSlot } from "./workers.ts";
 import { CoordinatorPartition } from "../../../queue/coordinator/service/coordinator_partition.ts";
 
@@ -22,6 +24,7 @@ const COORDINATOR_PARTITION = coordinatorPartitionOf(WORK_GROUP);
 
 export class SimulatedWork {
   readonly slots: readonly WorkerSlot[];
+  readonly early: EarlyDeliveries | null;
   private readonly checker: WorkChecker;
   private readonly plan: WorkPlan | null;
 
@@ -29,16 +32,19 @@ export class SimulatedWork {
     const { reference, options: { work: plan } } = deployment;
     this.plan = plan;
     // In the worst case, two clocks drift in opposite directions.
-    const minLeaseMs = (plan?.leaseMs ?? 0) * (1 - 2 * deployment.options.clockError);
+    const slowestRate = 1 - 2 * deployment.options.clockError;
+    const minLeaseMs = (plan?.leaseMs ?? 0) * slowestRate;
+    this.early = plan?.isEarly ? new EarlyDeliveries(deployment, WORK_GROUP) : null;
     this.checker = new WorkChecker(
       minLeaseMs,
       plan?.retries ?? 0,
       () => reference.wasRecovered(COORDINATOR_TOPIC, COORDINATOR_PARTITION),
       () => this.coordinatorTerm(),
       plan?.ordered ?? false,
+      EARLY_LEASE_MS * slowestRate,
     );
     this.slots = numberedNames("w", plan?.workers ?? 0).map((name) =>
-      new WorkerSlot(deployment, name, random.fork(), this.checker)
+      new WorkerSlot(deployment, name, random.fork(), this.checker, this.early)
     );
   }
 
@@ -49,7 +55,15 @@ export class SimulatedWork {
 
   get operations(): Readonly<Record<string, number>> {
     const { deliveryCount: jobs, exhaustedJobs, letters } = this.checker;
-    return { jobs, usedUp: exhaustedJobs, letters };
+    return { jobs, usedUp: exhaustedJobs, letters, ...this.early?.counts };
+  }
+
+  /** Applies the settings that a worker cannot set. It retries for as long as faults prevent that. */
+  async configure({ client, clock }: ClientProcess): Promise<void> {
+    for (let isDone = this.early === null; !isDone; await sleep(clock, 100)) {
+      isDone = await client.jobs(WORK_GROUP).configure({ earlyDelivery: true })
+        .then(() => true, () => false);
+    }
   }
 
   /** Reads all dead letters. Returns null if the group has no dead-letter topic. */

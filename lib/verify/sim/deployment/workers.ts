@@ -14,6 +14,7 @@ import { type ClientProcess, MemberSlot } from "./clients.ts";
 import type { Deployment } from "./deployment.ts";
 import { DEAD_LETTERS } from "./options.ts";
 import type { WorkChecker } from "./work_checker.ts";
+import type { EarlyDeliveries } from "./work_early.ts";
 
 export const WORK_GROUP = "jobs";
 /**
@@ -24,7 +25,13 @@ const RESTART_DELAY_MS = 500;
 export class WorkerSlot extends MemberSlot {
   private readonly plan = this.deployment.options.work!;
 
-  constructor(deployment: Deployment, name: string, random: Prng, private checker: WorkChecker) {
+  constructor(
+    deployment: Deployment,
+    name: string,
+    random: Prng,
+    private readonly checker: WorkChecker,
+    private readonly early: EarlyDeliveries | null,
+  ) {
     super(deployment, name, random);
   }
 
@@ -91,6 +98,7 @@ export class WorkerSlot extends MemberSlot {
       } catch (thrown) {
         this.failure ??= thrown;
       }
+      this.early?.observe(this.name, response as WorkResponse);
       return response;
     };
     return Object.create(client, { askLeader: { value: askLeader } });
