@@ -198,6 +198,10 @@ Deno.test("a pause and a deletion wait until a deposed leader has stopped", asyn
     world.newLeader();
     const { leader, clock } = world;
     const electedMs = clock.monotonicMs();
+    if (action === "delete") {
+      await assertRejects(() => world.settle(leader.delete("g")), Error, "Try again");
+      await world.pass(HOLD_MS - 1_000);
+    }
     await world.settle<unknown>(
       action === "pause" ? leader.registration.setPaused("g", true) : leader.delete("g"),
     );

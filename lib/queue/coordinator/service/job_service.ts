@@ -312,7 +312,7 @@ async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobs
   if (replica.level < JOB_MANAGEMENT_LEVEL) {
     throw refusal("unavailable", "the group is being upgraded");
   }
-  const hold = coordinator.early.endOfHold(name);
+  const hold = coordinator.early.briefEndOfHold(name, `${request.action} jobs`);
   if (hold !== null) await hold;
   let counts = { changed: 0, refused: 0 };
   await coordinator.changeInRound((changes) => {

@@ -362,7 +362,7 @@ export class WorkGroupCoordinator {
     sharePartitions: readonly SharePartition[],
     timeoutMs: number,
   ): Promise<void> {
-    const hold = this.early.endOfHold(group);
+    const hold = this.early.briefEndOfHold(group, `${operation} work group ${group}`);
     if (hold !== null) await hold;
     this.requireIdle(operation, group);
     if (operation === "reset") this.steps.requireNoBegunJobs(group, sharePartitions);

@@ -33,6 +33,8 @@ export const CONFIRMATION_LIFETIME_MS = 1_000;
 /** The time that a worker has to report an early delivery to the next coordinator. */
 const REPORT_MS = 2_000;
 export const HOLD_MS: number = CONFIRMATION_LIFETIME_MS + REPORT_MS;
+/** The longest wait for a hold that leaves one attempt of a request enough time for its entry. */
+const MAX_REQUEST_WAIT_MS = 1_000;
 /** The leadership is confirmed this often while workers wait, so that rare jobs go early too. */
 const CONFIRMATION_INTERVAL_MS = 400;
 
@@ -138,6 +140,18 @@ export class EarlyDelivery {
   endOfHold(group: string): Promise<void> | null {
     const remainingMs = this.remainingHoldMs(group);
     return remainingMs > 0 ? sleep(this.options.clock, remainingMs) : null;
+  }
+
+  /**
+   * Like {@link endOfHold}, for a request whose retry would not report what it has changed. Such a
+   * request is refused before its client gives it up, and the client then sends it again.
+   */
+  briefEndOfHold(group: string, action: string): Promise<void> | null {
+    if (this.remainingHoldMs(group) <= MAX_REQUEST_WAIT_MS) return this.endOfHold(group);
+    return sleep(this.options.clock, MAX_REQUEST_WAIT_MS / 2).then(() => {
+      const reason = `the new coordinator of group ${group} waits for its workers' reports`;
+      throw new TrilogError("unavailable", `Cannot ${action}: ${reason}. Try again`);
+    });
   }
 
   /** Returns the deliveries that a request reports, although the tables show their jobs as new. */
