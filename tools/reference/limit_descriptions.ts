@@ -341,7 +341,7 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     [
       "Outbox of one internal partition",
       size(MAX_OUTBOX_BYTES),
-      "The groups that fill it get no deliveries until their messages are sent.",
+      "The groups that fill it get no deliveries until their messages are sent. With a topic of outcomes, the cancellation of several jobs waits too.",
     ],
   ],
 }, {

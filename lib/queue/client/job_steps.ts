@@ -61,7 +61,15 @@ interface Scope {
   isOpen: boolean;
 }
 
-const NO_FIELDS = { value: null, runMs: 0, forMs: null, untilMs: null, signals: [], messages: [] };
+const NO_FIELDS = {
+  value: null,
+  runMs: 0,
+  sequence: 0,
+  forMs: null,
+  untilMs: null,
+  signals: [],
+  messages: [],
+};
 const SEND_OPTIONS = ["id", "key", "headers", "delayMs", "expiresInMs", "priority"];
 const NO_RESULT: Omit<ChildOutcome, "address" | "state"> = {
   result: undefined,
@@ -87,6 +95,7 @@ export class JobSteps {
   /** The last save of each cursor. A save that is repeated could otherwise overwrite a later one. */
   private readonly lastSaves = new Map<string, Promise<void>>();
   private readonly attempt: Scope = { owner: this, messages: [], bytes: 0, isOpen: true };
+  private saveCount = 0;
   private waitName: string | null = null;
   /** Resolves when the wait that has been sent does not suspend the job, and else never. */
   private sentWait: Promise<unknown> | null = null;
@@ -157,7 +166,7 @@ export class JobSteps {
     const previous = this.lastSaves.get(name);
     const saved = this.tracked(async () => {
       await previous;
-      const stored = await this.store({ kind: "cursor", name, value });
+      const stored = await this.store({ kind: "cursor", name, value, sequence: ++this.saveCount });
       this.ended.set(name, { name, kind: "cursor", value: stored });
     });
     this.lastSaves.set(name, saved.catch(() => {}));

@@ -31,7 +31,7 @@ interface StepInput {
   readonly value?: string;
 }
 
-const NO_FIELDS = { runMs: 0, forMs: null, untilMs: null, signals: [], messages: [] };
+const NO_FIELDS = { runMs: 0, sequence: 0, forMs: null, untilMs: null, signals: [], messages: [] };
 
 export function stepHandlers(queue: Queue): Handlers<typeof STEP_ROUTES> {
   return {
@@ -46,9 +46,8 @@ export function stepHandlers(queue: Queue): Handlers<typeof STEP_ROUTES> {
       return success({ value: embedded(value), attempt });
     },
     async "POST /topics/{topic}/groups/{group}/save"(exchange, input) {
-      return success({
-        attempt: (await store(queue, exchange, input, { kind: "cursor" })).attempt,
-      });
+      const fields = { kind: "cursor", sequence: input.sequence ?? 0 } as const;
+      return success({ attempt: (await store(queue, exchange, input, fields)).attempt });
     },
     async "POST /topics/{topic}/groups/{group}/wait"(exchange, input) {
       const { children, signals } = input;

@@ -48,6 +48,8 @@ const stepRequest = t.record({
   value: t.nullable(t.text),
   /** How long the function of a step ran. */
   runMs: t.whole,
+  /** It rises with each save of a delivery, so that a delayed one is ignored. 0 disables that. */
+  sequence: t.whole,
   /** The length of a sleep, or the timeout of a wait for signals. */
   forMs: t.nullable(t.whole),
   /** The date at which a sleep or a wait for signals ends, if it has no `forMs`. */

@@ -115,3 +115,51 @@ Deno.test("the internal topic cannot be a topic of outcomes, which would block t
     const queue = client.queue("q", { steps: true });
     await failure(queue.configure({ outcomes: COORDINATOR_TOPIC }), "invalid_argument", "internal");
   }));
+
+Deno.test("a signal that a deployment has added to a wait wakes a job that is already suspended", () =>
+  scenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { steps: true });
+    const signals = ["approved"];
+    let runs = 0;
+    const worker = queue.process((job) => (runs += 1) && job.waitFor("review", { signals }));
+    const job = await queue.add(0);
+    await untilState(job, "suspended");
+    for (const isStored of [true, false]) {
+      assertEquals(await job.signal("other"), isStored);
+      await wait(500);
+    }
+    const runsBefore = runs;
+    signals.push("refused");
+    await job.signal("refused", 1);
+    assertEquals(await job.result({ timeoutMs: 5_000 }), { name: "refused", value: 1 });
+    assertEquals(runsBefore, 2);
+    await worker.stop();
+  }));
+
+Deno.test("a save that arrives again after a later one does not move the cursor back", () =>
+  scenario(async ({ client }) => {
+    const queue = client.queue("q", { steps: true });
+    const send = client.partitionRequest.bind(client);
+    let first;
+    client.partitionRequest = (...request) => {
+      if (request[2].name === "groups.store_steps") first ??= request;
+      return send(...request);
+    };
+    const worker = queue.process(async (job) => {
+      const page = job.saved("page");
+      if (page === 3) return "kept";
+      if (page === 1) return "moved back";
+      // The numbers start again in each delivery.
+      for (const next of page === undefined ? [1, 2] : [3]) await job.save("page", next);
+      await send(...first);
+      await job.sleep(`after ${page}`, 100);
+    });
+    assertEquals(await (await queue.add(0)).result(), "kept");
+    await worker.stop();
+  }));
+
+Deno.test("the internal topic cannot take dead letters", () =>
+  scenario(async ({ client }) => {
+    const configured = client.queue("q").configure({ deadLetters: COORDINATOR_TOPIC });
+    await failure(configured, "invalid_argument", "internal");
+  }));

@@ -101,6 +101,35 @@ Deno.test("an ordered group keeps the limit although it has dead, delayed and ke
     await worker.stop();
   }));
 
+Deno.test("children with keys overtake a long backlog at the limit, but no job with their key", () =>
+  limited(async ({ client }) => {
+    const queue = client.queue("a", { steps: true, ordered: true });
+    const keys = Array.from({ length: 30 }, (_, at) => `k${at}`);
+    const parents = [];
+    for (const key of keys) parents.push(await queue.add({ childKey: key }));
+    // These are more than the jobs whose keys are checked ahead of their delivery.
+    const others = Array.from({ length: 1_100 }, (_, at) => `other${at}`);
+    await queue.addMany([...others, ...keys, ...keys].map((key, at) => ({ data: { at }, key })));
+    const runs = new Map(keys.map((key) => [key, []]));
+    let [open, mostOpen] = [0, 0];
+    const worker = queue.process(async (job) => {
+      const { childKey, at = "child" } = job.data;
+      if (childKey === undefined) return void runs.get(job.key)?.push(at);
+      await job.step("large", () => {
+        mostOpen = Math.max(mostOpen, open += 1);
+        return LARGE;
+      });
+      await job.children("part", [queue.child({}, { key: childKey })]);
+      open -= 1;
+    }, { ...ONE_AT_A_TIME, prefetch: 0 });
+    for (const parent of parents.slice(0, 15)) await parent.result();
+    await worker.stop();
+    assert(mostOpen * LARGE.length <= LIMIT_BYTES, `${mostOpen}`);
+    for (const [at, key] of keys.slice(0, 15).entries()) {
+      assertEquals(runs.get(key), [1_100 + at, 1_130 + at, "child"]);
+    }
+  }));
+
 Deno.test("at the limit, a child in an ordered group gets its key from a fresh job", () =>
   limited(async ({ client }) => {
     const queue = client.queue("a", { steps: true, ordered: true });
@@ -201,6 +230,25 @@ Deno.test("a full outbox stops only the group that fills it, and loses no messag
     assertEquals([sent, await messagesIn(client, "fine")], [[...jobs.keys()], ["1"]]);
     assertEquals(await codes(), []);
     await Promise.all(workers.map((worker) => worker.stop()));
+  }));
+
+Deno.test("the cancellation of many jobs waits until the outbox has room for their outcomes", () =>
+  limited(async ({ client, wait }) => {
+    const queue = client.queue("a", { steps: true, outcomes: "stuck", concurrency: 1 });
+    const worker = queue.process((job) => job.send("stuck", "x".repeat(250_000)), ONE_AT_A_TIME);
+    let cancelled;
+    {
+      using _ = refuseAppends("stuck");
+      const jobs = await addJobs(queue, 75);
+      await wait(3_000);
+      await worker.stop();
+      await queue.cancel(jobs.at(-1).address);
+      cancelled = queue.cancel({ state: "ready" });
+      await wait(1_000);
+      assertEquals((await queue.counts()).cancelled, 1);
+    }
+    assert(await cancelled > 1);
+    assertEquals((await queue.counts()).ready, 0);
   }));
 
 Deno.test("two groups that fill the outbox are both stopped", () => {

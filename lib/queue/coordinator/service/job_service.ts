@@ -312,6 +312,13 @@ async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobs
   if (replica.level < JOB_MANAGEMENT_LEVEL) {
     throw refusal("unavailable", "the group is being upgraded");
   }
+  const stored = machine.group(name);
+  const addsOutcomes = request.action === "cancel" && count > 1 && stored?.settings.outcomes;
+  if (addsOutcomes && coordinator.steps.limits.pressureOn(stored) === "outbox_full") {
+    const reason = `the outbox has no room for their outcomes until it has sent earlier ones to ` +
+      `topic ${stored.settings.outcomes}. See trilog explain`;
+    throw refusal("unavailable", reason);
+  }
   const hold = coordinator.early.briefEndOfHold(name, `${request.action} jobs`);
   if (hold !== null) await hold;
   let counts = { changed: 0, refused: 0 };

@@ -190,6 +190,8 @@ export class WorkGroupCoordinator {
         this.waitingRequests.some(({ request }) => request.group === group),
       withholdsFreshJobs: (group) =>
         this.early.isOnHold(group.name) || this.steps.limits.withholdsFreshJobs(group),
+      startsOnlyChildren: (group) =>
+        !this.early.isOnHold(group.name) && this.steps.limits.withholdsFreshJobs(group),
       schedule: () => this.schedule(),
       wake: () => this.wake(),
       onReadFailed: (sharePartition, thrown) => this.onReadFailed(sharePartition, thrown),

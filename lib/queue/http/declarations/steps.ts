@@ -72,7 +72,16 @@ export const STEP_ROUTES = {
     operation: "saveCursor",
     does: "store or overwrite a cursor of a running job",
     path,
-    takes: { job, name, value },
+    takes: {
+      job,
+      name,
+      value,
+      sequence: optional(
+        whole,
+        "A number from 1 that rises with each save of this delivery. A save that arrives after a " +
+          "later one is then ignored.",
+      ),
+    },
     answers: { attempt },
   },
   "POST /topics/{topic}/groups/{group}/wait": {

@@ -26,6 +26,8 @@ export interface JobSourceOptions extends CoordinatorLeadership {
   readonly isAwaited: (group: string) => boolean;
   /** Returns whether a group may start only children and jobs that have run before. */
   readonly withholdsFreshJobs: (group: WorkGroup) => boolean;
+  /** Returns whether it withholds them only for the size of its records, so that children may start. */
+  readonly startsOnlyChildren: (group: WorkGroup) => boolean;
   /** Requests a dispatch round. */
   readonly schedule: () => void;
   /** Requests a prompt call of {@link JobSource.check}. */
@@ -316,6 +318,10 @@ export class JobSupply implements JobSource {
       secondLevelEnd: () => this.secondLevelEnds.get(sharePartition) ?? 0,
       resultTable: () => this.options.machine.results,
       recordTable: () => this.options.machine.records,
+      startsOnlyChildren: () => {
+        const group = this.options.machine.group(sharePartition.group);
+        return group !== undefined && this.options.startsOnlyChildren(group);
+      },
       settings: () => this.options.machine.group(sharePartition.group)?.settings,
       onRead: () => {
         this.watched.add(partition);

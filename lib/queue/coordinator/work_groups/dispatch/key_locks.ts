@@ -11,6 +11,7 @@ interface KeyLock {
   readonly name: string;
   /** The number of holders. It exceeds 1 only if jobs were running when the group became ordered. */
   holders: number;
+  lastHolder: number;
   blocked: number[];
   /** The index of the first entry of `blocked` that has not had its turn. */
   at: number;
@@ -23,6 +24,11 @@ export class KeyLocks {
 
   holds(offset: number): boolean {
     return this.holders.has(offset);
+  }
+
+  /** Returns the job that got the lock of a hexadecimal key last, or null if the lock is free. */
+  holderOf(name: string): number | null {
+    return this.locks.get(name)?.lastHolder ?? null;
   }
 
   /** Gives a job its lock if that is free, and otherwise queues the job. Returns whether it holds it. */
@@ -105,15 +111,19 @@ export class KeyLocks {
   }
 
   private hold(offset: number, lock: KeyLock | null): void {
-    if (lock !== null) lock.holders += 1;
     this.holders.set(offset, lock);
+    if (lock === null) return;
+    lock.holders += 1;
+    lock.lastHolder = offset;
   }
 
   private lockOf(key: Uint8Array | null): KeyLock | null {
     if (key === null) return null;
     const name = hexOf(key);
     let lock = this.locks.get(name);
-    if (lock === undefined) this.locks.set(name, lock = { name, holders: 0, blocked: [], at: 0 });
+    if (lock === undefined) {
+      this.locks.set(name, lock = { name, holders: 0, lastHolder: 0, blocked: [], at: 0 });
+    }
     return lock;
   }
 }

@@ -150,6 +150,11 @@ export class OrderedJobs {
     queue.replace(holders, round);
   }
 
+  /** See {@link KeyLocks.holderOf}. */
+  holderOf(name: string): number | null {
+    return this.locks.holderOf(name);
+  }
+
   /** Returns the next `limit` unfinished jobs that wait for the lock of a holder. */
   followersOf(holder: number, limit: number): number[] {
     return [...this.locks.waitersOf(holder).filter((offset) => this.isQueued(offset)).take(limit)];

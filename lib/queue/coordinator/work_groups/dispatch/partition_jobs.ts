@@ -13,6 +13,7 @@ import { FifoDueTimes } from "../../sqs_queues/fifo_due_times.ts";
 import type { JobRecord } from "../steps/job_record.ts";
 import type { RecordTable } from "../steps/record_table.ts";
 import type { Change } from "../table/changes.ts";
+import { ChildKeys } from "./child_keys.ts";
 import { DueJobs } from "./due_jobs.ts";
 import { expiryOf, postpone } from "./expiry.ts";
 import {
@@ -32,6 +33,7 @@ export interface PartitionJobsOptions
   extends Omit<PartitionScanOptions, "isInUse" | "cache">, OrderedJobsOptions {
   readonly ordered: boolean;
   readonly recordTable: () => RecordTable;
+  readonly startsOnlyChildren: () => boolean;
 }
 
 /** The due jobs of one kind and priority in one share partition. */
@@ -63,6 +65,9 @@ export class PartitionJobs {
   private readonly readAhead: ReadAhead;
   private readonly cache = new MessageCache();
   readonly order: OrderedJobs | null;
+  /** Whether the fresh queue holds only children and the jobs that they wait for in this round. */
+  listsOnlyChildren = false;
+  private readonly childKeys: ChildKeys;
   private preparedIn: Round | null = null;
   private requestedIn: Round | null = null;
   private requestedMs = -Infinity;
@@ -71,6 +76,7 @@ export class PartitionJobs {
     const { sharePartition, ordered } = options;
     this.sharePartition = sharePartition;
     this.order = ordered ? new OrderedJobs(sharePartition, this.cache, options) : null;
+    this.childKeys = new ChildKeys({ ...options, holderOf: (key) => this.order!.holderOf(key) });
     const isFifoQueue = ordered && sharePartition.group === sqsGroupOf(sharePartition.topic);
     this.scan = new PartitionScan({
       ...options,
@@ -232,11 +238,25 @@ export class PartitionJobs {
     scan.admit(round, (offset, priority) => {
       fresh[PRIORITIES.indexOf(priority)].append(offset, round);
     });
+    this.listsOnlyChildren = false;
     if (order === null || !isListing) return;
+    this.listChildren(round);
     for (const { due } of queues) order.checkKeys(due, round);
     for (const [kind, jobs] of Map.groupBy(order.unblock(round), queueKindOf)) {
+      if (kind === "fresh" && this.listsOnlyChildren) continue;
       this.queueOf(kind, "normal").due.prepend(jobs.map(({ from }) => from), round);
     }
+  }
+
+  /** Reduces the fresh queue of an ordered group that may start only children. */
+  private listChildren(round: Round): void {
+    const { recordTable, startsOnlyChildren, sharePartition: { number } } = this.options;
+    const children = recordTable().of(number)?.newChildren;
+    if (!children?.size) return this.childKeys.clear();
+    this.listsOnlyChildren = startsOnlyChildren();
+    if (!this.listsOnlyChildren) return;
+    const needed = this.childKeys.neededFor(children, round.nowMs);
+    this.queueOf("fresh", "normal").due.replace(needed, round);
   }
 
   private queueOf(kind: QueueKind, priority: JobPriority): JobQueue {

@@ -21,6 +21,8 @@ export const storedStep = t.record({
   token: t.nullable(t.token),
   /** The last delivery that the wait has ended, or 0. */
   suspendedDelivery: t.whole,
+  /** The request that has stored the value of a cursor, or null. */
+  lastSave: t.nullable(t.record({ delivery: t.whole, sequence: t.whole })),
 });
 export type StoredStep = t.Decoded<typeof storedStep>;
 

@@ -17,7 +17,7 @@ import {
 export function recordFrom(sharePartition: number, saved: SavedRecord): JobRecord {
   const { offset, signals, signalRequests, link, cancelledBy } = saved;
   // A delivery is a log index, which means something else in the new log.
-  const steps = saved.steps.map((step) => ({ ...step, suspendedDelivery: 0 }));
+  const steps = saved.steps.map((step) => ({ ...step, suspendedDelivery: 0, lastSave: null }));
   const fields = { steps, signals, signalRequests, link, cancelledBy };
   return measured({ ...emptyRecord(sharePartition, offset), ...fields });
 }

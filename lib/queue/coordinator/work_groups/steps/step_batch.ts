@@ -28,6 +28,7 @@ const stepWrite = t.record({
   name: t.text,
   value: t.nullable(t.text),
   runMs: t.whole,
+  sequence: t.whole,
   /** The log time at which a wait ends, or null. A repeated wait keeps its first deadline. */
   untilMs: t.nullable(t.whole),
   signals: t.list(t.text),

@@ -29,7 +29,6 @@ export class StepLimits {
   constructor(
     private readonly machine: GroupMachine,
     readonly maxRecordsBytes: number,
-    private readonly logTimeMs: () => number,
   ) {}
 
   /** Returns the sum of a value over the records of a group. */
@@ -55,10 +54,10 @@ export class StepLimits {
 
   /**
    * Whether the group must leave its fresh jobs alone. Children are not fresh, unless they have a key
-   * in an ordered group, which therefore goes on with one job at a time while any of them is due.
+   * in an ordered group. `dispatch/child_keys.ts` exempts those.
    */
   withholdsFreshJobs(group: WorkGroup): boolean {
-    return group.settings.steps && this.isTooLarge(group) && !this.hasFreshChildren(group);
+    return group.settings.steps && this.isTooLarge(group);
   }
 
   /** Returns the number of further jobs that a group may deliver in a round. */
@@ -66,7 +65,7 @@ export class StepLimits {
     if (!group.settings.steps) return Infinity;
     const pressure = this.pressureOn(group);
     if (pressure === "outbox_full") return 0;
-    if (pressure === "records_full" || (pressure !== null && this.hasFreshChildren(group))) {
+    if (pressure === "records_full") {
       const isRunning = group.sharePartitions.values().some(({ table }) =>
         table.count("leased") > 0
       );
@@ -97,17 +96,5 @@ export class StepLimits {
     if (used >= 1) return true;
     const room = Math.max(0, (LAST_THRESHOLD - used) / (LAST_THRESHOLD - THRESHOLD));
     return bytesOf(group) > maxRecordsBytes * THRESHOLD * room / sizes.length;
-  }
-
-  private hasFreshChildren({ settings, sharePartitions }: WorkGroup): boolean {
-    if (!settings.ordered) return false;
-    const nowMs = this.logTimeMs();
-    return sharePartitions.values().some(({ number, table }) =>
-      this.machine.records.of(number)?.newChildren.values().some((offset) => {
-        const job = table.at(offset);
-        const isQueued = job?.state === "waiting" || job?.state === "blocked";
-        return isQueued && !job.wasDelivered && job.dueAtMs <= nowMs;
-      })
-    );
   }
 }

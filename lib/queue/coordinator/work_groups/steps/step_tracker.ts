@@ -17,7 +17,6 @@ import {
   type Notice,
   type StepRequest,
   type StepResponse,
-  WAKE_SIGNAL,
 } from "../../../protocol/job_steps.ts";
 import type { Delivery, WorkRequest } from "../../../protocol/work.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
@@ -35,7 +34,7 @@ import type { ChildOrigin, SignalWrite, StepWrite } from "./step_batch.ts";
 import { hasSteps, isUnfinished } from "./step_context.ts";
 import { StepLimits } from "./step_limits.ts";
 import { answerOf, deliveredSteps } from "./step_views.ts";
-import { isWakeable, wakeRequestOf } from "./wake_signal.ts";
+import { isWokenBy, wakeRequestOf } from "./wake_signal.ts";
 
 export interface StepTrackerOptions extends CoordinatorLeadership {
   readonly workers: Workers;
@@ -76,7 +75,7 @@ export class StepTracker {
   constructor(private readonly options: StepTrackerOptions) {
     const { machine, schedule, maxRecordsBytes = limits.jobRecordsBytes } = options;
     this.writes = new RoundWrites(schedule);
-    this.limits = new StepLimits(machine, maxRecordsBytes, options.logTimeMs);
+    this.limits = new StepLimits(machine, maxRecordsBytes);
     machine.onDerivedChange = (sharePartition, change) => {
       if (!options.isOver()) this.derived.push([sharePartition, change]);
     };
@@ -158,8 +157,8 @@ export class StepTracker {
       const wasStored = isStored();
       const problem = wasStored ? null : this.problemOfSignal(signal, round);
       if (problem === null) round.changes.steps.add("signals", signal);
-      const wakes = signal.name === WAKE_SIGNAL && problem === null && !wasStored &&
-        isWakeable(machine.records.get(sharePartition, offset));
+      const wakes = problem === null && !wasStored &&
+        isWokenBy(machine.records.get(sharePartition, offset), signal.name);
       if (wakes) round.changes.add(sharePartition, "wake", offset, offset + 1);
       return () => {
         if (problem !== null) return new TrilogError("storage_full", problem, { retryable: false });
@@ -283,7 +282,7 @@ export class StepTracker {
 function writeOf(request: StepRequest, origin: ChildOrigin | null, round: Round): StepWrite {
   const { sharePartition, offset, delivery, kind, name, value, runMs, signals, messages } = request;
   const write = { sharePartition, offset, delivery, kind, name, value, runMs, signals, messages };
-  return { ...write, untilMs: deadlineOf(request, round), origin };
+  return { ...write, sequence: request.sequence, untilMs: deadlineOf(request, round), origin };
 }
 
 function deadlineOf({ forMs, untilMs }: StepRequest, { nowMs, time }: Round): number | null {

@@ -35,10 +35,18 @@ export function applyWrite(context: StepContext, write: StepWrite): void {
   if (stored !== undefined && !isOpen(stored) && kind !== "cursor") return;
   const step = stored ?? newStep(write, job.attempts, context.timeMs);
   if (kind !== "step" && kind !== "cursor") return applyWait(context, owner, record, step, write);
-  state.records.set(withStep(record, { ...step, value: write.value, endedAtMs: context.timeMs }));
+  if (isOvertaken(write, step)) return;
+  const lastSave = kind === "cursor" ? { delivery, sequence: write.sequence } : null;
+  const ended = { ...step, value: write.value, endedAtMs: context.timeMs, lastSave };
+  state.records.set(withStep(record, ended));
   if (kind === "cursor") return;
   sendAll(context, owner.group, write.messages);
   context.change(owner, "advance", offset, { delivery });
+}
+
+/** A save that its worker has given up and repeated can still arrive, even after later ones. */
+function isOvertaken({ delivery, sequence }: StepWrite, { lastSave }: StoredStep): boolean {
+  return sequence > 0 && lastSave?.delivery === delivery && lastSave.sequence >= sequence;
 }
 
 export function sendAll(
@@ -69,6 +77,7 @@ function newStep(write: StepWrite, attempt: number, timeMs: number): StoredStep 
     children,
     token: origin?.token ?? null,
     suspendedDelivery: 0,
+    lastSave: null,
   };
 }
 

@@ -6,9 +6,16 @@
 import { type StepRequest, WAKE_SIGNAL } from "../../../protocol/job_steps.ts";
 import { isOpen, type JobRecord, stepNamed } from "./job_record.ts";
 
-/** Returns whether the signal makes a job ready. It stays stored during a wait without a deadline. */
-export function isWakeable(record: JobRecord | undefined): boolean {
-  return record?.steps.findLast(isOpen)?.untilMs !== null;
+/**
+ * Returns whether a new signal makes a job ready. {@link WAKE_SIGNAL} stays stored during a wait
+ * without a deadline. Any other signal wakes a job that waits for signals, because a deployment may
+ * have added its name to that wait.
+ */
+export function isWokenBy(record: JobRecord | undefined, name: string): boolean {
+  const wait = record?.steps.findLast(isOpen);
+  if (name === WAKE_SIGNAL) return wait?.untilMs !== null;
+  return wait?.signals?.includes(name) === false &&
+    !record!.signals.some((stored) => stored.name === name);
 }
 
 /**
