@@ -3,6 +3,7 @@
 import asyncio
 import enum
 import threading
+import urllib.request
 
 import pytest
 from processes import PATIENCE, eventually, fails_with
@@ -192,3 +193,44 @@ def test_a_queue_has_one_handler(client, name):
     queue.handler(print)
     with fails_with("invalid_argument", "has one already"):
         queue.handler(print)
+
+
+def test_results_get_the_types_of_their_own_queues_after_the_list_of_children_has_changed(
+    client, name, work
+):
+    parents = client.queue(name, steps=True, retries=0)
+    numbers = client.queue(f"{name}-numbers", steps=True, output=int)
+    texts = client.queue(f"{name}-texts", steps=True, output=str)
+    numbers.handler(lambda job: 1)
+    texts.handler(lambda job: "one")
+    children = [numbers.child(0), texts.child(0)]
+    parents.handler(lambda job: [one.result for one in job.children("all", children)])
+    parent = parents.add(0)
+    work(parents)
+    eventually(lambda: parent.status().state == "suspended")
+    children.reverse()
+    work(numbers, texts)
+    assert parent.result(PATIENCE) == [1, "one"]
+
+
+def test_a_worker_creates_the_queue_of_its_children_again_after_its_deletion(
+    server, client, name, work
+):
+    parents = client.queue(name, steps=True, retries=0)
+    parts = client.queue(f"{name}-parts", steps=True)
+    parents.handler(lambda job: job.children("all", [parts.child(0)]) and None)
+    work(parents)
+    first = parents.add(0)
+    eventually(lambda: first.status().state == "suspended")
+    with trilog.Client(server.address) as other:
+        other.queue(parts.name).delete()
+
+    def is_created_again():
+        # For a moment, the server may still accept children, which are then lost.
+        parent = parents.add(0)
+        eventually(lambda: parent.status().state in ("suspended", "done", "dead"))
+        assert parent.status().state != "dead"
+        with urllib.request.urlopen(f"http://{server.address}/topics") as response:
+            return parts.name in response.read().decode()
+
+    eventually(is_created_again)

@@ -86,8 +86,12 @@ def outcomes_of(wait: Wait, answer: list[Fields]) -> list[ChildOutcome[Any]]:
     outcomes = []
     for at, child in enumerate(answer):
         result, omitted = child.get("result"), child.get("omitted", False)
-        if child["state"] == "done" and not omitted and at < len(wait.children):
-            result = convert(wait.children[at]._queue.output, result, "use the result of a child")
+        if child["state"] == "done" and not omitted:
+            # A deployment may have changed the list since the children were created.
+            topic = child["address"].partition("/")[0]
+            listed = itertools.chain(wait.children[at : at + 1], wait.children)
+            output = next((one._queue.output for one in listed if one._queue.name == topic), None)
+            result = convert(output, result, "use the result of a child")
         outcome = ChildOutcome(
             child["address"], child["state"], result, child.get("error"), omitted
         )
@@ -163,7 +167,7 @@ class Steps:
     def _save(self, name: str, fields: Fields, number: int) -> Operation[None]:
         # Threads do not get a lock in the order in which they have asked for it.
         if number > self._stored_saves.get(name, 0):
-            yield from self._store("save", name, fields)
+            yield from self._store("save", name, {**fields, "sequence": number})
             self._stored_saves[name] = number
             self._ended[name] = {"kind": "cursor", **fields}
 
@@ -193,6 +197,17 @@ class Steps:
 
     def store_wait(self, wait: Wait) -> Operation[Any]:
         """Returns the answer of a wait, or suspends the job."""
+        try:
+            return (yield from self._store_wait(wait))
+        except TrilogError as error:
+            if not wait.children or error.code not in ("no_such_topic", "no_such_group"):
+                raise
+        # Like `add`, the call creates a queue again if it has been deleted.
+        for child in wait.children:
+            child._queue.is_created = False
+        return (yield from self._store_wait(wait))
+
+    def _store_wait(self, wait: Wait) -> Operation[Any]:
         for child in wait.children:
             yield from self._attempt.prepare_child(child._queue)
         fields = wait.fields
