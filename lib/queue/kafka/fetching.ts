@@ -92,7 +92,9 @@ export function fetchHandler(host: KafkaHost, unreadResponses: UnreadResponses):
     if (readers.some(needsConversion)) await converter.convert(readers, maxBytes, signal);
     host.metrics?.recordFetch(readers.flatMap(({ batches }) => batches));
     const responses = topics.map((topic) => topicResponse(host, topic, context));
-    if (session === null) return { responses };
+    if (session === null) {
+      return { responses: responses.filter(({ partitions }) => partitions.length > 0) };
+    }
     return { sessionId: session.id, responses: session.respond(topics, responses) };
   };
 }

@@ -37,6 +37,11 @@ Deno.test("a client reaches the end offset when an unclean recovery has skipped 
   assertEquals(await fetch(10), []);
 });
 
+withClient.test("a response omits a topic that was listed without partitions", async (client) => {
+  const { responses } = await client.ask("Fetch", 11, fetchRequest(0, { partitions: [] }));
+  assertEquals(responses, []);
+});
+
 Deno.test("concurrent fetches do not fill the memory with messages", async () => {
   const world = new PartitionWorld();
   for (let at = 0; at < 20; at += 1) world.append(1_000);
