@@ -126,11 +126,22 @@ export class FetchSession {
 
   /** Returns the pending partitions in the form of a request. Pass their results to `respond`. */
   takePending(): TopicRequest[] {
-    const byTopic = new ByTopic<PartitionRequest>();
-    for (const { topic, request } of this.pending) byTopic.add(topic, request);
+    const topics: TopicRequest[] = [];
+    let last: SessionTopic | null = null;
+    let partitions: PartitionRequest[] = [];
+    // A topic may be listed repeatedly. If its partitions were grouped, the served ones would
+    // overtake those of other topics, which would never get their turn.
+    for (const { topic, request } of this.pending) {
+      if (topic !== last) {
+        last = topic;
+        partitions = [];
+        topics.push({ topic: topic.topic, topicId: topic.topicId, partitions });
+      }
+      partitions.push(request);
+    }
     // Clearing an old set would allocate its new table in the old generation, which is slow.
     this.pending = new Set();
-    return byTopic.topics;
+    return topics;
   }
 
   /**
@@ -142,7 +153,7 @@ export class FetchSession {
     responses: readonly TopicResponse[],
   ): TopicResponse[] {
     if (this.isClosed) return [...responses];
-    const byTopic = new ByTopic<PartitionResponse>();
+    const byTopic = new ByTopic();
     const served: SessionPartition[] = [];
     examined.forEach((requested, topicAt) => {
       const topic = this.topics.get(keyOf(requested))!;
@@ -230,12 +241,12 @@ function isCaughtUp({ offset, end, partition }: BatchReader): boolean {
   return offset >= end && partition.replica.divergence.mayExposeState;
 }
 
-/** Groups partitions in the form of a request or a response. Topics keep their first position. */
-class ByTopic<Partition> {
-  readonly topics: (TopicKey & { readonly partitions: Partition[] })[] = [];
-  private readonly lists = new Map<SessionTopic, Partition[]>();
+/** Groups the partitions of a response. Topics keep their first position. */
+class ByTopic {
+  readonly topics: TopicResponse[] = [];
+  private readonly lists = new Map<SessionTopic, PartitionResponse[]>();
 
-  add(key: SessionTopic, partition: Partition): void {
+  add(key: SessionTopic, partition: PartitionResponse): void {
     const list = this.lists.get(key);
     if (list !== undefined) return void list.push(partition);
     const partitions = [partition];

@@ -130,6 +130,36 @@ test("partitions take turns if a response has room for only one", async (consume
   assertEquals(await fetch({ c: 1 }), { a: [1] });
 });
 
+Deno.test("a topic with several partitions leaves other topics their turn", async () => {
+  await using world = await KafkaWorld.start(1);
+  const { brokers } = world;
+  const replicas = brokers.ids("b1");
+  const placed = [["a", 0, "p/1/0"], ["a", 1, "p/1/1"], ["b", 0, "p/2/0"]] as const;
+  for (const [topic, partition, id] of placed) {
+    brokers.managers.assign(id, { topic, partition, replicas, initialMembers: replicas });
+    await brokers.waitForLeader("b1", id);
+    await brokers.produce("b1", batchOf(1), id);
+  }
+  using client = await world.client("b1");
+  const listed = [{ topic: "a", partitions: [0, 1] }, { topic: "b" }]
+    .flatMap((options) => fetchRequest(0, options).topics);
+  const served = [];
+  let sessionId = 0;
+  for (let sessionEpoch = 0; sessionEpoch < 6; sessionEpoch += 1) {
+    const response = await client.ask("Fetch", 12, {
+      ...fetchRequest(0, { sessionId, sessionEpoch, maxBytes: 1 }),
+      topics: sessionEpoch === 0 ? listed : [],
+    });
+    ({ sessionId } = response);
+    for (const { topic, partitions } of response.responses) {
+      for (const one of partitions) {
+        if (one.records?.length) served.push(topic + one.partitionIndex);
+      }
+    }
+  }
+  assertEquals(served, ["a0", "a1", "b0", "a0", "a1", "b0"]);
+});
+
 test("an error ends the wait, and is repeated while it lasts", async (consumer) => {
   const failed = { a: kafkaError.offsetOutOfRange };
   assertEquals(await consumer.fetch({ a: 5 }, LONG_WAIT), failed);
