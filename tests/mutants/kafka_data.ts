@@ -4,6 +4,14 @@ import type { Mutant } from "./mutant.ts";
 
 export const kafkaDataMutants: readonly Mutant[] = [
   {
+    name: "reset-shares-generation",
+    file: "lib/queue/coordinator/consumer_groups/generation_reservations.ts",
+    find: "this.forCommits.has(group) ? reuseMs : 0",
+    put: "reuseMs",
+    breaks: "After a reset, the commits of a Kafka consumer without a group member are refused.",
+    killers: ["tests/queue/kafka/groups/manual_commits_test.ts"],
+  },
+  {
     name: "session-ignores-epoch",
     file: "lib/queue/kafka/fetch_sessions.ts",
     find: "session.epoch !== sessionEpoch",

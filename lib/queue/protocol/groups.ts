@@ -210,6 +210,12 @@ export const describeGroupMethod = readMethod("manager.describe_group", { group:
 export type GroupDescription = ResponseOf<typeof describeGroupMethod>;
 
 /**
+ * A broker starts the request id of {@link reserveGenerationMethod} with this prefix if the
+ * generation is for a Kafka commit, and may therefore be that of the previous commit.
+ */
+export const COMMIT_REQUEST_PREFIX = "commit/";
+
+/**
  * Reserves a generation for resetting a group's offsets in a topic. It fails with `group_not_empty`
  * if the group has members.
  */

@@ -48,6 +48,7 @@ import {
 import { upgradeGroup } from "./state/group_migration.ts";
 import { type ConsumerGroup, type GroupMember, metadataOf } from "./state/group_records.ts";
 import { sizeOf as classicSizeOf } from "./classic_rebalance.ts";
+import { GenerationReservations } from "./generation_reservations.ts";
 import { GroupLiveness } from "./group_liveness.ts";
 import { GroupMemory, MEMBER_BYTES } from "./group_memory.ts";
 import { AssignmentChanges } from "./group_notifications.ts";
@@ -67,7 +68,6 @@ import {
   refuseTopicCount,
   type ReleaseFields,
   requireGroup,
-  reserveGeneration,
   suspendMember,
   validateJoin,
 } from "./state/groups.ts";
@@ -118,6 +118,7 @@ export class NativeGroupCoordinator {
   private readonly balancedAtVersion = new WeakMap<ConsumerGroup, number>();
   /** The highest generation that each member has sent in a heartbeat to this coordinator. */
   private readonly acknowledgedGenerations = new WeakMap<GroupMember, number>();
+  private readonly reservations: GenerationReservations;
   private readonly checkTimer: PeriodicTask;
   /** Runs at most one command at a time for expired sessions, changed topics or expired groups. */
   private readonly backgroundTask: BackgroundTasks;
@@ -139,6 +140,7 @@ export class NativeGroupCoordinator {
       () => 20,
       (releases) => leadership.run(releaseMany, { releases }),
     );
+    this.reservations = new GenerationReservations(options, options.groupRetentionMs);
     this.backgroundTask = new BackgroundTasks(options.logger, "cannot maintain consumer groups");
     this.changes = new ChangeNotifier(clock);
     // The listeners run once per event-loop turn, because each scans all groups and one log entry
@@ -191,11 +193,7 @@ export class NativeGroupCoordinator {
       await leadership.awaitCurrentUsers(call);
       requireConsume(call, request.topic);
       await refreshTopics([request.topic]);
-      // A broker sends this request for every commit of a Kafka client that is not a group member.
-      // These requests are not deduplicated, because they would fill the table of request ids, and
-      // a retry merely reserves another generation.
-      const requestId = call.principal.kind === "peer" ? "" : request.requestId;
-      return await leadership.run(reserveGeneration, request, requestId, call);
+      return await this.reservations.reserve(request, call);
     });
     serve(deleteGroupMethod, async (request, call) => {
       await leadership.barrier(call);
@@ -584,7 +582,10 @@ export class NativeGroupCoordinator {
     const currentTimeFor = (changedAtMs: number) =>
       changedAtMs > wallMs ? logTimeMs : Math.min(logTimeMs, wallMs);
     const expired = [...state.groups.values()]
-      .filter((group) => isExpired(state, group, retentionMs, currentTimeFor(group.changedAtMs)))
+      .filter((group) => {
+        const timeMs = currentTimeFor(group.changedAtMs) - this.reservations.reuseMsOf(group);
+        return isExpired(state, group, retentionMs, timeMs);
+      })
       .map(({ name: group, generation }) => ({ group, generation }));
     if (expired.length === 0) return;
     logger.info("deleting consumer groups that have had no members for too long", {

@@ -15,6 +15,7 @@ import {
   reserveGenerationMethod,
   storeOffsetMethod,
 } from "../../protocol/mod.ts";
+import { COMMIT_REQUEST_PREFIX } from "../../protocol/groups.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
@@ -246,12 +247,14 @@ export async function commitGenerationsOf(
 
 /**
  * Reserves a generation for a consumer that commits without joining the group. This is allowed only
- * while the group has no members.
+ * while the group has no members. Commits may share a generation, but a deletion gets a new one,
+ * which fences the delayed commits.
  */
 export async function reserveGeneration(
   host: GroupsHost,
   group: string,
   topic: string,
+  purpose: "commit" | "delete" = "commit",
 ): Promise<CommitGeneration> {
   if (!isValidName(group)) return { errorCode: kafkaError.invalidGroupId };
   try {
@@ -259,7 +262,8 @@ export async function reserveGeneration(
     // under the name of a work group.
     const isNew = (await readGroupView(host, group))?.state === "dead";
     if (isNew && await isShareGroup(host, group)) return { errorCode: kafkaError.groupIdNotFound };
-    const request = { requestId: host.newRequestId(), group, topic };
+    const prefix = purpose === "commit" ? COMMIT_REQUEST_PREFIX : "";
+    const request = { requestId: prefix + host.newRequestId(), group, topic };
     return await host.managers.request(reserveGenerationMethod, request, REQUEST_TIMEOUT_MS);
   } catch (thrown) {
     const specificCodes = { group_not_empty: kafkaError.unknownMemberId };
@@ -335,7 +339,7 @@ export function offsetDeleteHandler(host: GroupsHost): Handler<"OffsetDelete"> {
     const commitGenerationFor = async (topic: string): Promise<CommitGeneration> => {
       if (!mayConsume(context, [topic])) return { errorCode: kafkaError.topicAuthorizationFailed };
       if (!exists(topic, 0)) return MISSING_PARTITION;
-      if (members.length === 0) return await reserveGeneration(host, groupId, topic);
+      if (members.length === 0) return await reserveGeneration(host, groupId, topic, "delete");
       if (subscribed.has(topic)) return { errorCode: kafkaError.groupSubscribedToTopic };
       return { generation, born };
     };
