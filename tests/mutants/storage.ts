@@ -267,11 +267,20 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: "needed-voter-gives-up",
     file: "lib/consensus/multiraft/repair.ts",
-    find: "id !== self && msSinceLastContact(id) < CONTACT_MS",
-    put: "id !== self",
+    find: "(id) => responders.has(id)",
+    put: "(id) => id !== this.context.self",
     breaks: "Corruption that is found during the replacement of a disk costs the majority.",
     killers: ["tests/consensus/multiraft/deferred_rebuild_test.ts"],
     filter: "unreadable sector",
+  },
+  {
+    name: "damaged-voters-give-up-together",
+    file: "lib/consensus/multiraft/repair.ts",
+    find: "this.pendingFailure !== null && this.context.self < peer",
+    put: "false",
+    breaks: "Two damaged voters are quarantined at once, which costs the majority.",
+    killers: ["tests/consensus/multiraft/deferred_rebuild_test.ts"],
+    filter: "two damaged voters",
   },
   {
     name: "sole-voter-stays-quarantined",

@@ -24,7 +24,8 @@
  *   detected again.
  * - The segment is scanned up to the next live entry: Nothing has been changed yet.
  * - The scan fails, because the header or a sector is unreadable: The replica fails with `corrupt`
- *   as soon as the reachable members have a quorum without it.
+ *   as soon as a quorum of other members responds. Until then the scan is repeated, because the
+ *   error may pass.
  * - The entries are requested from one member at a time: After 500 ms the next member is asked.
  * - The response is validated by index and term: A mismatch counts as if the member lacked the
  *   entries.
@@ -63,8 +64,12 @@ import type { GroupMember, ReplicaContext } from "./replica_context.ts";
 
 const MAX_RESPONSE_BYTES = 256 * 1024;
 const REQUEST_TIMEOUT_MS = 500;
-/** A member counts as reachable for this long after its last frame. */
+/** A follower counts as responding for this long after its last response. */
 const CONTACT_MS = 2 * REQUEST_TIMEOUT_MS;
+/** No entry has this index, so a request for it only shows whether a member has a replica. */
+const PROBE_INDEX = 0;
+/** A failed scan is repeated after 1, 2, 4, ... rounds up to this number, because it may be slow. */
+const MAX_ROUNDS_PER_SCAN = 128;
 /** The delay between two steps of copying a segment. */
 const COPY_STEP_DELAY_MS = 1;
 
@@ -84,6 +89,8 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
   /** The index of a failed read, while the extent of the corruption is still unknown. */
   private unreadableIndex: Index | null = null;
   private error: TrilogError | null = null;
+  /** The error of a failed scan, and the members that have responded to the latest probe. */
+  private pendingFailure: { error: TrilogError; responders: Set<ReplicaId> } | null = null;
   private askedMember: ReplicaId | null = null;
   /** The members that were asked in this round. `membersWithoutEntries` holds those that lack the entries. */
   private readonly askedInRound = new Set<ReplicaId>();
@@ -137,6 +144,8 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
 
   /** Responds to a member that requests entries which are corrupt in its own log. */
   respond(peer: ReplicaId, { first, last }: { first: Index; last: Index }): void {
+    // Two damaged replicas must not rely on each other, so the one with the lower id fails first.
+    if (first === PROBE_INDEX && this.pendingFailure !== null && this.context.self < peer) return;
     const entries = (this.read(first, MAX_RESPONSE_BYTES) ?? []).filter(({ index }) =>
       index <= last
     );
@@ -149,6 +158,7 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
    * entries.
    */
   onEntries(peer: ReplicaId, first: Index, entries: readonly Entry[]): void {
+    if (first === PROBE_INDEX) return this.onProbeResponse(peer);
     const { damage } = this;
     if (damage === null || first !== damage.first || first > damage.last) return;
     const matchingEntries = this.matchingEntries(damage, entries);
@@ -191,11 +201,14 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
     return quorumVote(this.replica.raft.membership, (id) => id !== self) === "won";
   }
 
-  /** Like {@link canBeRebuilt}, but counts only the members that have responded recently. */
+  /** Like {@link canBeRebuilt}, but counts only the followers that are responding to this leader. */
   get canBeRebuiltNow(): boolean {
-    const { self, msSinceLastContact } = this.context;
-    const isReachable = (id: ReplicaId) => id !== self && msSinceLastContact(id) < CONTACT_MS;
-    return quorumVote(this.replica.raft.membership, isReachable) === "won";
+    const sinceMs = this.context.clock.monotonicMs() - CONTACT_MS;
+    const { progress, membership } = this.replica.status();
+    const responding = progress.filter(({ state, lastHeardMs }) =>
+      state !== "probe" && (lastHeardMs ?? -Infinity) > sinceMs
+    ).map(({ id }) => id);
+    return quorumVote(membership, (id) => responding.includes(id)) === "won";
   }
 
   /** Transfers the leadership, if this replica has it, to a voter that has responded recently. */
@@ -242,23 +255,35 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
   }
 
   /**
-   * Throws `error` once the other members can rebuild this replica. Until then the group needs its
-   * vote, for example to replace a member whose disk is lost.
+   * Probes the other members until they can rebuild this replica. Until then the group needs its
+   * vote, for example to replace a member whose disk is lost. Only a response shows that a member has
+   * a working replica, because its process keeps running when the replica is quarantined.
    */
   private failWhenDispensable(from: Index, error: TrilogError): void {
-    if (this.canBeRebuiltNow) throw error;
-    // Followers do not talk to each other, so only a request shows whether the others are running.
-    const range = rangeCodec.encode({ first: from, last: from });
+    this.pendingFailure = { error, responders: new Set() };
+    const probe = rangeCodec.encode({ first: PROBE_INDEX, last: PROBE_INDEX });
     for (const id of this.otherMembers()) {
-      this.context.sendFrame(id, this.replica.group, [FrameKind.entriesWanted, range]);
+      this.context.sendFrame(id, this.replica.group, [FrameKind.entriesWanted, probe]);
     }
     this.endFailedRound();
     this.schedule(REQUEST_TIMEOUT_MS, () => {
-      const isTrimmed = from < this.replica.checkpoints.neededFrom;
-      if (!isTrimmed) return this.failWhenDispensable(from, error);
-      this.unreadableIndex = null;
-      this.continueRepair(null);
+      this.pendingFailure = null;
+      const rounds = this.failedRounds;
+      if (from < this.replica.checkpoints.neededFrom) {
+        this.unreadableIndex = null;
+        this.continueRepair(null);
+      } else if (Number.isInteger(Math.log2(rounds)) || rounds % MAX_ROUNDS_PER_SCAN === 0) {
+        this.locateDamage();
+      } else this.failWhenDispensable(from, error);
     });
+  }
+
+  /** Throws `corrupt` if the members that have responded to the latest probe are a quorum. */
+  private onProbeResponse(peer: ReplicaId): void {
+    if (this.pendingFailure === null) return;
+    const { error, responders } = this.pendingFailure;
+    responders.add(peer);
+    if (quorumVote(this.replica.raft.membership, (id) => responders.has(id)) === "won") throw error;
   }
 
   /**
