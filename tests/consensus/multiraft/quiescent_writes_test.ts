@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
+import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { QUIESCENT_WRITES_LEVEL } from "../../../lib/base/levels.ts";
 import { FrameKind } from "../../../lib/consensus/multiraft/frames.ts";
@@ -17,8 +18,11 @@ class CheckedRegister extends Register {
   }
 }
 
-async function quiescentCluster({ level = QUIESCENT_WRITES_LEVEL, groups = ["g"], seed = 1 } = {}) {
-  const cluster = new TestCluster(3, groups, seed, {
+async function quiescentCluster(
+  { level = QUIESCENT_WRITES_LEVEL, groups = ["g"], seed = 1, size = 3 } = {},
+) {
+  const cluster = new TestCluster(size, groups, seed, {
+    compaction: "manual",
     writesWhileQuiescent: true,
     batchesFollower: true,
     quiesceAfterMs: 200,
@@ -172,5 +176,33 @@ Deno.test("replicas converge although frames are lost, duplicated and reordered"
     await cluster.untilCaughtUp();
     assert(acknowledged >= 25, `${acknowledged} writes were acknowledged`);
     assert(cluster.every(({ machine }) => (machine as Register).applied >= acknowledged));
+  }
+});
+
+Deno.test("a trim that a write causes is confirmed and completed on every replica", async () => {
+  for (const size of [3, 5]) {
+    const { cluster, leader } = await quiescentCluster({ size });
+    for (let at = 0; at < 3; at += 1) await cluster.put(leader, "x".repeat(40_000));
+    await cluster.run(1_000);
+    await cluster.untilQuiescent();
+    await cluster.put(leader, "x".repeat(70_000));
+    await cluster.run(1_000);
+    await cluster.untilQuiescent();
+    // The leader's own sync is the last input of the write.
+    const { store } = cluster.replica(leader);
+    const sync = store.sync.bind(store);
+    before(store, "syncNow", () => {
+      throw new TrilogError("disk_full", "no descriptor");
+    });
+    store.sync = () => sleep(leader.clock, 30).then(sync);
+    const trimming = size === 3 ? [leader] : cluster.nodes;
+    const trims = trimming.map((node) => {
+      const replica = cluster.replica(node);
+      const base = replica.checkpoints.list().at(-1)!;
+      replica.onApplied(() => replica.trimTo(base));
+      return () => replica.store.firstIndex() > base.last.index;
+    });
+    await cluster.put(leader, "trim");
+    await cluster.until(`${size}: the logs are trimmed`, () => trims.every((isDone) => isDone()));
   }
 });
