@@ -230,6 +230,14 @@ export class Checkpoints {
   private onRestored(index: Index, bytes: number): void {
     this.last = { index, bytes };
     this.dueSegmentStarts = this.dueSegmentStarts.filter((start) => start > index + 1);
+    this.isPostponed = this.logBytesUpTo(this.newestStart - 1) > bytes;
+  }
+
+  /** Returns the size of the segments that start after the newest checkpoint and up to `index`. */
+  private logBytesUpTo(index: Index): number {
+    return this.store.segmentStarts()
+      .filter(({ first }) => first > this.last.index && first <= index)
+      .reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   /**
@@ -269,9 +277,7 @@ export class Checkpoints {
     this.dueSegmentStarts = this.dueSegmentStarts.filter((start) => start > applied + 1);
     this.isPostponed = false;
     if (!atStart || this.task !== null || this.waiting !== null) return false;
-    const logBytes = this.store.segmentStarts()
-      .filter(({ first }) => first > this.last.index && first <= applied)
-      .reduce((sum, { bytes }) => sum + bytes, 0);
+    const logBytes = this.logBytesUpTo(applied);
     if (logBytes === 0) return false;
     const freesSpace = logBytes > this.last.bytes;
     const isDue = logBytes >= MIN_LOG_TO_STATE_RATIO[this.options.compaction] * this.last.bytes ||

@@ -82,7 +82,7 @@ Deno.test("finished jobs in the active segment are deleted on a full disk", asyn
   await cluster.settle(sendMany(8));
 });
 
-Deno.test("finished jobs are deleted on a full disk even if their ids make checkpoints rare", async () => {
+async function checkDeletionWithRareCheckpoints({ restarts }) {
   const { cluster, client, machines: [machine], send, sendMany, partitionOn } = await start(
     1,
     256 * KIB,
@@ -94,17 +94,32 @@ Deno.test("finished jobs are deleted on a full disk even if their ids make check
     ids.remember(hash, 0, replica.logTimeMs() + 3_600_000, replica.logTimeMs());
   }
   await cluster.settle(sendMany(64));
+  // The active segment is too small to be rolled for its own sake.
+  let sent = 65;
+  for (; replica.store.activeSegmentBytes() >= 64 * KIB; sent += 1) await cluster.settle(send());
   let handled = 0;
   const worker = client.process("t", { group: "g" }, () => void (handled += 1));
-  await cluster.until("all jobs are done", () => handled === 65);
+  await cluster.until("all jobs are done", () => handled === sent);
   await cluster.settle(worker.stop());
   await cluster.run(2_000);
-  assert(replica.store.bytes() > 1024 * KIB, "the log has no recent checkpoint");
+  if (restarts) {
+    machine.stop("kill");
+    machine.start();
+    await cluster.run(3_000);
+  }
+  const { store } = partitionOn(machine).replica;
+  assert(store.bytes() > 1024 * KIB, "the log has no recent checkpoint");
   machine.disk.fill(0);
   await cluster.settle(codeOf(send()));
-  await cluster.until("the jobs are deleted", () => replica.store.bytes() < 128 * KIB);
+  await cluster.until("the jobs are deleted", () => store.bytes() < 128 * KIB);
   await cluster.settle(sendMany(8));
-});
+}
+
+Deno.test("finished jobs are deleted on a full disk even if their ids make checkpoints rare", () =>
+  checkDeletionWithRareCheckpoints({ restarts: false }));
+
+Deno.test("a restart does not forget the checkpoint that a full disk makes due", () =>
+  checkDeletionWithRareCheckpoints({ restarts: true }));
 
 Deno.test("a round of compaction that does not fit is reported, and runs once it fits", async () => {
   const { cluster, client, machines: [machine], send, sendMany, partitionOn, diskOf } = await start(
