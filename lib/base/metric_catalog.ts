@@ -135,7 +135,7 @@ const TRAFFIC_METRICS = {
   trilog_produced_messages_total: counter("Messages acknowledged."),
   trilog_produced_batches_total: counter("Batches acknowledged."),
   trilog_produced_bytes_total: counter("Bytes of acknowledged batches, as stored."),
-  trilog_duplicate_batches_total: counter("Retried batches that were already in the log."),
+  trilog_duplicate_batches_total: counter("Retried batches, and jobs with a known id."),
   trilog_refused_batches_total: counter("Batches refused or not committed."),
   trilog_fetch_requests_total: counter("Fetch requests answered."),
   trilog_fetched_batches_total: counter("Batches delivered to consumers."),

@@ -36,6 +36,7 @@ import {
   findIdMethod,
   forgetIdsMethod,
   highWatermarkMethod,
+  internalTopicError,
   isStorePartition,
   type KnownLeader,
   leadersMethod,
@@ -473,17 +474,20 @@ export class Broker {
   }
 
   private serveJobIds(): void {
-    const { jobIds } = this;
-    this.handle(appendUniqueMethod, "produce", jobIds.append.bind(jobIds));
+    const { jobIds, metrics } = this;
+    this.handle(appendUniqueMethod, "produce", (partition, request, call) => {
+      return metrics.recordProduce(request.batch, jobIds.append(partition, request, call));
+    });
     this.handle(findIdMethod, "inspect", jobIds.find.bind(jobIds));
     this.handle(forgetIdsMethod, "consume", jobIds.forget.bind(jobIds));
     serve(this.process.rpc, appendTickMethod, (request) => {
       const partition = this.requireReplica(request.raftGroupId, request.epoch, ServedPartition);
-      return jobIds.appendTick(partition, request);
+      return metrics.recordProduce(request.batch, jobIds.appendTick(partition, request));
     }, "peers");
     serve(this.process.rpc, appendOutboxMethod, (request) => {
       const partition = this.requireReplica(request.raftGroupId, request.epoch, ServedPartition);
-      return appendOutbox(partition, this.coordinatorLink, request);
+      const response = appendOutbox(partition, this.coordinatorLink, request);
+      return metrics.recordProduce(request.batch, response);
     }, "peers");
   }
 
@@ -674,6 +678,7 @@ export class Broker {
     const hosted = this.hosting.get(raftGroupId);
     const partition = hosted?.partition instanceof kind ? hosted.partition : null;
     if (partition?.epoch === epoch) return partition;
+    if (hosted?.partition && partition === null && isForMessages(kind)) throw internalTopicError();
     const reason = hosted?.manifest.state === "quarantined"
       ? `its replica on ${this.options.name} is quarantined`
       : partition === null
@@ -798,6 +803,10 @@ export class Broker {
     this.process.host.stop();
     this.options.onFatal(toTrilogError(thrown));
   }
+}
+
+function isForMessages(kind: ReplicaClass<ServedReplica>): boolean {
+  return kind === ServedPartition;
 }
 
 /** The configuration of a broker. */

@@ -84,8 +84,7 @@ export class JobIds {
         trace.recordSender(producerOf(batch), call.caller.name, call.from);
       }
       const responses = proposeAll(partition, [command, ...following]);
-      for (const [at, { kind, batch }] of following.entries()) {
-        if (kind !== "batch") continue;
+      for (const [at, { batch }] of following.entries()) {
         void this.metrics.recordProduce(batch, responses.then((all) => resultOf(all[at + 1])));
       }
       return await responses;

@@ -17,7 +17,7 @@ export async function appendOutbox(
   partition: ServedPartition,
   coordinators: CoordinatorPreparation,
   request: RequestOf<typeof appendOutboxMethod>,
-): Promise<ResponseOf<typeof appendOutboxMethod>> {
+): Promise<ResponseOf<typeof appendOutboxMethod> & { readonly duplicate: boolean }> {
   const { batch, coordinator, coordinatorEpoch, number } = request;
   partition.requireLeader(ACTION);
   partition.requireOpen(ACTION);
@@ -26,9 +26,9 @@ export async function appendOutbox(
   const { machine, replica } = partition;
   // The state shows only committed batches, so a repetition needs neither an entry nor disk space.
   const mark = machine.outboxMarks.covering(request);
-  if (mark !== null) return { baseOffset: mark.baseOffset };
+  if (mark !== null) return { baseOffset: mark.baseOffset, duplicate: true };
   partition.requireSpace(ACTION, batch.length);
   const command = { kind: "append_outbox", batch, coordinator, coordinatorEpoch, number } as const;
   const { response } = await replica.propose(encodeCommand(command));
-  return { baseOffset: produceResponse.decode(response).baseOffset };
+  return produceResponse.decode(response);
 }

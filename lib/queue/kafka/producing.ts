@@ -25,6 +25,7 @@ import {
 import { batchAt } from "../broker/fetching.ts";
 import { MissingKeysError } from "../broker/missing_keys.ts";
 import { ServedPartition } from "../broker/served_partition.ts";
+import { internalTopicError } from "../protocol/work.ts";
 import {
   type Handler,
   type KafkaPeer,
@@ -310,8 +311,8 @@ export function partitionFor(
 ): ServedPartition {
   requirePermission(context, right, topic);
   const partition = host.served(topic, index);
-  // Coordinator partitions are internal, so clients cannot use them as topics.
   if (partition instanceof ServedPartition) return partition;
+  if (partition !== undefined) throw internalTopicError();
   const reason = "this broker has no replica of the partition";
   throw new TrilogError("not_leader", `Cannot serve ${topic}/${index}: ${reason}`);
 }

@@ -10,7 +10,7 @@
 
 import type { Clock, Timer } from "../../base/clock.ts";
 import { ResponseThrottle } from "../../base/response_throttle.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { toTrilogError } from "../../base/errors.ts";
 import {
   COORDINATOR_LEVEL,
   FIRST_LEVEL,
@@ -345,7 +345,7 @@ export class Manager {
       // able to delete that topic.
       const isUserTopic = leadership.level < COORDINATOR_LEVEL &&
         machine.state.topics.has(name);
-      if (name === protocol.COORDINATOR_TOPIC && !isUserTopic) throw internalTopicError();
+      if (name === protocol.COORDINATOR_TOPIC && !isUserTopic) throw protocol.internalTopicError();
     };
     const canCreateTopic: PermissionCheck<NewTopic> = (request, call) => {
       canAdministerTopic(request, call);
@@ -510,11 +510,6 @@ export class Manager {
       this.options.logger.debug(`cannot ${action}`, { reason: toTrilogError(thrown).message });
     });
   }
-}
-
-function internalTopicError(): TrilogError {
-  const message = `Cannot use topic ${protocol.COORDINATOR_TOPIC}: it is an internal topic`;
-  return new TrilogError("invalid_topic", message);
 }
 
 /**

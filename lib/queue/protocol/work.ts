@@ -633,3 +633,8 @@ export const listJobCountsMethod = readMethod("groups.list_job_counts", partitio
   })),
 }, COUNTS);
 export type JobCountsSummary = ResponseOf<typeof listJobCountsMethod>["groups"][number];
+
+export function internalTopicError(): TrilogError {
+  const message = `Cannot use topic ${COORDINATOR_TOPIC}: it is an internal topic`;
+  return new TrilogError("invalid_topic", message);
+}

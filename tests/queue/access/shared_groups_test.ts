@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertMatch, assertNotEquals } from "@std/assert";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../refusals.ts";
 import { SecuredCluster, type UserSession } from "./secured_cluster.ts";
@@ -60,6 +61,74 @@ Deno.test("of two users that create a group at once, the second needs the first 
       assertEquals(outcomes.sort(), ["done", "not_authorized"]);
       assertEquals((await cluster.root.client.jobs(group).describe()).topics.length, 1);
     }
+  }));
+
+Deno.test("a restore that meets the creation of a group does not get its dead letters", () =>
+  SecuredCluster.run(async (cluster) => {
+    const shop = await cluster.addUser("shop", "consume orders");
+    const other = await cluster.addUser("other", "admin other", "produce dead");
+    const table = { first: 0, finished: 0, lost: 0, jobs: [], totals: null };
+    const page = { topic: "other", partition: 0, ...table };
+    const settings = { ...DEFAULT_WORK_SETTINGS, deadLetters: "dead" };
+    const create = (group: string) => shop.work(group, ["orders"], { sequence: 1 });
+    const restore = (group: string) =>
+      other.callCoordinator(group, protocol.restoreJobsMethod, { group, settings, page });
+    await create("first");
+    await restore("second");
+    for (const delayMs of [0, 1, 2, 4, 8]) {
+      const group = cluster.newName();
+      const changes = [create(group), cluster.sleep(delayMs).then(() => restore(group))];
+      assertEquals((await Promise.all(changes.map(outcomeOf))).sort(), ["done", "not_authorized"]);
+    }
+  }));
+
+Deno.test("a reset that adds a topic and a new dead-letter topic are checked one after the other", () =>
+  SecuredCluster.run(async (cluster) => {
+    const shop = await cluster.addUser("shop", "consume orders", "consume other");
+    const other = await cluster.addUser("other", "consume other", "produce dead");
+    const { raftGroupId } = cluster.partition("orders");
+    const partitionRefs = [{ topic: "orders", partition: 0, raftGroupId, offset: 0 }];
+    const settings = { ...protocol.UNCHANGED_SETTINGS, deadLetters: "dead" };
+    await shop.work("first", ["orders"]);
+    for (const delayMs of [0, 1, 2, 4]) {
+      const group = cluster.newName();
+      await other.client.jobs(group).configure({ topics: ["other"] });
+      const changes = [
+        shop.callCoordinator(group, protocol.resetWorkMethod, { group, partitionRefs }),
+        cluster.sleep(delayMs).then(() => other.work(group, ["other"], { sequence: 1, settings })),
+      ];
+      assertEquals((await Promise.all(changes.map(outcomeOf))).sort(), ["done", "not_authorized"]);
+    }
+  }));
+
+Deno.test("a new coordinator gives a running job only to a worker of the job's topic", () =>
+  SecuredCluster.run(async (cluster) => {
+    const { root, broker } = cluster;
+    await root.client.jobs("mail").configure({ topics: ["orders", "other"] });
+    await cluster.produce("orders", "1");
+    const other = await cluster.addUser("other", "consume other");
+    const request = { sequence: 1, maxJobs: 1, maxWaitMs: 2_000 };
+    const { jobs: leased } = await root.work("mail", ["orders"], request);
+    const partition = coordinatorPartitionOf("mail");
+    broker.coordinators.stopCoordinators(
+      broker.servedReplica(protocol.COORDINATOR_TOPIC, partition),
+    );
+    await other.work("mail", ["other"], { worker: "w", leased });
+    await other.work("mail", ["other"], { worker: "w", sequence: 1, leased: [] });
+    assertEquals((await root.client.jobs("mail").describe()).counts.running, 1);
+  }));
+
+Deno.test("producers and consumers of the internal topic are refused at once", () =>
+  SecuredCluster.run(async (cluster) => {
+    const [{ client }, topic] = [cluster.root, protocol.COORDINATOR_TOPIC];
+    const uses = [
+      () => cluster.produce(topic, "1"),
+      () => cluster.produce(topic, "1", protocol.COORDINATOR_PARTITIONS - 1),
+      () => client.enqueue(topic, "1"),
+      () => client.enqueue(topic, "1", { id: "a" }),
+      () => client.offset(topic, 0, "earliest"),
+    ];
+    for (const use of uses) await rejectsWith("invalid_topic", use, "it is an internal topic");
   }));
 
 Deno.test("a work group can neither consume the internal topic nor send dead letters to it", () =>

@@ -79,8 +79,9 @@ Deno.test("enqueueBatch: jobs with and without ids share requests, and keep thei
   const names = Array.from({ length: 300 }, (_, at) => `${at % 3 === 0 ? "b" : "B"}${at}`);
   const offsets = names.map((_, at) => at + 1).join(" ");
   const { metrics } = world.leaderOf("mail")!.machine.broker;
+  const before = metrics.produced.messages;
   assertEquals(await world.settle(send(world, jobsOf(...names), "first")), offsets);
-  assertEquals([counter.requests, metrics.produced.messages], [2, 200]);
+  assertEquals([counter.requests, metrics.produced.messages - before], [2, 300]);
   assertEquals(await world.settle(send(world, jobsOf(...names), "first")), offsets);
   assertEquals(await world.settle(send(world, jobsOf("C", "a", "D", "c"))), "301 0! 302 303");
 });

@@ -155,7 +155,7 @@ Deno.test("attack: a client writes to the internal topic that stores group state
     produceRequest(batchOf(1), 1, COORDINATOR_TOPIC),
   );
   const [{ errorCode }] = responses[0].partitionResponses;
-  assertEquals(errorCode, kafkaError.notLeaderOrFollower);
+  assertEquals(errorCode, kafkaError.invalidTopic);
 });
 
 type Request = KafkaRequest<"DescribeTopicPartitions">;

@@ -32,11 +32,12 @@ import {
 } from "./work_service.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import { closedTopicNamed } from "./step_backup_service.ts";
-import { WorkPermissions } from "./work_permissions.ts";
+import { type GroupChangeLock, WorkPermissions } from "./work_permissions.ts";
 
 export interface BackupServiceOptions
   extends Pick<TransactionOptions, "access" | "queue" | "handle" | "transactionCoordinatorOf"> {
   readonly queueGroups: QueueGroupGuard;
+  readonly changeLock: GroupChangeLock;
   /** Resolves when the coordinator has loaded its consumer groups. */
   readonly loadGroups: (coordinatorPartition: CoordinatorPartition) => Promise<unknown>;
   /** Notifies the work group coordinator that it now has a group. */
@@ -79,22 +80,17 @@ export function serveCoordinatorBackups(options: BackupServiceOptions): void {
   handle(restoreJobsMethod, async (coordinatorPartition, request, call) => {
     access.authorize(call.principal, "admin", request.page?.topic ?? CLUSTER);
     await options.queueGroups.requireToChange(call.principal, request.group);
-    const { deadLetters, outcomes } = coordinatorPartition.machine.group(request.group)?.settings ??
-      request.settings;
-    for (
-      const topic of [
-        deadLetters,
-        outcomes,
-        request.settings.deadLetters,
-        request.settings.outcomes,
-      ]
-    ) {
-      if (topic) access.authorize(call.principal, "produce", topic);
-    }
     await transactionCoordinatorOf(coordinatorPartition);
-    new WorkPermissions(access, call.principal, coordinatorPartition.machine.group(request.group))
-      .requireToAdd(request.page === null ? [] : [request.page.topic]);
-    await restoreJobs(coordinatorPartition, options.queue, request);
+    await options.changeLock.run(request.group, () => {
+      const group = coordinatorPartition.machine.group(request.group);
+      const permissions = new WorkPermissions(access, call.principal, group);
+      for (const { deadLetters, outcomes } of [(group ?? request).settings, request.settings]) {
+        permissions.requireDeadLetters(deadLetters);
+        permissions.requireDeadLetters(outcomes);
+      }
+      permissions.requireToAdd(request.page === null ? [] : [request.page.topic]);
+      return restoreJobs(coordinatorPartition, options.queue, request);
+    });
     await options.wake(coordinatorPartition);
     return {};
   });

@@ -230,6 +230,7 @@ export class CoordinatorService {
     serveCoordinatorBackups({
       ...this.options,
       queueGroups: this.queueGroups,
+      changeLock: this.changeLock,
       handle: this.handle.bind(this),
       transactionCoordinatorOf: async (coordinatorPartition) =>
         (await this.leadership(coordinatorPartition)).transactions,
@@ -315,42 +316,14 @@ export class CoordinatorService {
   /** Serves the methods that reset, save and restore share partitions. */
   private serveWorkPositions(): void {
     const { access, queue } = this.options;
-    this.handleGroup(
-      resetWorkMethod,
-      async (
-        coordinatorPartition,
-        coordinator,
-        { group, partitionRefs: topicPartitions },
-        call,
-      ) => {
-        await this.queueGroups.requireToChange(call.principal, group);
-        for (const { topic } of topicPartitions) access.authorize(call.principal, "consume", topic);
-        const restartedPartitions = topicPartitions.filter(({ offset }) => offset !== null);
-        this.permissions(coordinatorPartition, group, call).requireToAdd(
-          restartedPartitions.map(({ topic }) => topic),
-        );
-        // The Raft group ids are verified because only the topic name was authorized. Otherwise a
-        // request could name the id of another partition, and so delete the state of all groups in
-        // that partition.
-        for (const topicPartition of restartedPartitions) {
-          await queue.pinnedRoute(
-            topicPartition.topic,
-            topicPartition.partition,
-            topicPartition,
-          );
-        }
-        const ids = new Set(topicPartitions.map(({ raftGroupId }) => raftGroupId));
-        const removed = coordinatorPartition.machine.sharePartitionsOf(group)
-          .filter(({ raftGroupId }) => ids.has(raftGroupId));
-        await coordinator.prepareRemoval("reset", group, removed, call.deadlineMs);
-        await coordinatorPartition.changeGroup({
-          kind: "reset",
-          group,
-          partitionRefs: topicPartitions,
-        });
-        return {};
-      },
-    );
+    this.handleGroup(resetWorkMethod, async (coordinatorPartition, coordinator, request, call) => {
+      await this.queueGroups.requireToChange(call.principal, request.group);
+      await this.changeLock.run(
+        request.group,
+        () => this.resetWork(coordinatorPartition, coordinator, request, call),
+      );
+      return {};
+    });
     this.handleGroup(
       saveSharePartitionMethod,
       (coordinatorPartition, _, request) => saveSharePartition(coordinatorPartition, request),
@@ -372,6 +345,30 @@ export class CoordinatorService {
       coordinator.wake();
       return {};
     });
+  }
+
+  private async resetWork(
+    coordinatorPartition: CoordinatorPartition,
+    coordinator: WorkGroupCoordinator,
+    { group, partitionRefs }: RequestOf<typeof resetWorkMethod>,
+    call: Call,
+  ): Promise<void> {
+    const permissions = this.permissions(coordinatorPartition, group, call);
+    permissions.requireAllTopics();
+    permissions.requireConsume(partitionRefs.map(({ topic }) => topic));
+    const restartedPartitions = partitionRefs.filter(({ offset }) => offset !== null);
+    permissions.requireToAdd(restartedPartitions.map(({ topic }) => topic));
+    // The Raft group ids are verified because only the topic name was authorized. Otherwise a
+    // request could name the id of another partition, and so delete the state of all groups in
+    // that partition.
+    for (const restarted of restartedPartitions) {
+      await this.options.queue.pinnedRoute(restarted.topic, restarted.partition, restarted);
+    }
+    const ids = new Set(partitionRefs.map(({ raftGroupId }) => raftGroupId));
+    const removed = coordinatorPartition.machine.sharePartitionsOf(group)
+      .filter(({ raftGroupId }) => ids.has(raftGroupId));
+    await coordinator.prepareRemoval("reset", group, removed, call.deadlineMs);
+    await coordinatorPartition.changeGroup({ kind: "reset", group, partitionRefs });
   }
 
   private serveOffsets(): void {

@@ -794,7 +794,9 @@ export class WorkGroupCoordinator {
       );
       const job = sharePartition?.table.at(reportedJob.offset);
       const isCurrentDelivery = job?.state === "leased" && job.deliveryId === reportedJob.delivery;
-      if (isCurrentDelivery && !this.workers.isLeased(reportedJob)) {
+      // Permissions are checked only for the request's topics, and delivery ids can be guessed.
+      const mayHold = isCurrentDelivery && request.topics.includes(sharePartition!.topic);
+      if (mayHold && !this.workers.isLeased(reportedJob)) {
         const leaseMs = longestLeaseMs(this.options.machine.group(group)!);
         this.workers.assign(worker, [reportedJob], { sinceMs: nowMs, sequence: 0, leaseMs });
       }
