@@ -106,7 +106,7 @@ export const workerMutants: readonly Mutant[] = [
   {
     name: "disconnected-member-keeps-its-fetch",
     file: "lib/queue/kafka/share.ts",
-    find: "if (context.peer.signal.aborted) {",
+    find: "if (context.peer.signal.aborted || context.peer.login.isRequired) {",
     put: "if (false) {",
     breaks: "A message that arrives for a member that has disconnected waits for a whole lease.",
     killers: [SHARE],

@@ -133,8 +133,7 @@ class ShareRequests {
       if (code !== "not_authorized") throw thrown;
       isDenied = true;
     }
-    // If the client's password has changed, this throws and closes the connection. The acquired
-    // messages then go back to the group.
+    // If the client's password has changed, this throws and closes the connection.
     requireLogin(context.peer);
     const deniedPartitions = shouldAcquire
       ? await this.deniedPartitions(session, context, isDenied)
@@ -337,8 +336,8 @@ class ShareRequests {
     if (response === null) return await waitForNothing();
     session.needsResync = false;
     const ids = await topicIds.idsOf(topicsIn(response.jobs));
-    if (context.peer.signal.aborted) {
-      // The member disconnected while this request waited, so it never receives these messages.
+    if (context.peer.signal.aborted || context.peer.login.isRequired) {
+      // The connection or its login ended during the wait, so the member never gets these messages.
       session.unconfirmed.push(
         ...response.jobs.map((job) => workResultOf(job, DELIVERY_ENDS.returned)),
       );
@@ -395,6 +394,9 @@ class ShareRequests {
         partition,
       }));
     });
+    // The coordinator ignores the results for a forbidden topic, and would keep those messages
+    // leased for as long as this worker fetches other topics.
+    if (topics.length < names.size && work.results.length > 0) session.needsResync = true;
     if (topics.length === 0) return null;
     const isFirstRequest = session.leaseMs === null;
     const request = {

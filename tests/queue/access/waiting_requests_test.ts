@@ -8,8 +8,10 @@ import { displayText } from "../../../lib/base/bytes.ts";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { fetchRequest } from "../kafka/client.ts";
+import { urlOf } from "../sqs/requests.ts";
 import { SecuredCluster, type UserSession } from "./secured_cluster.ts";
 import { shareFetchOf } from "./table/kafka.ts";
+import { asRoot, redriveTo, send } from "./table/sqs.ts";
 
 const SECRET = "a secret";
 const maxWaitMs = 3_000;
@@ -73,10 +75,10 @@ Deno.test("requests that wait and streams deliver nothing after a change of thei
         await cluster.produce(topic, SECRET);
         if ((await received).includes(SECRET)) delivered.push(`${reader} after ${name}`);
         else {
-          // The job that was withheld is available to other workers at once.
+          // The job that was withheld is available to other workers at once, with all its attempts.
           const request = { sequence: 1, maxJobs: 1, maxWaitMs: 1_000 };
           const { jobs } = await cluster.root.work(topic, [topic], request);
-          assertEquals(jobs.length, 1, `${reader} after ${name}`);
+          assertEquals(jobs.map(({ attempt }) => attempt), [1], `${reader} after ${name}`);
         }
         await cluster.administer(protocol.deleteTopicMethod, { name: topic });
       }
@@ -108,4 +110,43 @@ Deno.test("a long-polling heartbeat does not return a new assignment to a member
     await cluster.sleep(300);
     await cluster.setGrant(user, "consume orders", false);
     await refused;
+  }));
+
+Deno.test("the long polls of SQS end after a change of their user, and use up no receive", () =>
+  SecuredCluster.run(async (cluster) => {
+    const { root } = cluster;
+    await asRoot(root, "CreateQueue", { QueueName: "failed" });
+    await asRoot(root, "CreateQueue", { QueueName: "inbox", Attributes: redriveTo("failed", 1) });
+    const QueueUrl = urlOf("inbox");
+    for (const [name, change] of Object.entries(CHANGES)) {
+      const user = await cluster.addUser(cluster.newName(), "consume *");
+      const poll = () => send(user, "ReceiveMessage", { QueueUrl, WaitTimeSeconds: 20 });
+      // The first poll waits at the coordinator, and the second one in the server.
+      const polls = [poll(), cluster.sleep(1_500).then(poll)];
+      await cluster.sleep(2_000);
+      await change(cluster, user);
+      await cluster.sleep(1_000);
+      await asRoot(root, "SendMessage", { QueueUrl, MessageBody: SECRET });
+      const statuses = (await Promise.all(polls)).map(({ status }) => status);
+      const { Messages } = await asRoot(root, "ReceiveMessage", { QueueUrl, WaitTimeSeconds: 1 });
+      assertEquals([statuses, Messages?.length], [[403, 403], 1], name);
+      await asRoot(root, "DeleteMessage", { QueueUrl, ReceiptHandle: Messages[0].ReceiptHandle });
+    }
+  }));
+
+Deno.test("a share consumer that loses one of its topics does not keep that topic's messages", () =>
+  SecuredCluster.run(async (cluster) => {
+    const user = await cluster.addUser("eve", "consume orders", "consume other");
+    await cluster.root.client.jobs("mail").configure({ topics: ["orders", "other"] });
+    await cluster.produce("orders", SECRET);
+    const first = { ...await shareFetchOf(user, "mail", "orders"), maxWaitMs };
+    first.topics.push(...(await shareFetchOf(user, "mail", "other")).topics);
+    const kafka = await user.kafka();
+    assertStringIncludes(textOf(await kafka.ask("ShareFetch", 1, first)), SECRET);
+    await cluster.setGrant(user, "consume orders", false);
+    for (let shareSessionEpoch = 1; shareSessionEpoch < 25; shareSessionEpoch += 1) {
+      await kafka.ask("ShareFetch", 1, { ...first, shareSessionEpoch, topics: [] });
+    }
+    const { running, ready } = (await cluster.root.client.jobs("mail").describe()).counts;
+    assertEquals({ running, ready }, { running: 0, ready: 1 });
   }));

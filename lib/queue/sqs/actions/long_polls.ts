@@ -1,6 +1,6 @@
 /**
  * This module runs the long polls of one server, and ends them when their caller disconnects or
- * their server stops.
+ * loses its permission, or when their server stops.
  *
  * A poll is "forwarded" while it waits at the queue's coordinator. As long as a forwarded poll gets
  * nothing, further polls of that queue would get nothing either, so they are "held" in this server.
@@ -44,7 +44,7 @@ interface QueuePolls {
 class LongPolls {
   /** A queue whose attributes change gets a new key, so its next poll reaches the coordinator. */
   private readonly queues = new Map<Queue, QueuePolls>();
-  private readonly forwarded = new Map<AbortController, ActionContext>();
+  private readonly forwarded = new Map<AbortController, () => boolean>();
   private timer: Timer | null = null;
 
   constructor(private readonly clock: Clock) {}
@@ -76,7 +76,7 @@ class LongPolls {
     const abort = () => controller.abort();
     if (context.signal.aborted) abort();
     context.signal.addEventListener("abort", abort);
-    this.forwarded.set(controller, context);
+    this.forwarded.set(controller, () => mustEnd(context, poll.queue));
     try {
       return await poll.forward(Math.max(0, endMs - this.clock.monotonicMs()), controller.signal);
     } finally {
@@ -104,17 +104,19 @@ class LongPolls {
   }
 
   private check(): void {
-    for (const [controller, context] of this.forwarded) {
-      if (context.isServerStopping()) controller.abort();
-    }
+    for (const [controller, isOver] of this.forwarded) if (isOver()) controller.abort();
     const nowMs = this.clock.monotonicMs();
-    for (const polls of this.queues.values()) {
+    for (const [queue, polls] of this.queues) {
       for (const poll of polls.held) {
-        const { endMs, context: { signal, isServerStopping } } = poll;
-        if (nowMs >= endMs || isServerStopping() || signal.aborted) release(polls, poll, false);
+        if (nowMs >= poll.endMs || mustEnd(poll.context, queue)) release(polls, poll, false);
       }
     }
   }
+}
+
+/** A message that reached the poll of a revoked user would use up one of its receives. */
+function mustEnd(context: ActionContext, { name }: Queue): boolean {
+  return context.isServerStopping() || context.signal.aborted || !context.allows("consume", name);
 }
 
 /** Forwards a held poll, or ends it without a message. */

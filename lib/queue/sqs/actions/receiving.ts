@@ -45,16 +45,17 @@ export const receiveMessage: Action<"ReceiveMessage"> = async (input, context) =
   const received = waitMs > 0
     ? await longPoll(context, { queue, waitMs, isRepeatable: attemptId !== undefined, forward })
     : await forward(0, context.signal);
-  if (received.length === 0) return {};
   try {
     context.authorize("consume", queue.name);
   } catch (refusal) {
+    if (received.length === 0) throw refusal;
     // The caller lost its permission while it waited, so others should get the messages at once.
     await messagesOf(context, queue).changeVisibility(
       received.map(({ receipt }) => ({ receipt, visibilityMs: 0 })),
     );
     throw refusal;
   }
+  if (received.length === 0) return {};
   return { Messages: received.map(presenterOf(context, queue, input)) };
 };
 

@@ -11,14 +11,14 @@ import { type Given, type Needs, requestOf, type Row, rowFor, type RowOptions } 
 /** The key that `SecuredCluster` gives its HTTP API. */
 const PEER_KEY = clusterKeys(clientToken("")).peer;
 
-function send({ cluster, name }: UserSession, action: ActionName, input: object) {
+export function send({ cluster, name }: UserSession, action: ActionName, input: object) {
   const request = jsonRequest(action, input);
   if (name === "") return cluster.api.handle(request);
   const secret = secretKeyOf(PEER_KEY, name, cluster.broker.access.find(name)!);
   return cluster.api.handle(signed(request, name, secret, cluster.program.clock.wallMs()));
 }
 
-async function asRoot<Name extends ActionName>(
+export async function asRoot<Name extends ActionName>(
   { cluster }: UserSession,
   action: Name,
   input: Input<Name>,
@@ -32,9 +32,9 @@ function arnOf(queue: string): string {
   return `arn:aws:sqs:eu-west-1:000000000000:${queue}`;
 }
 
-function redriveTo(queue: string) {
+export function redriveTo(queue: string, maxReceiveCount = 9) {
   return {
-    RedrivePolicy: JSON.stringify({ deadLetterTargetArn: arnOf(queue), maxReceiveCount: 9 }),
+    RedrivePolicy: JSON.stringify({ deadLetterTargetArn: arnOf(queue), maxReceiveCount }),
   };
 }
 
