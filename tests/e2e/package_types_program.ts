@@ -122,6 +122,7 @@ export async function runQueues(bootstrap: string): Promise<string> {
     const failure = await (await queue.add({ days: "0" })).result().catch((error) => error);
     const { results, next } = await queue.results({ after: null });
     const { jobs } = await queue.list({ after: next });
+    jobs[0]?.data?.days satisfies string | undefined;
     await worker.stop();
     lines.push([
       queue.name,

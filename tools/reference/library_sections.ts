@@ -14,7 +14,7 @@ export const LIBRARIES: readonly Library[] = [
       "Connecting": "Client ClientOptions OpenTelemetryApi",
       "Queues": "Queue QueueOptions QueueSettings AddOptions JobToAdd AddManyError QueueJob " +
         "QueueHandler QueueProcessOptions QueueSchedules QueueScheduleOptions StandardSchema " +
-        "StandardSchemaResult StandardSchemaIssue Requeued",
+        "StandardSchemaResult StandardSchemaIssue Requeued QueueJobDetails QueueJobPage",
       "Steps, waits and children":
         "StepContext Stored JsonValue WaitForOptions ReceivedSignal SendOptions ChildJob " +
         "ChildOutcome ChildOutcomes ParentJob JobTimeline TimelineStep TimelineChild PendingSignal",

@@ -22,7 +22,7 @@ import type { Producer } from "./producer.ts";
 /** The default time for which the client retries sending a job. A producer has the same default. */
 const DELIVERY_MS = 30_000;
 
-const OPTION_NAMES: readonly (keyof EnqueueOptions)[] = [
+export const OPTION_NAMES: readonly (keyof EnqueueOptions)[] = [
   "id",
   "key",
   "headers",

@@ -47,6 +47,15 @@ export function parsedJson(text: string | null): unknown {
   return text === null ? undefined : JSON.parse(text);
 }
 
+/** Returns the input in a job's message, or `undefined` if the message is absent or is not JSON. */
+export function inputOf(value: Uint8Array | null): unknown {
+  try {
+    return value === null ? undefined : JSON.parse(new TextDecoder().decode(value));
+  } catch {
+    return undefined;
+  }
+}
+
 /** Throws `invalid_argument` unless an option is absent or is a validator. */
 export function requireSchema(name: string, schema: StandardSchema | undefined): void {
   if (schema === undefined || typeof schema?.["~standard"]?.validate === "function") return;

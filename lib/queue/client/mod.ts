@@ -227,6 +227,8 @@ export type {
   AddOptions,
   JobToAdd,
   QueueHandler,
+  QueueJobDetails,
+  QueueJobPage,
   QueueOptions,
   QueueProcessOptions,
   QueueScheduleOptions,

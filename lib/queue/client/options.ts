@@ -76,12 +76,13 @@ export function addressesOption(name: string, addresses: readonly string[]): rea
 
 /**
  * Throws `invalid_argument` if an options object has a property that is not in `names`. A misspelt
- * option such as `delay` would otherwise be ignored.
+ * option such as `delay` would otherwise be ignored. `advice` is appended to the message about it.
  */
 export function requireKnownOptions(
   options: object,
   names: readonly string[],
   unlisted: readonly string[] = [],
+  advice = "",
 ): void {
   if (typeof options !== "object" || options === null) {
     const reason = `they are not an object. The options are ${names.join(", ")}`;
@@ -91,7 +92,7 @@ export function requireKnownOptions(
     !names.includes(name) && !unlisted.includes(name)
   );
   if (unknown === undefined) return;
-  const reason = `it is unknown. The options are ${names.join(", ")}`;
+  const reason = `it is unknown. The options are ${names.join(", ")}${advice}`;
   throw new TrilogError("invalid_argument", `Cannot use option ${visible(unknown)}: ${reason}`);
 }
 

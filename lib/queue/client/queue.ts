@@ -4,13 +4,13 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { TopicMetadata } from "../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import { ChildJob } from "./child_job.ts";
-import { encodeJob } from "./enqueue.ts";
+import { encodeJob, OPTION_NAMES } from "./enqueue.ts";
 import type { EnqueueOptions } from "./enqueue_options.ts";
 import { formatJobAddress, type JobAddress, parseJobAddress } from "./job_address.ts";
 import type { JobGroup } from "./job_group.ts";
 import { SETTING_NAMES } from "./job_group_options.ts";
 import { AddedJob, type HandleSource, JobHandle } from "./job_handle.ts";
-import { jsonOf, parsedJson, requireSchema, validated } from "./job_json.ts";
+import { inputOf, jsonOf, parsedJson, requireSchema, validated } from "./job_json.ts";
 import type { JobProcessor } from "./job_processor.ts";
 import { JobStatusReader, type JobTarget, targetOf } from "./job_status_reader.ts";
 import type { JobResultListOptions, JobResultPage, JobStatistics } from "./job_status_types.ts";
@@ -21,7 +21,6 @@ import type {
   JobFilter,
   JobGroupDescription,
   JobListOptions,
-  JobPage,
   JobReference,
   JobRetryOptions,
 } from "./job_types.ts";
@@ -32,6 +31,8 @@ import type {
   AddOptions,
   JobToAdd,
   QueueHandler,
+  QueueJobDetails,
+  QueueJobPage,
   QueueOptions,
   QueueProcessOptions,
   QueueSchedules,
@@ -105,6 +106,10 @@ export class Queue<Input = unknown, Output = unknown, Data = Input, Result = Out
     if (arguments.length > 2) {
       const reason = "a job has no name. Call queue.add(input, options)";
       throw new TrilogError("invalid_argument", `Cannot add a job with three arguments: ${reason}`);
+    }
+    if (typeof data === "string") {
+      const advice = ". If the first argument is a name, remove it: a job has no name";
+      requireKnownOptions(options, OPTION_NAMES, [], advice);
     }
     const { tracing } = this.client;
     if (tracing === undefined) return await this.store(data, options);
@@ -229,9 +234,10 @@ export class Queue<Input = unknown, Output = unknown, Data = Input, Result = Out
     return this.withGroup((group) => group.statistics());
   }
 
-  /** Returns a page of unfinished jobs with their messages and errors, ordered by address. */
-  list(options: JobListOptions = {}): Promise<JobPage> {
-    return this.withGroup((group) => group.list(options));
+  /** Returns a page of unfinished jobs with their inputs and errors, ordered by address. */
+  async list(options: JobListOptions = {}): Promise<QueueJobPage<Input>> {
+    const page = await this.withGroup((group) => group.list(options));
+    return { ...page, jobs: page.jobs.map((job) => this.withInput(job)) };
   }
 
   /** Returns a page of stored results, newest first. Their values are not validated. */
@@ -239,9 +245,10 @@ export class Queue<Input = unknown, Output = unknown, Data = Input, Result = Out
     return this.withGroup((group) => group.results(options) as Promise<JobResultPage<Output>>);
   }
 
-  /** Returns an unfinished job with its message and errors, or null if there is no such job. */
-  get(job: JobReference): Promise<JobDetails | null> {
-    return this.withGroup((group) => group.get(job));
+  /** Returns an unfinished job with its input and errors, or null if there is no such job. */
+  async get(job: JobReference): Promise<QueueJobDetails<Input> | null> {
+    const details = await this.withGroup((group) => group.get(job));
+    return details && this.withInput(details);
   }
 
   /** Makes dead or delayed jobs ready now, and returns their number. See {@link JobGroup.retry}. */
@@ -302,6 +309,11 @@ export class Queue<Input = unknown, Output = unknown, Data = Input, Result = Out
       await validated(this.options.input, parsedJson(text), action);
     }
     return text ?? "";
+  }
+
+  /** The validator does not run, because a list must also show the jobs that it has made dead. */
+  private withInput(job: JobDetails): QueueJobDetails<Input> {
+    return { ...job, data: inputOf(job.value) as Input | undefined };
   }
 
   /** Runs a management call of the group. */

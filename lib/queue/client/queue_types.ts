@@ -1,7 +1,7 @@
 /** This module declares the options of `client.queue` and of the queue's methods. */
 
 import type { EnqueueOptions } from "./enqueue_options.ts";
-import type { JobGroupOptions } from "./job_types.ts";
+import type { JobDetails, JobGroupOptions, JobPage } from "./job_types.ts";
 import type { QueueJob, Requeued } from "./queue_job.ts";
 import type { Schedule, ScheduleOptions, Schedules } from "./schedule_options.ts";
 import type { StandardSchema } from "./standard_schema.ts";
@@ -75,4 +75,19 @@ export type QueueScheduleOptions<Input> =
 export interface QueueSchedules<Input> extends Omit<Schedules, "set"> {
   /** Creates or changes a schedule whose jobs have the input `data`. Repeating it has no effect. */
   set(name: string, options: QueueScheduleOptions<Input>): Promise<Schedule>;
+}
+
+/** An unfinished job of a queue, with its input and its failed attempts. */
+export interface QueueJobDetails<Input = unknown> extends JobDetails {
+  /**
+   * The input as it was added, which no validator has checked or converted. It is undefined if
+   * `value` is null or is not JSON.
+   */
+  readonly data: Input | undefined;
+}
+
+/** A page of the unfinished jobs of a queue, ordered by address. */
+export interface QueueJobPage<Input = unknown> extends Omit<JobPage, "jobs"> {
+  /** The jobs of this page. */
+  readonly jobs: QueueJobDetails<Input>[];
 }

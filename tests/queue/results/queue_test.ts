@@ -64,11 +64,25 @@ Deno.test("calls in the form of BullMQ are refused with advice, and store nothin
     const queue = client.queue("mail");
     const named = queue.add("welcome", { id: "ann" }, { delay: 5 });
     await failure(named, "invalid_argument", "Call queue.add(input, options)");
+    await failure(queue.add("welcome", { to: "ann" }), "invalid_argument", "a job has no name");
     const job = await queue.add({ id: "ann" }, { id: "ann" });
     assertEquals([job.address, job.duplicate], ["mail/0/0", false]);
     assertThrows(() => queue.job("ann"), TrilogError, "use { id }");
     await failure(queue.cancel("ann"), "invalid_argument", "use { id }");
     await failure(job.result(100), "invalid_argument", "The options are timeoutMs, signal");
+  }));
+
+Deno.test("list and get return each input as it was added, also beside a job that is not JSON", () =>
+  scenario(async ({ client }) => {
+    const queue = client.queue("mail", { input: schema((value) => value?.to) });
+    await queue.add({ to: "ann" }, { id: "ann" });
+    for (const value of ["not JSON", "", "null", '{"from":1}']) await client.enqueue("mail", value);
+    await queue.job("mail/0/4").status();
+    const inputs = (await queue.list()).jobs.map(({ data }) => data);
+    assertEquals(inputs, [{ to: "ann" }, undefined, undefined, null, { from: 1 }]);
+    assertEquals((await queue.list({ limit: 1 })).next, "mail/0/0");
+    assertEquals((await queue.get({ id: "ann" })).data, { to: "ann" });
+    assertEquals(await queue.get({ id: "bob" }), null);
   }));
 
 Deno.test("a wait that times out between retries names the last error", () =>
