@@ -50,6 +50,8 @@ async function repository(harness: Harness): Promise<string> {
 }
 
 const TOOLS = ["typescript@5", "@types/node@20", "zod@4.6.7", "valibot@1.6.0", "arktype@3.0.7"];
+/** The manual uses `node:sqlite`, which the types of Node.js 20 do not declare. */
+const NODE_22_TYPES = "node-22-types@npm:@types/node@22";
 
 async function compile(harness: Harness, project: string, ...words: string[]) {
   const flags = "--strict --exactOptionalPropertyTypes --module nodenext --target es2022 " +
@@ -91,6 +93,7 @@ function writeManualPrograms(project: string): string[] {
   );
   return [
     ...blocks,
+    "node_modules/node-22-types/sqlite.d.ts",
     "example/web.ts",
     "example/worker.ts",
     "example/unit_tests.ts",
@@ -119,7 +122,7 @@ for (const [how, source] of sweepCases(SOURCES, ([, source]) => source === archi
     Deno.writeTextFileSync(join(project, "package.json"), '{"private":true,"type":"module"}');
     Deno.writeTextFileSync(join(project, "main.js"), PROGRAM);
     const quiet = ["--no-audit", "--no-fund", "--prefer-offline"];
-    const tools = source === archive ? [...TOOLS, ...OPEN_TELEMETRY] : [];
+    const tools = source === archive ? [...TOOLS, NODE_22_TYPES, ...OPEN_TELEMETRY] : [];
     await runOk(harness, project, npm!, "install", ...quiet, await source(harness), ...tools);
     const version = await runOk(harness, project, npm!, "exec", "trilog", "--", "--version");
     assertMatch(version, /^trilog /);

@@ -58,15 +58,17 @@ skippedIf(!npm || !node || !startPostgres).test(
   "on PostgreSQL, two relays that are killed add one job for each committed row",
   async (harness) => {
     const archive = await clientArchive(harness);
+    const packages = [archive, `trilog@file:${archive}`, "pg@8.23.1", "tsx@4.23.16"];
     const [project, database, bootstrap] = await Promise.all([
-      projectWith(harness, npm!, "module", archive, `trilog@file:${archive}`, "pg@8.23.1"),
+      projectWith(harness, npm!, "module", ...packages),
       startPostgres!(harness),
       startServer(harness),
     ]);
     const [{ text }] = partsOf(readPage("docs/jobs/database.md"))
       .filter((part) => part.kind === "block" && "tested by" in part.annotations);
-    Deno.writeTextFileSync(join(project, "page.js"), text.replace("127.0.0.1:9001", bootstrap));
-    await runOk(harness, project, "env", `DATABASE_URL=${database}`, node!, "page.js");
+    Deno.writeTextFileSync(join(project, "page.mts"), text.replace("127.0.0.1:9001", bootstrap));
+    const program = [node!, "--import", "tsx", "page.mts"];
+    await runOk(harness, project, "env", `DATABASE_URL=${database}`, ...program);
     const printed = await harness.runOk(["consume", "mail", "--bootstrap", bootstrap]);
     assertEquals(printed, '{"to":"ann@example.com"}\n');
     await checkRelays(harness, project, [node!], database, bootstrap);

@@ -19,7 +19,8 @@ await withHarness(async (harness) => {
   const [, port] = freeAddress().split(":");
   const flags = ["--bind", "127.0.0.1", "--port", port, "--save", ""];
   await harness.startCommand(redis, ...flags).line("stdout", /Ready to accept/);
-  const project = await projectWith(harness, npm, "module", "bullmq@6.9.0", "ioredis@6.2.0");
+  const packages = ["bullmq@6.9.0", "ioredis@6.2.0", "tsx@4.23.16"];
+  const project = await projectWith(harness, npm, "module", ...packages);
   const save = (page: string, ...names: string[]) =>
     partsOf(readPage(page))
       .filter((part) => part.kind === "block" && "tested by" in part.annotations)
@@ -27,8 +28,9 @@ await withHarness(async (harness) => {
         Deno.writeTextFileSync(join(project, names[at]), text.replaceAll("6379", port))
       );
 
-  save("docs/jobs/coming-from-bullmq.md", "welcome.mjs");
-  assertEquals(await runOk(harness, project, node, "welcome.mjs"), "sent to ann\n");
+  save("docs/jobs/coming-from-bullmq.md", "welcome.mts");
+  const printed = await runOk(harness, project, node, "--import", "tsx", "welcome.mts");
+  assertEquals(printed, "sent to ann\n");
   console.log("BullMQ: ok");
 
   save("docs/jobs/coming-from-celery.md", "tasks.py", "signup.py");
