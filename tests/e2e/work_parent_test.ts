@@ -43,6 +43,18 @@ onLinux.test("a worker that is forced to exit ends its commands and their childr
   }
 });
 
+onLinux.test("a command that is killed takes its children in other process groups along", async (harness) => {
+  const withJob = await startServer(harness);
+  const script = "read -r job; timeout 600 sh -c 'echo $$; exec sleep 600'; exit 1";
+  const work = await withJob("slow");
+  const worker = harness.start(...work, "--lease", "3s", "--", "sh", "-c", script);
+  const pid = (await worker.line("stdout", /^\d+$/)).text;
+  assert(isAlive(pid));
+  await harness.runOk(["job", "cancel", "slow", "slow/0/0", ...work.slice(-2)]);
+  await eventually("the child to end", () => !isAlive(pid));
+  assert(!worker.exited);
+});
+
 onLinux.test("a job is judged by its command's exit, whatever happens to the pipes", async (harness) => {
   const withJob = await startServer(harness);
   const once = ["--max", "1", "--json", "--", "sh", "-c"];

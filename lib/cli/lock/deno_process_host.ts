@@ -6,10 +6,10 @@
 import { DenoSignals } from "../../terminal/deno_signals.ts";
 import { keepOnlyPermissions } from "../../terminal/deno_permissions.ts";
 import { OrphanReaper } from "../work/deno_orphan_reaper.ts";
+import { Session } from "../work/deno_session.ts";
 import { startFailureReason } from "../work/deno_start_failure.ts";
 import { restoreUserEnvironment } from "../work/deno_user_environment.ts";
 import { Watchdog } from "../work/deno_watchdog.ts";
-import { Session } from "./deno_session.ts";
 import type { ForwardedSignal, ProcessGroup, ProcessHost, StartFailure } from "./process_host.ts";
 
 /** Windows has few signals. */

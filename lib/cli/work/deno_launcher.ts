@@ -1,15 +1,16 @@
 /**
  * This module runs the commands of `trilog work` as child processes. Each command leads its own
- * process group, so that Ctrl-C does not reach it and its descendants can be killed with it.
+ * session, so that Ctrl-C does not reach it and its descendants can be killed with it.
  */
 
 import { concatBytes, displayText, EMPTY_BYTES } from "../../base/bytes.ts";
-import type { Clock } from "../../base/clock.ts";
+import type { Clock, Timer } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { resolvesWithin } from "../../base/retry.ts";
 import { keepOnlyPermissions } from "../../terminal/deno_permissions.ts";
 import { CapturedOutput, copyStream, lineSplitter } from "./deno_output.ts";
 import { OrphanReaper } from "./deno_orphan_reaper.ts";
+import { otherGroupsOf, signalGroup } from "./deno_session.ts";
 import { startFailureReason } from "./deno_start_failure.ts";
 import { restoreUserEnvironment } from "./deno_user_environment.ts";
 import { Watchdog } from "./deno_watchdog.ts";
@@ -34,7 +35,13 @@ export class DenoLauncher implements CommandLauncher {
   private readonly copies = new Set<Promise<void>>();
   private readonly reaper: OrphanReaper | null;
   private readonly watchdog: Watchdog | null;
-  private readonly killAll = () => this.running.forEach(killGroup);
+  /** The killed commands whose sessions have not been searched for other process groups yet. */
+  private readonly unsearched: number[] = [];
+  private searchTimer: Timer | null = null;
+  private readonly killAll = () => {
+    for (const pid of this.running) this.kill(pid);
+    this.killOtherGroups();
+  };
 
   /** `warn` is called if this process is process 1 and cannot reap orphaned processes. */
   constructor(private readonly clock: Clock, warn: (text: string) => void) {
@@ -76,7 +83,7 @@ export class DenoLauncher implements CommandLauncher {
     return {
       exited,
       errorOutput: () => displayText(errorOutput),
-      kill: () => void (this.running.has(pid) && killGroup(pid)),
+      kill: () => void (this.running.has(pid) && this.kill(pid)),
     };
   }
 
@@ -90,6 +97,21 @@ export class DenoLauncher implements CommandLauncher {
     removeEventListener("unload", this.killAll);
     this.reaper?.stop();
     await this.watchdog?.stop();
+  }
+
+  /** Commands that are killed together share one search, because it delays the renewals of leases. */
+  private kill(pid: number): void {
+    signalGroup(pid, "SIGKILL");
+    this.unsearched.push(pid);
+    this.searchTimer ??= this.clock.after(0, () => this.killOtherGroups());
+  }
+
+  private killOtherGroups(): void {
+    this.searchTimer?.cancel();
+    this.searchTimer = null;
+    const leaders = this.unsearched.splice(0);
+    if (leaders.length === 0) return;
+    for (const group of otherGroupsOf(leaders) ?? []) signalGroup(group, "SIGKILL");
   }
 
   /**
@@ -115,14 +137,5 @@ function spawn(
   } catch (thrown) {
     const reason = startFailureReason(program, thrown);
     throw new TrilogError("invalid_argument", `Cannot start ${program}: ${reason}`);
-  }
-}
-
-function killGroup(leader: number): void {
-  try {
-    // Windows has no process groups.
-    Deno.kill(Deno.build.os === "windows" ? leader : -leader, "SIGKILL");
-  } catch {
-    // The group has just ended.
   }
 }

@@ -37,6 +37,6 @@ export interface LaunchedCommand {
   readonly exited: Promise<CommandExit>;
   /** Returns the end of what the command has written to standard error so far. */
   errorOutput(): string;
-  /** Kills the command and the other processes of its process group. */
+  /** Kills the command and the other processes of its session. */
   kill(): void;
 }
