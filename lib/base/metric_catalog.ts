@@ -125,7 +125,7 @@ const RAFT_METRICS = {
   trilog_uncommitted_entries: gauge("Log entries that are not committed yet."),
   trilog_unapplied_entries: gauge("Committed log entries that are not applied yet."),
   trilog_replica_behind_entries: gauge(
-    "Log entries that a follower has not acknowledged to its current leader. Small lags are omitted.",
+    "Log entries that a follower is known to lack, as reported by its leader. Small lags are omitted.",
     "group",
     "replica",
   ),

@@ -6,6 +6,7 @@
 import { labelledMetric, metric, type Series } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
 import { VERSION } from "../../base/version.ts";
+import { followerLag } from "./follower_lag.ts";
 import type { ServerProcess } from "./process.ts";
 
 /**
@@ -20,9 +21,9 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
   const lags: Series<[string, string]>[] = [];
   for (const replica of host.replicas()) {
     const { commit, last, applied, progress } = replica.status();
-    for (const { id, match } of progress) {
-      const value = last.index - match;
-      if (value > MIN_REPORTED_LAG) lags.push([[replica.group, id], value]);
+    for (const follower of progress) {
+      const value = followerLag(follower, last.index);
+      if (value > MIN_REPORTED_LAG) lags.push([[replica.group, follower.id], value]);
     }
     totals.groups += 1;
     totals.led += Number(replica.isLeader);

@@ -13,6 +13,7 @@ import {
   token,
   whole,
 } from "../../base/codec.ts";
+import { followerLag } from "../multiraft/follower_lag.ts";
 import type { ServerProcess } from "../multiraft/process.ts";
 import type { Principal } from "../net/credentials.ts";
 import type { Replica } from "../multiraft/replica.ts";
@@ -20,7 +21,7 @@ import type { Replica } from "../multiraft/replica.ts";
 const node = record({ id: token, name: text, address: text });
 const progress = record({
   id: token,
-  /** The number of entries by which the follower lags behind the leader. */
+  /** The number of entries by which the follower lags. It is a lower bound if `silentMs` is null. */
   behind: whole,
   state: text,
   /**
@@ -124,7 +125,7 @@ function viewOf(
     learners: membership.learners,
     nodes: Object.entries(membership.nodes).map(([id, node]) => ({ id, ...node })),
     progress: status.progress.map((other) => {
-      const { id, match, state } = other;
+      const { id, state } = other;
       // Coalesced heartbeats count as contact only for quiescent replicas.
       const lastContactMs = replica.isQuiescentWith(id)
         ? host.memberLastContactMs(other)
@@ -132,7 +133,7 @@ function viewOf(
       const silentMs = lastContactMs === null
         ? null
         : Math.max(0, Math.round(nowMs - lastContactMs));
-      return { id, state, behind: Math.max(0, last - match), silentMs };
+      return { id, state, behind: followerLag(other, last), silentMs };
     }),
   };
 }

@@ -100,7 +100,7 @@ export interface GroupMissingMessages {
 /** The replication progress of one replica, as the partition's leader sees it. */
 export interface ReplicaProgress {
   readonly replicaId: string;
-  /** The number of log entries that the replica lacks. */
+  /** The number of log entries that the replica lacks, or a lower bound if it has not responded. */
   readonly behind: number;
   /** The milliseconds since the replica last responded to the leader, or null if it never has. */
   readonly unresponsiveMs: number | null;

@@ -167,10 +167,11 @@ function explainPartition(partition: PartitionStatus, evidence: Evidence): Findi
   for (const { replicaId, behind, unresponsiveMs: sinceContactMs } of progress) {
     if (behind <= FINDINGS.replica_behind.threshold) continue;
     const name = broker(replicaId)?.id ?? replicaId;
+    const bound = sinceContactMs === null ? "at least " : "";
     findings.push({
       ...codeAndLevel("replica_behind"),
       subject: name,
-      text: `The replica on ${name} is ${counted(behind, "log record")} behind`,
+      text: `The replica on ${name} is ${bound}${counted(behind, "log record")} behind`,
       fact: `the leader, ${leader?.id}, ` +
         `${
           sinceContactMs === null
@@ -197,6 +198,8 @@ function explainPartition(partition: PartitionStatus, evidence: Evidence): Findi
   const maxLag = Math.max(0, ...progress.map(({ behind }) => behind));
   const fact = progress.length === 0
     ? `${leaderName(status)} receives heartbeats from all brokers that hold it`
+    : progress.some(({ unresponsiveMs }) => unresponsiveMs === null)
+    ? `${leader?.id} has not received a response from every replica yet`
     : maxLag === 0
     ? `${leader?.id} reports that no replica is behind`
     : `${leader?.id} reports that no replica is more than ${counted(maxLag, "log record")} ` +
