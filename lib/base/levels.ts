@@ -131,6 +131,8 @@ export const TICK_GAPS_LEVEL = FOURTH_LEVEL;
 export const KEY_CLAIMS_LEVEL = FOURTH_LEVEL;
 /** A quiescent partition replicates occasional writes without waking. */
 export const QUIESCENT_WRITES_LEVEL = FOURTH_LEVEL;
+/** A key-value store postpones the expiry of its keys when the time of its log steps forward. */
+export const TIME_STEPS_LEVEL = FOURTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 4;

@@ -1,6 +1,7 @@
 /** This module defines a broker's open replica of the key-value store. */
 
 import { startExpirer } from "../apps/kv/expirer.ts";
+import { expiryToDate, expiryToLogTime } from "../apps/kv/expiry_dates.ts";
 import { storeMetrics } from "../apps/kv/metrics.ts";
 import {
   encodeRestoreEntry,
@@ -48,7 +49,7 @@ export class StorePartition extends ServedReplica {
     { clock, logger }: Environment,
   ) {
     super(identity, replica, clock);
-    machine.toDate = (logTimeMs) => replica.time.toDate(logTimeMs, replica.logTimeMs());
+    machine.toDate = (logTimeMs) => expiryToDate(replica, logTimeMs);
     const propose = async (commands: readonly Uint8Array[]) =>
       (await replica.propose(encodeStoreEntry(commands))).response as readonly Packable[];
     this.commands = new TurnBatches(clock, ENTRY_LIMITS, propose);
@@ -81,7 +82,7 @@ export class StorePartition extends ServedReplica {
   async runRestoreStep(step: RestoreStep): Promise<RestoreOutcome> {
     this.requireLeader("restore");
     const converted = step.op === "load"
-      ? { ...step, entries: this.convertExpiries(step.entries, "toLogTime") }
+      ? { ...step, entries: this.convertExpiries(step.entries, expiryToLogTime) }
       : step;
     const entry = encodeRestoreEntry(converted);
     if (step.op === "load") this.requireSpace("restore", entry.length);
@@ -92,20 +93,18 @@ export class StorePartition extends ServedReplica {
   /** Returns the page of a view that follows its first `first` keys. */
   savedKeys(viewId: string, first: number): SavedKeys {
     const page = this.views.page(viewId, first);
-    return { ...page, entries: this.convertExpiries(page.entries, "toDate") };
+    return { ...page, entries: this.convertExpiries(page.entries, expiryToDate) };
   }
 
   /** A backup holds dates, because the time of one log means nothing in another. */
   private convertExpiries(
     entries: readonly KeyValue[],
-    conversion: "toDate" | "toLogTime",
+    convert: typeof expiryToDate,
   ): KeyValue[] {
-    const { replica } = this;
-    const nowMs = replica.logTimeMs();
     return entries.map((entry) =>
       entry.expiresAtMs === null
         ? entry
-        : { ...entry, expiresAtMs: replica.time[conversion](entry.expiresAtMs, nowMs) }
+        : { ...entry, expiresAtMs: convert(this.replica, entry.expiresAtMs) }
     );
   }
 

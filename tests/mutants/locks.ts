@@ -16,6 +16,14 @@ export const lockMutants: readonly Mutant[] = [
     killers,
   },
   {
+    name: "lock-expires-at-a-time-step",
+    file: "lib/apps/kv/commands/postpone.ts",
+    find: "store.postponeExpiries(stepMs);",
+    put: "",
+    breaks: "A lock passes to a second holder when the log follows a jump of the clock.",
+    killers: ["tests/server/store_clock_test.ts"],
+  },
+  {
     name: "lock-released-for-another",
     file: HELD,
     find: "const conditions = { ifRevision: this.token, timeoutMs };",

@@ -11,6 +11,7 @@ import { deleted, deletion } from "./commands/delete.ts";
 import { get, valueResponse } from "./commands/get.ts";
 import { entriesResponse, list, page } from "./commands/list.ts";
 import { outline } from "./commands/outline.ts";
+import { postpone } from "./commands/postpone.ts";
 import { set, setResponse } from "./commands/set.ts";
 import { skip } from "./commands/skip.ts";
 import { changes, changesResponse, revision, revisionResponse, watch } from "./commands/watch.ts";
@@ -38,6 +39,7 @@ export const kvApp = new app.Application({
     deleteIf,
     renew,
     skip,
+    postpone,
     page,
     outline,
   },

@@ -8,6 +8,7 @@
  * promptly (`expirer.ts`).
  */
 
+import { levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { type Packable, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
@@ -68,8 +69,16 @@ export class KvMachine extends AppMachine<Store> {
   }
 
   override apply(command: Uint8Array, context: ApplyContext): Packable {
-    this.state.expireUntil(context.timeMs);
+    const isAnyDue = (this.state.nextExpiryMs ?? Infinity) <= context.timeMs;
+    // A `postpone` already has the timestamp after the step, by which its keys seem to be due.
+    if (isAnyDue && kvApp.changes.unpack(command, levelOf(context))?.op !== "postpone") {
+      this.state.expireUntil(context.timeMs);
+    }
     return super.apply(command, context);
+  }
+
+  timeStepCommand(stepMs: number): Uint8Array {
+    return kvApp.encodeCommand({ op: "postpone", stepMs });
   }
 
   protected *read(head: readonly Packable[], reader: StateReader): Generator<void, Store, void> {

@@ -88,6 +88,10 @@ export class StorePartitionMachine extends KvMachine {
     );
   }
 
+  override timeStepCommand(stepMs: number): Uint8Array {
+    return encodeStoreEntry([super.timeStepCommand(stepMs)]);
+  }
+
   /**
    * A new store may replace a lost one, and clients may take locks in it before any restore begins.
    * It therefore starts at the time in microseconds, above all revisions of earlier stores.

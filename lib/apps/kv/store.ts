@@ -134,6 +134,13 @@ export class Store {
     }
   }
 
+  /** Adds `stepMs` to every expiry time. Like a renewal, this is not a change. */
+  postponeExpiries(stepMs: number): void {
+    for (const key of this.expiries.keys()) {
+      this.renew(key, this.entries.get(key)!.expiry!.atMs + stepMs);
+    }
+  }
+
   /** Deletes a key, which must exist. */
   delete(key: string, kind: "delete" | "expire"): void {
     const entry = this.entries.get(key)!;

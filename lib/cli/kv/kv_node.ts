@@ -3,6 +3,7 @@
 import { kvApp } from "../../apps/kv/application.ts";
 import { type KvBackend, KvRemoteBackend } from "../../apps/kv/client.ts";
 import { startExpirer } from "../../apps/kv/expirer.ts";
+import { expiryToDate } from "../../apps/kv/expiry_dates.ts";
 import { KvMachine } from "../../apps/kv/machine.ts";
 import { WATCH_METHOD, WatchService } from "../../apps/kv/watch_service.ts";
 import type { Packable } from "../../base/msgpack.ts";
@@ -31,7 +32,7 @@ export async function runNode(context: KvContext): Promise<number> {
     const node = Node.start({ ...options, ...prompt?.nodeOptions(), onFatal });
     const machine = node.machine as KvMachine;
     machine.toDate = (logTimeMs) =>
-      node.replica?.time.toDate(logTimeMs, node.replica.logTimeMs()) ?? logTimeMs;
+      node.replica ? expiryToDate(node.replica, logTimeMs) : logTimeMs;
     const { clock, logger } = options;
     const watchService = new WatchService({ clock, machine, replica: () => node.replica });
     node.process.rpc.handle(

@@ -78,6 +78,11 @@ export class SteadyTime {
 
 /** Generates the timestamps of one log during one term as its leader. */
 export class LogClock {
+  /**
+   * The total length of the forward steps of more than `MAX_STEP_MS` in this term that the state
+   * machine has not been told of. The replica resets it.
+   */
+  unreportedStepMs = 0;
   private timestampMs = 0;
   private readAtMs = 0;
 
@@ -94,7 +99,11 @@ export class LogClock {
     const minTimestampMs = lastMs > this.timestampMs
       ? lastMs
       : this.timestampMs + (monotonicMs - this.readAtMs) * (1 - SLEW);
+    const elapsedMs = monotonicMs - this.readAtMs;
+    const steadyMs = this.timestampMs === 0 ? Infinity : this.timestampMs + elapsedMs;
     this.timestampMs = Math.max(this.time.nowMs(), minTimestampMs);
+    const stepMs = this.timestampMs - Math.max(steadyMs, lastMs);
+    if (stepMs > MAX_STEP_MS + elapsedMs * SLEW) this.unreportedStepMs += Math.ceil(stepMs);
     this.readAtMs = monotonicMs;
     return Math.floor(this.timestampMs);
   }

@@ -86,6 +86,12 @@ export interface StateMachine {
    * differ between replicas. The group's feature `level` determines what it covers.
    */
   checksum?(level?: number): number;
+  /**
+   * Returns a command that tells the state machine that the timestamps have stepped forward by
+   * `stepMs` although that time has not passed, or null if it needs none. From `TIME_STEPS_LEVEL`
+   * on, the leader appends it before any later command of `Replica.propose`.
+   */
+  timeStepCommand?(stepMs: number): Uint8Array | null;
   /** Decodes a response that a session table of version 2 or earlier stored in serialized form. */
   decodeLegacyResponse?(packed: Uint8Array): Packable;
 }
@@ -103,6 +109,7 @@ export function withApply(machine: StateMachine, apply: StateMachine["apply"]): 
     restoreParts: machine.restoreParts?.bind(machine),
     preload: machine.preload?.bind(machine),
     checksum: machine.checksum?.bind(machine),
+    timeStepCommand: machine.timeStepCommand?.bind(machine),
     decodeLegacyResponse: machine.decodeLegacyResponse?.bind(machine),
   } as StateMachine;
 }

@@ -9,6 +9,7 @@
 import { concatBytes } from "../../base/bytes.ts";
 import { binary, type Decoded, list, packed, record, whole } from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { levelOf, TIME_STEPS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { mix, mixOf, mixValue } from "../../base/mix.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
@@ -25,6 +26,8 @@ const CommandKind = {
   close: 2,
   invitation: 3,
   runBatch: 4,
+  /** The application's command for a step of the log's time. The leader never repeats it. */
+  timeStep: 5,
 } as const;
 /** The first element of a response. */
 const ResponseKind = { done: 0, refused: 1 } as const;
@@ -90,6 +93,7 @@ export function describeSessionCommand(
   if (kind === CommandKind.open) return "open a session";
   if (kind === CommandKind.close) return `close session ${content}`;
   if (kind === CommandKind.invitation) return "change an invitation";
+  if (kind === CommandKind.timeStep && content instanceof Uint8Array) return describe(content);
   const request = requestOf(kind, content);
   if (request === null) return `a session command of kind ${kind}`;
   const { session, sequence, commands } = request;
@@ -181,6 +185,9 @@ export class SessionMachine implements StateMachine {
       const request = requestOf(kind, content);
       if (request !== null) return this.runBatch(request, context);
       if (kind === CommandKind.open) return this.open(context);
+      if (kind === CommandKind.timeStep && levelOf(context) >= TIME_STEPS_LEVEL) {
+        return done(this.machine.apply(binary.decode(content, "time step"), context));
+      }
       if (kind === CommandKind.invitation) {
         this.invitations.apply(binary.decode(content, "invitation"), context.timeMs);
       } else if (kind === CommandKind.close && typeof content === "number") this.end(content);
@@ -190,6 +197,11 @@ export class SessionMachine implements StateMachine {
       if (error instanceof TrilogError && error.code === "malformed") return refused("malformed");
       throw error;
     }
+  }
+
+  timeStepCommand(stepMs: number): Uint8Array | null {
+    const command = this.machine.timeStepCommand?.(stepMs) ?? null;
+    return command && pack([CommandKind.timeStep, command]);
   }
 
   query(query: Uint8Array): Packable {

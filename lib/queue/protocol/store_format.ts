@@ -15,7 +15,7 @@ import {
   whole,
   word,
 } from "../../base/codec.ts";
-import { CONDITIONAL_WRITES_LEVEL } from "../../base/levels.ts";
+import { CONDITIONAL_WRITES_LEVEL, TIME_STEPS_LEVEL } from "../../base/levels.ts";
 import { errorCode, type Fields, Form, type Variant, Variants } from "../../base/variants.ts";
 import { expectedRevision } from "../../base/revision_set.ts";
 
@@ -70,6 +70,7 @@ export const commandForms = {
   renew: writeForm(writeFormats.renew),
   /** `timeMs` is the current time in milliseconds since 1970. */
   skip: new Form(8, { timeMs: whole }, CONDITIONAL_WRITES_LEVEL),
+  postpone: new Form(9, { stepMs: whole }, TIME_STEPS_LEVEL),
 };
 
 export const queryForms = {
