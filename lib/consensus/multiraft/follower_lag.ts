@@ -1,4 +1,4 @@
-/** PURE. This module computes the lag of a follower that metrics and views report. */
+/** This module computes the lag of a follower that metrics and views report. */
 
 import type { Index, ProgressStatus } from "../raft/types.ts";
 
