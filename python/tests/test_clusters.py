@@ -74,6 +74,22 @@ def test_tls_and_a_login_with_few_permissions(tmp_path, name, command):
         assert count(
             trilog.AsyncClient, tls_ca=ca, user="root", password="a long pässword"
         ).completed
+
+        # This user may create no group, so its job has none until the administrator uses the queue.
+        web = f"{name}-web"
+        run_trilog("topic", "create", web, "--until-done", *flags)
+        for permission in ("produce", "inspect"):
+            run_trilog("grant", "shop", permission, web, *flags)
+        shop = trilog.Client(address, tls_ca=ca, user="shop", password="a long pässword")
+        job = shop.queue(web).add(1, id="a")
+        statuses = job.watch(PATIENCE)
+        for status in (job.status(), next(statuses)):
+            assert (status.state, status.id, status.ended) == ("unscanned", "a", False)
+        with fails_with("deadline_exceeded"):
+            job.result(0.1)
+        trilog.Client(address, tls_ca=ca, token=client_token).queue(web).counts()
+        assert next(one for one in statuses if one.state != "unscanned").state == "ready"
+
         run_trilog("revoke", "shop", "consume", name, *flags)
         assert worker.status() == 1
         assert "(not_authorized)" in worker.output

@@ -32,6 +32,13 @@ def _situation_of(job: Fields) -> str:
     return f"it is still {job['state']}{cause}"
 
 
+def _unscanned_status(address: str) -> Fields:
+    """Returns the response for a stored job whose group does not exist yet."""
+    absent = dict.fromkeys(field.name for field in dataclasses.fields(JobStatus))
+    job = {**absent, "address": address, "state": "unscanned", "ended": False, "attempts": 0}
+    return {"job": job, "keeps_results": True, "version": 0}
+
+
 class _Wait:
     """One call that reads the status of a job, perhaps many times."""
 
@@ -47,7 +54,13 @@ class _Wait:
         limit = RESPONSE_TIMEOUT + condition.get("wait_seconds", 0)
         fields = {**self._reference, **condition}
         request = Request("GET", self._queue.group_path("job"), fields, limit, timeout)
-        self._last = response = yield from self._handle._send(request)
+        try:
+            response = yield from self._handle._send(request)
+        except TrilogError as error:
+            if self._last is not None or not self._awaits_group(error):
+                raise
+            response = _unscanned_status(self._reference["address"])
+        self._last = response
         # A later job with the same id must not take over the wait.
         self._reference = {"address": response["job"]["address"]}
         return response
@@ -101,13 +114,15 @@ class _Wait:
             try:
                 return (yield from self.read(patience, **condition))
             except TrilogError as error:
-                # A user who may only add jobs cannot create the group, which a worker then does.
-                awaits_group = error.code == "no_such_group" and self._handle._is_added
-                if not awaits_group and not is_outage(error):
+                if not self._awaits_group(error) and not is_outage(error):
                     raise
                 if time.monotonic() >= self._deadline:
                     raise self._timeout_error(str(error)) from error
             yield Pause(min(remaining, 0.25))
+
+    def _awaits_group(self, error: TrilogError) -> bool:
+        """A user who may only add jobs cannot create the group, which a worker then does."""
+        return error.code == "no_such_group" and self._handle._is_added
 
     def _timeout_error(self, reason: str) -> TrilogError:
         job = next(iter(self._reference.values()))
