@@ -108,13 +108,17 @@ export function doubleOrInteger(source: string): number | bigint {
   return exactNumber(double.toExponential()) === exact ? double : exact;
 }
 
-/** Serializes what {@link doubleOrInteger} has parsed, and keeps large doubles apart from integers. */
-export function jsonTextWithDoubles(value: unknown): string {
+/**
+ * Serializes what {@link doubleOrInteger} has parsed. A double beyond 2^53 - 1 is written as an
+ * integer, or with an exponent, which keeps it apart from integers.
+ */
+export function jsonTextWithDoubles(value: unknown, form: "integer" | "exponent"): string {
   const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
   return JSON.stringify(value, (_, part) => {
     if (typeof part === "bigint") return rawJSON(`${part}`);
-    const isLarge = Number.isInteger(part) && !Number.isSafeInteger(part);
-    return isLarge ? rawJSON(part.toExponential()) : part;
+    if (!Number.isInteger(part) || Number.isSafeInteger(part)) return part;
+    const text = part.toExponential();
+    return rawJSON(form === "exponent" ? text : `${exactNumber(text)}`);
   });
 }
 

@@ -112,6 +112,16 @@ export function retriesExhaustedError(error: TrilogError, mayHaveHappened: boole
 }
 
 /**
+ * Returns the refusal of a full disk if repeating it has ended in `unavailable`, and otherwise `error`.
+ * The producer and `client.enqueue` do not call this, because released programs retry on that code.
+ */
+export function unwrapDiskFull(error: TrilogError): TrilogError {
+  let last = error;
+  while (last.code === "unavailable" && last.cause instanceof TrilogError) last = last.cause;
+  return last.code === "disk_full" ? last : error;
+}
+
+/**
  * Returns the error for a request that was refused. A final `unavailable` error only means that the
  * client was closed. If an earlier attempt may have taken effect, that error is therefore replaced
  * by `outcome_unknown`.

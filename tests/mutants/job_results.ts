@@ -16,6 +16,14 @@ function killedBy(file: string, filter: string) {
 
 export const jobResultMutants: readonly Mutant[] = [
   {
+    name: "add-many-hides-an-unknown-outcome",
+    file: "lib/queue/client/queue_batches.ts",
+    find: "error === null || outcome.outcomeUnknown",
+    put: "error === null",
+    breaks: "A caller is told that stored jobs were not stored, and adds them again.",
+    ...killedBy("failed_adds", "outcome_unknown"),
+  },
+  {
     name: "waiters-miss-a-death",
     file: `${GROUPS}/coordinator.ts`,
     find: "this.results.waiters.onCommitted(changes);",

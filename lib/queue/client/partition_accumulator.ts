@@ -18,7 +18,7 @@ import { errorReason } from "../../base/failures.ts";
 import { limits } from "../../base/limits.ts";
 import { oncePerTurn } from "../../base/periodic.ts";
 import type { Random } from "../../base/prng.ts";
-import { retriesExhaustedError } from "../../base/retry.ts";
+import { retriesExhaustedError, unwrapDiskFull } from "../../base/retry.ts";
 import { renumberBatch } from "../batch/batch_header.ts";
 import { BatchBuilder } from "../batch/batch_writer.ts";
 import type { PartitionAccess } from "./access.ts";
@@ -386,7 +386,8 @@ export class PartitionAccumulator {
       ? "the message timed out while earlier messages were being sent"
       : errorReason(this.lastError);
     const text = `Cannot send to ${this.topic}/${this.partition}: ${reason}`;
-    throw new TrilogError("unavailable", text);
+    const cause = this.lastError === null ? undefined : unwrapDiskFull(this.lastError);
+    throw new TrilogError("unavailable", text, cause?.code === "disk_full" ? { cause } : {});
   }
 
   private async findRoute(): Promise<Route> {

@@ -1,6 +1,7 @@
 /** This module defines the queue, which joins a topic and its work group under one name. */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { unwrapDiskFull } from "../../base/retry.ts";
 import type { TopicMetadata } from "../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import { ChildJob } from "./child_job.ts";
@@ -99,7 +100,7 @@ export class Queue<Input = unknown, Output = unknown, Data = Input, Result = Out
 
   /**
    * Adds a job, and resolves when it is durable. Rejects with `invalid_argument` if the input is
-   * invalid, and otherwise as `client.enqueue` does.
+   * invalid, with `disk_full` if no space became free, and otherwise as `client.enqueue` does.
    */
   async add(data: Input, options: AddOptions = {}): Promise<AddedJob<Result>> {
     // A call in BullMQ's form could otherwise store the name as the input, and lose the real input.
@@ -321,8 +322,15 @@ export class Queue<Input = unknown, Output = unknown, Data = Input, Result = Out
     return this.withQueue(() => run(this.client.jobs(this.name)));
   }
 
+  /** Like {@link onceCreated}, but reports a full disk with its own code. */
+  private withQueue<T>(run: () => Promise<T>): Promise<T> {
+    return this.onceCreated(run).catch((thrown) => {
+      throw thrown instanceof TrilogError ? unwrapDiskFull(thrown) : thrown;
+    });
+  }
+
   /** Runs a request once the queue exists, and creates the queue again if it has been deleted. */
-  private async withQueue<T>(run: () => Promise<T>): Promise<T> {
+  private async onceCreated<T>(run: () => Promise<T>): Promise<T> {
     await this.setup.create();
     try {
       return await run();

@@ -1,6 +1,7 @@
 /** This module stores the jobs of one call of `queue.addMany`. */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { unwrapDiskFull } from "../../base/retry.ts";
 import type { EncodedJob, EnqueueAccess } from "./enqueue.ts";
 import { enqueueBatch } from "./enqueue_batch.ts";
 import type { AddedJob } from "./job_handle.ts";
@@ -9,7 +10,10 @@ import { identityOf, recentTopicOf, type UniqueDelivery } from "./job_ids.ts";
 const CHUNK_JOBS = 1_000;
 const DELIVERY_MS = 30_000;
 
-/** The error of `addMany` if only some jobs were stored. It has the code of the first failure. */
+/**
+ * The error of `addMany` if only some jobs were stored. Its code is `outcome_unknown` if any other job
+ * may have been stored too, and otherwise that of the first failure.
+ */
 export class AddManyError<Result = unknown> extends TrilogError {
   /**
    * For each given job, its handle, or null if it was not acknowledged. After `outcome_unknown`,
@@ -52,7 +56,10 @@ export function checkingRequests(client: EnqueueAccess, check: () => void): Enqu
   };
 }
 
-/** Returns the delivery of each job, and the first error. No chunk is sent after an error. */
+/**
+ * Returns the delivery of each job, and the first error, unless a later one leaves the outcome unknown.
+ * No chunk is sent after an error.
+ */
 export async function sendInChunks(
   client: EnqueueAccess,
   topic: string,
@@ -76,8 +83,8 @@ export async function sendInChunks(
     )
       .catch((thrown) => [toTrilogError(thrown)]);
     for (const [at, outcome] of outcomes.entries()) {
-      if (outcome instanceof Error) error ??= outcome;
-      else deliveries[start + at] = outcome;
+      if (!(outcome instanceof Error)) deliveries[start + at] = outcome;
+      else if (error === null || outcome.outcomeUnknown) error = unwrapDiskFull(outcome);
     }
   }
   return { deliveries, error };

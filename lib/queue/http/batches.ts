@@ -1,7 +1,8 @@
 /** PURE. This module builds the response to a request that carries one item or a batch of them. */
 
 import { isTemporary, TrilogError } from "../../base/errors.ts";
-import { failure, type HttpResponse, type JsonFields, reportedError, success } from "./message.ts";
+import { unwrapDiskFull } from "../../base/retry.ts";
+import { failure, type HttpResponse, type JsonFields, success } from "./message.ts";
 
 /** The fields of an item that has succeeded, or the reason why it has failed. */
 export type ItemResult = JsonFields | TrilogError;
@@ -22,7 +23,7 @@ export function batchResponse(
   labels: readonly JsonFields[] = [],
   common: JsonFields = {},
 ): HttpResponse {
-  const reported = items.map((item) => item instanceof TrilogError ? reportedError(item) : item);
+  const reported = items.map((item) => item instanceof TrilogError ? unwrapDiskFull(item) : item);
   const results = reported.map((item, index) => ({
     ...labels[index],
     ...item instanceof TrilogError
@@ -32,5 +33,8 @@ export function batchResponse(
   const errors = items.filter((item) => item instanceof TrilogError);
   if (errors.length === 0) return success({ ...common, results });
   // A temporary failure decides the status, because the client must then repeat the request.
-  return failure(errors.find(isTemporary) ?? errors[0], { ...common, results });
+  // The code must not say that the failed items had no effect if one of them may have had one.
+  const temporary = errors.filter(isTemporary);
+  const unknown = temporary.find(({ outcomeUnknown }) => outcomeUnknown);
+  return failure(unknown ?? temporary[0] ?? errors[0], { ...common, results });
 }

@@ -5,6 +5,7 @@
 
 import { type ErrorCode, isTemporary, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
+import { unwrapDiskFull } from "../../base/retry.ts";
 
 export interface HttpRequest {
   /** The address (`host:port`) of the client. */
@@ -121,17 +122,9 @@ export function failureEvent({ code, message }: TrilogError): string {
   return `event: failure\ndata: ${JSON.stringify({ code, message })}\n\n`;
 }
 
-/** Returns the refusal of a full disk instead of the timeout in which its repetitions have ended. */
-export function reportedError(error: TrilogError): TrilogError {
-  const { code, cause } = error;
-  const isFull = code === "unavailable" && cause instanceof TrilogError &&
-    cause.code === "disk_full";
-  return isFull ? cause : error;
-}
-
 /** Returns the response for an error. `fields` are added to its body. */
 export function failure(error: TrilogError, fields: JsonFields = {}): HttpResponse {
-  const { code, message } = reportedError(error);
+  const { code, message } = unwrapDiskFull(error);
   const status = STATUSES[code] ?? (isTemporary(error) ? 503 : 400);
   return json(status, { status: "failure", message, code, ...fields }, headersFor(status));
 }

@@ -181,22 +181,32 @@ export const base64: Schema<Uint8Array> = {
 /** The nesting depth of a JSON value. Serializing a much deeper one would overflow the stack. */
 export const MAX_JSON_DEPTH = 100;
 
-/** Any JSON value. It is read as its JSON text, in which large integers stay exact. */
-export const json: Schema<string> = {
-  read(value, path) {
-    if (value === undefined) throw invalidParameter(path, "it must be JSON");
-    if (!isDeeperThan(value, MAX_JSON_DEPTH)) return jsonTextWithDoubles(value);
-    throw invalidParameter(path, `it is nested more than ${MAX_JSON_DEPTH} levels deep`);
-  },
-  describe: () => ({}),
-  fromText(text) {
-    try {
-      return parseJson(text, doubleOrInteger);
-    } catch {
-      return undefined;
-    }
-  },
-};
+/**
+ * Any JSON value. It is read as its JSON text, in which large integers stay exact. `1e18` is written
+ * in full, because consumers of released routes may decode it into an integer type.
+ */
+export const json: Schema<string> = jsonWith("integer");
+
+/** Like {@link json}, but `1e18` keeps an exponent, so that Python reads it back as a float. */
+export const jsonWithDoubles: Schema<string> = jsonWith("exponent");
+
+function jsonWith(form: "integer" | "exponent"): Schema<string> {
+  return {
+    read(value, path) {
+      if (value === undefined) throw invalidParameter(path, "it must be JSON");
+      if (!isDeeperThan(value, MAX_JSON_DEPTH)) return jsonTextWithDoubles(value, form);
+      throw invalidParameter(path, `it is nested more than ${MAX_JSON_DEPTH} levels deep`);
+    },
+    describe: () => ({}),
+    fromText(text) {
+      try {
+        return parseJson(text, doubleOrInteger);
+      } catch {
+        return undefined;
+      }
+    },
+  };
+}
 
 function isDeeperThan(value: unknown, depth: number): boolean {
   if (typeof value !== "object" || value === null) return false;

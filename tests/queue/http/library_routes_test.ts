@@ -2,6 +2,7 @@
 
 import { assertEquals, assertNotEquals, assertStringIncludes } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { batchResponse } from "../../../lib/queue/http/batches.ts";
 import { RestWorld, SEND, WORK } from "./rest_world.ts";
 
 const GROUP = "/groups/senders";
@@ -85,11 +86,18 @@ Deno.test("a worker's name is stored with its errors, and a response says that a
     assertEquals(errors.map(({ worker }) => worker.split("@")[0]), ["web.1~a", "http"]);
   }));
 
-Deno.test("large doubles stay doubles, and a number beyond them gets a clear refusal", () =>
+Deno.test("large doubles keep their exponent only in results, and a number beyond them is refused", () =>
   RestWorld.run({}, async (world) => {
-    await world.ok(SEND, '{"json":[1e300,-1.5e16,10000000000000000,9007199254740993.0]}');
-    const [{ message }] = await world.take();
-    assertEquals(message, "[1e+300,-1.5e+16,10000000000000000,9007199254740993]");
+    await configure(world, { keep_results_seconds: 60 });
+    const numbers = "[1e300,-1.5e16,10000000000000000,9007199254740993.0]";
+    await world.ok(SEND, `{"json":${numbers}}`);
+    const [{ job, message }] = await world.take();
+    assertEquals(message, `[${10n ** 300n},-15000000000000000,10000000000000000,9007199254740993]`);
+    await world.ok(`POST ${WORK}/done`, `{"job":"${job}","result":${numbers}}`);
+    assertStringIncludes(
+      (await world.raw(`GET ${GROUP}/job?address=mail/0/0`)).body,
+      "[1e+300,-1.5e+16,10000000000000000,9007199254740993]",
+    );
     const { body } = await world.raw(SEND, `{"json":${10n ** 400n}}`);
     assertStringIncludes(body, "a number beyond 1.8e308");
   }));
@@ -103,3 +111,9 @@ Deno.test("a message that a full disk refuses fails with disk_full", () =>
     const { code, results } = JSON.parse(body);
     assertEquals([status, code, results[0].code], [503, "disk_full", "disk_full"]);
   }));
+
+Deno.test("a batch fails with outcome_unknown if any failed item may have had an effect", () => {
+  const codes = ["storage_full", "disk_full", "outcome_unknown"];
+  const { body } = batchResponse(codes.map((code) => new TrilogError(code, "Cannot")));
+  assertEquals(JSON.parse(body).code, "outcome_unknown");
+});

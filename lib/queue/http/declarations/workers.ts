@@ -14,6 +14,7 @@ import type { Json } from "../message.ts";
 import {
   flag,
   json,
+  jsonWithDoubles,
   list,
   matching,
   nullable,
@@ -45,7 +46,7 @@ export const idField = required(nullable(text), "The id of the job, or null if i
 /** Any JSON value in a response. */
 export const anyJson = json as Schema<Json>;
 /** Any JSON value in a request. A lenient route would otherwise parse a string as JSON again. */
-export const givenJson: Schema<string> = { ...json, fromText: undefined };
+export const givenJson: Schema<string> = { ...jsonWithDoubles, fromText: undefined };
 
 export const parentJob = record("ParentJob", {
   group: required(text, "The work group that runs the parent."),
