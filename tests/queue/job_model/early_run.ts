@@ -12,12 +12,12 @@ import { type Feature, RandomDirector } from "./random_run.ts";
 import type { Script, SimulatedWorker } from "./workers.ts";
 
 /**
- * The first five begin when a worker has received a job whose entry is still in flight. `stranded`
+ * These faults begin when a worker has received a job whose entry is still in flight. `stranded`
  * also cuts that worker off from the next leader, for longer than the group's hold. In `deposed`,
  * the leader resumes after a long pause, and only its workers can reach it.
  */
-const EARLY_FAULTS = ["kill", "power", "pause", "partition", "stranded", "deposed"] as const;
-type EarlyFault = typeof EARLY_FAULTS[number];
+const EARLY_FAULTS = ["kill", "power", "pause", "partition", "stranded"] as const;
+type EarlyFault = typeof EARLY_FAULTS[number] | "deposed";
 
 const OPTIONAL: readonly Feature[] = [
   "server faults",
@@ -31,6 +31,7 @@ const OPTIONAL: readonly Feature[] = [
 const LONG_OUTAGE_MS = HOLD_MS + 2_000;
 /** A real machine boots for so long that the long polls on its old connections are overdue. */
 const BOOT_MS = 7_000;
+const FIRST_POLL_MS = 3_000;
 
 export type EarlyVerdict = Verdict & { readonly counts: Readonly<Record<string, number>> };
 
@@ -48,6 +49,11 @@ export async function runEarlySeed(seed: number): Promise<EarlyVerdict> {
   let counts = {};
   const verdict = await runModel(options, async (run) => {
     ({ counts } = await run.cluster.deliverEarly());
+    // A deposed leader has only one round, which any retry or report would use up. The fault
+    // therefore comes first, when a worker's long poll is all that waits.
+    run.startWorker("library", { concurrency: 8 });
+    await run.sleep(FIRST_POLL_MS);
+    await inject(run, random, "deposed");
     const director = new RandomDirector(run, random, features);
     director.hasEndlessJobs = false;
     for (const fault of random.shuffled([...EARLY_FAULTS])) {
@@ -59,12 +65,7 @@ export async function runEarlySeed(seed: number): Promise<EarlyVerdict> {
 }
 
 async function inject(run: ModelRun, random: Prng, fault: EarlyFault): Promise<void> {
-  if (fault === "deposed") {
-    // Workers that still reach the other servers would abandon the jobs that this leader sends.
-    await run.stopWorkers();
-    run.startWorker("library", { concurrency: 8 });
-  }
-  if (libraryWorkers(run).length < 2) {
+  if (fault !== "deposed" && libraryWorkers(run).length < 2) {
     run.startWorker("library", { concurrency: random.between(1, 4) });
   }
   await run.sleep(600);
@@ -104,9 +105,11 @@ async function isolateLeader(run: ModelRun, random: Prng): Promise<Isolation | n
   return null;
 }
 
-/** The leader receives new jobs while it is paused. They are finished elsewhere before it resumes. */
+/** A job becomes due while the leader is paused, and is finished elsewhere before it resumes. */
 async function depose(run: ModelRun): Promise<void> {
   const early = run.cluster.early!;
+  await run.send("library", { delayMs: 2_000 });
+  await run.sleep(600);
   const current = early.leader();
   if (current === null) return;
   const { machine: leader, replica: { raft } } = current;
@@ -116,8 +119,6 @@ async function depose(run: ModelRun): Promise<void> {
   }
   leader.process.pause();
   const reconnect = cutOff(run, libraryWorkers(run), leader);
-  const sent = Promise.all(Array.from({ length: 6 }, () => run.send("library")));
-  await run.sleep(100);
   const restore = run.cluster.links.isolate(leader.name, early.serversBesides(leader));
   // An earlier worker would first wait for the paused leader.
   await run.sleep(1_500);
@@ -127,7 +128,7 @@ async function depose(run: ModelRun): Promise<void> {
   await run.sleep(500);
   restore();
   reconnect();
-  await Promise.all([sent, other.stop()]);
+  await other.stop();
 }
 
 /**

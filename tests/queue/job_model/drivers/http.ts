@@ -26,6 +26,7 @@ import { inTime, type LeasedJob, poll, POLL_MS, RETRY_MS } from "./polling.ts";
 type Fields = Record<string, any>;
 
 const MAX_TRIES = 40;
+const ABANDONED_MS = 4_000;
 
 class Refusal extends Error {}
 
@@ -58,7 +59,15 @@ export class HttpDriver implements Driver {
   private async call(route: string, fields?: Fields, waitMs = 0): Promise<Fields> {
     const { program: { sockets, random, clock }, addresses } = this.context;
     const json = fields === undefined ? "" : JSON.stringify(fields);
-    const response = request(sockets, random.pick(addresses), route, json);
+    const startMs = clock.monotonicMs();
+    const connect: typeof sockets.connect = (address) => {
+      const connecting = sockets.connect(address);
+      // A request that was given up long ago must not be sent when its server has booted.
+      const isAbandoned = () => clock.monotonicMs() - startMs > waitMs + ABANDONED_MS;
+      connecting.then((socket) => isAbandoned() && socket.close(), () => {});
+      return connecting;
+    };
+    const response = request({ ...sockets, connect }, random.pick(addresses), route, json);
     const { status, text } = await inTime(
       clock,
       response,
