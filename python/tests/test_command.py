@@ -59,11 +59,30 @@ def test_the_job_of_a_killed_worker_runs_again(client, name, command):
     eventually(lambda: job.status().state == "ready")
 
 
+def test_a_module_stands_for_its_queues_that_have_a_handler(client, name, command, tmp_path):
+    (tmp_path / "queues.py").write_text(
+        "from sample_app import blocking, without_handler, trilog\n"
+        f"later = trilog.Client().queue('{name}-later')\n"
+    )
+    (tmp_path / "handlers.py").write_text(
+        "import queues\nfrom queues import blocking\nqueues.later.handler(lambda job: 'handled')\n"
+    )
+    worker = command("queues", "handlers")
+    assert client.queue(name).add({}).result(PATIENCE) == 1
+    assert client.queue(f"{name}-later").add({}).result(PATIENCE) == "handled"
+    worker.signal_all(signal.SIGTERM)
+    assert worker.status() == 0
+    assert worker.output.count("is ready") == 2
+
+
 @pytest.mark.parametrize(
     ("target", "reason"),
     [
         ("missing:queue", "there is no module missing"),
         ("missing.py:queue", "Omit .py"),
+        ("sample_app.py", "Omit .py"),
+        ("sample_app:", "such as app or app:mail"),
+        ("json", "it has no queue with a handler"),
         ("sample_app:run", "The module has blocking, asynchronous"),
     ],
 )

@@ -1,4 +1,4 @@
-"""The command `python -m trilog worker MODULE:QUEUE...`."""
+"""The command `python -m trilog worker MODULE[:QUEUE]...`."""
 
 import argparse
 import importlib
@@ -6,6 +6,7 @@ import logging
 import os
 import signal
 import sys
+from types import ModuleType
 from typing import Any
 
 from ._errors import TrilogError, invalid
@@ -25,7 +26,12 @@ def _parser() -> argparse.ArgumentParser:
         "TRILOG_TLS_CA, TRILOG_USER, TRILOG_PASSWORD_FILE and TRILOG_TOKEN_FILE.",
     )
     add = worker.add_argument
-    add("queues", nargs="+", metavar="MODULE:QUEUE", help="a queue, such as app:mail")
+    add(
+        "queues",
+        nargs="+",
+        metavar="MODULE[:QUEUE]",
+        help="one queue, such as app:mail, or all of a module's queues that have a handler",
+    )
     add("--concurrency", type=int, metavar="N", help="jobs of each queue that run at a time")
     add("--prefetch", type=int, default=1_000, metavar="N", help="short jobs to fetch ahead (1000)")
     add("--grace", type=float, default=30, metavar="SECONDS", help="time to finish at a stop (30)")
@@ -33,24 +39,42 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _queue_of(target: str) -> BaseQueue[Any, Any]:
-    module_name, _, name = target.partition(":")
+def _module_of(target: str) -> ModuleType:
+    module_name, colon, name = target.partition(":")
     action = f"load {target}"
-    if not name or not all(part.isidentifier() for part in module_name.split(".")):
-        raise invalid(action, "name a module and its queue, such as app:mail")
+    if (colon and not name) or not all(part.isidentifier() for part in module_name.split(".")):
+        raise invalid(action, "name a module or one of its queues, such as app or app:mail")
     try:
-        module = importlib.import_module(module_name)
+        return importlib.import_module(module_name)
     except ModuleNotFoundError as error:
         # If the application itself lacks a module, its traceback shows where.
         if not f"{module_name}.".startswith(f"{error.name}."):
             raise
         advice = ". Omit .py from its name" if module_name.endswith(".py") else ""
         raise invalid(action, f"there is no module {module_name} here{advice}") from error
+
+
+def _queues_of(target: str) -> list[BaseQueue[Any, Any]]:
+    module, name, action = _module_of(target), target.partition(":")[2], f"load {target}"
+    queues = {key: value for key, value in vars(module).items() if isinstance(value, BaseQueue)}
+    if not name:
+        handled = [queue for queue in queues.values() if queue._definition.handler is not None]
+        if not handled:
+            reason = "it has no queue with a handler. Name the module that declares the handlers"
+            raise invalid(action, reason)
+        return handled
     queue = getattr(module, name, None)
     if not isinstance(queue, BaseQueue):
-        names = [key for key, value in vars(module).items() if isinstance(value, BaseQueue)]
-        raise invalid(action, f"it is not a queue. The module has {', '.join(names) or 'none'}")
-    return queue
+        raise invalid(action, f"it is not a queue. The module has {', '.join(queues) or 'none'}")
+    return [queue]
+
+
+def _load(targets: list[str]) -> list[BaseQueue[Any, Any]]:
+    for target in targets:
+        # A later module may declare the handler of a queue in an earlier one.
+        _module_of(target)
+    # Several modules may import the same queue, which must not multiply its concurrency.
+    return list(dict.fromkeys(queue for target in targets for queue in _queues_of(target)))
 
 
 def _stop_at_signals(worker: Worker) -> None:
@@ -72,9 +96,8 @@ def _stop_at_signals(worker: Worker) -> None:
 def main() -> int:
     options = _parser().parse_args()
     try:
-        queues = [_queue_of(target) for target in options.queues]
         worker = Worker(
-            *queues,
+            *_load(options.queues),
             concurrency=options.concurrency,
             prefetch=options.prefetch,
             grace=options.grace,

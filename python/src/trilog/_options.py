@@ -69,7 +69,8 @@ _DURATIONS = {
 
 def seconds_of(name: str, duration: object) -> float:
     if isinstance(duration, datetime):
-        raise invalid(f"use option {name}", "it is a time. Subtract the present time from it")
+        reason = "it is a time. Subtract the present time from it, or pass 0 if it is in the past"
+        raise invalid(f"use option {name}", reason)
     seconds = duration.total_seconds() if isinstance(duration, timedelta) else duration
     if isinstance(seconds, bool) or not isinstance(seconds, int | float):
         raise invalid(f"use option {name}", "it is neither a timedelta nor a number of seconds")
