@@ -17,9 +17,17 @@ export const sqsDeliveryMutants: readonly Mutant[] = [
   {
     name: "sqs-outdated-settings-return",
     file: "lib/queue/coordinator/sqs_queues/queue_groups.ts",
-    find: "isOutdated ? last.queue : requested",
-    put: "requested",
+    find: "isCached && !(known && areSame(known, requested))",
+    put: "false",
     breaks: "The cache of another server brings back a redrive policy that was removed.",
+    killers: ["tests/queue/sqs/attribute_changes_test.ts"],
+  },
+  {
+    name: "sqs-unconfirmed-retention-applies",
+    file: "lib/queue/coordinator/sqs_queues/confirmed_settings.ts",
+    find: "periodsMs.includes(0) ? 0 : Math.max(...periodsMs)",
+    put: "requested.retentionMs",
+    breaks: "Without the managers, the old cache of an idle server discards messages.",
     killers: ["tests/queue/sqs/attribute_changes_test.ts"],
   },
   {

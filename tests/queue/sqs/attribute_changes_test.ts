@@ -1,6 +1,10 @@
 /** These tests check when a changed attribute applies to other servers and to waiting polls. */
 
 import { assertEquals } from "@std/assert";
+import { transferLeaderships } from "../../../lib/consensus/multiraft/leadership_transfer.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { COORDINATOR_TOPIC, sqsGroupOf } from "../../../lib/queue/protocol/mod.ts";
+import { urlOf } from "./requests.ts";
 import { type Endpoint, redriveTo, sqsTest } from "./sqs_world.ts";
 
 const LONG = { WaitTimeSeconds: 20 };
@@ -52,4 +56,95 @@ sqsTest("a waiting poll keeps a message whose retention period was raised", asyn
   await sqs.sleep(1_000);
   await sqs.ok("SetQueueAttributes", { QueueUrl, Attributes: { MessageRetentionPeriod: "3600" } });
   assertEquals(await waiting, ["m"]);
+});
+
+const MINUTE = { MessageRetentionPeriod: "60" };
+const HOUR = { MessageRetentionPeriod: "3600" };
+
+async function visibleCount(sqs: Endpoint, QueueUrl: string) {
+  return (await sqs.attributes(QueueUrl)).ApproximateNumberOfMessages;
+}
+
+/** Moves the coordinator of a queue to another broker, and leaves all endpoints running. */
+async function failOver(sqs: Endpoint, name: string) {
+  const number = coordinatorPartitionOf(sqsGroupOf(name));
+  const brokers = sqs.cluster.deployment.brokers;
+  const leads = ({ broker }) => broker.servedReplica(COORDINATOR_TOPIC, number).replica.isLeader;
+  const leader = brokers.find(leads)!;
+  const replicas = [...leader.broker.process.host.replicas()]
+    .filter(({ machine }) => machine.group?.(sqsGroupOf(name)));
+  transferLeaderships(replicas, () => true);
+  while (leads(leader) || !brokers.some(leads)) await sqs.sleep(10);
+}
+
+sqsTest("a poll that is repeated after a failover restores no attribute", async (sqs, other) => {
+  await sqs.create("dead");
+  const QueueUrl = await withHiddenMessage(sqs, { ...MINUTE, ...redriveTo("dead", 1) }, 65);
+  await sqs.sleep(50_000);
+  const waiting = other.bodies(QueueUrl, LONG);
+  await sqs.sleep(1_000);
+  await sqs.ok("SetQueueAttributes", { QueueUrl, Attributes: { ...HOUR, RedrivePolicy: "" } });
+  await sqs.sleep(4_000);
+  await failOver(sqs, "mail");
+  assertEquals(await waiting, ["m"]);
+});
+
+sqsTest("another server restores no attribute after two changes", async (sqs, other) => {
+  await sqs.create("dead");
+  const QueueUrl = await withHiddenMessage(sqs, redriveTo("dead", 1), 10);
+  await other.attributes(QueueUrl);
+  await sqs.ok("SetQueueAttributes", { QueueUrl, Attributes: { RedrivePolicy: "" } });
+  await sqs.ok("SetQueueAttributes", { QueueUrl, Attributes: HOUR });
+  assertEquals(await other.bodies(QueueUrl, LONG), ["m"]);
+});
+
+sqsTest("without managers, an idle server's old retention expires nothing", async (sqs, other) => {
+  const QueueUrl = await withHiddenMessage(sqs, MINUTE, 0);
+  await other.attributes(QueueUrl);
+  await sqs.ok("SetQueueAttributes", { QueueUrl, Attributes: HOUR });
+  await sqs.sleep(70_000);
+  sqs.cluster.deployment.managers[0].stop("kill");
+  assertEquals(await visibleCount(other, QueueUrl), "1");
+  await failOver(sqs, "mail");
+  assertEquals(await other.bodies(QueueUrl), ["m"]);
+});
+
+sqsTest("an idle server forgets that the managers were once away", async (sqs, other) => {
+  const QueueUrl = await sqs.create("mail");
+  await other.attributes(QueueUrl);
+  const [manager] = sqs.cluster.deployment.managers;
+  manager.stop("kill");
+  await other.attributes(QueueUrl);
+  await sqs.sleep(10_000);
+  manager.start();
+  await sqs.ok("SetQueueAttributes", { QueueUrl, Attributes: { VisibilityTimeout: "600" } });
+  await sqs.sleep(10_000);
+  assertEquals((await other.attributes(QueueUrl)).VisibilityTimeout, "600");
+});
+
+sqsTest("a poll follows the attributes of a topic that was not created as a queue", async (sqs) => {
+  await sqs.cluster.createTopic("mail");
+  const QueueUrl = urlOf("mail");
+  await sqs.ok("SetQueueAttributes", { QueueUrl, Attributes: MINUTE });
+  await sqs.ok("SendMessage", { QueueUrl, MessageBody: "m" });
+  assertEquals(await sqs.bodies(QueueUrl, { VisibilityTimeout: 65 }), ["m"]);
+  await sqs.sleep(50_000);
+  const waiting = sqs.bodies(QueueUrl, LONG);
+  await sqs.sleep(1_000);
+  await sqs.ok("SetQueueAttributes", { QueueUrl, Attributes: HOUR });
+  assertEquals(await waiting, ["m"]);
+});
+
+sqsTest("the next receive overrides the settings that a worker has brought", async (sqs) => {
+  const QueueUrl = await sqs.create("mail.fifo");
+  const send = (MessageBody: string) =>
+    sqs.ok("SendMessage", {
+      ...{ QueueUrl, MessageBody },
+      ...{ MessageGroupId: "g", MessageDeduplicationId: MessageBody },
+    });
+  await send("first");
+  await send("second");
+  assertEquals(await sqs.bodies(QueueUrl, { MaxNumberOfMessages: 1 }), ["first"]);
+  await sqs.cluster.program.client.jobs("sqs.mail.fifo").configure({ ordered: false });
+  assertEquals(await sqs.bodies(QueueUrl), []);
 });

@@ -10,9 +10,10 @@ import { KeyedMutex } from "../../../base/keyed_mutex.ts";
 import type { Client } from "../../client/client.ts";
 import { UNCHANGED_LIMITS } from "../../protocol/jobs.ts";
 import { foreignGroupError, type QueueSettings, sqsGroupOf } from "../../protocol/sqs.ts";
-import { UNCHANGED_SETTINGS } from "../../protocol/work.ts";
+import { UNCHANGED_SETTINGS, type WorkSettings } from "../../protocol/work.ts";
 import type { CoordinatorPartition } from "../service/coordinator_partition.ts";
 import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
+import { confirmedSettings, isSameRedrive } from "./confirmed_settings.ts";
 
 /** The leader of one coordinator partition during one term. */
 export interface QueueContext {
@@ -29,16 +30,14 @@ export interface QueueContext {
 const UNLIMITED_RETRIES = 1_000_000_000;
 /** The interval at which a queue in use is checked, because its dead-letter queue may come or go. */
 const CHECK_INTERVAL_MS = 5_000;
-/** How long other servers may still send the settings that a change of attributes has replaced. */
-const OUTDATED_MS = 3_000;
 
 interface Check {
   readonly queue: QueueSettings;
+  /** The settings of the request that caused the check. They differ if they were outdated. */
+  readonly requested: QueueSettings;
+  /** The settings of the group after the check, which a worker or a command may replace. */
+  readonly group: WorkSettings | undefined;
   readonly atMs: number;
-  /** The settings that `queue` has replaced, or null if they are unknown. */
-  readonly replaced: QueueSettings | null;
-  /** When a server last had `queue` directly from the managers. */
-  readonly confirmedAtMs: number;
 }
 
 export class QueueGroups {
@@ -49,8 +48,8 @@ export class QueueGroups {
 
   /**
    * Resolves when the queue's group has these settings and partitions. Rejects with `no_such_topic`
-   * or `topic_replaced` if the caller's metadata is out of date. Cached settings are ignored if
-   * the latest ones have just replaced them.
+   * or `topic_replaced` if the caller's metadata is out of date. Cached settings that would
+   * change anything are first checked with the managers.
    */
   async prepare(
     requested: QueueSettings,
@@ -58,10 +57,13 @@ export class QueueGroups {
     source: "cached" | "latest",
   ): Promise<void> {
     const isCached = source === "cached";
-    if (isCached && this.isPrepared(this.unlessOutdated(requested), partitionIds)) return;
+    if (isCached && this.isPrepared(requested, partitionIds)) return;
     await this.lock.run(requested.name, async () => {
-      const queue = isCached ? this.unlessOutdated(requested) : requested;
-      if (isCached && this.isPrepared(queue, partitionIds)) return;
+      if (isCached && this.isPrepared(requested, partitionIds)) return;
+      const known = this.lastChecks.get(requested.name)?.queue;
+      const queue = isCached && !(known && areSame(known, requested))
+        ? await confirmedSettings(this.context.queue, requested, this.settingsOf(requested), known)
+        : requested;
       const isComplete = this.hasPartitions(queue.name, partitionIds);
       if (!isComplete) {
         const current = await this.forgetDeleted(queue.name);
@@ -75,12 +77,7 @@ export class QueueGroups {
       if (!topics.some(({ topic }) => topic === queue.name)) this.refuseForeignGroup(queue.name);
       await this.configure(queue, isComplete);
       const atMs = this.context.clock.monotonicMs();
-      const last = this.lastChecks.get(queue.name);
-      const { replaced, confirmedAtMs } = last && areSame(last.queue, queue)
-        ? last
-        : { replaced: last?.queue ?? null, confirmedAtMs: -Infinity };
-      const check = { queue, atMs, replaced, confirmedAtMs: isCached ? confirmedAtMs : atMs };
-      this.lastChecks.set(queue.name, check);
+      this.lastChecks.set(queue.name, { queue, requested, group: this.settingsOf(queue), atMs });
     });
   }
 
@@ -124,14 +121,12 @@ export class QueueGroups {
   private isPrepared(queue: QueueSettings, partitionIds: readonly string[]): boolean {
     const last = this.lastChecks.get(queue.name);
     return last !== undefined && this.context.clock.monotonicMs() - last.atMs < CHECK_INTERVAL_MS &&
-      areSame(last.queue, queue) && this.hasPartitions(queue.name, partitionIds);
+      (areSame(last.queue, queue) || areSame(last.requested, queue)) &&
+      last.group === this.settingsOf(queue) && this.hasPartitions(queue.name, partitionIds);
   }
 
-  private unlessOutdated(requested: QueueSettings): QueueSettings {
-    const last = this.lastChecks.get(requested.name);
-    if (!last?.replaced || !areSame(last.replaced, requested)) return requested;
-    const isOutdated = this.context.clock.monotonicMs() - last.confirmedAtMs < OUTDATED_MS;
-    return isOutdated ? last.queue : requested;
+  private settingsOf({ name }: QueueSettings): WorkSettings | undefined {
+    return this.context.partition.machine.group(sqsGroupOf(name))?.settings;
   }
 
   private hasPartitions(name: string, partitionIds: readonly string[]): boolean {
@@ -204,6 +199,5 @@ export class QueueGroups {
 
 function areSame(one: QueueSettings, other: QueueSettings): boolean {
   return one.isFifo === other.isFifo && one.retentionMs === other.retentionMs &&
-    one.redrive?.queue === other.redrive?.queue &&
-    one.redrive?.maxReceiveCount === other.redrive?.maxReceiveCount;
+    isSameRedrive(one.redrive, other.redrive);
 }

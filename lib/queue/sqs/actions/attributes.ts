@@ -2,7 +2,8 @@
 
 import type { MessageCounts } from "../../client/sqs_queue.ts";
 import { settingsOfWork } from "../../client/work_groups.ts";
-import { sqsGroupOf } from "../../protocol/mod.ts";
+import { isForeignGroupError, sqsGroupOf } from "../../protocol/mod.ts";
+import { redriveOf } from "../../protocol/sqs_redrive.ts";
 import type { Action, ActionContext } from "../action.ts";
 import type { Catalog, Queue } from "./catalog.ts";
 import { changeQueue, currentQueue, messagesOf, timestampOf } from "./queue_access.ts";
@@ -14,7 +15,7 @@ import {
   unknownAttributeError,
 } from "./queue_attributes.ts";
 import { arnOf, isFifoName } from "./queue_names.ts";
-import { admitsSource, redriveOf, redrivePolicyError } from "./redrive_policies.ts";
+import { admitsSource, redrivePolicyError } from "./redrive_policies.ts";
 import type { StoredChanges } from "./stored_values.ts";
 
 const COUNTS = [
@@ -54,9 +55,7 @@ export const getQueueAttributes: Action<"GetQueueAttributes"> = async (input, co
  */
 async function countsOf(context: ActionContext, queue: Queue): Promise<MessageCounts> {
   const { client } = context;
-  if (queue.isDeclared || await settingsOfWork(client, sqsGroupOf(queue.name)) !== null) {
-    return await messagesOf(context, queue).counts();
-  }
+  if (await hasGroup(context, queue)) return await messagesOf(context, queue).counts();
   const { partitions } = await client.topic(queue.name);
   const sizes = await Promise.all(partitions.map(async ({ partition }) => {
     const start = await client.offset(queue.name, partition, "earliest");
@@ -72,8 +71,16 @@ export const setQueueAttributes: Action<"SetQueueAttributes"> = async (input, co
     const LastModifiedTimestamp = timestampOf(context);
     return { ...consistentChanges(changes, queue.attributes), LastModifiedTimestamp };
   });
-  if (changed.isDeclared) await messagesOf(context, changed).configure();
+  if (!await hasGroup(context, changed)) return;
+  await messagesOf(context, changed).configure().catch((thrown) => {
+    // A foreign group leaves a topic without receivers, so none needs to learn of the change.
+    if (changed.isDeclared || !isForeignGroupError(thrown)) throw thrown;
+  });
 };
+
+async function hasGroup({ client }: ActionContext, queue: Queue): Promise<boolean> {
+  return queue.isDeclared || await settingsOfWork(client, sqsGroupOf(queue.name)) !== null;
+}
 
 /**
  * Checks the dead-letter queue that a new redrive policy names. The caller must be allowed to

@@ -10,9 +10,9 @@ import {
   type TopicMetadata,
   type TopicOption,
 } from "../../protocol/mod.ts";
+import { redriveOf } from "../../protocol/sqs_redrive.ts";
 import { withDefaults } from "./queue_attributes.ts";
 import { isFifoName } from "./queue_names.ts";
-import { redriveOf } from "./redrive_policies.ts";
 import { type StoredValues, storedValuesOf } from "./stored_values.ts";
 
 export interface Queue extends QueueSettings {

@@ -4,6 +4,7 @@ import { displayText, utf8 } from "../../../base/bytes.ts";
 import type { Permission } from "../../access/access.ts";
 import type { MoveTask } from "../../client/sqs_queue.ts";
 import type { UnsentLetters } from "../../protocol/mod.ts";
+import { nameInArn } from "../../protocol/sqs_redrive.ts";
 import type { Action, ActionContext } from "../action.ts";
 import { SqsError } from "../errors.ts";
 import type { Catalog, Queue } from "./catalog.ts";
@@ -11,7 +12,7 @@ import { uuidOf } from "./identifiers.ts";
 import { bytesOfToken, checkRange, jsonObjectOf, parameterError } from "./parameters.ts";
 import { authorizedName, messagesOf } from "./queue_access.ts";
 import { queueCacheOf } from "./queue_cache.ts";
-import { arnOf, nameInArn } from "./queue_names.ts";
+import { arnOf } from "./queue_names.ts";
 
 const MAX_PER_SECOND = 500;
 const MAX_LISTED_TASKS = 10;

@@ -81,6 +81,10 @@ export class QueueCache {
   /** Returns a queue as it is now, or as it was last seen if the managers do not respond. */
   async current(name: string): Promise<Queue> {
     const known = this.catalog?.find(name);
+    // A failure before an idle time says nothing about the managers now.
+    if (this.client.clock.monotonicMs() - this.requestedAtMs >= IDLE_MS) {
+      this.hasRefreshFailed = false;
+    }
     if (known !== undefined && this.hasRefreshFailed) {
       this.refreshInBackground();
       return known;

@@ -4,7 +4,6 @@ import type { ActionContext } from "../action.ts";
 import { parameterError } from "./parameters.ts";
 
 export const MAX_NAME_CHARACTERS = 80;
-const ARN = /^arn:[\w-]+:sqs:[\w-]*:\w*:([\w.-]{1,249})$/;
 
 export function isFifoName(name: string): boolean {
   return name.endsWith(".fifo");
@@ -33,9 +32,4 @@ export function arnOf({ region, account }: ActionContext, name: string): string 
 export function nameInUrl(url: string): string {
   const end = url.endsWith("/") ? url.length - 1 : url.length;
   return url.slice(url.lastIndexOf("/", end - 1) + 1, end);
-}
-
-/** Returns the name in the ARN of a queue, or null if the value is no such ARN. */
-export function nameInArn(arn: unknown): string | null {
-  return typeof arn === "string" ? ARN.exec(arn)?.[1] ?? null : null;
 }

@@ -1,17 +1,12 @@
 /** This module reads the attributes `RedrivePolicy` and `RedriveAllowPolicy`. */
 
+import { nameInArn } from "../../protocol/sqs_redrive.ts";
 import type { SqsError } from "../errors.ts";
 import { jsonObjectOf, quoted, valueError } from "./parameters.ts";
-import { nameInArn } from "./queue_names.ts";
 
 const MAX_RECEIVE_COUNT = 1_000;
 const MAX_SOURCE_QUEUES = 10;
 const MAX_ARN_CHARACTERS = 512;
-
-export interface Redrive {
-  readonly queue: string;
-  readonly maxReceiveCount: number;
-}
 
 export function redrivePolicyError(policy: string, reason: string): SqsError {
   return valueError("RedrivePolicy", policy, reason);
@@ -38,13 +33,6 @@ export function normalRedrivePolicy(policy: string): string {
     throw refusal(`Invalid value for maxReceiveCount: ${quoted(count)}, ${range}`);
   }
   return JSON.stringify({ deadLetterTargetArn, maxReceiveCount: +count });
-}
-
-/** Reads a stored policy. */
-export function redriveOf(policy: string | undefined): Redrive | null {
-  const { deadLetterTargetArn, maxReceiveCount } = jsonObjectOf(policy ?? "{}") ?? {};
-  const queue = nameInArn(deadLetterTargetArn);
-  return queue === null ? null : { queue, maxReceiveCount: Number(maxReceiveCount) };
 }
 
 export function normalAllowPolicy(policy: string): string {
