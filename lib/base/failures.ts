@@ -72,3 +72,6 @@ export class ServerFailures {
 export function errorReason(error: TrilogError): string {
   return error.message.slice(error.message.indexOf(": ") + 2);
 }
+
+/** The reason with which a call fails if `isolate` has cut this node off from the other. */
+export const ISOLATED_REASON = "this node is isolated from it";

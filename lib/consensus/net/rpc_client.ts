@@ -13,7 +13,7 @@
 import type { Timer } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { ClientClosedError, errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
-import { errorReason } from "../../base/failures.ts";
+import { errorReason, ISOLATED_REASON } from "../../base/failures.ts";
 import { LARGE_BATCHES_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
@@ -259,7 +259,7 @@ class RpcLink extends Link {
 
   private transmit(connection: Connection, call: PendingCall): void {
     if (this.isCutOff) {
-      return this.rejectCall(call, unavailable(this.address, "this node is isolated from it"));
+      return this.rejectCall(call, unavailable(this.address, ISOLATED_REASON));
     }
     const remainingMs = Math.max(1, Math.ceil(call.deadlineAt - this.options.clock.monotonicMs()));
     const position = connection.sentPosition;

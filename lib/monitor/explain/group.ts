@@ -4,6 +4,7 @@
  * which are statements about the group with their causes and remedies.
  */
 
+import { ISOLATED_REASON } from "../../base/failures.ts";
 import { counted } from "../../base/units.ts";
 import { codeAndLevel, type FindingCode, FINDINGS } from "./catalog/mod.ts";
 import { bySeverity, type Finding } from "./evidence.ts";
@@ -84,6 +85,17 @@ function hasNoData({ answer: response }: ContactedNode): boolean {
   return response?.role === "blank";
 }
 
+/**
+ * Returns the advice for members that were cut off with `isolate`, or null if there are none. They
+ * may be running and may have a majority, so neither a restart nor an unclean recovery is advised.
+ */
+function isolationAdvice(absent: readonly ContactedNode[]): string | null {
+  const names = absent.filter(({ failure }) => failure?.includes(ISOLATED_REASON))
+    .map(({ name }) => name);
+  if (names.length === 0) return null;
+  return `Type \`heal\` at this prompt to end the isolation from ${names.join(", ")}`;
+}
+
 function absentNodeFinding(
   node: ContactedNode,
   isMajorityAtRisk: boolean,
@@ -103,8 +115,9 @@ function absentNodeFinding(
     name,
     `${name} does not answer; ${remainingText}`,
     `a direct request to ${name} at ${address} failed: ${failure}`,
-    `Restart ${name} with its data directory. If its disk is lost, start it with an empty ` +
-      "--data directory",
+    isolationAdvice([node]) ??
+      `Restart ${name} with its data directory. If its disk is lost, start it with an empty ` +
+        "--data directory",
   );
 }
 
@@ -114,6 +127,7 @@ function noMajorityFinding(
   voters: number,
 ): Finding {
   const names = absent.map(({ name }) => name);
+  const healAdvice = isolationAdvice(absent);
   return {
     ...finding(
       "no_majority",
@@ -121,10 +135,10 @@ function noMajorityFinding(
       `There is no majority: ${needed} of ${voters} nodes are needed. Writes are ` +
         "impossible, and so are linearizable reads",
       describeAbsences(absent),
-      `Restart ${names.join(" or ")} with its data directory. If a majority is permanently ` +
-        "lost",
+      healAdvice ??
+        `Restart ${names.join(" or ")} with its data directory. If a majority is permanently lost`,
     ),
-    command: "trilog recover DIR",
+    command: healAdvice === null ? "trilog recover DIR" : null,
   };
 }
 

@@ -3,6 +3,7 @@
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
+import { ISOLATED_REASON } from "../../../lib/base/failures.ts";
 import {
   type ContactedNode,
   explainGroup,
@@ -55,6 +56,17 @@ Deno.test("without a majority the missing nodes are named, with their addresses"
     "a1 (a1:7001) is unreachable: Connection refused; " +
       "a2 (a2:7001) is unreachable: Connection refused",
   );
+});
+
+Deno.test("an isolated node advises heal, and neither a restart nor an unclean recovery", () => {
+  for (const names of [["a2"], ["a1", "a2"]]) {
+    const nodes = contacted(names).map((node) =>
+      node.failure === null ? node : { ...node, failure: ISOLATED_REASON }
+    );
+    assertEquals(explainGroup(state("a3"), nodes).map(({ advice, command }) => [advice, command]), [
+      [`Type \`heal\` at this prompt to end the isolation from ${names.join(", ")}`, null],
+    ]);
+  }
 });
 
 Deno.test("a node that lost its data responds, but does not count towards the majority", () => {
