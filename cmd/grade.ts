@@ -12,7 +12,7 @@ export const command = defineCommand({
   details: [
     "FOLDER contains one entry per submission: either a .ts file, or a folder with a " +
     "raft.ts or",
-    "kv.ts. FOLDER may also be a single submission. Each submission runs in a sandboxed",
+    "kv.ts. FOLDER may also be one submission's folder. Each submission runs in a sandboxed",
     "process, and passes a scenario only if it passes with every seed.",
     "The results are an HTML table of submissions and scenarios that shows the failed runs, the\n" +
     "file grades.csv, and one Gradescope file per submission.",

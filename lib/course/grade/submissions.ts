@@ -55,6 +55,8 @@ function entriesOf(folder: string): Deno.DirEntry[] {
   } catch (thrown) {
     const reason = thrown instanceof Deno.errors.NotFound
       ? "there is no such folder"
+      : thrown instanceof Deno.errors.NotADirectory
+      ? "it is not a folder; name the folder that contains your files, as in `trilog grade .`"
       : systemErrorReason(thrown);
     throw new TrilogError("invalid_argument", `Cannot grade ${folder}: ${reason}`);
   }
