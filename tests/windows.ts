@@ -139,6 +139,11 @@ export const TESTED_LISTS: readonly TestedList[] = [
     rows: [
       ["A read fails, and", SEGMENT_REPAIR, "damage in the newest segment closes it"],
       ["The segment is scanned", SEGMENT_REPAIR, "the entries of any corrupt range in a closed"],
+      [
+        "The scan fails, because",
+        "consensus/multiraft/deferred_rebuild_test.ts",
+        "a voter with an unreadable sector fails only when",
+      ],
       ["The entries are requested", REPAIR, "a replica waits for the only member that could"],
       ["The response is validated", REPAIR, "entries of another term are not used for a"],
       ["The entries are buffered,", SEGMENT_REPAIR, "a crash anywhere in a repair"],
