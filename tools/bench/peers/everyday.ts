@@ -6,7 +6,7 @@
 import { counted } from "../../../lib/base/units.ts";
 import { formatInteger } from "../figures.ts";
 import { hasGo } from "./go_client.ts";
-import { type Load, type Part, PREVIOUS, type Row } from "./part.ts";
+import { type Load, type Part, type Row } from "./part.ts";
 import type { Nodes } from "./peer.ts";
 import { type RoundTimes, SteadyClient, type SteadyLoad } from "./steady_client.ts";
 
@@ -121,7 +121,7 @@ function transacting(producers: number, warmUps: number): Load {
 export const EVERYDAY_PARTS: readonly Part[] = [
   {
     name: "floor",
-    peers: ["floor", PREVIOUS],
+    peers: ["floor"],
     tables: ["targets"],
     canRun: hasGo,
     loads: [

@@ -142,7 +142,7 @@ export const PARTS: readonly Part[] = [
   ...EVERYDAY_PARTS,
   {
     name: "librdkafka",
-    peers: ["Kafka", PREVIOUS],
+    peers: ["Kafka"],
     tables: ["peers", "targets"],
     canRun: hasKcat,
     loads: kafkaLoads("librdkafka", "librdkafka", [1_000_000, 100_000]),
@@ -155,7 +155,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: "partitions",
-    peers: ["Kafka", PREVIOUS],
+    peers: ["Kafka"],
     tables: ["peers", "targets"],
     canRun: () => hasGo() && hasJava(),
     loads: [quietPartitions(), ...kafkaLoads("producer", "Kafka's producer", JAVA_MESSAGES, [500])],
@@ -171,7 +171,7 @@ export const PARTS: readonly Part[] = [
     ],
   },
   { name: "store", peers: ["trilog kv", "etcd"], loads: storeLoads },
-  { name: "failover", peers: [...ALL_PEERS, PREVIOUS], loads: [failover] },
+  { name: "failover", peers: ALL_PEERS, loads: [failover] },
 ];
 
 /** Formats a result with its unit. */

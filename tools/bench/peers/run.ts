@@ -10,8 +10,8 @@
  *                        cluster
  *     --rounds N         the number of measurements, of which the median is used (default 5)
  *     --kills N          the number of trilog leaders to kill (default 100)
- *     --previous BINARY  also measures another build of trilog, in floor, librdkafka, partitions
- *                        and failover
+ *     --previous BINARY  also measures another build of trilog
+ *     --alone            leaves out the other systems; implies --print
  *     --print            prints the results without writing any file
  *     --scale X          multiplies the everyday loads and Kafka's bulk loads by X, to try the
  *                        benchmark itself; implies --print
@@ -46,7 +46,7 @@ function readOptions() {
   const all = PARTS.map(({ name }) => name);
   const flags = parseArgs(Deno.args, {
     string: ["only", "rounds", "kills", "previous", "scale"],
-    boolean: ["print"],
+    boolean: ["print", "alone"],
     default: { only: all.join(","), rounds: String(DEFAULT_ROUNDS), kills: "100", scale: "1" },
     unknown: (word: string) => refuse(`there is no option ${word}`),
   });
@@ -60,13 +60,16 @@ function readOptions() {
     refuse(`there is no file ${previous}`);
   }
   const parts = PARTS.filter(({ name, canRun }) => only.includes(name) && (canRun?.() ?? true));
-  return { parts, rounds, kills, scale, previous, saves: !flags.print && scale === 1 };
+  const isAlone = flags.alone === true;
+  const saves = !flags.print && !isAlone && scale === 1;
+  return { parts, rounds, kills, scale, previous, isAlone, saves };
 }
 
 if (import.meta.main) {
-  const { parts, rounds, kills, scale, previous, saves } = readOptions();
+  const { parts, rounds, kills, scale, previous, isAlone, saves } = readOptions();
   const current = await binary();
-  const peers: Peer[] = [trilog(current), trilogKv(current), floor, kafka, nats, rabbitmq, etcd];
+  const others = isAlone ? [] : [trilogKv(current), floor, kafka, nats, rabbitmq, etcd];
+  const peers: Peer[] = [trilog(current), ...others];
   if (previous !== null) peers.push({ ...trilog(previous), name: PREVIOUS, isOurs: true });
   const failures = new Failures();
   // A client of a system that has failed may reject after its round has ended.
