@@ -113,7 +113,7 @@ export function retriesExhaustedError(error: TrilogError, mayHaveHappened: boole
 
 /**
  * Returns the refusal of a full disk if repeating it has ended in `unavailable`, and otherwise `error`.
- * The producer and `client.enqueue` do not call this, because released programs retry on that code.
+ * The producer, `client.enqueue` and the HTTP API keep that code, because programs retry on it.
  */
 export function unwrapDiskFull(error: TrilogError): TrilogError {
   let last = error;

@@ -131,7 +131,8 @@ def test_a_full_disk_is_reported_with_the_jobs_that_were_stored(proxy, name):
     queue._transport._servers.connection = trilog.Client(
         proxy.address, timeout=0.3
     )._transport.connection
-    full = {"status": "failure", "code": "disk_full", "message": "Cannot: the disk is full"}
+    message = "Cannot: the disk is full"
+    full = {"status": "failure", "code": "unavailable", "cause": "disk_full", "message": message}
     proxy.rules["POST messages"] = lambda body, forward: (503, full)
     with fails_with("disk_full", "the disk is full"):
         queue.add(1)

@@ -1,8 +1,7 @@
 /** PURE. This module builds the response to a request that carries one item or a batch of them. */
 
 import { isTemporary, TrilogError } from "../../base/errors.ts";
-import { unwrapDiskFull } from "../../base/retry.ts";
-import { failure, type HttpResponse, type JsonFields, success } from "./message.ts";
+import { causeField, failure, type HttpResponse, type JsonFields, success } from "./message.ts";
 
 /** The fields of an item that has succeeded, or the reason why it has failed. */
 export type ItemResult = JsonFields | TrilogError;
@@ -23,11 +22,10 @@ export function batchResponse(
   labels: readonly JsonFields[] = [],
   common: JsonFields = {},
 ): HttpResponse {
-  const reported = items.map((item) => item instanceof TrilogError ? unwrapDiskFull(item) : item);
-  const results = reported.map((item, index) => ({
+  const results = items.map((item, index) => ({
     ...labels[index],
     ...item instanceof TrilogError
-      ? { status: "failure", code: item.code, message: item.message }
+      ? { status: "failure", code: item.code, message: item.message, ...causeField(item) }
       : { status: "success", ...item },
   }));
   const errors = items.filter((item) => item instanceof TrilogError);

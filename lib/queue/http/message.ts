@@ -122,11 +122,21 @@ export function failureEvent({ code, message }: TrilogError): string {
   return `event: failure\ndata: ${JSON.stringify({ code, message })}\n\n`;
 }
 
+/**
+ * Returns the field `cause` if a full disk has refused a write until its time ran out. The code of
+ * that failure is `unavailable`, on which programs retry.
+ */
+export function causeField(error: TrilogError): JsonFields {
+  const { code } = unwrapDiskFull(error);
+  return code === error.code ? {} : { cause: code };
+}
+
 /** Returns the response for an error. `fields` are added to its body. */
 export function failure(error: TrilogError, fields: JsonFields = {}): HttpResponse {
-  const { code, message } = unwrapDiskFull(error);
+  const { code, message } = error;
   const status = STATUSES[code] ?? (isTemporary(error) ? 503 : 400);
-  return json(status, { status: "failure", message, code, ...fields }, headersFor(status));
+  const body = { status: "failure", message, code, ...causeField(error), ...fields };
+  return json(status, body, headersFor(status));
 }
 
 /** Returns the response for a path that exists but does not support the method. */

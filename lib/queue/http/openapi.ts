@@ -2,6 +2,7 @@
 
 import { VERSION } from "../../base/version.ts";
 import type { Declaration, Declarations } from "./declaration.ts";
+import { failureCause } from "./declarations/messages.ts";
 import type { JsonFields } from "./message.ts";
 import {
   describeField,
@@ -126,6 +127,7 @@ export function failureSchema(route: Declaration): Schema<unknown> {
     status: required(word("failure"), "The result of the request."),
     code: required(text, "A stable code for programs, such as no_such_topic."),
     message: required(text, "The reason, for people."),
+    cause: failureCause,
     ...route.failure,
   });
 }

@@ -127,7 +127,8 @@ class Attempts:
             error = self._error(fields.get("code", "internal"), message, fields)
             error._follows_lost_response = self._may_have_effect
             raise error
-        if {one["code"] for one in (fields, *results) if "code" in one} == {"disk_full"}:
+        causes = {one.get("cause", one["code"]) for one in (fields, *results) if "code" in one}
+        if causes == {"disk_full"}:
             self._disk_full = message
             return self.after_failure(message, was_sent=False)
         return self.after_failure(message, was_sent=status != _TOO_MANY_REQUESTS)

@@ -102,14 +102,18 @@ Deno.test("large doubles keep their exponent only in results, and a number beyon
     assertStringIncludes(body, "a number beyond 1.8e308");
   }));
 
-Deno.test("a message that a full disk refuses fails with disk_full", () =>
+Deno.test("a message that a full disk refuses fails with unavailable, and names the cause", () =>
   RestWorld.run({ brokers: 1 }, async (world) => {
     await world.ok(SEND, { text: "a" });
     const [{ broker }] = world.cluster.deployment.brokers;
     broker.servedReplica("mail", 0).space.refusal = () => new TrilogError("disk_full", "Cannot");
     const { status, body } = await world.raw(SEND, { messages: [{ text: "b" }] });
-    const { code, results } = JSON.parse(body);
-    assertEquals([status, code, results[0].code], [503, "disk_full", "disk_full"]);
+    const batch = JSON.parse(body);
+    const single = JSON.parse((await world.raw(SEND, { text: "b" })).body);
+    assertEquals(status, 503);
+    for (const { code, cause } of [batch, batch.results[0], single]) {
+      assertEquals([code, cause], ["unavailable", "disk_full"]);
+    }
   }));
 
 Deno.test("a batch fails with outcome_unknown if any failed item may have had an effect", () => {

@@ -85,11 +85,17 @@ export const storedContent = {
   headers: required(headers, content.headers.description),
 };
 
+export const failureCause = optional(
+  text,
+  "It is `disk_full` if a full disk is the reason for the code `unavailable`.",
+);
+
 /** The fields that every result of a batch has. */
 export const resultFields = {
   status: required(word("success", "failure"), "Whether this item of the batch has succeeded."),
   code: optional(text, "The stable code of the failure."),
   message: optional(text, "The reason for the failure."),
+  cause: failureCause,
 };
 
 const sent = allOptional({
