@@ -57,6 +57,9 @@ processes.test("the command line shows a job's timeline, signals it, and runs it
   const early = "job signal orders --id order-1 --name early";
   assertEquals(await run(early), 'sent signal "early" to job "order-1"\n');
   assertEquals(JSON.parse(await run(early, "--json")).stored, false);
+  // Any new signal makes the job run again, because its handler may now wait for that name.
+  job = await take();
+  await call("wait", { job, ...review });
   const shown = await run("job show orders orders/0/0");
   for (
     const line of [
