@@ -127,7 +127,7 @@ export class OutboxMover {
 /**
  * Returns a function that throws once a read that begins now is too old. Another relay may have sent
  * and deleted its rows, and the queue may have forgotten them. Both clocks are read, because the
- * monotonic one stands still while the machine is suspended.
+ * monotonic one does not advance while the machine is suspended.
  */
 function ageCheckOfRead(clock: Clock): () => void {
   const [monotonicMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
