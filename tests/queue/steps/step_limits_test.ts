@@ -143,6 +143,51 @@ Deno.test("at the limit, a child in an ordered group gets its key from a fresh j
     await worker.stop();
   }));
 
+Deno.test("at the limit, a child with a key starts after its group has ceased to be ordered", () =>
+  limited(async ({ client, wait }) => {
+    const queue = client.queue("a", { steps: true, ordered: true });
+    const parent = await queue.add(0);
+    const worker = queue.process(async (job) => {
+      if (job.parent !== null) return;
+      for (const name of "abcdefghi") await job.step(name, () => LARGE);
+      await job.children("part", [queue.child(0, { key: "k", delayMs: 15_000 })]);
+    });
+    await wait(1_000);
+    assertEquals((await queue.counts()).delayed, 1);
+    await queue.configure({ ordered: false });
+    await parent.result({ timeoutMs: 30_000 });
+    await worker.stop();
+  }));
+
+Deno.test("at the limit, dead jobs that are retried get their keys from the withheld jobs", () =>
+  limited(async ({ client, wait }) => {
+    const queue = client.queue("a", { steps: true, ordered: true });
+    const jobs = [];
+    for (let at = 0; at < 21; at += 1) jobs.push(await queue.add(at, { key: `${at % 3}` }));
+    const [finished, running] = [[[], [], []], new Set()];
+    let isBroken = true;
+    const worker = queue.process(async (job) => {
+      await job.step("large", () => LARGE);
+      if (isBroken) throw new PermanentError("it broke");
+      if (running.has(job.key)) throw new PermanentError("two jobs have the key");
+      running.add(job.key);
+      await wait(20);
+      running.delete(job.key);
+      finished[job.key].push(job.data);
+    }, { concurrency: 3, prefetch: 0, onError() {} });
+    await wait(2_000);
+    const { dead, ready } = await queue.counts();
+    assert(dead >= 9 && dead <= 12 && ready === 3, `${dead} dead, ${ready} ready`);
+    isBroken = false;
+    await queue.retry({ state: "dead" });
+    await Promise.all(jobs.map((job) => job.result({ timeoutMs: 20_000 })));
+    await worker.stop();
+    // Once there is room again, a retried job waits behind those that have asked for its key.
+    const fresh = finished.map((list) => list.filter((at) => at >= 12));
+    assertEquals(fresh, [[12, 15, 18], [13, 16, 19], [14, 17, 20]]);
+    assertEquals([finished.map(([first]) => first), finished.flat().length], [[0, 1, 2], 21]);
+  }));
+
 Deno.test("at the limit, early signals are refused, running jobs store their steps, and dead jobs are named", () =>
   limited(async ({ client, findings, wait }) => {
     const queue = client.queue("a", { steps: true });

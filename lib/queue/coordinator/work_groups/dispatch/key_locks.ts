@@ -21,6 +21,8 @@ export class KeyLocks {
   private readonly locks = new Map<string, KeyLock>();
   /** The lock of each holder, or null if the job has no key. */
   private readonly holders = new Map<number, KeyLock | null>();
+  /** The waiters of each lock that have run before, in the order of their turns. No set is empty. */
+  private readonly returning = new Map<KeyLock, Set<number>>();
 
   holds(offset: number): boolean {
     return this.holders.has(offset);
@@ -38,6 +40,45 @@ export class KeyLocks {
     if (isFree) this.hold(offset, lock);
     else lock.blocked.push(offset);
     return isFree;
+  }
+
+  /** Like {@link acquire}, for a job that has run before. See {@link preferReturning}. */
+  acquireAgain(offset: number, key: Uint8Array | null): boolean {
+    if (this.acquire(offset, key)) return true;
+    this.returning.getOrInsertComputed(this.lockOf(key)!, () => new Set()).add(offset);
+    return false;
+  }
+
+  /**
+   * Takes each lock from a holder that has never run, if a blocked job that has run waits for it.
+   * That holder gets the next turn. Returns the former and the new holders.
+   */
+  preferReturning(
+    hasRun: (offset: number) => boolean,
+    isBlocked: (offset: number) => boolean,
+  ): { readonly former: number; readonly next: number }[] {
+    const moves = [];
+    for (const [lock, waiters] of this.returning) {
+      const former = lock.lastHolder;
+      if (lock.holders !== 1 || !this.holds(former) || hasRun(former)) continue;
+      const next = waiters.values().find(isBlocked);
+      if (next === undefined) {
+        this.returning.delete(lock);
+        continue;
+      }
+      this.forgetReturning(lock, next);
+      lock.blocked.copyWithin(lock.at + 1, lock.at, lock.blocked.indexOf(next, lock.at));
+      lock.blocked[lock.at] = former;
+      this.holders.delete(former);
+      lock.holders -= 1;
+      this.hold(next, lock);
+      moves.push({ former, next });
+    }
+    return moves;
+  }
+
+  get hasReturning(): boolean {
+    return this.returning.size > 0;
   }
 
   /** Gives a job its lock if that is free, and otherwise does nothing. */
@@ -98,6 +139,7 @@ export class KeyLocks {
     if (lock === null || (lock.holders -= 1) > 0) return null;
     while (lock.at < lock.blocked.length) {
       const next = lock.blocked[lock.at++];
+      this.forgetReturning(lock, next);
       if (!isBlocked(next)) continue;
       if (lock.at * 2 >= lock.blocked.length) {
         lock.blocked = lock.blocked.slice(lock.at);
@@ -108,6 +150,11 @@ export class KeyLocks {
     }
     this.locks.delete(lock.name);
     return null;
+  }
+
+  private forgetReturning(lock: KeyLock, offset: number): void {
+    const waiters = this.returning.get(lock);
+    if (waiters?.delete(offset) && waiters.size === 0) this.returning.delete(lock);
   }
 
   private hold(offset: number, lock: KeyLock | null): void {

@@ -25,6 +25,8 @@ export interface OrderedJobsOptions {
   readonly level: () => number;
   /** Returns the offset before which all jobs are known to stem from feature level 2. */
   readonly secondLevelEnd: () => number;
+  /** Returns whether the limit on records keeps the group from starting fresh jobs. */
+  readonly startsOnlyChildren: () => boolean;
 }
 
 /** The messages that must be read before more keys can be checked. */
@@ -57,7 +59,7 @@ export class OrderedJobs {
    * with the holder. They keep their places in the queue even while they are not blocked.
    */
   private readonly followers = new Set<number>();
-  /** The followers that shared their lock while they ran, and remain to be blocked. */
+  /** The followers that have given up their lock, and remain to be blocked. */
   private readonly yielded: number[] = [];
   /** The revived jobs that have not asked for their locks yet. */
   private readonly revived: { from: number; to: number }[] = [];
@@ -104,6 +106,7 @@ export class OrderedJobs {
       return false;
     }
     if (this.mustMarkReleased) this.markReleased(round);
+    if (this.locks.hasReturning && this.options.startsOnlyChildren()) this.preferRevived();
     for (const offset of this.yielded.splice(0)) {
       if (!this.locks.holds(offset)) round.changes.add(number, "block", offset, offset + 1);
     }
@@ -263,13 +266,41 @@ export class OrderedJobs {
       this.locks.acquireForRunning(offset, keyOf(message));
       if (isMissing) this.unknownKeys.add(offset);
     } else if (pass === "waiting") this.locks.acquireIfFree(offset, keyOf(message));
-    else if (this.locks.acquire(offset, keyOf(message))) {
+    else if (this.acquireInRecovery(offset, keyOf(message), jobs, pass)) {
       if (jobs.state === "blocked") this.unblocked.push(offset);
     } else {
       if (pass !== "undelivered") this.followers.add(offset);
       if (jobs.state === "waiting") round.changes.add(number, "block", offset, offset + 1);
     }
     return true;
+  }
+
+  private acquireInRecovery(
+    offset: number,
+    key: Uint8Array | null,
+    { wasDelivered }: JobRange,
+    pass: RecoveryPass,
+  ): boolean {
+    const isRevived = pass === "undelivered" && wasDelivered;
+    return isRevived ? this.locks.acquireAgain(offset, key) : this.locks.acquire(offset, key);
+  }
+
+  /**
+   * Passes the locks of withheld jobs to the revived jobs behind them. Neither could start otherwise,
+   * because it may be the records of the revived jobs that keep the others withheld.
+   */
+  private preferRevived(): void {
+    const { locks, sharePartition: { table } } = this;
+    const moves = locks.preferReturning(
+      (offset) => table.at(offset)?.wasDelivered !== false,
+      (offset) => table.at(offset)?.state === "blocked",
+    );
+    for (const { former, next } of moves) {
+      this.followers.add(former);
+      this.yielded.push(former);
+      this.unblocked.push(next);
+    }
+    if (moves.length > 0) this.unblocked = this.unblocked.filter((offset) => locks.holds(offset));
   }
 
   /** Lets the revived jobs ask for their locks, as far as their messages are cached. */
@@ -287,7 +318,7 @@ export class OrderedJobs {
           this.want({ offset, jobs: () => revived, queue: null }, round);
           break queueing;
         }
-        if (this.locks.acquire(offset, keyOf(message))) this.unblocked.push(offset);
+        if (this.locks.acquireAgain(offset, keyOf(message))) this.unblocked.push(offset);
       }
       done += 1;
     }

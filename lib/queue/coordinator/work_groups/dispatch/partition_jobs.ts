@@ -27,13 +27,12 @@ import { MessageCache } from "./message_cache.ts";
 import { OrderedJobs, type OrderedJobsOptions } from "./ordered_jobs.ts";
 import { PartitionScan, type PartitionScanOptions } from "./partition_scan.ts";
 import { ReadAhead } from "./read_ahead.ts";
-import type { Round } from "./round.ts";
+import { isFull, type Round } from "./round.ts";
 
 export interface PartitionJobsOptions
   extends Omit<PartitionScanOptions, "isInUse" | "cache">, OrderedJobsOptions {
   readonly ordered: boolean;
   readonly recordTable: () => RecordTable;
-  readonly startsOnlyChildren: () => boolean;
 }
 
 /** The due jobs of one kind and priority in one share partition. */
@@ -68,6 +67,7 @@ export class PartitionJobs {
   /** Whether the fresh queue holds only children and the jobs that they wait for in this round. */
   listsOnlyChildren = false;
   private readonly childKeys: ChildKeys;
+  private areChildrenMarked = false;
   private preparedIn: Round | null = null;
   private requestedIn: Round | null = null;
   private requestedMs = -Infinity;
@@ -239,13 +239,32 @@ export class PartitionJobs {
       fresh[PRIORITIES.indexOf(priority)].append(offset, round);
     });
     this.listsOnlyChildren = false;
-    if (order === null || !isListing) return;
+    if (!isListing) return;
+    if (order === null) return this.markChildren(round);
     this.listChildren(round);
     for (const { due } of queues) order.checkKeys(due, round);
     for (const [kind, jobs] of Map.groupBy(order.unblock(round), queueKindOf)) {
       if (kind === "fresh" && this.listsOnlyChildren) continue;
       this.queueOf(kind, "normal").due.prepend(jobs.map(({ from }) => from), round);
     }
+  }
+
+  /**
+   * Moves the children that were admitted with keys while the group was ordered to the queue of jobs
+   * that have run before. Once is enough, because the scan puts all later ones there.
+   */
+  private markChildren(round: Round): void {
+    if (this.areChildrenMarked) return;
+    const { recordTable, startsOnlyChildren, sharePartition: { number, table } } = this.options;
+    const children = recordTable().of(number)?.newChildren;
+    if (!children?.size || !startsOnlyChildren()) return;
+    for (const offset of children) {
+      const job = table.at(offset);
+      if (job?.wasDelivered !== false) continue;
+      if (isFull(round)) return;
+      round.changes.add(number, "mark_delivered", offset, offset + 1);
+    }
+    this.areChildrenMarked = true;
   }
 
   /** Reduces the fresh queue of an ordered group that may start only children. */
