@@ -7,6 +7,7 @@ const GROUPS = "tests/queue/access/group_permissions_test.ts";
 const WAITING = "tests/queue/access/waiting_requests_test.ts";
 const OWNERS = "tests/queue/access/transaction_owners_test.ts";
 const SHARED = "tests/queue/access/shared_groups_test.ts";
+const CONCURRENT = "tests/queue/access/concurrent_requests_test.ts";
 const STREAM = "tests/queue/http/stream_reconnect_test.ts";
 
 export const permissionMutants: readonly Mutant[] = [
@@ -25,6 +26,30 @@ export const permissionMutants: readonly Mutant[] = [
     put: "checkAndChange()",
     breaks: "A user that creates a group together with another one receives its dead letters.",
     killers: [SHARED],
+  },
+  {
+    name: "manager-trusts-ended-login",
+    file: "lib/queue/manager/gate.ts",
+    find: "    }\n    requireLogin(call);\n",
+    put: "    }\n",
+    breaks: "A manager that was disconnected lets an old password administer the cluster.",
+    killers: [CONCURRENT],
+  },
+  {
+    name: "unowned-id-initialized-twice",
+    file: "lib/queue/coordinator/service/transaction_owners.ts",
+    find: "isFirstUse ? this.firstUses.run(id, run) : run()",
+    put: "run()",
+    breaks: "A user fences the producer of another user that has just taken a transactional id.",
+    killers: [CONCURRENT],
+  },
+  {
+    name: "deletion-ignores-reservations",
+    file: "lib/queue/coordinator/consumer_groups/native_group_coordinator.ts",
+    find: "[...topics, ...gained]",
+    put: "topics",
+    breaks: "A user deletes a consumer group that another user is creating.",
+    killers: [CONCURRENT],
   },
   {
     name: "worker-adopts-job-of-other-topic",

@@ -444,8 +444,8 @@ export class Client {
    *
    * @internal
    */
-  latestMetadata(): Promise<void> {
-    return this.metadata.latest(REQUEST_TIMEOUT_MS);
+  latestMetadata(deadlineMs: number = REQUEST_TIMEOUT_MS): Promise<void> {
+    return this.metadata.latest(deadlineMs);
   }
 
   /**

@@ -14,7 +14,7 @@ import { refuseTooManyPartitions } from "../metadata/topics.ts";
 import { COORDINATOR_TOPIC } from "../protocol/work.ts";
 import { recordAuditEntries, truncateAuditText } from "../metadata/users.ts";
 import type { AuditEntry, Permission } from "../protocol/users.ts";
-import type { Handlers } from "../protocol/calls.ts";
+import { type Handlers, requireLogin } from "../protocol/calls.ts";
 import type { PermissionCheck, ServiceContext } from "./leadership.ts";
 
 export interface PermissionGateOptions extends ServiceContext {
@@ -47,7 +47,10 @@ export class PermissionGate {
     return this.options.access.allows(call.principal, permission, topic);
   }
 
-  /** Throws `not_authorized`, `unauthorized` or `unavailable`; see `Access.authorize`. */
+  /**
+   * Throws `not_authorized`, `unauthorized` or `unavailable`; see `Access.authorize`. The login is
+   * checked again, because a manager that lagged may have accepted a password that has been changed.
+   */
   require(call: Call, permission: Permission, topic: string): void {
     try {
       this.options.access.authorize(call.principal, permission, topic);
@@ -60,6 +63,14 @@ export class PermissionGate {
       }
       throw thrown;
     }
+    requireLogin(call);
+  }
+
+  /** Like {@link require}, for a request about the account of `user`, which that user may make. */
+  requireSelfOrAdmin(call: Call, user: string): void {
+    const { principal } = call;
+    if (principal.kind === "user" && principal.name === user) requireLogin(call);
+    else this.require(call, "admin", CLUSTER);
   }
 
   /**

@@ -6,6 +6,8 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
+import type { Call } from "../../consensus/net/rpc.ts";
+import { CLUSTER } from "../access/access.ts";
 import type { Command } from "../metadata/command.ts";
 import { createClosedTopic, endRestore, openRestore, stageUsers } from "../metadata/restores.ts";
 import { sortedValues } from "../metadata/state.ts";
@@ -29,21 +31,23 @@ export function serveRestores({ rpc, machine, leadership, gate }: GatedContext):
     });
   // A restore requires permission to create its topics. If it includes users, it requires
   // permission to administer the cluster.
-  const canManageRestore: PermissionCheck<{ readonly restoreId: string }> = (
-    { restoreId },
-    call,
-  ) => {
+  const requireRestore = (restoreId: string, call: Call, addedTopics: readonly string[] = []) => {
+    // The scan below would make a restore of thousands of topics quadratic.
+    if (gate.allows(call, "admin", CLUSTER)) return gate.cluster(null, call);
     const { restoredTopics, stagedUsers } = machine.state;
     const belongsToRestore = (record: { readonly restoreId: string }) =>
       record.restoreId === restoreId;
-    const topics = [...restoredTopics.values()].filter(belongsToRestore);
+    const stored = [...restoredTopics.values()].filter(belongsToRestore).map(({ topic }) => topic);
+    const topics = [...addedTopics, ...stored];
     if (topics.length === 0 || stagedUsers.values().some(belongsToRestore)) {
       gate.cluster(null, call);
     }
-    for (const { topic } of topics) gate.require(call, "admin", topic);
+    for (const topic of topics) gate.require(call, "admin", topic);
   };
-  serveChange(protocol.createClosedTopicMethod, createClosedTopic, ({ name, partitions }, call) => {
-    gate.require(call, "admin", name);
+  serveChange(protocol.createClosedTopicMethod, createClosedTopic, (request, call) => {
+    const { restoreId, name, partitions } = request;
+    // The id of a restore is not secret, and a foreign topic would keep the restore from finishing.
+    requireRestore(restoreId, call, [name]);
     if (name === protocol.COORDINATOR_TOPIC) {
       const message = `Cannot restore topic ${name}: it is an internal topic`;
       throw new TrilogError("invalid_topic", message);
@@ -56,9 +60,13 @@ export function serveRestores({ rpc, machine, leadership, gate }: GatedContext):
   });
   serveChange(protocol.openRestoreMethod, openRestore, (request, call) => {
     if (request.users > 0) gate.cluster(request, call);
-    return canManageRestore(request, call);
+    requireRestore(request.restoreId, call);
   });
-  serveChange(protocol.endRestoreMethod, endRestore, canManageRestore);
+  serveChange(
+    protocol.endRestoreMethod,
+    endRestore,
+    ({ restoreId }, call) => requireRestore(restoreId, call),
+  );
   serve(rpc, protocol.restoredTopicsMethod, async (_, call) => {
     await leadership.barrier(call);
     return { topics: sortedValues(machine.state.restoredTopics) };

@@ -139,7 +139,7 @@ export class UserService {
     const { leadership, machine, gate } = this.options;
     const { principal, from } = call;
     await leadership.barrier(call);
-    if (principal.kind !== "user" || principal.name !== user) gate.require(call, "admin", CLUSTER);
+    gate.requireSelfOrAdmin(call, user);
     const { verifiers } = existingUser(machine.state, "read the key of", user);
     const entry = { who: principalName(principal), from, act: `read the key of user ${user}` };
     await leadership.run(recordAuditEntries, { acts: [{ timeMs: 0, ...entry, outcome: "done" }] });
@@ -172,9 +172,7 @@ export class UserService {
       return this.requireLevelFor([request.grant], call);
     });
     serveCommand(rpc, leadership, setPasswordMethod, setPassword, ({ user, verifiers }, call) => {
-      const { principal } = call;
-      const isOwnPassword = principal.kind === "user" && principal.name === user;
-      if (!isOwnPassword) gate.require(call, "admin", CLUSTER);
+      gate.requireSelfOrAdmin(call, user);
       refuseCostlyVerifiers(verifiers);
     });
     serve(rpc, listUsersMethod, async ({ consistency }, call: Call) => {

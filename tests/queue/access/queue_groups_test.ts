@@ -87,6 +87,6 @@ Deno.test("without the managers, an old list of queues serves running workers bu
   const user = { kind: "user", name: "reader" };
   await guard.requireToChange(user, "sqs.mail");
   [nowMs, isReachable] = [60_000, false];
-  await guard.requireToWork(user, { group: "sqs.mail", topics: ["orders"], sequence: 2 });
+  await guard.requireToWork(user, { group: "sqs.mail", topics: ["orders"], sequence: 2 }, false);
   await assertRejects(() => guard.requireToChange(user, "sqs.mail"), TrilogError, "managers");
 });

@@ -150,3 +150,20 @@ Deno.test("a share consumer that loses one of its topics does not keep that topi
     const { running, ready } = (await cluster.root.client.jobs("mail").describe()).counts;
     assertEquals({ running, ready }, { running: 0, ready: 1 });
   }));
+
+Deno.test("a waiting ShareFetch and a waiting worker end soon after a revoke or a removal", () =>
+  SecuredCluster.run(async (cluster) => {
+    for (const name of ["a revoke", "a removal"]) {
+      const user = await cluster.addUser(cluster.newName(), "consume *");
+      const request = { ...await shareFetchOf(user, "mail", "orders"), maxWaitMs: 20_000 };
+      const waiting = Promise.allSettled([
+        (await user.kafka()).ask("ShareFetch", 1, request),
+        user.work("mail", ["orders"], { sequence: 1, maxJobs: 1, maxWaitMs: 20_000 }),
+      ]);
+      await cluster.sleep(1_000);
+      await CHANGES[name](cluster, user);
+      const changedMs = cluster.time.nowMs;
+      await waiting;
+      assert(cluster.time.nowMs - changedMs < 2_000, name);
+    }
+  }));

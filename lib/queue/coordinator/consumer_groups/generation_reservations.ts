@@ -24,6 +24,7 @@ export class GenerationReservations {
    * record, such as a join or a reset.
    */
   private readonly forCommits = new WeakSet<ConsumerGroup>();
+  private readonly inFlight = new Set<RequestOf<typeof reserveGenerationMethod>>();
 
   constructor(
     private readonly context: Pick<GroupContext, "machine" | "leadership">,
@@ -45,10 +46,17 @@ export class GenerationReservations {
     // A broker's requests are not deduplicated, because they would fill the table of request ids,
     // and a retry merely reserves another generation.
     const requestId = isOfBroker ? "" : request.requestId;
-    const reserved = await leadership.run(reserveGeneration, request, requestId, call);
+    this.inFlight.add(request);
+    const reserved = await leadership.run(reserveGeneration, request, requestId, call)
+      .finally(() => this.inFlight.delete(request));
     const group = machine.state.groups.get(request.group);
     if (isForCommit && group?.generation === reserved.generation) this.forCommits.add(group);
     return reserved;
+  }
+
+  /** Returns the topics that a group will have once the reservations in flight are applied. */
+  topicsInFlight(name: string): string[] {
+    return [...this.inFlight].filter(({ group }) => group === name).map(({ topic }) => topic);
   }
 
   /** Returns for how long after its last change a group may receive commits that do not change it. */

@@ -201,7 +201,9 @@ export class NativeGroupCoordinator {
       // A group with no recorded topics may still have committed offsets in any topic, so the
       // caller then needs a cluster-wide permission.
       const topics = existing?.topics.length === 0 ? [CLUSTER] : existing?.topics ?? [];
-      for (const topic of topics) requireConsume(call, topic);
+      // The deletion follows the reservations in flight in the log, and would undo them too.
+      const gained = this.reservations.topicsInFlight(request.group);
+      for (const topic of [...topics, ...gained]) requireConsume(call, topic);
       return await leadership.run(deleteGroup, request, request.requestId, call);
     });
     serve(deletedGroupsMethod, async ({ groups }, call) => {

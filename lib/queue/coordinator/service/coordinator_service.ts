@@ -269,9 +269,11 @@ export class CoordinatorService {
     this.handle(deleteWorkMethod, async (coordinatorPartition, { group }, call) => {
       await this.queueGroups.requireToChange(call.principal, group);
       const coordinator = await this.coordinator(coordinatorPartition);
-      if (coordinatorPartition.machine.group(group) === undefined) return { existed: false };
-      this.permissions(coordinatorPartition, group, call).requireOwnership();
-      return { existed: await coordinator.delete(group, call.deadlineMs) };
+      return await this.changeLock.run(group, async () => {
+        if (coordinatorPartition.machine.group(group) === undefined) return { existed: false };
+        this.permissions(coordinatorPartition, group, call).requireOwnership();
+        return { existed: await coordinator.delete(group, call.deadlineMs) };
+      });
     });
     this.handle(flushDeadLettersMethod, async (coordinatorPartition, { topic }) => {
       const { deadLetters } = await this.coordinator(coordinatorPartition);
@@ -466,11 +468,14 @@ export class CoordinatorService {
     }
   }
 
-  /** Makes the requests that wait for a job check their login and permissions again. */
+  /** Makes the requests that wait for jobs or results check their login and permissions again. */
   private followUsers(): void {
     if (this.usersVersion === this.options.access.version) return;
     this.usersVersion = this.options.access.version;
-    for (const { work } of this.leaderships.values()) work?.results.waiters.wakeAll();
+    for (const { work } of this.leaderships.values()) {
+      work?.results.waiters.wakeAll();
+      work?.endCancelledRequests();
+    }
   }
 
   private async followTopics(): Promise<void> {
@@ -615,7 +620,8 @@ export class CoordinatorService {
     const { group, topics } = request;
     this.permissions(coordinatorPartition, group, call).requireConsume(topics);
     if (this.queueGroups.concerns(call.principal, request)) {
-      await this.queueGroups.requireToWork(call.principal, request);
+      const isChange = this.permissions(coordinatorPartition, group, call).isChangedBy(request);
+      await this.queueGroups.requireToWork(call.principal, request, isChange);
     }
     const coordinator = await this.coordinator(coordinatorPartition);
     const permissions = this.permissions(coordinatorPartition, group, call);

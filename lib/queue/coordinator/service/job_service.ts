@@ -11,6 +11,7 @@ import {
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
 } from "../../../base/levels.ts";
+import { resolvesWithin } from "../../../base/retry.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { PartitionRequest } from "../../client/access.ts";
 import { formatJobAddress } from "../../client/job_address.ts";
@@ -62,6 +63,8 @@ import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import type { TransactionOptions } from "./transaction_service.ts";
 import { type GroupChangeLock, WorkPermissions } from "./work_permissions.ts";
 import { noSuchPartition } from "./work_service.ts";
+
+const REFRESH_MS = 1_000;
 
 export interface JobServiceOptions extends Pick<TransactionOptions, "access" | "queue" | "handle"> {
   readonly clock: Clock;
@@ -212,6 +215,7 @@ export function serveJobs(options: JobServiceOptions): void {
   handle(configureWorkMethod, async (group, request) => {
     await options.queueGroups.requireToChange(group.call.principal, group.name);
     const { coordinator } = group;
+    if (request.topics.length > 0) await tryToRefreshTopics(options);
     await options.changeLock.run(group.name, () => {
       group.permissions.requireToConfigure(request);
       return coordinator.registration.configure(atClusterLevel(options, group, request));
@@ -243,6 +247,14 @@ export function serveJobs(options: JobServiceOptions): void {
     await group.partition.changeGroup({ kind: "restore_failures", ...command });
     return {};
   });
+}
+
+/**
+ * Refreshes the cached topics, unless the managers are slow or unreachable. A group would otherwise
+ * be given the partitions of a deleted topic in place of those of its successor.
+ */
+async function tryToRefreshTopics({ clock, queue }: JobServiceOptions): Promise<void> {
+  await resolvesWithin(clock, REFRESH_MS, queue.latestMetadata(REFRESH_MS).catch(() => {}));
 }
 
 /** Returns a request without the settings for results, unless the cluster can store them. */
@@ -321,6 +333,8 @@ async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobs
   }
   const hold = coordinator.early.briefEndOfHold(name, `${request.action} jobs`);
   if (hold !== null) await hold;
+  // The group may have gained a topic during the wait.
+  group.requireToConsume();
   let counts = { changed: 0, refused: 0 };
   await coordinator.changeInRound((changes) => {
     const current = machine.group(name);

@@ -9,6 +9,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
+import { KeyedMutex } from "../../../base/keyed_mutex.ts";
 import { TRANSACTION_OWNERS_LEVEL } from "../../../base/levels.ts";
 import { type Access, CLUSTER, type Principal } from "../../access/access.ts";
 import type { Client } from "../../client/client.ts";
@@ -21,6 +22,9 @@ type User = Pick<UserRecord, "name" | "createdAtMs">;
 const LIST_USERS_MS = 2_500;
 
 export class TransactionOwners {
+  /** Two users could otherwise both find an id unowned, and the second would fence its owner. */
+  private readonly firstUses = new KeyedMutex<string>(Infinity);
+
   constructor(private readonly access: Access, private readonly queue: Pick<Client, "managers">) {}
 
   /** Returns whether a caller may use an id. Cluster administrators may use all ids. */
@@ -46,7 +50,18 @@ export class TransactionOwners {
    * Runs `initialize` if the caller owns the id or can become its owner. `initialize` receives the
    * owner to store if the id is new.
    */
-  async asOwner<T>(
+  asOwner<T>(
+    coordinatorPartition: CoordinatorPartition,
+    id: string,
+    principal: Principal,
+    initialize: (owner: string) => Promise<T>,
+  ): Promise<T> {
+    const run = () => this.checkAndInitialize(coordinatorPartition, id, principal, initialize);
+    const isFirstUse = principal.kind === "user" && ownerOf(coordinatorPartition, id) === "";
+    return isFirstUse ? this.firstUses.run(id, run) : run();
+  }
+
+  private async checkAndInitialize<T>(
     coordinatorPartition: CoordinatorPartition,
     id: string,
     principal: Principal,

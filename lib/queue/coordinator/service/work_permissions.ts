@@ -114,9 +114,10 @@ function changesSettings(request: WorkRequest): boolean {
 }
 
 /**
- * Runs the changes of a group's topics and settings one at a time, each together with its check.
- * The permissions follow from those topics and settings. Two users could otherwise both pass while
- * the group is missing, and one would then receive the dead letters of the other's topic.
+ * Runs the deletion of a group and the changes of its topics and settings one at a time, each
+ * together with its check. The permissions follow from those topics and settings. Two users could
+ * otherwise both pass while the group is missing, and one would then receive the dead letters of
+ * the other's topic.
  */
 export class GroupChangeLock {
   private readonly mutex = new KeyedMutex<string>(Infinity);

@@ -48,8 +48,9 @@ export class QueueGroupGuard {
       (mayChangeSettings(request) && Object.values(request.settings).some((one) => one !== null));
   }
 
-  requireToWork(principal: Principal, request: WorkRequest): Promise<void> {
-    const maxAgeMs = mayChangeSettings(request) ? 0 : WORKER_CACHE_MS;
+  /** `isChange` is true if the request would add a topic to the group or change its settings. */
+  requireToWork(principal: Principal, request: WorkRequest, isChange: boolean): Promise<void> {
+    const maxAgeMs = isChange || mayChangeSettings(request) ? 0 : WORKER_CACHE_MS;
     return this.requireToChange(principal, request.group, maxAgeMs);
   }
 

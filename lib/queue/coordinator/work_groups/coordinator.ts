@@ -396,6 +396,13 @@ export class WorkGroupCoordinator {
     throw new TrilogError("group_not_empty", `Cannot ${operation} work group ${group}: ${reason}`);
   }
 
+  /** Ends the waits of the cancelled requests, such as those whose permission has been revoked. */
+  endCancelledRequests(): void {
+    const cancelled = this.waitingRequests.filter(({ isCancelled }) => isCancelled());
+    for (const pending of cancelled) pending.deadlineMs = 0;
+    if (cancelled.length > 0) this.schedule();
+  }
+
   /** Resumes the frequent checks, because something may have given the coordinator work. */
   wake(): void {
     if (this.isAtRest) this.leaseExpiry.endRest();

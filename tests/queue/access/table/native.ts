@@ -488,8 +488,8 @@ const backupRows: readonly Row[] = [
   }, { note: OWN_TOPICS }),
   row("login", protocol.restoredTopicsMethod, {}),
   row("admin fresh", protocol.createClosedTopicMethod, async (user) => {
-    return { ...await newTopic(user), ...restore };
-  }),
+    return { ...await newTopic(user), restoreId: user.cluster.newName() };
+  }, { note: "also for the other topics of the restore" }),
   row(ADMIN, protocol.restoreBatchesMethod, { after: 0, batches: [], endOffset: 0 }),
   row(ADMIN, protocol.restoreJobsMethod, {
     group: "restored",
