@@ -17,8 +17,8 @@ export const sqsDeliveryMutants: readonly Mutant[] = [
   {
     name: "sqs-outdated-settings-return",
     file: "lib/queue/coordinator/sqs_queues/queue_groups.ts",
-    find: "isCached && !(known && areSame(known, requested))",
-    put: "false",
+    find: "known && areSame(known, requested)",
+    put: "true",
     breaks: "The cache of another server brings back a redrive policy that was removed.",
     killers: ["tests/queue/sqs/attribute_changes_test.ts"],
   },
@@ -26,9 +26,26 @@ export const sqsDeliveryMutants: readonly Mutant[] = [
     name: "sqs-unconfirmed-retention-applies",
     file: "lib/queue/coordinator/sqs_queues/confirmed_settings.ts",
     find: "periodsMs.includes(0) ? 0 : Math.max(...periodsMs)",
-    put: "requested.retentionMs",
+    put: "queue.retentionMs",
     breaks: "Without the managers, the old cache of an idle server discards messages.",
     killers: ["tests/queue/sqs/attribute_changes_test.ts"],
+  },
+  {
+    name: "sqs-topic-retention-ignored",
+    file: "lib/queue/coordinator/sqs_queues/queue_groups.ts",
+    find: "withLongerRetention(last.queue, retentionMs)",
+    put: "last.queue",
+    breaks: "A queue discards messages by a retention time that another protocol has raised.",
+    killers: ["tests/queue/sqs/attribute_changes_test.ts"],
+  },
+  {
+    name: "sqs-retried-receive-revealed",
+    file: "lib/queue/coordinator/sqs_queues/receive_attempts.ts",
+    find: "this.superseded.has(requestId)",
+    put: "false",
+    breaks:
+      "A server that has lost a response reveals the messages that the client's retry has got.",
+    killers: ["tests/queue/sqs/lost_responses_test.ts"],
   },
   {
     name: "sqs-delay-reorders",

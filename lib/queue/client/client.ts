@@ -476,6 +476,15 @@ export class Client {
   }
 
   /**
+   * Returns the cached metadata of a topic, or undefined if the topic is not cached.
+   *
+   * @internal
+   */
+  cachedTopic(name: string): TopicMetadata | undefined {
+    return this.metadata.cached(name);
+  }
+
+  /**
    * Returns a partition's first offset (`earliest`), its end offset (`latest`), or the offset of
    * its first message at or after `timeMs` (`time`).
    */

@@ -121,13 +121,18 @@ export class SqsQueue {
     try {
       messages = await this.poll(requestId, options);
     } catch (thrown) {
-      if (toTrilogError(thrown).outcomeUnknown) this.release(requestId).catch(() => {});
+      if (toTrilogError(thrown).outcomeUnknown) this.release(requestId, RELEASE_MS).catch(() => {});
       throw thrown;
     } finally {
       signal?.removeEventListener("abort", end);
     }
     if (!signal?.aborted) return messages.map(receivedMessageOf);
-    await this.changeVisibility(messages.map(({ receipt }) => ({ receipt, visibilityMs: 0 })));
+    if (options.attemptId === undefined) {
+      await this.changeVisibility(messages.map(({ receipt }) => ({ receipt, visibilityMs: 0 })));
+    } else if (messages.length > 0) {
+      // Only the coordinator knows whether the caller's retry has got the same receipts meanwhile.
+      await this.release(requestId, REQUEST_MS);
+    }
     return [];
   }
 
@@ -215,11 +220,11 @@ export class SqsQueue {
     return messages;
   }
 
-  /** Reveals the messages of a receive whose response never arrived. */
-  private async release(requestId: string): Promise<void> {
+  /** Reveals the messages of a receive that never reached its caller, unless a retry has them. */
+  private async release(requestId: string, deadlineMs: number): Promise<void> {
     const request = { requestId, maxMessages: 0, visibilityMs: 0, maxWaitMs: 0, attemptId: null };
     await this.withTopic((fields) =>
-      this.call(receiveMessagesMethod, { ...fields, ...request }, { deadlineMs: RELEASE_MS })
+      this.call(receiveMessagesMethod, { ...fields, ...request }, { deadlineMs })
     );
   }
 

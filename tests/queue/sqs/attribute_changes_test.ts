@@ -148,3 +148,46 @@ sqsTest("the next receive overrides the settings that a worker has brought", asy
   await sqs.cluster.program.client.jobs("sqs.mail.fifo").configure({ ordered: false });
   assertEquals(await sqs.bodies(QueueUrl), []);
 });
+
+function alterRetention(sqs: Endpoint, retentionMs: number) {
+  return sqs.cluster.program.client.alterTopic("mail", { retentionMs });
+}
+
+sqsTest("a waiting poll keeps a message whose topic's retention was raised", async (sqs) => {
+  const QueueUrl = await withHiddenMessage(sqs, MINUTE, 65);
+  await sqs.sleep(50_000);
+  const waiting = sqs.bodies(QueueUrl, LONG);
+  await sqs.sleep(1_000);
+  await alterRetention(sqs, 3_600_000);
+  assertEquals(await waiting, ["m"]);
+});
+
+sqsTest("without managers, a topic's raised retention still keeps a message", async (sqs) => {
+  const QueueUrl = await withHiddenMessage(sqs, MINUTE, 0);
+  await alterRetention(sqs, 0);
+  await sqs.sleep(70_000);
+  sqs.cluster.deployment.managers[0].stop("kill");
+  assertEquals(await visibleCount(sqs, QueueUrl), "1");
+  await sqs.sleep(6_000);
+  assertEquals(await sqs.bodies(QueueUrl), ["m"]);
+});
+
+sqsTest("a lowered retention period applies at once", async (sqs) => {
+  const QueueUrl = await withHiddenMessage(sqs, HOUR, 0);
+  await sqs.sleep(70_000);
+  await sqs.ok("SetQueueAttributes", { QueueUrl, Attributes: MINUTE });
+  assertEquals(await sqs.bodies(QueueUrl), []);
+});
+
+sqsTest("a delayed CreateQueue does not bring back a redrive policy", async (sqs, other) => {
+  await sqs.create("dead");
+  const QueueUrl = await withHiddenMessage(sqs, redriveTo("dead", 1), 10);
+  const client = other["api"]["sqsClient"];
+  const send = client.partitionRequest.bind(client);
+  client.partitionRequest = (...request) => sqs.sleep(1_000).then(() => send(...request));
+  const created = other.create("mail");
+  await sqs.sleep(300);
+  await sqs.ok("SetQueueAttributes", { QueueUrl, Attributes: { RedrivePolicy: "" } });
+  assertEquals(await sqs.bodies(QueueUrl, LONG), ["m"]);
+  await created;
+});

@@ -1,6 +1,6 @@
 /**
  * This module checks the settings in a request with the managers. Those settings come from the cache
- * of a server, or from the first attempt of a poll, so they may have been replaced long ago. An
+ * of a server, or from the first attempt of a request, so they may have been replaced long ago. An
  * outdated retention period would discard messages.
  */
 
@@ -22,21 +22,18 @@ const POLICY_OPTION = `${SQS_OPTION_PREFIX}RedrivePolicy`;
 const consistency = "linearizable";
 
 /**
- * Returns the settings that a queue has now. `group` has the settings of its work group, and `known`
- * those that this coordinator has last applied. Without the managers, the group keeps its redrive
- * policy, and messages are kept for the longest time that may be right.
+ * Returns the settings that a queue has now, or null if the managers do not respond. `group` has the
+ * settings of its work group.
  */
 export async function confirmedSettings(
   client: Client,
   requested: QueueSettings,
   group: WorkSettings | undefined,
-  known: QueueSettings | undefined,
-): Promise<QueueSettings> {
+): Promise<QueueSettings | null> {
   const { name } = requested;
-  const applied = group === undefined ? requested.redrive : redriveOfGroup(group);
   try {
-    const redrive = isSameRedrive(requested.redrive, applied)
-      ? applied
+    const redrive = isSameRedrive(requested.redrive, appliedRedrive(requested, group))
+      ? requested.redrive
       : await storedRedrive(client, name);
     const request = { topics: redrive ? [name, redrive.queue] : [name], consistency } as const;
     const { topics } = await client.managers.request(metadataMethod, request, REQUEST_MS);
@@ -44,17 +41,37 @@ export async function confirmedSettings(
     const retentionMs = find(name)?.settings.retentionMs ?? requested.retentionMs;
     return { ...requested, retentionMs, redrive: redrive && find(redrive.queue) ? redrive : null };
   } catch {
-    const periodsMs = [requested.retentionMs, known?.retentionMs ?? 0];
-    const retentionMs = periodsMs.includes(0) ? 0 : Math.max(...periodsMs);
-    return { ...requested, retentionMs, redrive: known === undefined ? applied : known.redrive };
+    return null;
   }
+}
+
+/**
+ * Returns the settings to use without the managers. The group keeps its redrive policy, and messages
+ * are kept for the longest time that may be right. `known` has the settings that this coordinator
+ * has last applied.
+ */
+export function cautiousSettings(
+  requested: QueueSettings,
+  group: WorkSettings | undefined,
+  known: QueueSettings | undefined,
+): QueueSettings {
+  const redrive = known === undefined ? appliedRedrive(requested, group) : known.redrive;
+  return withLongerRetention({ ...requested, redrive }, known?.retentionMs ?? 0);
+}
+
+/** Returns settings with the longer of two retention periods. A period of 0 has no end. */
+export function withLongerRetention(queue: QueueSettings, otherMs: number): QueueSettings {
+  const periodsMs = [queue.retentionMs, otherMs];
+  return { ...queue, retentionMs: periodsMs.includes(0) ? 0 : Math.max(...periodsMs) };
 }
 
 export function isSameRedrive(one: Redrive, other: Redrive): boolean {
   return one?.queue === other?.queue && one?.maxReceiveCount === other?.maxReceiveCount;
 }
 
-function redriveOfGroup({ deadLetters, retries }: WorkSettings): Redrive {
+function appliedRedrive(requested: QueueSettings, group: WorkSettings | undefined): Redrive {
+  if (group === undefined) return requested.redrive;
+  const { deadLetters, retries } = group;
   return deadLetters ? { queue: deadLetters, maxReceiveCount: retries + 1 } : null;
 }
 

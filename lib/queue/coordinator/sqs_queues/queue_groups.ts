@@ -13,7 +13,12 @@ import { foreignGroupError, type QueueSettings, sqsGroupOf } from "../../protoco
 import { UNCHANGED_SETTINGS, type WorkSettings } from "../../protocol/work.ts";
 import type { CoordinatorPartition } from "../service/coordinator_partition.ts";
 import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
-import { confirmedSettings, isSameRedrive } from "./confirmed_settings.ts";
+import {
+  cautiousSettings,
+  confirmedSettings,
+  isSameRedrive,
+  withLongerRetention,
+} from "./confirmed_settings.ts";
 
 /** The leader of one coordinator partition during one term. */
 export interface QueueContext {
@@ -37,6 +42,8 @@ interface Check {
   readonly requested: QueueSettings;
   /** The settings of the group after the check, which a worker or a command may replace. */
   readonly group: WorkSettings | undefined;
+  /** The retention time in this broker's metadata of the topic after the check. */
+  readonly topicRetentionMs: number | undefined;
   readonly atMs: number;
 }
 
@@ -48,8 +55,8 @@ export class QueueGroups {
 
   /**
    * Resolves when the queue's group has these settings and partitions. Rejects with `no_such_topic`
-   * or `topic_replaced` if the caller's metadata is out of date. Cached settings that would
-   * change anything are first checked with the managers.
+   * or `topic_replaced` if the caller's metadata is out of date. Settings that would change
+   * anything are first checked with the managers.
    */
   async prepare(
     requested: QueueSettings,
@@ -60,10 +67,7 @@ export class QueueGroups {
     if (isCached && this.isPrepared(requested, partitionIds)) return;
     await this.lock.run(requested.name, async () => {
       if (isCached && this.isPrepared(requested, partitionIds)) return;
-      const known = this.lastChecks.get(requested.name)?.queue;
-      const queue = isCached && !(known && areSame(known, requested))
-        ? await confirmedSettings(this.context.queue, requested, this.settingsOf(requested), known)
-        : requested;
+      const queue = await this.settingsToApply(requested, isCached);
       const isComplete = this.hasPartitions(queue.name, partitionIds);
       if (!isComplete) {
         const current = await this.forgetDeleted(queue.name);
@@ -76,14 +80,19 @@ export class QueueGroups {
       const topics = this.context.partition.machine.sharePartitionsOf(sqsGroupOf(queue.name));
       if (!topics.some(({ topic }) => topic === queue.name)) this.refuseForeignGroup(queue.name);
       await this.configure(queue, isComplete);
-      const atMs = this.context.clock.monotonicMs();
-      this.lastChecks.set(queue.name, { queue, requested, group: this.settingsOf(queue), atMs });
+      this.lastChecks.set(queue.name, {
+        queue,
+        requested,
+        group: this.settingsOf(queue),
+        topicRetentionMs: this.topicRetentionOf(queue),
+        atMs: this.context.clock.monotonicMs(),
+      });
     });
   }
 
   /** Returns the settings that a queue has now, which may be newer than those of a request. */
   currentSettings(requested: QueueSettings): QueueSettings {
-    return this.lastChecks.get(requested.name)?.queue ?? requested;
+    return this.knownSettings(requested) ?? requested;
   }
 
   /**
@@ -116,6 +125,36 @@ export class QueueGroups {
     const topics = current.length > 0 ? current : machine.group(group)?.deletedTopics ?? [];
     const isConsumerGroup = machine.group(group) === undefined && machine.members.groups.has(group);
     if (isConsumerGroup || topics.some((topic) => topic !== name)) throw foreignGroupError(name);
+  }
+
+  private async settingsToApply(
+    requested: QueueSettings,
+    isCached: boolean,
+  ): Promise<QueueSettings> {
+    const known = this.knownSettings(requested);
+    const group = this.settingsOf(requested);
+    if (known && areSame(known, requested)) return requested;
+    // Even the latest settings may be replaced on their way, but a new group has nothing to undo.
+    if (!isCached && group === undefined) return requested;
+    return await confirmedSettings(this.context.queue, requested, group) ??
+      (isCached ? cautiousSettings(requested, group, this.knownSettings(requested)) : requested);
+  }
+
+  /**
+   * Returns the settings of the last check. Other protocols change a topic's retention time without
+   * a request to this coordinator, so a longer time that the metadata has shown since then applies.
+   */
+  private knownSettings(queue: QueueSettings): QueueSettings | undefined {
+    const last = this.lastChecks.get(queue.name);
+    const retentionMs = this.topicRetentionOf(queue);
+    if (!last || retentionMs === undefined || retentionMs === last.topicRetentionMs) {
+      return last?.queue;
+    }
+    return withLongerRetention(last.queue, retentionMs);
+  }
+
+  private topicRetentionOf({ name }: QueueSettings): number | undefined {
+    return this.context.queue.cachedTopic(name)?.settings.retentionMs;
   }
 
   private isPrepared(queue: QueueSettings, partitionIds: readonly string[]): boolean {

@@ -25,6 +25,8 @@ interface RememberedMessage {
 }
 
 interface Attempt {
+  /** The request that has hidden the messages. */
+  readonly requestId: string;
   readonly atMs: number;
   /** The time in the receipts, which stay the same in each response. */
   readonly receivedAtMs: number;
@@ -37,17 +39,23 @@ const MAX_ATTEMPTS = 10_000;
 
 export class ReceiveAttempts {
   private readonly attempts = new Map<string, Attempt>();
+  /**
+   * The requests whose messages a client's retry has got through their attempt id. The server of
+   * such a request may still try to reveal them, while the client is processing them.
+   */
+  private readonly superseded = new Set<string>();
 
   constructor(private readonly context: QueueContext) {}
 
   remember(
-    group: string,
+    { group, requestId }: PollRequest,
     id: string,
     picked: readonly PickedMessage[],
     receivedAtMs: number,
   ): void {
     if (picked.length === 0) return;
     this.store(group, id, {
+      requestId,
       atMs: this.context.clock.monotonicMs(),
       receivedAtMs,
       picked: picked.map(({ sharePartition, record: { offset }, attempt }) => {
@@ -69,12 +77,15 @@ export class ReceiveAttempts {
     if (known === undefined || this.context.clock.monotonicMs() - known.atMs >= MEMORY_MS) {
       return null;
     }
-    return await this.hideAgain(group, known, visibilityMs);
+    const messages = await this.read(known);
+    if (messages === null) return null;
+    this.supersede(known.requestId);
+    return await this.hideAgain(group, known, messages, visibilityMs);
   }
 
   /**
    * Returns the messages that an earlier attempt of a request has hidden, or null if there are
-   * none. They are hidden for the full time again.
+   * none or another request has got them since. They are hidden for the full time again.
    */
   async recover(
     { group, requestId, visibilityMs }: PollRequest,
@@ -92,10 +103,21 @@ export class ReceiveAttempts {
       });
     }).filter((message) => this.isUnchanged(message));
     if (picked.length === 0) return null;
-    const attempt = { atMs: clock.monotonicMs(), receivedAtMs: replica.logTimeMs(), picked };
-    const messages = await this.hideAgain(group, attempt, visibilityMs);
+    const times = { atMs: clock.monotonicMs(), receivedAtMs: replica.logTimeMs() };
+    const attempt = { requestId, ...times, picked };
+    const messages = await this.read(attempt);
+    if (messages === null || this.superseded.has(requestId)) return null;
+    const hidden = await this.hideAgain(group, attempt, messages, visibilityMs);
     if (attemptId !== null) this.store(group, attemptId, attempt);
-    return messages;
+    return hidden;
+  }
+
+  private supersede(requestId: string): void {
+    const { superseded } = this;
+    if (superseded.size >= MAX_ATTEMPTS) {
+      for (const id of [...superseded.values().take(MAX_ATTEMPTS / 10)]) superseded.delete(id);
+    }
+    superseded.add(requestId);
   }
 
   private store(group: string, id: string, attempt: Attempt): void {
@@ -107,12 +129,9 @@ export class ReceiveAttempts {
     attempts.set(`${group} ${id}`, attempt);
   }
 
-  private async hideAgain(
-    group: string,
-    { picked, receivedAtMs }: Attempt,
-    visibilityMs: number,
-  ): Promise<DeliveredMessage[] | null> {
-    const { queue, partition: { replica }, coordinator: { sqs } } = this.context;
+  /** Returns the messages of an attempt, or null if any of them has changed. */
+  private async read({ picked, receivedAtMs }: Attempt): Promise<DeliveredMessage[] | null> {
+    const { queue, coordinator: { sqs } } = this.context;
     const messages: DeliveredMessage[] = [];
     let page: readonly BatchRecord[] = [];
     for (const [at, { sharePartition, offset, attempt }] of picked.entries()) {
@@ -125,6 +144,16 @@ export class ReceiveAttempts {
       if (record === undefined) return null;
       messages.push(sqs.messageOf({ sharePartition, record, attempt }, receivedAtMs));
     }
+    return messages;
+  }
+
+  private async hideAgain(
+    group: string,
+    { picked }: Attempt,
+    messages: readonly DeliveredMessage[],
+    visibilityMs: number,
+  ): Promise<DeliveredMessage[]> {
+    const { partition: { replica }, coordinator: { sqs } } = this.context;
     // This is a receive, so the limit on the total of all extensions does not apply.
     const nowMs = replica.logTimeMs();
     const changes = messages.map(({ receipt }) => (

@@ -107,13 +107,13 @@ export class SqsService {
   private serveMoves(): void {
     this.handleQueue(startMoveMethod, async (queues, request) => {
       const { id, destination, origins, maxPerSecond, queue } = request;
-      const { partition: { machine, replica }, mover } = queues;
+      const { partition: { machine, replica }, mover, groups } = queues;
       if (maxPerSecond === 0) {
         throw new TrilogError("invalid_argument", "Cannot move messages: the rate is 0");
       }
       // A letter that arrives between the two counts is counted twice, but none is left out.
       const inTransit = await mover.lettersInTransit(queue.name, origins);
-      const { visible, inFlight } = await countReceivable(queues, queue);
+      const { visible, inFlight } = await countReceivable(queues, groups.currentSettings(queue));
       const source = firstPartition(queues, request);
       const isStored = () => machine.moves.of(source.number).some((task) => task.id === id);
       if (isStored()) return { isStarted: true };
@@ -232,7 +232,7 @@ async function receive(
   recentRequests.record(group);
   const picked = await sqs.receive(poll);
   const nowMs = replica.logTimeMs();
-  if (attemptId !== null) attempts.remember(group, attemptId, picked, nowMs);
+  if (attemptId !== null) attempts.remember(poll, attemptId, picked, nowMs);
   return picked.map((message) => sqs.messageOf(message, nowMs));
 }
 
