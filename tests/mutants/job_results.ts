@@ -24,6 +24,22 @@ export const jobResultMutants: readonly Mutant[] = [
     ...killedBy("failed_adds", "outcome_unknown"),
   },
   {
+    name: "refusal-hides-a-lost-response",
+    file: "lib/queue/client/append_request.ts",
+    find: "mayBeStored = true",
+    put: "mayBeStored = false",
+    breaks: "A stored job is reported as refused if a permission ends before the repetition.",
+    ...killedBy("failed_adds", "a refusal after a lost response"),
+  },
+  {
+    name: "repetition-hides-a-lost-request",
+    file: "lib/queue/client/enqueue_batch.ts",
+    find: "append.mayBeStored = true",
+    put: "append.mayBeStored = false",
+    breaks: "Jobs that a lost request has stored are reported as not stored.",
+    ...killedBy("failed_adds", "only a lost request"),
+  },
+  {
     name: "waiters-miss-a-death",
     file: `${GROUPS}/coordinator.ts`,
     find: "this.results.waiters.onCommitted(changes);",

@@ -70,6 +70,8 @@ export interface RequestOptions {
    * that follows an attempt with an unknown outcome is reported as `outcome_unknown`.
    */
   readonly mayRefuseRetry?: boolean | undefined;
+  /** Is called after each attempt whose outcome is unknown, even if a later one is answered. */
+  readonly onUnknownOutcome?: (() => void) | undefined;
 }
 
 /** The part of the client that readers and consumers use. */

@@ -508,7 +508,7 @@ export class Client {
     partition: number,
     method: Method<Request, Result>,
     request: Omit<Request, keyof PartitionRequest>,
-    { deadlineMs, signal, pin, group, mayRefuseRetry }: RequestOptions,
+    { deadlineMs, signal, pin, group, mayRefuseRetry, onUnknownOutcome }: RequestOptions,
   ): Promise<Result> {
     if (group !== undefined) {
       // A routing error is ignored here, because the attempts below will report it.
@@ -539,6 +539,7 @@ export class Client {
       if (pin !== undefined) pin.raftGroupId ??= route.raftGroupId;
       return response;
     }, (error) => {
+      if (error.outcomeUnknown) onUnknownOutcome?.();
       const noRouteDelayMs = error.retryable ? ROUTE_RETRY_DELAY_MS : null;
       const delayMs = route === null ? noRouteDelayMs : this.noteFailure(route, error);
       return delayMs !== null && signal?.aborted ? Infinity : delayMs;

@@ -11,6 +11,7 @@ import { BatchBuilder, checkMessage } from "../batch/batch_writer.ts";
 import { partitionOfKey } from "../batch/murmur2.ts";
 import { isLargeMessage, sizeLimitsOf } from "../batch/size_limits.ts";
 import { MAX_UNIQUE_MESSAGES, produceMethod } from "../protocol/mod.ts";
+import { appendRequest, errorAfterUnknownOutcome } from "./append_request.ts";
 import { type EncodedJob, type EnqueueAccess, topicForDelay } from "./enqueue.ts";
 import {
   appendUniquePrefix,
@@ -34,6 +35,8 @@ interface Append {
   readonly partition: number;
   readonly indexes: number[];
   bytes: number;
+  /** Whether an attempt without a response has carried these jobs. */
+  mayBeStored?: boolean;
 }
 
 /** Returns whether a job fits only into a topic whose size limit has been raised. */
@@ -73,7 +76,7 @@ export async function enqueueBatch(
       if (count < request.length && !hasId(jobs, request[count])) mayMix = false;
       for (const [at, append] of appends.splice(0, count).entries()) {
         for (const [position, index] of append.indexes.entries()) {
-          results[index] = sent instanceof Error ? sent : {
+          results[index] = sent instanceof Error ? errorOf(append, sent) : {
             ...sent[at],
             offset: sent[at].offset + position,
             duplicate: sent[at].duplicate && hasId(jobs, append),
@@ -83,6 +86,11 @@ export async function enqueueBatch(
     }
   }));
   return results;
+}
+
+/** The leader that answers a repetition may stop before jobs that a lost attempt has stored. */
+function errorOf({ mayBeStored }: Append, error: TrilogError): TrilogError {
+  return mayBeStored ? errorAfterUnknownOutcome(error) : error;
 }
 
 /** All jobs without a key or an id go to the one partition that `seed` selects. */
@@ -148,11 +156,13 @@ async function send(
     return { partition, batch: builder.finish({ producerId, producerEpoch: 0, baseSequence: 0 }) };
   });
   if ("id" in first) {
-    return await appendUniquePrefix(access, topic, [first, ...others], { deadlineMs });
+    const onUnknownOutcome = () => appends.forEach((append) => append.mayBeStored = true);
+    const options = { deadlineMs, onUnknownOutcome };
+    return await appendUniquePrefix(access, topic, [first, ...others], options);
   }
   const { partition, batch } = first;
   const request = { batch, acks: "quorum" } as const;
-  const response = await access.partitionRequest(topic, partition, produceMethod, request, {
+  const response = await appendRequest(access, topic, partition, produceMethod, request, {
     deadlineMs,
   });
   return [{ partition, offset: response.baseOffset!, duplicate: false }];

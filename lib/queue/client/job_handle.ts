@@ -1,6 +1,7 @@
 /** This module defines the handle through which an application follows one job. */
 
 import { TrilogError } from "../../base/errors.ts";
+import { unwrapDiskFull } from "../../base/retry.ts";
 import { counted } from "../../base/units.ts";
 import { printable } from "../../base/visible.ts";
 import { hasEnded, MAX_RESULT_BYTES, type WireJobStatus } from "../protocol/mod.ts";
@@ -131,6 +132,8 @@ export class JobHandle<Result = unknown> {
       name,
       value: text,
       requestId: client.newRequestId(),
+    }).catch((thrown) => {
+      throw thrown instanceof TrilogError ? unwrapDiskFull(thrown) : thrown;
     });
   }
 

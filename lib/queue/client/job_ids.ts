@@ -10,7 +10,8 @@ import {
   forgetIdsMethod,
   type TopicMetadata,
 } from "../protocol/mod.ts";
-import type { PartitionRequests } from "./access.ts";
+import type { PartitionRequests, RequestOptions } from "./access.ts";
+import { appendRequest } from "./append_request.ts";
 import { formatJobAddress, parseJobAddress } from "./job_address.ts";
 import { validJobId } from "./job_message.ts";
 import { singleMessageBatch } from "./one_message.ts";
@@ -87,14 +88,16 @@ export async function appendUnique(
 
 /**
  * Appends jobs with one request, in their order, and returns the deliveries of at least the first.
- * The jobs without a delivery were not appended by this call. It rejects if the first job fails.
- * The delivery of a batch is that of its first message.
+ * The jobs without a delivery were not appended, unless `onUnknownOutcome` was called. It rejects if
+ * the first job fails. The delivery of a batch is that of its first message.
  */
 export async function appendUniquePrefix(
   access: JobIdAccess,
   topic: string,
   jobs: readonly [UniqueJob, ...(UniqueJob | PlainJobs)[]],
-  { deadlineMs, ...options }: Pick<UniqueOptions, "partition" | "deadlineMs">,
+  { deadlineMs, onUnknownOutcome, ...options }:
+    & Pick<UniqueOptions, "partition">
+    & Pick<RequestOptions, "deadlineMs" | "onUnknownOutcome">,
 ): Promise<UniqueDelivery[]> {
   const [first, ...others] = jobs.map((job) => {
     if ("batch" in job) return { batch: job.batch, idHash: NO_ID, dueAtMs: 0, uniqueForMs: 0 };
@@ -117,9 +120,15 @@ export async function appendUniquePrefix(
     if (partition >= partitions.length) throw noSuchPartition(topic, partition, partitions.length);
     const end = targets.findIndex((target) => target !== partition);
     const request = { ...first, following: end < 0 ? others : others.slice(0, end - 1) };
-    const bounds = { deadlineMs, pin: { raftGroupId: partitions[partition].raftGroupId } };
-    const { following, ...result } = await access
-      .partitionRequest(topic, partition, appendUniqueMethod, request, bounds);
+    const pin = { raftGroupId: partitions[partition].raftGroupId };
+    const { following, ...result } = await appendRequest(
+      access,
+      topic,
+      partition,
+      appendUniqueMethod,
+      request,
+      { deadlineMs, pin, onUnknownOutcome },
+    );
     return [result, ...following].map((one) => ({ partition, ...one }));
   });
 }

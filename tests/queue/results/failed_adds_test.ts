@@ -1,7 +1,9 @@
 /** These tests check the codes with which a queue reports jobs that it could not add. */
 
 import { assertEquals } from "@std/assert";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
 import { TrilogError } from "../../../lib/queue/client/mod.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { failure, scenario } from "./scenario.ts";
 
 function fillDisks(world, partition: number): void {
@@ -59,4 +61,63 @@ Deno.test("addMany fails with outcome_unknown if any job without a handle may be
       failure(queue.addMany(jobs.slice(0, 2)), "outcome_unknown"),
     ]);
     assertEquals(partial.jobs.map((job) => job !== null), [false, false, true]);
+  }));
+
+const fail = (code) => Promise.reject(new TrilogError(code, "Cannot produce: a test says so"));
+
+/** Loses the response to the next request that stores jobs. `answer` gets the later ones. */
+function loseResponse(client, answer, isLost = false): void {
+  const askLeader = Object.getPrototypeOf(client).askLeader.bind(client);
+  client.askLeader = async (route, method, request, deadlineMs) => {
+    const send = (changes = {}) => askLeader(route, method, { ...request, ...changes }, deadlineMs);
+    if (!("batch" in request)) return await send();
+    if (isLost) return await answer(request, send);
+    await send();
+    isLost = true;
+    return await fail("connection_closed");
+  };
+}
+
+Deno.test("a refusal after a lost response is outcome_unknown, unless the topic is gone", () =>
+  scenario(async ({ client }) => {
+    const queue = client.queue("mail");
+    await queue.schedules.set("yearly", { cron: "0 0 1 1 *", data: 1 });
+    const calls = [
+      () => queue.add(1),
+      () => queue.add(1, { id: "a" }),
+      () => queue.addMany([{ data: 1 }]),
+      () => queue.schedules.runNow("yearly"),
+    ];
+    for (const call of calls) {
+      loseResponse(client, () => fail("not_authorized"));
+      await failure(call(), "outcome_unknown");
+      await failure(call(), "not_authorized");
+    }
+    assertEquals((await queue.list()).jobs.length, calls.length);
+    loseResponse(client, () => fail("no_such_topic"));
+    await failure(client.enqueue("mail", 1, { id: "b" }), "no_such_topic");
+  }));
+
+Deno.test("jobs that only a lost request has carried fail with outcome_unknown", () =>
+  scenario(async ({ client }) => {
+    const queue = client.queue("mail");
+    // A leader of an earlier release stops before the jobs without ids.
+    const answer = (request, send) =>
+      "following" in request ? send({ following: [] }) : fail("unavailable");
+    for (const [id, code] of [["lost", "outcome_unknown"], ["answered", "unavailable"]]) {
+      loseResponse(client, answer, id === "answered");
+      const { jobs } = await failure(queue.addMany([{ data: 1, id }, { data: 2 }]), code);
+      assertEquals(jobs.map((job) => job !== null), [true, false]);
+    }
+    assertEquals((await queue.list()).jobs.map(({ data }) => data), [1, 2, 1]);
+  }));
+
+Deno.test("a signal that a full disk refuses fails with disk_full", () =>
+  scenario(async ({ client, coordinatorOf }) => {
+    const job = await client.queue("mail", { steps: true }).add(1);
+    await job.signal("first");
+    const { broker } = coordinatorOf("mail");
+    broker.servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf("mail")).space.refusal = () =>
+      new TrilogError("disk_full", "Cannot: it is full");
+    await failure(job.signal("second"), "disk_full");
   }));
