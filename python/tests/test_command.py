@@ -1,9 +1,14 @@
 """These tests run `python -m trilog worker` as a process."""
 
+import os
 import signal
+import time
+from pathlib import Path
 
 import pytest
-from processes import PATIENCE, eventually, fails_with
+from processes import HERE, PATIENCE, eventually, fails_with
+
+import trilog
 
 
 def started(job):
@@ -20,6 +25,27 @@ def test_a_handler_that_holds_the_interpreters_lock_keeps_its_lease(client, name
 def test_a_handler_can_terminate_a_process_that_it_has_forked(client, name, command):
     command("sample_app:blocking")
     assert client.queue(name).add({"fork": True}).result(PATIENCE) == -signal.SIGTERM
+
+
+def test_an_interpreter_that_prints_at_its_start_can_hold_leases(client, name, command, tmp_path):
+    (tmp_path / "sitecustomize.py").write_text("print('agent started', end='')")
+    paths = os.pathsep.join(map(str, [tmp_path, Path(trilog.__file__).parents[1], HERE]))
+    worker = command("sample_app:blocking", PYTHONPATH=paths, PYTHONUNBUFFERED="1")
+    worker.await_output("is ready")
+    assert client.queue(name).add({}).result(PATIENCE) == 1
+
+
+def test_a_large_job_arrives_although_the_processes_are_stopped_meanwhile(client, name, command):
+    worker = command("sample_app:blocking", PYTHONUNBUFFERED="1")
+    worker.await_output("is ready")
+    # The lease process fills the pipe, because the worker does not read it.
+    worker.process.send_signal(signal.SIGSTOP)
+    job = client.queue(name).add({"padding": "x" * 500_000})
+    eventually(lambda: job.status().state == "running")
+    for number in (signal.SIGSTOP, signal.SIGCONT):
+        time.sleep(0.3)
+        worker.signal_all(number)
+    assert job.result(PATIENCE) == 1
 
 
 def test_a_failure_stores_the_end_of_a_long_traceback(client, name, command):

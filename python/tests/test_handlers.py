@@ -156,6 +156,60 @@ def test_a_timeout_aborts_the_handler_and_frees_its_place(client, name, work, is
     end.set()
 
 
+@pytest.mark.parametrize("cause", ["timeout", "stop"])
+def test_a_handler_that_hangs_after_its_suspension_blocks_nothing(client, name, cause):
+    queue = client.queue(name, steps=True, timeout=2 if cause == "timeout" else 0)
+    jobs, end = [], threading.Event()
+
+    @queue.handler
+    def run(job):
+        try:
+            if job.data == "hang":
+                job.wait_for("review")
+        finally:
+            jobs.append(job)
+            if job.data == "hang":
+                end.wait()
+
+    queue.add("hang")
+    worker = trilog.Worker(queue)
+    thread = threading.Thread(target=worker.run)
+    thread.start()
+    try:
+        eventually(lambda: jobs)
+        if cause == "timeout":
+            queue.add("next").result(PATIENCE)
+        worker.stop(0)
+        thread.join(PATIENCE)
+        assert (thread.is_alive(), jobs[0].aborted.is_set()) == (False, True)
+    finally:
+        worker.stop(0)
+        end.set()
+
+
+def test_a_job_whose_task_is_cancelled_before_it_starts_goes_back(client, name):
+    queue, cancelled = client.queue(name), []
+
+    @queue.handler(concurrency=2)
+    async def run(job):
+        # `asyncio.run` does this at its end, and so do the shutdown routines of applications.
+        for task in asyncio.all_tasks() - {asyncio.current_task()}:
+            if task.get_coro().__name__ == "_run" and not cancelled:
+                cancelled.append(task.cancel())
+        return job.attempt
+
+    async def main():
+        jobs, worker = queue.add_many([1, 2]), trilog.Worker(queue)
+        working = asyncio.create_task(worker.run_async())
+        try:
+            return [await asyncio.to_thread(job.result, PATIENCE) for job in jobs]
+        finally:
+            worker.stop(0)
+            await working
+
+    assert (asyncio.run(main()), cancelled) == ([1, 1], [True])
+
+
 def test_a_cancellation_reaches_the_handler(client, name, work):
     queue, jobs = client.queue(name, lease=2), []
     queue.handler(lambda job: jobs.append(job) or job.aborted.wait(PATIENCE))

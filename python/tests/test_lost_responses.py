@@ -152,6 +152,21 @@ def test_a_full_disk_is_reported_with_the_jobs_that_were_stored(proxy, name):
         queue.add(1)
 
 
+def test_a_refusal_after_a_lost_response_does_not_say_that_nothing_was_stored(proxy, name):
+    queue = trilog.Client(proxy.address).queue(name)
+    refusal = {"status": "failure", "code": "not_authorized", "message": "Cannot: it is revoked"}
+
+    def lose(body, forward):
+        proxy.rules["POST messages"] = lambda body, forward: (403, refusal)
+        forward()
+
+    proxy.rules["POST messages"] = lose
+    with fails_with("outcome_unknown", "it is revoked"):
+        queue.add(1)
+    with fails_with("not_authorized"):
+        queue.add(2)
+
+
 def test_a_deletion_whose_response_is_lost_deletes_the_whole_queue(proxy, server, name):
     queue = trilog.Client(proxy.address).queue(name)
     queue.add(1)

@@ -81,11 +81,18 @@ class Attempt:
         """Ends the attempt against the will of its handler, and tells the handler to stop."""
         if not self.end(route, fields, reason):
             return False
-        self.aborted_at = now
+        self.interrupt(now)
+        return True
+
+    def interrupt(self, now: float) -> None:
+        """Tells the handler to stop, once. It may outlast its attempt, as in a `finally` block."""
+        with self._lock:
+            if self.aborted_at is not None:
+                return
+            self.aborted_at = now
         self.aborted.set()
         if self.on_abort is not None:
             self.on_abort()
-        return True
 
     @property
     def aborted(self) -> threading.Event:

@@ -28,6 +28,8 @@ RESPONSE_TIMEOUT = 8.0
 #: A correct login gets this status while another client at its address sends wrong passwords.
 _TOO_MANY_REQUESTS = 429
 _TEMPORARY_STATUSES = (408, _TOO_MANY_REQUESTS, 500, 502, 503, 504)
+#: A login, a permission or a limit on size can change between an attempt and its repetition.
+_CHANGEABLE_STATUSES = (401, 403, 413)
 
 
 @dataclass(frozen=True)
@@ -123,6 +125,10 @@ class Attempts:
             earlier if later is None or (earlier and earlier["status"] == "success") else later
             for earlier, later in itertools.zip_longest(self._results, results)
         ]
+        has_request_id = "request_id" in (self._request.fields or {})
+        if status in _CHANGEABLE_STATUSES and has_request_id and self._may_have_effect:
+            reason = "An earlier attempt of the request may have taken effect"
+            raise self._error("outcome_unknown", f"{message}. {reason}")
         if status not in _TEMPORARY_STATUSES:
             error = self._error(fields.get("code", "internal"), message, fields)
             error._follows_lost_response = self._may_have_effect

@@ -1,10 +1,14 @@
 """The pair of pipes between a worker and its lease process."""
 
 import contextlib
+import os
 import pickle
+import sys
 import threading
 from collections.abc import Iterator
 from typing import IO, Any
+
+_GREETING = b"trilog lease process\n"
 
 
 class Channel:
@@ -12,6 +16,26 @@ class Channel:
         self._incoming = incoming
         self._outgoing = outgoing
         self._lock = threading.Lock()
+
+    @classmethod
+    def to_worker(cls) -> "Channel":
+        """Takes over the standard streams of the lease process, so that nothing else prints there.
+
+        With PYTHONUNBUFFERED, `sys.stdout.buffer` would write only a part of a message whenever
+        the process is stopped and continued.
+        """
+        outgoing = os.fdopen(os.dup(1), "wb")
+        os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
+        with contextlib.suppress(OSError):
+            outgoing.write(_GREETING)
+            outgoing.flush()
+        return cls(sys.stdin.buffer, outgoing)
+
+    def await_greeting(self) -> None:
+        """Skips what the interpreter has printed at its start, for example in `sitecustomize`."""
+        for line in self._incoming:
+            if line.endswith(_GREETING):
+                return
 
     def send(self, *message: object) -> None:
         """Drops the message if the other process has ended, which `receive` reports."""

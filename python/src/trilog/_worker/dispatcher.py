@@ -108,6 +108,7 @@ class Dispatcher:
                 error = TrilogError("deadline_exceeded", message)
                 if attempt.abort("retry", {"error": message}, error, now):
                     log_failure(attempt, message)
+                attempt.interrupt(now)
 
     def stop(self) -> None:
         self._tell("stop_taking")
@@ -120,6 +121,7 @@ class Dispatcher:
             error = TrilogError("cancelled", "Cannot continue the job: its worker has stopped")
             if attempt.abort("release", {"pause_seconds": 0}, error, time.monotonic()):
                 log.warning("Job %s was interrupted: its worker stops", attempt.job["address"])
+            attempt.interrupt(time.monotonic())
 
     @property
     def is_idle(self) -> bool:

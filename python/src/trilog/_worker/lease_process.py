@@ -2,7 +2,6 @@
 
 import functools
 import os
-import sys
 import threading
 import time
 import traceback
@@ -17,7 +16,7 @@ FLUSH_SECONDS = 10
 
 
 def main() -> None:
-    channel = Channel(sys.stdin.buffer, sys.stdout.buffer)
+    channel = Channel.to_worker()
     messages = channel.receive()
     parent, plans = next(messages, (0, []))
     queues = [

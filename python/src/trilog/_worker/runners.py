@@ -107,7 +107,13 @@ class TaskRunner:
         task = self._loop.create_task(self._run(attempt))
         self._keep(task)
         attempt.on_abort = lambda: self._call_in_loop(task.cancel)
-        task.add_done_callback(lambda _: self._start_jobs(attempt))
+        task.add_done_callback(lambda _: self._after_task(attempt))
+
+    def _after_task(self, attempt: Attempt) -> None:
+        # A task that is cancelled before its first turn runs none of its code.
+        if attempt.end_reason is None:
+            fail(attempt, Release(delay=0))
+        self._start_jobs(attempt)
 
     async def _run(self, attempt: Attempt) -> None:
         try:

@@ -186,6 +186,7 @@ class Worker:
 
     def _listen(self, channel: Channel) -> None:
         try:
+            channel.await_greeting()
             self._handle_events(channel)
         finally:
             if self._taking or not all(dispatcher.is_idle for dispatcher in self._dispatchers):
