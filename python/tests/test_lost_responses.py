@@ -5,12 +5,15 @@ import json
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from types import SimpleNamespace
 
 import pytest
 import urllib3
 from processes import PATIENCE, eventually, fails_with
 
 import trilog
+from trilog import _handle
+from trilog._requests import Pause
 from trilog.testing import run_job
 
 
@@ -178,3 +181,25 @@ def test_a_deletion_whose_response_is_lost_deletes_the_whole_queue(proxy, server
     proxy.rules["DELETE topics"] = lose
     assert queue.delete()
     assert urllib3.request("GET", f"http://{server.address}/groups/{name}").status == 404
+
+
+@pytest.mark.parametrize("ending", ["done", "running", "outage"])
+def test_a_wait_reads_once_more_if_its_long_poll_fails_after_the_deadline(monkeypatch, ending):
+    clock = SimpleNamespace(monotonic=lambda: 0)
+    monkeypatch.setattr(_handle, "time", clock)
+    outage = trilog.TrilogError("unavailable", "Cannot get a response from the cluster")
+
+    def response(state):
+        status = _handle._unscanned_status("q/0/0")
+        return {**status, "job": {**status["job"], "state": state, "ended": state == "done"}}
+
+    wait = _handle._Wait(trilog.Client("127.0.0.1:1").queue("q").job("q/0/0"), 6).result()
+    next(wait)
+    assert wait.send(response("running")).fields["wait_seconds"] == 6
+    clock.monotonic = lambda: 14
+    step = wait.throw(outage)
+    while isinstance(step, Pause):
+        step = wait.send({})
+    assert step.fields["wait_seconds"] == 0
+    with pytest.raises(StopIteration) if ending == "done" else fails_with("deadline_exceeded"):
+        wait.throw(outage) if ending == "outage" else wait.send(response(ending))

@@ -5,6 +5,9 @@
  * the other replicas for the current leader. If that has changed, the pending request fails and is
  * retried at the new leader, which detects duplicates. With `BrokerProbes`, a long poll is treated
  * in the same way as soon as its broker stops answering probes.
+ *
+ * A machine that has rebooted may be the leader again, but it resets its old connections only when
+ * data arrives on them. An overdue long poll therefore also causes one request on its own connection.
  */
 
 import type { BackoffRange } from "../../base/backoff.ts";
@@ -32,6 +35,8 @@ interface PendingRequest {
   readonly route: Route;
   readonly suspectAtMs: number;
   readonly isProbed: boolean;
+  /** Whether it is a long poll without probes, whose connection has not been tested yet. */
+  needsConnectionTest: boolean;
   readonly fail: (error: TrilogError) => void;
 }
 
@@ -86,10 +91,12 @@ export class LeaderWatch {
   watch<T>(route: Route, longPollMs: number, call: Promise<T>): Promise<T> {
     const startMs = this.clock.monotonicMs();
     return new Promise((resolve, reject) => {
-      const endProbes = longPollMs > LONG_POLL_MS ? this.probes?.add(route.address) : undefined;
+      const isLong = longPollMs > LONG_POLL_MS;
+      const endProbes = isLong ? this.probes?.add(route.address) : undefined;
       const isProbed = endProbes !== undefined;
       const suspectAtMs = startMs + longPollMs + (isProbed ? LONG_POLL_MS : this.patienceMs);
-      const pending = { route, suspectAtMs, isProbed, fail: reject };
+      const needsConnectionTest = isLong && !isProbed;
+      const pending = { route, suspectAtMs, isProbed, needsConnectionTest, fail: reject };
       this.pending.add(pending);
       this.calmUntilMs = Math.min(this.calmUntilMs, calmUntilMsOf(pending));
       if (this.timerDueMs > suspectAtMs) this.cancelCheck();
@@ -171,6 +178,7 @@ export class LeaderWatch {
    */
   private check(): void {
     const nowMs = this.clock.monotonicMs();
+    this.testConnections(nowMs);
     if (!this.isDue(nowMs)) return;
     const queries = new Map<string, PendingRequest[]>();
     for (const pending of this.pending) {
@@ -185,6 +193,20 @@ export class LeaderWatch {
     }
     this.round += 1;
     for (const [broker, batch] of queries) void this.queryLeaders(broker, batch);
+  }
+
+  /** The response does not matter, because the reset of a connection fails all of its calls. */
+  private testConnections(nowMs: number): void {
+    const brokers = new Set<string>();
+    for (const pending of this.pending) {
+      if (!pending.needsConnectionTest || nowMs < pending.suspectAtMs) continue;
+      pending.needsConnectionTest = false;
+      brokers.add(pending.route.address);
+    }
+    for (const broker of brokers) {
+      callMethod(this.caller, broker, leadersMethod, { groups: [] }, QUERY_TIMEOUT_MS)
+        .catch(() => {});
+    }
   }
 
   /** Returns whether a request is suspect and the next query is due. */

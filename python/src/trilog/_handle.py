@@ -101,10 +101,13 @@ class _Wait:
 
     def _poll(self, **condition: int) -> Operation[Fields]:
         """Reads the status at once the first time, and with a long poll from then on."""
+        # A long poll at a server that has lost power fails only after the deadline. The job may
+        # have ended long before, so one more read follows.
+        has_long_poll_failed = False
         while True:
             remaining = max(0, self._deadline - time.monotonic())
             if self._last is not None:
-                if remaining == 0:
+                if remaining == 0 and not has_long_poll_failed:
                     raise self._timeout_error(_situation_of(self._last["job"]))
                 condition["wait_seconds"] = int(min(_LONG_POLL_SECONDS, remaining))
                 if remaining < 1:
@@ -116,7 +119,8 @@ class _Wait:
             except TrilogError as error:
                 if not self._awaits_group(error) and not is_outage(error):
                     raise
-                if time.monotonic() >= self._deadline:
+                has_long_poll_failed = bool(condition.get("wait_seconds"))
+                if time.monotonic() >= self._deadline and not has_long_poll_failed:
                     raise self._timeout_error(str(error)) from error
             yield Pause(min(remaining, 0.25))
 

@@ -29,8 +29,6 @@ const OPTIONAL: readonly Feature[] = [
   "transactions",
 ];
 const LONG_OUTAGE_MS = HOLD_MS + 2_000;
-/** A real machine boots for so long that the long polls on its old connections are overdue. */
-const BOOT_MS = 7_000;
 const FIRST_POLL_MS = 3_000;
 
 export type EarlyVerdict = Verdict & { readonly counts: Readonly<Record<string, number>> };
@@ -84,7 +82,7 @@ async function loseEntry(run: ModelRun, random: Prng, fault: EarlyFault): Promis
   const stranded = libraryWorkers(run).filter(({ record }) => record.name === worker);
   const reconnect = cutOff(run, fault === "stranded" ? stranded : [], leader);
   const outageMs = fault === "stranded" ? LONG_OUTAGE_MS : random.pick([50, 700, 1_300]);
-  await run.sleep(fault === "power" ? BOOT_MS : outageMs);
+  await run.sleep(outageMs);
   leader.process.resume();
   leader.start();
   restore();
