@@ -3,6 +3,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const IDLE = "tests/queue/work_groups/idle_queues_test.ts";
+const LOST_POLLS = "tests/queue/results/lost_polls_test.ts";
 
 export const idleQueueMutants: readonly Mutant[] = [
   {
@@ -28,6 +29,22 @@ export const idleQueueMutants: readonly Mutant[] = [
     put: "cached === null",
     breaks: "The results of an idle queue never expire.",
     killers: [IDLE],
+  },
+  {
+    name: "resting-coordinator-answers-late",
+    file: "lib/queue/coordinator/work_groups/coordinator.ts",
+    find: "if (this.isAtRest) this.shortenWaits(nowMs);",
+    put: "",
+    breaks: "A client with idle workers needs a second to detect a leader that hangs.",
+    killers: [LOST_POLLS],
+  },
+  {
+    name: "overdue-poll-trusts-its-connection",
+    file: "lib/queue/client/leader_watch.ts",
+    find: "this.testConnections(nowMs);",
+    put: "",
+    breaks: "A wait times out for a finished job after its coordinator has rebooted.",
+    killers: [LOST_POLLS],
   },
   {
     name: "plain-jobs-overtake-refused-id",

@@ -101,7 +101,9 @@ const CHECK_INTERVAL_MS = 50;
  * about to become due. These checks share one wake-up with the other periodic tasks of the process.
  */
 const REST_INTERVAL_MS = 200;
-/** A request that waits this long for jobs allows a rest, and so may time out one rest late. */
+/** A rest may last half as long again, because it ends at a tick that other timers share. */
+const LONGEST_REST_MS = 1.5 * REST_INTERVAL_MS;
+/** A request that waits this long for jobs allows a rest, and so may time out one rest early. */
 const LONG_WAIT_MS = 10_000;
 /**
  * After a round with this many requests, the next round first reads pending network input, so that
@@ -881,8 +883,19 @@ export class WorkGroupCoordinator {
       !this.workers.holdJobs && this.options.machine.outbox.isEmpty &&
       this.waitingRequests.every(({ request }) => request.maxWaitMs >= LONG_WAIT_MS);
     const nowMs = this.options.clock.monotonicMs();
+    if (this.isAtRest) this.shortenWaits(nowMs);
     const hasTimedOutRequest = this.waitingRequests.some(({ deadlineMs }) => deadlineMs <= nowMs);
     if (this.leaseExpiry.check() || this.timeouts.check() || hasTimedOutRequest) this.schedule();
+  }
+
+  /**
+   * Ends the waits that would time out during the next rest. A client would take a late response for
+   * a slow leader, and would then be slower to detect one that hangs.
+   */
+  private shortenWaits(nowMs: number): void {
+    for (const pending of this.waitingRequests) {
+      if (pending.deadlineMs <= nowMs + LONGEST_REST_MS) pending.deadlineMs = nowMs;
+    }
   }
 }
 
