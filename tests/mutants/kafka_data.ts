@@ -12,6 +12,14 @@ export const kafkaDataMutants: readonly Mutant[] = [
     killers: ["tests/queue/kafka/groups/manual_commits_test.ts"],
   },
   {
+    name: "future-epoch-has-end-offset",
+    file: "lib/queue/kafka/list_offsets.ts",
+    find: " || leaderEpoch > raft.term",
+    put: "",
+    breaks: "A running consumer skips the first messages of a topic that was created again.",
+    killers: ["tests/queue/kafka/leader_epochs_test.ts"],
+  },
+  {
     name: "session-ignores-epoch",
     file: "lib/queue/kafka/fetch_sessions.ts",
     find: "session.epoch !== sessionEpoch",

@@ -108,13 +108,19 @@ function timestampAt(
  * the last message of that epoch. Any message that a client read beyond this offset was never
  * committed. All messages that a leader served in that epoch lie before this offset, regardless of
  * the terms of their log entries.
+ *
+ * An epoch above the current term belongs to a deleted topic or to another cluster. As in Kafka, it
+ * has no end offset, which makes the client reset its position. If it received the partition's end
+ * offset, it would skip the messages up to that offset or up to its old position.
  */
 function endOfEpoch(
   { machine, replica: { store, appliedIndex, raft } }: ServedPartition,
   leaderEpoch: number,
 ): { readonly leaderEpoch: number; readonly endOffset: number } {
-  if (leaderEpoch === NO_EPOCH) return { leaderEpoch, endOffset: -1 };
-  if (leaderEpoch >= raft.term) return { leaderEpoch: raft.term, endOffset: machine.endOffset };
+  if (leaderEpoch === NO_EPOCH || leaderEpoch > raft.term) {
+    return { leaderEpoch: NO_EPOCH, endOffset: -1 };
+  }
+  if (leaderEpoch === raft.term) return { leaderEpoch, endOffset: machine.endOffset };
   const termAt = (index: number) => store.termAt(index) ?? Infinity;
   // Binary search works because terms never decrease along the log.
   const first = store.firstIndex();

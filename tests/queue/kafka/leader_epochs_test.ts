@@ -145,9 +145,13 @@ Deno.test("a client that keeps the epoch of a deleted topic is served, by the le
   }
 });
 
-Deno.test("the undefined epoch has no end offset", async () => {
+Deno.test("the undefined epoch and an epoch above the leader's have no end offset", async () => {
   await using world = await afterElection();
   using client = await world.client("b2");
-  const { errorCode, leaderEpoch, endOffset } = await endOfEpoch(client, -1);
-  assertEquals([errorCode, leaderEpoch, endOffset], [kafkaError.none, -1, -1]);
+  const term = termAt(world, "b2");
+  for (const epoch of [-1, term + 1]) {
+    const { errorCode, leaderEpoch, endOffset } = await endOfEpoch(client, epoch, term);
+    assertEquals([errorCode, leaderEpoch, endOffset], [kafkaError.none, -1, -1]);
+  }
+  assertEquals((await endOfEpoch(client, term)).endOffset, 1);
 });

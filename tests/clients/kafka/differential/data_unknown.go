@@ -6,8 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const futureEpochNote = "end of a future epoch"
-
 func init() {
 	Register(Scenario{Name: "unknown-topics", Runs: 2, Run: unknownTopics})
 	Register(Scenario{Name: "leader-epochs", Runs: 1, Run: leaderEpochs})
@@ -19,11 +17,6 @@ func init() {
 		Applies: func(d Difference) bool {
 			return d.isExact && d.Values[Kafka] == int32(0) && d.Values[Trilog].(int32) >= 1
 		},
-	}, Accepted{
-		API: "OffsetForLeaderEpoch", Field: "Topics.Partitions.LeaderEpoch, Topics.Partitions.EndOffset",
-		When:    "For an epoch above the leader's, trilog returns the current epoch and the end offset, and Kafka returns -1.",
-		Reason:  "Terms start again in a restored cluster. A consumer that knows a higher epoch then keeps its position instead of resetting it, as librdkafka does. Java reads nothing after such an epoch has been committed, as on Kafka, so a restore omits the epochs of offsets.",
-		Applies: func(d Difference) bool { return d.Note == futureEpochNote && d.Is(-1, d.Values[Trilog]) },
 	})
 }
 
@@ -69,7 +62,7 @@ func leaderEpochs(r *Run) {
 	epochOf := func(s Side) int32 { return latest[s].Topics[0].Partitions[0].LeaderEpoch }
 	Send[kmsg.Response](c, func(s Side) kmsg.Request { return topic.FetchRequest(s, 0) }, ExactEpochs())
 	Send[kmsg.Response](c, func(s Side) kmsg.Request { return epochEndRequest(topic, 0, -1, epochOf(s)) }, ExactEpochs())
-	Send[kmsg.Response](c, func(s Side) kmsg.Request { return epochEndRequest(topic, 0, -1, epochOf(s)+5) }, Note(futureEpochNote))
+	Send[kmsg.Response](c, func(s Side) kmsg.Request { return epochEndRequest(topic, 0, -1, epochOf(s)+5) }, Note("end of a future epoch"))
 	Send[kmsg.Response](c, Same(epochEndRequest(topic, 0, -1, -1)), Note("end of no epoch"))
 	// A single Kafka node stays in epoch 0, and -1 means no epoch, so its older epoch is -2.
 	// Its Fetch ignores all negative epochs, and can therefore not be compared.
