@@ -20,6 +20,14 @@ export const kafkaDataMutants: readonly Mutant[] = [
     killers: ["tests/queue/kafka/leader_epochs_test.ts"],
   },
   {
+    name: "epoch-zero-ends-at-start",
+    file: "lib/queue/kafka/list_offsets.ts",
+    find: " || leaderEpoch === UNUSED_EPOCH",
+    put: "",
+    breaks: "Java's consumer reads a partition again after a commit with leader epoch 0.",
+    killers: ["tests/queue/kafka/gateway_test.ts"],
+  },
+  {
     name: "session-ignores-epoch",
     file: "lib/queue/kafka/fetch_sessions.ts",
     find: "session.epoch !== sessionEpoch",

@@ -27,6 +27,11 @@ const GREATEST_TIMESTAMP = -3;
 const EARLIEST_LOCAL = -4;
 /** The special timestamps for tiered storage, which trilog does not have. */
 const TIERED = [-5, -6];
+/**
+ * Kafka's first epoch, which no Raft leader has. Some programs commit it with every offset. If it
+ * ended where the partition starts, Java's consumer would read all messages again.
+ */
+const UNUSED_EPOCH = 0;
 
 type Offset = Partial<Record<"offset" | "timestamp" | "leaderEpoch", number>>;
 
@@ -120,7 +125,9 @@ function endOfEpoch(
   if (leaderEpoch === NO_EPOCH || leaderEpoch > raft.term) {
     return { leaderEpoch: NO_EPOCH, endOffset: -1 };
   }
-  if (leaderEpoch === raft.term) return { leaderEpoch, endOffset: machine.endOffset };
+  if (leaderEpoch === raft.term || leaderEpoch === UNUSED_EPOCH) {
+    return { leaderEpoch, endOffset: machine.endOffset };
+  }
   const termAt = (index: number) => store.termAt(index) ?? Infinity;
   // Binary search works because terms never decrease along the log.
   const first = store.firstIndex();

@@ -257,7 +257,7 @@ withClient.test(
       return [end.leaderEpoch, end.endOffset];
     };
     assertEquals(await endOf(term), [term, 7]);
-    assertEquals(await endOf(0), [0, 0]);
+    assertEquals(await endOf(0), [0, 7], "an offset that was committed with epoch 0 is valid");
   },
 );
 
