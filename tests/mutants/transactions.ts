@@ -53,4 +53,12 @@ export const transactionMutants: readonly Mutant[] = [
     breaks: "A request that a broker forwards late, or twice, changes the next transaction.",
     killers: ["tests/queue/transactions/tickets_test.ts"],
   },
+  {
+    name: "open-transaction-read-behind-gap",
+    file: "lib/queue/broker/fetching.ts",
+    find: "Math.max(baseOffset, this.nextOffset) < this.end",
+    put: "Math.min(baseOffset, this.nextOffset) < this.end && this.hasMore",
+    breaks: "After an unclean recovery, readers receive the first batch of an open transaction.",
+    killers: ["tests/queue/broker/offset_gaps_test.ts"],
+  },
 ];

@@ -92,7 +92,7 @@ export class FetchService {
     signal: () => AbortSignal,
     path?: ResponsePath,
   ): Promise<FetchResponse & { readonly isLarge: boolean }> {
-    const { replica, machine } = partition;
+    const { replica } = partition;
     const needsBarrier = needsReadBarrier(partition, request.offset);
     if (needsBarrier || request.isolation === "linearizable") {
       await replica.readBarrier();
@@ -113,7 +113,7 @@ export class FetchService {
       if (reader.deferredBytes > 0) await this.readDeferred(reader, fetchLimits);
       if (reader.failure !== null) throw reader.failure;
     }
-    if (reader.bytes === 0 && reader.hasMore && machine.locate(request.offset) !== null) {
+    if (reader.bytes === 0 && reader.nextLocation !== null) {
       throw notOnDiskError(partition, "fetch from", request.offset);
     }
     const { startOffset } = partition;
@@ -361,6 +361,17 @@ export class BatchReader {
     return this.nextOffset < this.end;
   }
 
+  /** The location of the next batch, or null if all offsets up to the end lack a message. */
+  get nextLocation(): Location | null {
+    const location = this.hasMore ? this.partition.machine.locate(this.nextOffset) : null;
+    return location !== null && this.mayRead(location) ? location : null;
+  }
+
+  /** The batch behind a gap may belong to an open transaction, although the gap is before the end. */
+  private mayRead({ baseOffset }: Location): boolean {
+    return Math.max(baseOffset, this.nextOffset) < this.end;
+  }
+
   /**
    * Discards the collected batches before a wait. Thousands of fetches may be waiting, and each
    * could otherwise hold several megabytes.
@@ -444,10 +455,9 @@ export class BatchReader {
    * may then exceed a limit.
    */
   readAvailable(allowedBytes: number | null = null): void {
-    const { machine } = this.partition;
     this.allowedBytes = allowedBytes;
-    while (!this.isComplete && this.hasMore && (this.bytes < this.maxBytes || this.bytes === 0)) {
-      const location = machine.locate(this.nextOffset);
+    while (!this.isComplete && (this.bytes < this.maxBytes || this.bytes === 0)) {
+      const location = this.nextLocation;
       if (location === null) return;
       const remainingBytes = Math.max(0, this.limitBytes - this.bytes);
       const entries = this.read(location.index, remainingBytes);
@@ -478,12 +488,13 @@ export class BatchReader {
     let locatedBytes = 0;
     for (const { entry } of located) locatedBytes += entry.data.length;
     for (const { entry, location } of located) {
+      if (!this.mayRead(location)) return false;
       const { baseOffset, count } = location;
       const largeHeader = largeHeaderIn(entry.data);
-      if (largeHeader !== null) return this.hasMore && this.addLarge(entry, location, largeHeader);
+      if (largeHeader !== null) return this.addLarge(entry, location, largeHeader);
       const full = !this.isAtFirstBatch && this.bytes + entry.data.length > this.limitBytes;
-      if (full && this.hasMore && this.allowedBytes !== null) this.progress.isComplete = true;
-      if (full || !this.hasMore) return false;
+      if (full && this.allowedBytes !== null) this.progress.isComplete = true;
+      if (full) return false;
       const view = batchWithOffset(this.partition, entry, baseOffset);
       // A view keeps the whole read buffer in memory. In a compacted log most of that buffer may be
       // obsolete, so the batch is copied then.

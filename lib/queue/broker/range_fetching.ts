@@ -60,9 +60,7 @@ function readStep(
   reader.readAvailable();
   if (reader.deferredBytes > 0) return null;
   if (reader.batches.length === 0) {
-    if (partition.machine.locate(offset) !== null) {
-      throw notOnDiskError(partition, "fetch from", offset);
-    }
+    if (reader.nextLocation !== null) throw notOnDiskError(partition, "fetch from", offset);
     selection.skipTo(endOffset);
   }
   let bytes = reader.omittedBytes;

@@ -54,6 +54,7 @@ async function firstMessageIn(
   const { budget } = partition;
   for (let next = from; next < to;) {
     const reader = new BatchReader(partition, next, next === from ? 1 : SEARCH_BYTES);
+    if (reader.nextLocation === null) break;
     reader.readAvailable();
     if (reader.bytes === 0) throw notOnDiskError(partition, "read", next);
     budget.charge(reader.bytes + reader.omittedBytes);

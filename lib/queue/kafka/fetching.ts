@@ -274,9 +274,8 @@ function partitionResponse(
     for (const batch of batches) patchLeaderEpoch(batch, replica.raft.term);
   }
   for (const batch of batches) buffersToRelease?.push(batch);
-  const { endOffset } = machine;
   let records = isGap(outcome, fetchOffset)
-    ? [emptyBatch(fetchOffset, endOffset, replica.raft.term)]
+    ? [emptyBatch(fetchOffset, outcome.end, replica.raft.term)]
     : batches;
   // This step comes last, because `readBatchHeader` refuses the control batches that it adds.
   if (records.some(isEmptyBatch)) {
@@ -286,7 +285,7 @@ function partitionResponse(
   return {
     partitionIndex,
     errorCode: kafkaError.none,
-    highWatermark: endOffset,
+    highWatermark: machine.endOffset,
     lastStableOffset: machine.stableOffset,
     logStartOffset: startOffset,
     records,
@@ -294,12 +293,11 @@ function partitionResponse(
 }
 
 /**
- * Returns whether an unclean recovery skipped all offsets from `offset` to the end of the
- * partition, so that no message lies in that range. A client must still be able to reach the end
- * offset.
+ * Returns whether an unclean recovery skipped all offsets from `offset` to the reader's end, so
+ * that no message lies in that range. A client must still be able to reach that end.
  */
-function isGap({ partition, bytes }: BatchReader, offset: number): boolean {
-  const { startOffset, machine, replica } = partition;
-  if (bytes > 0 || !replica.divergence.mayExposeState) return false;
-  return startOffset <= offset && offset < machine.endOffset && machine.locate(offset) === null;
+function isGap(reader: BatchReader, offset: number): boolean {
+  const { startOffset, replica } = reader.partition;
+  if (reader.bytes > 0 || !replica.divergence.mayExposeState) return false;
+  return startOffset <= offset && reader.hasMore && reader.nextLocation === null;
 }
