@@ -25,7 +25,7 @@
  * - The segment is scanned up to the next live entry: Nothing has been changed yet.
  * - The scan fails, because the header or a sector is unreadable: The replica fails with `corrupt`
  *   as soon as a quorum of other members responds. Until then the scan is repeated, because the
- *   error may pass.
+ *   error may pass, and a leader transfers leadership after each round in which a read has failed.
  * - The entries are requested from one member at a time: After 500 ms the next member is asked.
  * - The response is validated by index and term: A mismatch counts as if the member lacked the
  *   entries.
@@ -99,6 +99,8 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
   private failedRounds = 0;
   /** The applied index at the end of the last round. */
   private appliedBefore: Index = 0;
+  /** Whether a read has failed in this round. */
+  private hasFailedRead = false;
   private repairListeners: (() => void)[] = [];
   private timer: Timer | null = null;
   private closed = false;
@@ -130,6 +132,7 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
     } catch (thrown) {
       if (!isCorrupt(thrown) || this.otherMembers().length === 0) throw thrown;
       if (onRepaired !== undefined) this.repairListeners.push(onRepaired);
+      this.hasFailedRead = true;
       this.begin(from, thrown);
       return null;
     }
@@ -328,10 +331,13 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
     const { appliedIndex, raft } = this.replica;
     const isStuck = appliedIndex === this.appliedBefore && appliedIndex < raft.lastIndex;
     this.appliedBefore = appliedIndex;
+    // The preferred leader gets the leadership back, although it can never serve these entries.
+    const blocksReaders = this.hasFailedRead && this.pendingFailure !== null;
+    this.hasFailedRead = false;
     // Leadership is not transferred after the first failed round, because the corrupt entries may
     // be about to be trimmed.
     if (this.failedRounds === 1) return;
-    if (!isStuck && !Number.isInteger(Math.log2(this.failedRounds))) return;
+    if (!isStuck && !blocksReaders && !Number.isInteger(Math.log2(this.failedRounds))) return;
     this.transferLeadership();
   }
 

@@ -142,3 +142,16 @@ Deno.test("a voter that the group needs recovers when its sector is readable aga
   cluster.restart(lost);
   await cluster.run(2_000);
 });
+
+Deno.test("a damaged voter that leads again transfers the leadership when a read fails", async () => {
+  const { cluster, leader: damaged, intact } = await withLostVoter();
+  findBrokenSector(cluster, damaged);
+  await cluster.run(17_000);
+  cluster.replica(intact).transferLeadership(damaged.id);
+  await cluster.run(2_000);
+  assertEquals(cluster.leader()?.id, damaged.id);
+  const { store, repair } = cluster.replica(damaged);
+  const [{ first }, next] = store.segmentStarts();
+  for (let index = first; index < next.first; index += 1) repair.read(index, 1);
+  await cluster.successor(damaged, "g", 2_000);
+});
