@@ -118,4 +118,20 @@ export const journalMutants: readonly Mutant[] = [
       "sync.",
     killers: [DISK],
   },
+  {
+    name: "journal-ends-at-an-unreadable-batch",
+    file: "lib/consensus/storage/journal_reader.ts",
+    find: "    for (const file of files) requireReadableEnd(file, found.get(newest));\n",
+    put: "",
+    breaks: "An acknowledged batch that the disk cannot read is lost without an error.",
+    killers: [DISK],
+  },
+  {
+    name: "journal-is-removed-while-needed",
+    file: "lib/consensus/storage/journaled_disk.ts",
+    find: " || this.dependentFiles.size > 0",
+    put: "",
+    breaks: "A stop removes the only durable copy of a log's last writes.",
+    killers: [DISK],
+  },
 ];

@@ -74,7 +74,7 @@ import {
   replaceFile,
   versionOfLevel,
 } from "./file_format.ts";
-import { replayConcurrently, replayJournal } from "./journal_replay.ts";
+import { removeJournal, replayConcurrently, replayJournal } from "./journal_replay.ts";
 import type { StoredGroup } from "./groups.ts";
 import {
   type RequireKnownState,
@@ -86,7 +86,6 @@ import {
   GROUPS_DIRECTORY,
   IDENTITY_FILE,
   joinPath,
-  JOURNAL_DIRECTORY,
   lastSetAsideDirectory,
   LOCK_FILE,
   makeDurableDirectory,
@@ -214,9 +213,7 @@ export async function replayBeforeOpen(disk: Disk, options: DataDirectoryOptions
   try {
     await replayConcurrently(disk, lastIdentity(disk, options));
     checkedDisks.add(disk);
-    if (!disk.exists(JOURNAL_DIRECTORY)) return;
-    disk.remove(JOURNAL_DIRECTORY);
-    disk.syncDirectory("");
+    removeJournal(disk);
   } finally {
     lock.release();
   }
@@ -490,7 +487,8 @@ export class DataDirectory {
       if (!isDiskFull(thrown) || !this.disk.exists(STARTS_FILE)) throw thrown;
       // The journal has been replayed and is removed first. Otherwise, if the counter that is
       // written below were lost, the next start would replay the journal again.
-      this.disk.remove(JOURNAL_DIRECTORY);
+      removeJournal(this.disk);
+      // An earlier process may have removed the journal without syncing the directory.
       this.disk.syncDirectory("");
       writeStartCount(this.disk, this.identity);
       this.unstored = true;

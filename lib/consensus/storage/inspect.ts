@@ -11,6 +11,7 @@ import { collectFault, type Fault, isSameFault, toFault } from "./corrupt_file.t
 import type { Disk } from "./disk.ts";
 import { compareGroups, type GroupDirectory, listGroups } from "./groups.ts";
 import { type Identity, readIdentity } from "./identity.ts";
+import { journalFaults } from "./journal_view.ts";
 import { readOpened } from "./known_versions.ts";
 import { IDENTITY_FILE, OPENED_FILE, type SegmentId, STARTS_FILE } from "./layout.ts";
 import type { StoredRecord } from "./record.ts";
@@ -83,7 +84,9 @@ export function inspectDirectory(
 ): DirectoryInspection {
   const faults: Fault[] = [];
   const identity = collectFault(faults, IDENTITY_FILE, () => readIdentity(disk));
-  if (identity !== null) faults.push(...missingGroupFaults(disk, identity));
+  if (identity !== null) {
+    faults.push(...missingGroupFaults(disk, identity), ...journalFaults(disk, identity));
+  }
   collectFault(faults, STARTS_FILE, () => readStartCount(disk, identity?.replicaId ?? ""), true);
   collectFault(faults, OPENED_FILE, () => readOpened(disk), true);
   for (const check of auxiliaryFiles) collectFault(faults, "", () => check(disk), true);

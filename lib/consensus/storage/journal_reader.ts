@@ -5,7 +5,8 @@
  * names the oldest one that is still needed, and the segments have synced everything older. A batch
  * is written only after the previous one is durable. A missing number between the oldest and the
  * newest therefore means corruption. Only the batch after the newest can be torn, and that batch
- * was never acknowledged.
+ * was never acknowledged. If the disk cannot read the place of that batch, nothing shows whether it
+ * is complete, so the journal counts as corrupt.
  */
 
 import type { Disk, DiskFile } from "./disk.ts";
@@ -31,6 +32,7 @@ const MAX_BATCH_BYTES = 1024 * 1024 * 1024;
 interface BatchLocation {
   readonly file: OpenFile;
   readonly position: number;
+  readonly end: number;
   readonly number: number;
   readonly oldest: number;
 }
@@ -64,6 +66,7 @@ export function readJournal(disk: Disk, owner: Start, visitor: JournalVisitor): 
       found.set(location.number, location);
       newest = Math.max(newest, location.number);
     }
+    for (const file of files) requireReadableEnd(file, found.get(newest));
     if (newest === 0) return 0;
     const { oldest } = found.get(newest)!;
     for (let number = oldest; number <= newest; number += 1) {
@@ -109,20 +112,40 @@ function* batchesOf(file: OpenFile): Generator<BatchLocation> {
     );
     if (batch === null) position += PAGE_BYTES;
     else {
-      yield { file, position, number: batch.number, oldest: batch.oldest };
+      yield { file, position, end: batch.end, number: batch.number, oldest: batch.oldest };
       position = batch.end;
     }
   }
 }
 
-/**
- * Reads part of the file, or fewer bytes at its end. Unreadable bytes are treated like corrupt
- * ones.
- */
-function read({ file, path, size }: OpenFile, position: number, length: number): Uint8Array {
+/** Throws `corrupt` if a read error may hide the batch after `newest` in this file. */
+function requireReadableEnd(file: OpenFile, newest: BatchLocation | undefined): void {
+  const position = newest?.file === file ? newest.end : PAGE_BYTES;
+  if (position >= file.size) return;
+  const head = readOrThrow(file, position, PAGE_BYTES);
+  const length = batchLength(head, 0, (file.seed ^ position) >>> 0);
+  if (length > PAGE_BYTES) readOrThrow(file, position, length);
+}
+
+/** Reads part of the file, or fewer bytes at its end. Throws `corrupt` if the disk cannot. */
+function readOrThrow({ file, path, size }: OpenFile, position: number, length: number): Uint8Array {
   const bytes = new Uint8Array(Math.min(length, size - position, MAX_BATCH_BYTES));
-  return unlessCorrupt(() => bytes.subarray(0, readOrCorrupt(file, path, position, bytes))) ??
-    bytes;
+  return bytes.subarray(0, readOrCorrupt(file, path, position, bytes));
+}
+
+/**
+ * Like {@link readOrThrow}, but returns zeros for unreadable pages. After an error, the pages are
+ * read one by one, so that a bad sector does not hide the batches around it.
+ */
+function read(file: OpenFile, position: number, length: number): Uint8Array {
+  const whole = unlessCorrupt(() => readOrThrow(file, position, length));
+  if (whole !== null) return whole;
+  const bytes = new Uint8Array(Math.min(length, file.size - position, MAX_BATCH_BYTES));
+  for (let at = 0; at < bytes.length; at += PAGE_BYTES) {
+    const pageBytes = Math.min(PAGE_BYTES, bytes.length - at);
+    unlessCorrupt(() => bytes.set(readOrThrow(file, position + at, pageBytes), at));
+  }
+  return bytes;
 }
 
 function load({ file, position }: BatchLocation): Batch {

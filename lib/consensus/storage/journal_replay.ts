@@ -23,11 +23,18 @@
 
 import { concatBytes } from "../../base/bytes.ts";
 import { DeferredSyncs } from "./deferred_syncs.ts";
-import type { Disk, DiskFile } from "./disk.ts";
+import { type Disk, type DiskFile, tryWrite } from "./disk.ts";
 import type { JournaledWrite, Row } from "./journal_batch.ts";
 import { readJournal } from "./journal_reader.ts";
 import type { StoredGroup } from "./groups.ts";
-import { groupDirectory, JOURNAL_RESERVE_FILE, type SegmentId, segmentPath } from "./layout.ts";
+import {
+  groupDirectory,
+  JOURNAL_DIRECTORY,
+  JOURNAL_RESERVE_FILE,
+  type SegmentId,
+  segmentPath,
+  TEMPORARY_SUFFIX,
+} from "./layout.ts";
 import { unlessCorrupt } from "./corrupt_file.ts";
 import { Reserve } from "./reserve.ts";
 import { readHead } from "./segment.ts";
@@ -72,6 +79,20 @@ export async function replayConcurrently(disk: Disk, owner: ReplayOwner): Promis
     await syncs.flush();
     for (const segment of part) segment.mark();
   }
+}
+
+/**
+ * Durably removes a journal that no segment needs. It is renamed first, because one of its files
+ * without the other looks like corruption. A full disk may refuse even the new name.
+ */
+export function removeJournal(disk: Disk): void {
+  const obsolete = JOURNAL_DIRECTORY + TEMPORARY_SUFFIX;
+  if (disk.exists(obsolete)) disk.remove(obsolete);
+  if (!disk.exists(JOURNAL_DIRECTORY)) return;
+  const isRenamed = tryWrite(() => disk.rename(JOURNAL_DIRECTORY, obsolete));
+  if (!isRenamed) disk.remove(JOURNAL_DIRECTORY);
+  disk.syncDirectory("");
+  if (isRenamed) disk.remove(obsolete);
 }
 
 /** Writes the journal's data into the segments and returns them. The caller must sync them. */

@@ -5,13 +5,20 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import type { Disk, DiskFile } from "./disk.ts";
+import {
+  CorruptFileError,
+  type Fault,
+  isSameFault,
+  toFault,
+  unlessCorrupt,
+} from "./corrupt_file.ts";
+import { type Disk, type DiskFile, withFile } from "./disk.ts";
 import { readIdentity } from "./identity.ts";
-import type { JournaledWrite } from "./journal_batch.ts";
+import type { JournaledWrite, Row } from "./journal_batch.ts";
 import { readJournal } from "./journal_reader.ts";
 import { groupDirectory, parseSegmentPath, segmentPath } from "./layout.ts";
 import { listSegments } from "./segment_chain.ts";
-import { lastStart } from "./start_count.ts";
+import { lastStart, type Start } from "./start_count.ts";
 
 /** The data that a journal holds for segments that have not synced it. */
 export interface JournalInspection {
@@ -26,8 +33,7 @@ const MAX_READS = 3;
 
 /**
  * Reads the journal of the last start. Returns null if it is unreadable, because a process is
- * writing to it or because it is corrupt. Corruption then appears in the segments that need the
- * journal.
+ * writing to it or because it is corrupt (see {@link journalFaults}).
  */
 export function inspectJournal(disk: Disk): JournalInspection | null {
   // A running process may write a batch just behind the reader. Its data may still be in a write
@@ -62,6 +68,36 @@ function readOnce(disk: Disk, lost: () => void): JournalInspection | null {
     if (thrown instanceof TrilogError) return null;
     throw thrown;
   }
+}
+
+/**
+ * Returns the corruption in the journal that would prevent the next start or the opening of a log.
+ * A running process can make batches appear missing, but not the same ones twice.
+ */
+export function journalFaults(disk: Disk, identity: Start): Fault[] {
+  const start = unlessCorrupt(() => lastStart(disk, identity)) ?? identity;
+  const faults = findFaults(disk, start);
+  if (faults.length === 0) return faults;
+  return findFaults(disk, start).filter((again) => faults.some((one) => isSameFault(one, again)));
+}
+
+function findFaults(disk: Disk, start: Start): Fault[] {
+  const faults: Fault[] = [];
+  const lost = ({ directory, segment, position, length }: Row) => {
+    const file = newestSegment(disk, directory);
+    if (file === null || parseSegmentPath(file)?.segment !== segment) return;
+    if (withFile(disk, file, "read", (opened) => opened.size()) >= position + length) return;
+    const reason = `${length} bytes are missing, and their copy in the journal is corrupt`;
+    faults.push(toFault(new CorruptFileError(file, position, reason), file));
+  };
+  try {
+    readJournal(disk, start, { part: () => {}, lost });
+  } catch (thrown) {
+    // A running process may remove a file at any time.
+    if (!(thrown instanceof TrilogError)) throw thrown;
+    if (thrown instanceof CorruptFileError) faults.push(toFault(thrown, thrown.file));
+  }
+  return faults;
 }
 
 /**

@@ -20,6 +20,7 @@ import { type Disk, type DiskFile, isDiskFull, tryWrite } from "./disk.ts";
 import { DiskLayer, FileLayer } from "./disk_layer.ts";
 import { GroupCommit } from "./group_commit.ts";
 import { JOURNAL_FILES, type JournaledWrite, PAGE_BYTES } from "./journal_batch.ts";
+import { removeJournal } from "./journal_replay.ts";
 import { JournalRing } from "./journal_ring.ts";
 import { groupDirectory, parseSegmentPath, type SegmentPath } from "./layout.ts";
 import { OpenPaths } from "./open_paths.ts";
@@ -91,8 +92,24 @@ export class JournaledDisk extends DiskLayer {
 
   /** Ends the background work, because another process may now use the directory. */
   close(): void {
+    if (this.isClosed) return;
     this.isClosed = true;
     this.ring?.close();
+  }
+
+  /**
+   * Closes the journal and removes it if no segment needs it, so that corruption in it cannot
+   * prevent the next start. Call it after the logs are closed, while the directory is still locked.
+   */
+  closeAndRemove(): void {
+    this.close();
+    if (this.ring === null || this.dependentFiles.size > 0 || this.failure !== null) return;
+    try {
+      removeJournal(this.disk);
+    } catch (thrown) {
+      // The next start replays a journal that is still there.
+      if (!(thrown instanceof TrilogError)) throw thrown;
+    }
   }
 
   /**

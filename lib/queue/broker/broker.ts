@@ -381,8 +381,9 @@ export class Broker {
     await this.hosting.startPending();
     await this.process.transferLeaderships(2_000);
     for (const partition of this.hosting.served()) partition.wakeAll();
+    this.process.host.stop();
+    this.journaledDisk.closeAndRemove();
     await this.process.stop();
-    this.journaledDisk.close();
     this.servedReplica(COORDINATOR_TOPIC, STORE_PARTITION)?.close();
     this.queue.close();
   }

@@ -10,7 +10,9 @@ import { inspectJournal, withJournal } from "../../../lib/consensus/storage/jour
 import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
 import { listSegments } from "../../../lib/consensus/storage/segment_chain.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
-import { allEntries, command, commands, openLog } from "./fixtures.ts";
+import { replayBeforeOpen } from "../../../lib/consensus/storage/identity.ts";
+import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
+import { allEntries, command, commands, opening, openLog } from "./fixtures.ts";
 import { type Image, JournalDisk } from "./journal_disk.ts";
 import { appendTo, MIB, openAt, start } from "./journaled.ts";
 import { before, onOpened, refuseSyncs } from "./hooks.ts";
@@ -85,6 +87,89 @@ Deno.test("only a log whose last bytes are corrupt in the journal is reported as
   const next = start(corrupted);
   assertThrows(() => openAt(next, 1), CorruptFileError, "bytes are missing");
   assertEquals(openAt(next, 2).lastIndex(), 2);
+});
+
+/** Writes one batch of one page for each entry: four for the first log, then four for the second. */
+async function withEightBatches() {
+  const disk = new JournalDisk();
+  const journaled = start(disk);
+  const logs = openBoth(journaled);
+  for (let batch = 0; batch < 8; batch += 1) await appendTo([logs[batch >> 2]], 100);
+  return { disk, journaled, logs };
+}
+
+function withUnreadablePage(disk: JournalDisk, page: number): JournalDisk {
+  onOpened(disk, "journal/1", (file) =>
+    before(file, "readAt", (position, into) => {
+      const isInRange = position <= page * 4096 && position + into.length > page * 4096;
+      if (isInRange) throw new Error("Input/output error");
+    }));
+  return disk;
+}
+
+function faultyFiles(disk: JournalDisk): string[] {
+  return verifyDirectory(withJournal(disk)).filter(({ harmless }) => !harmless)
+    .map(({ file }) => file);
+}
+
+Deno.test("an unreadable page of the journal hides no other batch", async () => {
+  const { disk } = await withEightBatches();
+  const unused = start(withUnreadablePage(disk.afterPowerLoss(), 40));
+  assertEquals(openBoth(unused).map((log) => log.lastIndex()), [4, 4]);
+  const used = start(withUnreadablePage(disk.afterPowerLoss(), 2));
+  assertThrows(() => openAt(used, 1), CorruptFileError);
+  assertEquals(openAt(used, 2).lastIndex(), 4);
+});
+
+Deno.test("an unreadable newest batch is not mistaken for the end of the journal", async () => {
+  const { disk, logs } = await withEightBatches();
+  await appendTo([logs[0]], 5_000);
+  for (const page of [9, 10]) {
+    throwsWith(
+      "corrupt",
+      () => start(withUnreadablePage(disk.afterPowerLoss(), page)),
+      "journal/1",
+    );
+  }
+});
+
+Deno.test("verify reports the corruption in the journal that a start would find", async () => {
+  const { disk } = await withEightBatches();
+  const [killed, powerless] = [new JournalDisk(disk.image()), disk.afterPowerLoss()];
+  for (const crashed of [killed, powerless]) damage(crashed, "journal/1", 4);
+  assertEquals(faultyFiles(killed), []);
+  assertEquals(faultyFiles(powerless), ["groups/00000001/00000001-0000000000000001.segment"]);
+  damage(killed, "journal/1", 5);
+  assertEquals(faultyFiles(killed), ["journal/1"]);
+});
+
+Deno.test("a journal is removed at a stop only if no segment needs it", async () => {
+  for (const closedLogs of [1, 2]) {
+    const { disk, journaled, logs } = await withEightBatches();
+    for (const log of logs.slice(0, closedLogs)) log.close();
+    journaled.closeAndRemove();
+    const after = disk.afterPowerLoss();
+    assertEquals(after.exists("journal"), closedLogs < 2);
+    assertEquals(openBoth(start(after)).map((log) => log.lastIndex()), [4, 4]);
+  }
+});
+
+Deno.test("a kill between the removals of the journal's files does not look like corruption", async () => {
+  const disk = new JournalDisk();
+  const logs = openBoth(start(disk, 2 * 7 * 4096));
+  // The last batch begins the second file, and states that the first one is still needed.
+  for (let batch = 1; batch <= 7; batch += 1) await appendTo(logs, 100);
+  const after = disk.afterPowerLoss();
+  const end = before(after, "remove", (path) => {
+    if (!after.exists(`${path}/2`)) return;
+    end();
+    after.remove(`${path}/1`);
+    throw new Error("killed");
+  });
+  await assertRejects(() => replayBeforeOpen(after, opening), Error, "killed");
+  await replayBeforeOpen(after, opening);
+  assertEquals(after.list("").filter((name) => name.startsWith("journal")), []);
+  for (const log of openBoth(start(after))) assertEquals(log.lastIndex(), 7);
 });
 
 Deno.test("a journal whose creation was interrupted is made durable before it is used", async () => {

@@ -308,6 +308,18 @@ Deno.test("a leader that finds corruption while it serves repairs it and remains
   assertEquals(cluster.leaders(), ["b1"]);
 });
 
+Deno.test("a broker that stops leaves no journal whose corruption could prevent its start", async () => {
+  await using cluster = await TestBrokers.start(0);
+  cluster.journalBytes = 1024 * 1024;
+  const { disk } = cluster.start("b1");
+  await cluster.until("it registers", () => cluster.managers.heartbeats.size > 0);
+  await cluster.host("b1");
+  await cluster.deliver(sentBy(7, 0));
+  assert(disk.exists("journal"));
+  await cluster.kill("b1");
+  assert(!disk.exists("journal"));
+});
+
 Deno.test("an interrupted creation or removal is completed by the next start", async () => {
   await using cluster = await TestBrokers.hosting(1);
   await cluster.produce("b1", batchOf(1));
