@@ -66,17 +66,22 @@ export class DenoProcessHost implements ProcessHost {
         return session.hasProcesses;
       },
       signal: (signal) => session.signal(signal),
+      disown: () => this.disown(),
     };
   }
 
   /** Releases all resources. What the command has left in the background keeps running. */
   async close(): Promise<void> {
     for (const [signal, listener] of this.listeners) Deno.removeSignalListener(signal, listener);
-    if (this.groupId !== null && !this.running.has(this.groupId)) {
-      this.watchdog?.remove(this.groupId);
-    }
+    this.disown();
     this.reaper?.stop();
     await this.watchdog?.stop();
+  }
+
+  private disown(): void {
+    if (this.groupId === null || this.running.has(this.groupId)) return;
+    this.watchdog?.remove(this.groupId);
+    this.groupId = null;
   }
 
   private listen(signal: Deno.Signal, listener: () => void): void {

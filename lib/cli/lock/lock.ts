@@ -147,6 +147,8 @@ class LockedCommand {
     this.group = started;
     const status = await this.supervise(started, lock, client.clock);
     this.group = null;
+    // The release can take seconds, in which an unrelated process may receive the command's id.
+    started.disown();
     if (!await lock.release() && lock.signal.reason.code !== "lock_lost") {
       const text = "the lock could not be released. It was lost just now, or it will expire";
       printError(terminal, json ? JSON.stringify({ warning: text }) : `warning: ${text}`);

@@ -43,4 +43,6 @@ export interface ProcessGroup {
   readonly hasProcesses: boolean;
   /** Sends a signal to the command and its children. */
   signal(signal: ForwardedSignal | "SIGKILL"): void;
+  /** Lets the remaining children outlive this process. Call it after the command has ended. */
+  disown(): void;
 }
