@@ -8,7 +8,7 @@ import { join } from "@std/path";
 import { WATCHDOG_SCRIPT } from "../../lib/cli/work/deno_watchdog.ts";
 import { findProgram } from "../programs.ts";
 import { isSelfExtracting } from "../e2e/forms.ts";
-import { ROOT, skippedIf } from "../e2e/harness.ts";
+import { eventually, ROOT, skippedIf } from "../e2e/harness.ts";
 
 const LAUNCHER_PARTS = [...Deno.readDirSync(join(ROOT, "lib/terminal"))]
   .filter(({ name }) => name.endsWith(".sh")).map(({ name }) => `lib/terminal/${name}`);
@@ -46,5 +46,22 @@ for (const [name, ...first] of [["posh"], ["dash"], ["busybox", "sh"]]) {
     removed.kill("SIGTERM");
     const signals = [(await removed.status).signal, (await remaining.status).signal];
     assertEquals(signals, ["SIGTERM", "SIGKILL"]);
+  });
+
+  const withProc = skippedIf(path === null || Deno.build.os !== "linux");
+
+  withProc.test(`the watchdog kills groups that start during its search under ${name}`, async (harness) => {
+    const loop = "for n in $(seq 200); do timeout 300 sleep 300 & echo; sleep 0.002; done";
+    const args = ["-c", 'timeout 300 sh -c "$0"; exit', loop];
+    const leader = new Deno.Command("sh", { args, stdout: "piped", detached: true }).spawn();
+    const output = leader.stdout.getReader();
+    await output.read();
+    await harness.runWith(path!, [...first, "-c", WATCHDOG_SCRIPT], `+ ${leader.pid}\n`);
+    // The pipe closes when the last process of the session has ended.
+    let isClosed = false;
+    output.releaseLock();
+    void leader.stdout.pipeTo(new WritableStream()).then(() => isClosed = true);
+    await eventually("all processes to end", () => isClosed);
+    await leader.status;
   });
 }

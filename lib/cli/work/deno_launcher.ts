@@ -10,7 +10,7 @@ import { resolvesWithin } from "../../base/retry.ts";
 import { keepOnlyPermissions } from "../../terminal/deno_permissions.ts";
 import { CapturedOutput, copyStream, lineSplitter } from "./deno_output.ts";
 import { OrphanReaper } from "./deno_orphan_reaper.ts";
-import { otherGroupsOf, signalGroup } from "./deno_session.ts";
+import { killOtherGroupsOf, signalGroup } from "./deno_session.ts";
 import { startFailureReason } from "./deno_start_failure.ts";
 import { restoreUserEnvironment } from "./deno_user_environment.ts";
 import { Watchdog } from "./deno_watchdog.ts";
@@ -110,8 +110,7 @@ export class DenoLauncher implements CommandLauncher {
     this.searchTimer?.cancel();
     this.searchTimer = null;
     const leaders = this.unsearched.splice(0);
-    if (leaders.length === 0) return;
-    for (const group of otherGroupsOf(leaders) ?? []) signalGroup(group, "SIGKILL");
+    if (leaders.length > 0) killOtherGroupsOf(leaders);
   }
 
   /**

@@ -1,7 +1,7 @@
 /** This module signals a command together with all processes of the session that it leads. */
 
 import { displayText } from "../../base/bytes.ts";
-import { FIND_GROUPS_SCRIPT } from "./session_groups.ts";
+import { FIND_GROUPS_SCRIPT, KILL_GROUPS_SCRIPT } from "./session_groups.ts";
 
 export class Session {
   /** The groups other than the leader's, as of the last search. */
@@ -19,28 +19,33 @@ export class Session {
     signalGroup(this.leader, signal);
     // Resizing a window sends many signals, and a search delays the renewals of the lock.
     if (signal === "SIGWINCH") return;
+    if (signal === "SIGKILL") return killOtherGroupsOf([this.leader]);
     for (const group of this.search()) signalGroup(group, signal);
   }
 
+  /** A search that fails finds nothing, because the ids of an earlier one may have been reused. */
   private search(): number[] {
-    return this.otherGroups = otherGroupsOf([this.leader]) ?? this.otherGroups;
+    const output = runForSessions([this.leader], `${FIND_GROUPS_SCRIPT}\necho $found`);
+    const groups = new Set(output.match(/\d+/g)?.map(Number));
+    return this.otherGroups = [...groups].filter((group) => group !== this.leader);
   }
 }
 
-/**
- * Returns the process groups of the leaders' sessions, except for the leaders' own groups. Returns
- * null if they cannot be found. The search blocks the event loop while it reads every process.
- */
-export function otherGroupsOf(leaders: readonly number[]): number[] | null {
-  if (Deno.build.os !== "linux") return null;
-  const args = ["-c", `sessions=" ${leaders.join(" ")} "\n${FIND_GROUPS_SCRIPT}\necho $found`];
+/** Kills the process groups of the leaders' sessions, except for the leaders' own groups. */
+export function killOtherGroupsOf(leaders: readonly number[]): void {
+  runForSessions(leaders, KILL_GROUPS_SCRIPT);
+}
+
+/** Returns the output of a script. It blocks the event loop while the script reads every process. */
+function runForSessions(leaders: readonly number[], script: string): string {
+  if (Deno.build.os !== "linux") return "";
+  // The shell is in this process's group, so a repeated Ctrl-C reaches it too.
+  const args = ["-c", `trap '' HUP INT QUIT TERM\nsessions=" ${leaders.join(" ")} "\n${script}`];
   try {
-    const { stdout } = new Deno.Command("/bin/sh", { args, clearEnv: true }).outputSync();
-    const groups = new Set(displayText(stdout).match(/\d+/g)?.map(Number));
-    return [...groups].filter((group) => !leaders.includes(group));
+    return displayText(new Deno.Command("/bin/sh", { args, clearEnv: true }).outputSync().stdout);
   } catch {
     // The system has no shell, or cannot start another process.
-    return null;
+    return "";
   }
 }
 

@@ -8,7 +8,7 @@
  */
 
 import { utf8 } from "../../base/bytes.ts";
-import { FIND_GROUPS_SCRIPT } from "./session_groups.ts";
+import { KILL_GROUPS_SCRIPT } from "./session_groups.ts";
 
 export const WATCHDOG_SCRIPT = `trap '' HUP INT TERM
 groups=' '
@@ -21,8 +21,7 @@ done
 for group in $groups; do kill -s KILL -- "-$group"; done
 [ "$groups" != ' ' ] || exit 0
 sessions=$groups
-${FIND_GROUPS_SCRIPT}
-for group in $found; do kill -s KILL -- "-$group"; done`;
+${KILL_GROUPS_SCRIPT}`;
 
 export class Watchdog {
   private readonly writer: WritableStreamDefaultWriter<Uint8Array>;
