@@ -85,10 +85,14 @@ class KvReference implements Reference<Command, Read, KvResponse> {
   private revision = 0;
 
   apply({ index, timeMs, command }: LoggedCommand<Command>, isFirstAttempt: boolean): void {
-    for (const [name, { expiresAtMs }] of this.entries) {
-      if (expiresAtMs !== null && expiresAtMs <= timeMs) this.drop(name);
+    for (const [name, entry] of this.entries) {
+      const { expiresAtMs } = entry;
+      if (expiresAtMs === null) continue;
+      if (command.op === "postpone") {
+        this.entries.set(name, { ...entry, expiresAtMs: expiresAtMs + command.stepMs });
+      } else if (expiresAtMs <= timeMs) this.drop(name);
     }
-    if (isFirstAttempt && command.op !== "expire") {
+    if (isFirstAttempt && command.op !== "expire" && command.op !== "postpone") {
       this.expectedResponses.set(index, this.run(command, timeMs));
     }
     this.versions.push(index);
