@@ -56,7 +56,11 @@ for (const [name, ...first] of [["posh"], ["dash"], ["busybox", "sh"]]) {
     const leader = new Deno.Command("sh", { args, stdout: "piped", detached: true }).spawn();
     const output = leader.stdout.getReader();
     await output.read();
-    await harness.runWith(path!, [...first, "-c", WATCHDOG_SCRIPT], `+ ${leader.pid}\n`);
+    // The first kill after a search is delayed, as on a machine with many processes.
+    const slowKill = 'kill() { [ -z "$found" ] || [ -n "$late" ] || { late=1; sleep 0.1; }\n' +
+      'command kill "$@"; }\n';
+    const script = slowKill + WATCHDOG_SCRIPT;
+    await harness.runWith(path!, [...first, "-c", script], `+ ${leader.pid}\n`);
     // The pipe closes when the last process of the session has ended.
     let isClosed = false;
     output.releaseLock();
