@@ -3,7 +3,7 @@
  * about a hundred logs per second. A "mark" records how far the log has been synced. Writing a mark
  * opens and writes a file, which costs as much as a small batch of messages. An idle group marks
  * its log once, when it stops its timers ("quiesces"). A group that can be written without waking
- * requests a mark instead, then and after such writes.
+ * requests a mark instead, then and after such writes. It too gets at most one mark per second.
  */
 
 import type { Replica } from "./replica.ts";
@@ -11,13 +11,18 @@ import type { Replica } from "./replica.ts";
 const MARK_INTERVAL_MS = 1_000;
 const MAX_MARKS_PER_SECOND = 100;
 
-/** A requested mark is written after this time at the latest, however many there are. */
+/** A mark that is due is written after this time at the latest, however many there are. */
 export const MAX_REQUEST_DELAY_MS = 5_000;
 /** After this long without a request, the process is idle and catches up at the higher rate. */
 const IDLE_MS = 200;
 const CATCH_UP_MARKS_PER_SECOND = 1_000;
 /** A late tick does not make up for more than this time, because marks block the process. */
 const MAX_TICK_MS = 100;
+
+interface RecentMark {
+  readonly atMs: number;
+  isRequestedAgain: boolean;
+}
 
 export class LogMarks {
   private roundStartMs = -Infinity;
@@ -26,22 +31,28 @@ export class LogMarks {
   private perTick = 1;
   /** The time of each replica's first request since its last mark, oldest first. */
   private readonly requested = new Map<Replica, number>();
+  /** The replicas that were marked on request within the last interval, oldest first. */
+  private readonly recent = new Map<Replica, RecentMark>();
   private lastRequestMs = -Infinity;
   private lastTickMs = -Infinity;
 
   constructor(private readonly active: ReadonlySet<Replica>, private readonly tickMs: number) {}
 
   request(replica: Replica, nowMs: number): void {
-    if (!this.requested.has(replica)) this.requested.set(replica, nowMs);
+    const recent = this.recent.get(replica);
+    if (recent !== undefined) recent.isRequestedAgain = true;
+    else if (!this.requested.has(replica)) this.requested.set(replica, nowMs);
     this.lastRequestMs = nowMs;
   }
 
   /** Forgets a replica that was closed. */
   forget(replica: Replica): void {
     this.requested.delete(replica);
+    this.recent.delete(replica);
   }
 
   tick(nowMs: number): void {
+    this.releaseRepeatedRequests(nowMs);
     this.markRequested(nowMs);
     if (this.waiting.length === 0 && nowMs - this.roundStartMs >= MARK_INTERVAL_MS) {
       this.roundStartMs = nowMs;
@@ -54,6 +65,14 @@ export class LogMarks {
     }
   }
 
+  private releaseRepeatedRequests(nowMs: number): void {
+    for (const [replica, { atMs, isRequestedAgain }] of this.recent) {
+      if (nowMs - atMs < MARK_INTERVAL_MS) return;
+      this.recent.delete(replica);
+      if (isRequestedAgain) this.requested.set(replica, nowMs);
+    }
+  }
+
   private markRequested(nowMs: number): void {
     const isIdle = nowMs - this.lastRequestMs >= IDLE_MS;
     const perSecond = isIdle ? CATCH_UP_MARKS_PER_SECOND : MAX_MARKS_PER_SECOND;
@@ -63,6 +82,7 @@ export class LogMarks {
       if (allowed < 0.5 && nowMs - sinceMs < MAX_REQUEST_DELAY_MS) return;
       allowed -= 1;
       this.requested.delete(replica);
+      this.recent.set(replica, { atMs: nowMs, isRequestedAgain: false });
       replica.store.mark();
     }
   }

@@ -46,3 +46,15 @@ Deno.test("requested marks are paced while requests continue, but none waits for
   for (const afterMs of [200, 300, 400]) marks.tick(MAX_REQUEST_DELAY_MS + afterMs);
   assertEquals(unmarked.size, 0, "an idle process catches up");
 });
+
+Deno.test("a log that requests many marks gets one per second, and one after its last request", () => {
+  const marks = new LogMarks(new Set(), 10);
+  const markedAtMs: number[] = [];
+  let nowMs = 0;
+  const replica = { store: { mark: () => markedAtMs.push(nowMs) } } as unknown as Replica;
+  for (; nowMs < 6_000; nowMs += 10) {
+    if (nowMs <= 2_500 && nowMs % 100 === 0) marks.request(replica, nowMs);
+    marks.tick(nowMs);
+  }
+  assertEquals(markedAtMs, [0, 1_000, 2_000, 3_000]);
+});
