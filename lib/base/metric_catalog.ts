@@ -41,6 +41,11 @@ const SERVER_METRICS = {
   trilog_up: gauge("Whether the server answered in time."),
   trilog_build_info: gauge("Always 1. The label is the version of trilog.", "version"),
   trilog_data_info: gauge("Always 1. The label is the broker's data directory.", "directory"),
+  trilog_flag_info: gauge(
+    "Always 1. The labels are a flag with which the server was started, and its value.",
+    "flag",
+    "value",
+  ),
   trilog_manager_info: gauge(
     "Always 1. The labels are the manager's data directory and HTTP address. Only a separate " +
       "manager reports it.",

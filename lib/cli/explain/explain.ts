@@ -54,9 +54,9 @@ export async function explain(
     recentHistory,
     systemClock.wallMs(),
   );
-  const { directories, pages } = recentHistory;
+  const { behind: _, ...startSettings } = recentHistory;
   const jobs = allJobReports(contacts.values());
-  const observations = { stale, contacts, progress, stuck, lags, jobs, directories, pages };
+  const observations = { stale, contacts, progress, stuck, lags, jobs, ...startSettings };
   const evidence = evidenceOf(status, observations);
   const rawFindings = flags.ifDown === undefined || stale
     ? explainSubject(args.subject ?? "cluster", evidence)

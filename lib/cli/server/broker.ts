@@ -10,6 +10,7 @@ import { nodeFlags } from "../../terminal/common_flags.ts";
 import { printError } from "../../terminal/terminal.ts";
 import { refuseOtherKind } from "./deno_directory_kind.ts";
 import { descriptorBudget, processOptions, restrictBroker } from "./deno_server_setup.ts";
+import { flagsMetric } from "./reported_flags.ts";
 import {
   brokerFlags,
   brokerSettings,
@@ -54,7 +55,7 @@ export const brokerCommandFlags = {
 } as const;
 
 export function runBroker(
-  { flags, terminal, signal }: Context<typeof brokerCommandFlags>,
+  { flags, rawFlags, terminal, signal }: Context<typeof brokerCommandFlags>,
 ): Promise<number> {
   refuseOtherKind("broker", flags.data);
   const addresses = {
@@ -63,7 +64,9 @@ export function runBroker(
   };
   restrictBroker({ startsBrokers: false });
   const descriptorShares = descriptorBudget(flags);
-  const options = processOptions(flags, (line) => printError(terminal, line), descriptorShares);
+  const options = processOptions(flags, (line) => printError(terminal, line), descriptorShares, [
+    flagsMetric(brokerCommandFlags, flags, rawFlags),
+  ]);
   const { managers, rack = "", data } = flags;
   return serve(terminal, signal, async (onFatal) => {
     const settings = brokerSettings(flags, data);

@@ -5,7 +5,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
-import { Histogram } from "../../base/metrics.ts";
+import { Histogram, type MetricFamily } from "../../base/metrics.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { queueStderr } from "../../terminal/deno_stderr.ts";
@@ -60,6 +60,7 @@ export function processOptions(
   flags: ServerFlags,
   writeLog: (line: string) => void,
   descriptorShares: DescriptorShares,
+  constantMetrics: readonly MetricFamily[] = [],
 ): ServerOptions {
   refuseUnprotected(flags.listen, flags);
   refuseForeignDirectory(flags.data, flags);
@@ -95,7 +96,8 @@ export function processOptions(
     newIdentity: randomIdentity,
     sockets: tls?.sockets ?? tcpSockets,
     tls,
-    programMetrics: () => [...log.metrics(), ...tls === null ? [] : tlsMetrics(tls)],
+    programMetrics:
+      () => [...constantMetrics, ...log.metrics(), ...tls === null ? [] : tlsMetrics(tls)],
   };
 }
 

@@ -9,6 +9,7 @@ import { nodeFlags } from "../../terminal/common_flags.ts";
 import { printError } from "../../terminal/terminal.ts";
 import { refuseOtherKind } from "./deno_directory_kind.ts";
 import { checkPeersIncludeSelf, descriptorBudget, processOptions } from "./deno_server_setup.ts";
+import { flagsMetric } from "./reported_flags.ts";
 import { httpAddressFlags, httpSettings, managerFlags, managerSettings } from "./server_flags.ts";
 import { serve } from "./serving.ts";
 
@@ -31,14 +32,16 @@ export const managerCommandFlags = {
 } as const;
 
 export function runManager(
-  { flags, terminal, signal }: Context<typeof managerCommandFlags>,
+  { flags, rawFlags, terminal, signal }: Context<typeof managerCommandFlags>,
 ): Promise<number> {
   checkPeersIncludeSelf("trilog manager", flags);
   refuseOtherKind("manager", flags.data);
   const location = { directory: resolve(flags.data), http: flags.http ?? "" };
   const settings = { ...managerSettings("trilog manager", flags), location };
   const descriptorShares = descriptorBudget(flags);
-  const options = processOptions(flags, (line) => printError(terminal, line), descriptorShares);
+  const options = processOptions(flags, (line) => printError(terminal, line), descriptorShares, [
+    flagsMetric(managerCommandFlags, flags, rawFlags),
+  ]);
   const { peers } = flags;
   return serve(terminal, signal, (onFatal) => {
     const access = new Access(false);

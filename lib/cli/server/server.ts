@@ -27,6 +27,7 @@ import {
   restrictBroker,
   serverDisk,
 } from "./deno_server_setup.ts";
+import { flagsMetric } from "./reported_flags.ts";
 import {
   brokerFlags,
   brokerSettings,
@@ -106,6 +107,7 @@ export function runServer(
     managerProcessFlags,
     (line) => printError(terminal, line),
     { ...descriptorShares, files: managerFiles },
+    [flagsMetric(serverCommandFlags, flags, rawFlags)],
   );
   const files = descriptorShares.files - managerFiles;
   return serve(terminal, signal, async (onFatal) => {

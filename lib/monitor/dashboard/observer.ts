@@ -17,7 +17,13 @@ import {
   messagesBetween,
   metricsMethod,
 } from "../../queue/protocol/mod.ts";
-import { type Contact, type Evidence, evidenceOf, type GroupLag } from "../explain/evidence.ts";
+import {
+  type Contact,
+  type Evidence,
+  evidenceOf,
+  type GroupLag,
+  type ServerFlags,
+} from "../explain/evidence.ts";
 import { allJobReports } from "../explain/job_reports.ts";
 import { lagsOfActiveGroups } from "../explain/lagging.ts";
 import { readRecentHistory } from "../explain/recent_history.ts";
@@ -72,6 +78,7 @@ export class Observer {
   private readonly responsesMs = new Map<string, number>();
   private readonly lags = new GroupLags();
   private readonly directories = new Map<string, string>();
+  private readonly flags = new Map<string, ServerFlags>();
   /** The HTTP addresses of the managers, by name. */
   private readonly pages = new Map<
     string,
@@ -110,9 +117,9 @@ export class Observer {
       [...this.contacts].map(([id, contact]) => [id, { ...contact, ageMs: nowMs - contact.atMs }]),
     );
     const lags = this.lags.current(nowMs, this.partitionsWithLeader(status));
-    const { directories, pages } = this;
+    const { directories, pages, flags } = this;
     const jobs = allJobReports(contacts.values());
-    const collected = { stale, contacts, stuck, jobs, directories, pages };
+    const collected = { stale, contacts, stuck, jobs, directories, pages, flags };
     const evidence = evidenceOf(status, { ...collected, lags: lagsOfActiveGroups(lags, groups) });
     const serverMetrics = this.serverMetrics();
     return {
@@ -155,6 +162,7 @@ export class Observer {
       const history = await readRecentHistory(callManagers, clock.wallMs());
       for (const [id, directory] of history.directories) this.directories.set(id, directory);
       for (const [id, http] of history.pages) this.pages.set(id, http);
+      for (const [id, flags] of history.flags) this.flags.set(id, flags);
     }
     this.stuck = stale ? new Map() : await readStuck(status, client.askServer.bind(client));
   }
@@ -208,6 +216,7 @@ export class Observer {
       this.responsesMs.set(id, this.statusMs);
       if (reports.directory) this.directories.set(id, reports.directory);
       if (reports.http) this.pages.set(id, reports.http);
+      if (reports.flags) this.flags.set(id, reports.flags);
       this.lags.record(reports.lags ?? [], now.atMs);
       this.samples.set(id, [...(this.samples.get(id) ?? []).slice(1 - MAX_SAMPLES), now]);
     } catch (thrown) {

@@ -6,12 +6,13 @@
 
 import { toTrilogError } from "../../base/errors.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
+import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import { every } from "../../base/periodic.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { type ClusterStatus, listGroupsMethod, messagesBetween } from "../../queue/protocol/mod.ts";
 import { brokerState, isUserPartition } from "../explain/cluster_state.ts";
-import { type Contact, evidenceOf, type GroupLag } from "../explain/evidence.ts";
+import { type Contact, evidenceOf, type GroupLag, type ServerFlags } from "../explain/evidence.ts";
 import { allJobReports } from "../explain/job_reports.ts";
 import { lagsByTopic, lagsOfActiveGroups } from "../explain/lagging.ts";
 import { type CallServer, readContacts } from "../explain/collect_evidence.ts";
@@ -64,6 +65,9 @@ export class Recorder {
     string,
     string
   >();
+  private readonly flags = new Map<string, ServerFlags>();
+  /** The flags that have been stored since the last complete record, as JSON. */
+  private readonly recordedFlags = new Map<string, string>();
   private lags: readonly GroupLag[] = [];
   private behind: RecentHistory["behind"] = null;
   /** The end offsets of the users' partitions at `lastMetricsMs`, by Raft group. */
@@ -116,10 +120,27 @@ export class Recorder {
     const isDue = isEvent(changes, this.lastRecord) &&
       nowMs - this.lastRecordMs >= MIN_EVENT_INTERVAL_MS;
     if (!collectsMetrics && !isDue) return;
-    if (this.lastRecord === null) this.lastFullRecordMs = nowMs;
+    if (this.lastRecord === null) {
+      this.lastFullRecordMs = nowMs;
+      this.recordedFlags.clear();
+    }
     this.lastRecordMs = nowMs;
-    await store(term, JSON.stringify({ ...changes, ...metrics }));
+    await store(term, JSON.stringify(this.withFlags({ ...changes, ...metrics })));
     this.lastRecord = moment;
+  }
+
+  /** Adds the flags that have not been recorded. Those that do not fit wait for the next record. */
+  private withFlags(record: Moment): Moment {
+    let room = limits.momentCharacters - JSON.stringify({ ...record, flags: {} }).length;
+    const added: [string, ServerFlags][] = [];
+    for (const [id, flags] of this.flags) {
+      const text = JSON.stringify({ [id]: flags });
+      if (text === this.recordedFlags.get(id) || text.length > room) continue;
+      room -= text.length;
+      this.recordedFlags.set(id, text);
+      added.push([id, flags]);
+    }
+    return added.length === 0 ? record : { ...record, flags: Object.fromEntries(added) };
   }
 
   /** Returns the reachability of the brokers. Only those with missing heartbeats are polled. */
@@ -150,7 +171,8 @@ export class Recorder {
     this.lags = withTrends(activeLags, { behind: this.behind }, nowMs);
     const behind = longestLags(activeLags);
     this.behind = { timeMs: nowMs, groups: behind };
-    for (const [id, { directory = null, http = null }] of contacts) {
+    for (const [id, { directory = null, http = null, flags = null }] of contacts) {
+      if (flags !== null) this.flags.set(id, flags);
       if (http !== null) this.pages.set(id, http);
       if (directory !== null) this.directories.set(id, directory);
     }

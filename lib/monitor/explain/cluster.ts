@@ -467,13 +467,14 @@ function describeNextFailure(
 /** Returns the advice and the command for bringing a broker back. */
 function brokerRemedy(
   broker: BrokerStatus,
-  { status, contacts, directories }: Evidence,
+  evidence: Evidence,
 ): [advice: string, command: string] {
+  const { status, contacts, directories } = evidence;
   const failure = contacts.get(broker.id)?.failure ?? null;
   if (failure === null || hasEnded(failure)) {
     return [
       `Restart ${broker.id} with its data directory`,
-      startBrokerCommand(status, broker, directories?.get(broker.id)),
+      startBrokerCommand(broker, evidence),
     ];
   }
   const role = isPartOfServer(broker, status) ? "server" : "broker";

@@ -126,6 +126,7 @@ export function reportsIn(
     disk: diskUsageIn(families),
     directory: directoryOf(families),
     http: httpOf(families),
+    flags: flagsOf(families),
     groups: groupsMissingMessagesOf(families),
     lags: lagsIn(families),
     jobs: jobReportsIn(id, families),
@@ -163,6 +164,13 @@ function directoryOf(families: readonly MetricFamily[]): string | null {
  */
 function httpOf(families: readonly MetricFamily[]): string | null {
   return infoLabel(families, "http");
+}
+
+function flagsOf(families: readonly MetricFamily[]): Record<string, string> | null {
+  const family = families.find(({ name }) => name === "trilog_flag_info");
+  return family === undefined ? null : Object.fromEntries(
+    family.samples.map(({ labels }) => [labelOf(labels, "flag"), labelOf(labels, "value")]),
+  );
 }
 
 function infoLabel(families: readonly MetricFamily[], label: string): string | null {

@@ -4,7 +4,8 @@
  */
 
 import type { BrokerStatus, ClusterStatus, ManagerStatus } from "../../queue/protocol/mod.ts";
-import type { Evidence } from "./evidence.ts";
+import type { Evidence, ServerFlags } from "./evidence.ts";
+import { serverOf } from "./growth.ts";
 
 /** Returns a `trilog` command line that connects to the given managers. */
 export function clientCommand(
@@ -14,29 +15,28 @@ export function clientCommand(
   return `trilog ${args} --bootstrap ${managers.map(({ address }) => address).join()}`;
 }
 
-/** Returns the command that starts a broker. `directory` is the broker's data directory. */
+/** What is known about how the servers were started. */
+type StartEvidence = Pick<Evidence, "status" | "directories" | "pages" | "flags">;
+
+/** Returns the command that starts a broker, or the whole server if a manager has its address. */
 export function startBrokerCommand(
-  { managers }: Pick<ClusterStatus, "managers">,
   { id, address, rack }: Pick<BrokerStatus, "id" | "address" | "rack">,
-  directory: string = "DIR",
+  { status, directories, flags }: StartEvidence,
 ): string {
-  const rackFlags = rack === "" ? [] : [`--rack ${rack}`];
+  const { managers } = status;
+  const { listen = address, ...otherFlags } = flags?.get(id) ?? inferredFlags(id, status);
+  const listenFlags = [flagText("listen", listen), ...rack === "" ? [] : [flagText("rack", rack)]];
   const otherAddresses = managers.map((manager) => manager.address).filter((candidate) =>
     candidate !== address
   );
   // If a manager has the broker's address, both belong to one `trilog server`, whose data directory
   // has a subdirectory for each role.
   const args = otherAddresses.length === managers.length
-    ? [
-      "broker",
-      `--id ${id}`,
-      `--listen ${address}`,
-      ...rackFlags,
-      `--managers ${otherAddresses.join()}`,
-    ]
-    : ["server", `--listen ${address}`, ...rackFlags, ...joinFlags(otherAddresses)];
+    ? ["broker", `--id ${id}`, ...listenFlags, `--managers ${otherAddresses.join()}`]
+    : ["server", ...listenFlags, ...joinFlags(otherAddresses)];
+  const directory = directories?.get(id) ?? "DIR";
   const data = args[0] === "server" ? directory.replace(/[/\\]broker$/, "") : directory;
-  return ["trilog", ...args, `--data ${shellQuote(data)}`].join(" ");
+  return ["trilog", ...args, ...flagTexts({ data, ...otherFlags })].join(" ");
 }
 
 /**
@@ -44,14 +44,38 @@ export function startBrokerCommand(
  */
 export function startManagerCommand(
   { id, address }: Pick<ManagerStatus, "id" | "address">,
-  { status, directories, pages }: Pick<Evidence, "status" | "directories" | "pages">,
+  evidence: StartEvidence,
 ): string {
+  const { status, directories, pages, flags } = evidence;
   const broker = status.brokers.find((candidate) => candidate.address === address);
-  if (broker !== undefined) return startBrokerCommand(status, broker, directories?.get(broker.id));
+  if (broker !== undefined) return startBrokerCommand(broker, evidence);
   const peers = status.managers.map((candidate) => `${candidate.id}=${candidate.address}`).join();
-  const http = pages?.has(id) ? ` --http ${pages.get(id)}` : "";
-  const data = shellQuote(directories?.get(id) ?? "DIR");
-  return `trilog manager --id ${id} --listen ${address} --peers ${peers}${http} --data ${data}`;
+  const { listen = address, http = pages?.get(id), ...otherFlags } = flags?.get(id) ?? {};
+  const data = directories?.get(id) ?? "DIR";
+  const all = { id, listen, peers, ...http === undefined ? {} : { http }, data, ...otherFlags };
+  return ["trilog manager", ...flagTexts(all)].join(" ");
+}
+
+/**
+ * Infers `--cores` for a server whose flags are not known, because it would otherwise drain its
+ * additional brokers.
+ */
+function inferredFlags(id: string, status: ClusterStatus): ServerFlags {
+  const numbers = status.brokers
+    .filter((broker) => broker.id !== id && serverOf(broker, status) === id)
+    .map((broker) => Number(broker.id.slice(id.length + 1)));
+  return numbers.length === 0 ? {} : { cores: String(Math.max(...numbers)) };
+}
+
+function flagTexts(flags: ServerFlags): string[] {
+  return Object.entries(flags).map(([name, value]) => flagText(name, value));
+}
+
+function flagText(name: string, value: string): string {
+  const flag = shellQuote(`--${name}`);
+  if (value === "true") return flag;
+  const needsEquals = value === "false" || value.startsWith("-");
+  return `${flag}${needsEquals ? "=" : " "}${shellQuote(value)}`;
 }
 
 function joinFlags(otherAddresses: readonly string[]): string[] {

@@ -22,6 +22,8 @@ export interface Contact {
   /** The server's data directory and a manager's HTTP address, if the server reported them. */
   readonly directory?: string | null;
   readonly http?: string | null;
+  /** The flags with which the server was started, if it reported them. */
+  readonly flags?: ServerFlags | null;
   /** The consumer groups that will miss messages in the partitions that the server leads. */
   readonly groups?: readonly GroupMissingMessages[];
   /** The lag of consumer groups in the partitions that the server leads. */
@@ -153,7 +155,12 @@ export interface Evidence {
   readonly directories?: ReadonlyMap<string, string>;
   /** The HTTP addresses of the managers that have reported one, by name. */
   readonly pages?: ReadonlyMap<string, string>;
+  /** The flags of the servers that have reported them, by name. */
+  readonly flags?: ReadonlyMap<string, ServerFlags>;
 }
+
+/** The values of a server's flags, by their names without dashes, such as `token-file`. */
+export type ServerFlags = Readonly<Record<string, string>>;
 
 /** Returns evidence that consists of a fresh status and any further observations in `observations`. */
 export function evidenceOf(status: ClusterStatus, observations: Partial<Evidence> = {}): Evidence {

@@ -6,7 +6,7 @@
 
 import { historyMethod } from "../../queue/protocol/mod.ts";
 import type { Severity } from "./catalog/definition.ts";
-import type { GroupLag } from "./evidence.ts";
+import type { GroupLag, ServerFlags } from "./evidence.ts";
 import { trendOf } from "./lagging.ts";
 import type { CallManagers } from "./collect_evidence.ts";
 
@@ -40,6 +40,8 @@ export interface Moment {
   readonly pages?: Readonly<
     Record<string, string>
   >;
+  /** The flags of the servers, as last reported. A sample has those of as many servers as fit. */
+  readonly flags?: Readonly<Record<string, ServerFlags>>;
   /** The number of messages per second since the previous measurement. */
   readonly rate?: number;
   /** The lag in milliseconds of the groups that are furthest behind, by `GROUP TOPIC`. */
@@ -61,6 +63,7 @@ const MINUTE_MS = 60_000;
 export interface RecentHistory {
   readonly directories: ReadonlyMap<string, string>;
   readonly pages: ReadonlyMap<string, string>;
+  readonly flags: ReadonlyMap<string, ServerFlags>;
   /** The latest measurement of consumer lag. */
   readonly behind: { readonly timeMs: number; readonly groups: Moment["behind"] } | null;
 }
@@ -78,11 +81,13 @@ export async function readRecentHistory(
   );
   const seen = moments.map(({ timeMs, seen }) => ({ timeMs, ...JSON.parse(seen) as Moment }));
   const lastWithLag = seen.findLast(({ behind }) => behind !== undefined);
-  const lastOf = (part: "directories" | "pages") =>
-    new Map(Object.entries(seen.findLast((moment) => moment[part])?.[part] ?? {}));
+  // The samples are merged, because those of a new leader lack the servers that it cannot reach.
+  const merged = <Value>(partOf: (moment: Moment) => Readonly<Record<string, Value>> | undefined) =>
+    new Map(seen.flatMap((moment) => Object.entries(partOf(moment) ?? {})));
   return {
-    directories: lastOf("directories"),
-    pages: lastOf("pages"),
+    directories: merged(({ directories }) => directories),
+    pages: merged(({ pages }) => pages),
+    flags: merged(({ flags }) => flags),
     behind: lastWithLag === undefined
       ? null
       : { timeMs: lastWithLag.timeMs, groups: lastWithLag.behind },

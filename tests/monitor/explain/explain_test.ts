@@ -404,7 +404,10 @@ Deno.test("a topic is writable, one failure from stopping, or stopped", () => {
 
 Deno.test("the command that starts a broker is complete, also if the broker is part of a server", () => {
   const start = (address: string, directory?: string) =>
-    startBrokerCommand({ managers }, broker("b2", { address }), directory);
+    startBrokerCommand(broker("b2", { address }), {
+      status: cluster({ managers }),
+      directories: new Map([["b2", directory!]]),
+    });
   assertEquals(
     start("b2:9101", "/srv/my data"),
     "trilog broker --id b2 --listen b2:9101 --managers m1:9001,m2:9001,m3:9001 " +

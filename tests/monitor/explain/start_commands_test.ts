@@ -1,0 +1,64 @@
+/** These tests follow the flags of a server from its metrics to the command that restarts it. */
+
+import { assert, assertEquals } from "@std/assert";
+import { resolve } from "@std/path";
+import { limits } from "../../../lib/base/limits.ts";
+import { silentLogger } from "../../../lib/base/logger.ts";
+import { flagsMetric } from "../../../lib/cli/server/reported_flags.ts";
+import { serverCommandFlags } from "../../../lib/cli/server/server.ts";
+import { Recorder } from "../../../lib/monitor/dashboard/recorder.ts";
+import { startBrokerCommand, startManagerCommand } from "../../../lib/monitor/explain/commands.ts";
+import { readRecentHistory } from "../../../lib/monitor/explain/recent_history.ts";
+import { broker, cluster } from "../../queue/manager/status_fixture.ts";
+import { VirtualClock } from "../../virtual_time.ts";
+import { clientOf } from "../dashboard/managers.ts";
+
+const server = broker("m2", { address: "m2:9001" });
+const status = cluster({ brokers: [server, broker("m2-2"), broker("m2-3")] });
+const SERVER = "--join m1:9001 --data DIR";
+
+/** Returns the history that two successive leaders record, of which the second gets no metrics. */
+async function historyOf(rawFlags: Record<string, string>, values = {}) {
+  const clock = new VirtualClock();
+  let [term, families] = [1 as number | null, [flagsMetric(serverCommandFlags, values, rawFlags)]];
+  const client = clientOf(() => status, () => families);
+  const moments: { timeMs: number; seen: string }[] = [];
+  for (term of [1, 2]) {
+    const recorder = new Recorder({
+      ...{ clock, logger: silentLogger, client, term: () => term },
+      status: () => Promise.resolve(status),
+      store: (_, seen) => Promise.resolve(moments.push({ timeMs: 0, seen })),
+    });
+    await clock.run(200_000);
+    recorder.stop();
+    families = [];
+  }
+  client.close();
+  assert(moments.every(({ seen }) => seen.length <= limits.momentCharacters));
+  return await readRecentHistory(() => Promise.resolve({ moments }) as never, 0);
+}
+
+Deno.test("the command that restarts a server has the flags with which it ran", async () => {
+  const rawFlags = {
+    ...{ listen: "0.0.0.0:9001", advertise: "m2:9001", join: "gone:9001", cores: "3" },
+    ...{ tlsCert: "my cert.pem", tlsCa: "system", insecure: "1", json: "true" },
+  };
+  const history = await historyOf(rawFlags, { insecure: true, tokenFile: "/etc/token" });
+  assertEquals(
+    startBrokerCommand(server, { status, ...history }),
+    `trilog server --listen 0.0.0.0:9001 ${SERVER} --cores 3 --advertise m2:9001 ` +
+      `--token-file /etc/token --tls-ca system --tls-cert '${resolve("my cert.pem")}' --insecure`,
+  );
+});
+
+Deno.test("flags that do not fit into one sample of the history are recorded in later ones", async () => {
+  const { flags } = await historyOf({ tlsKey: `/${"k".repeat(6_000)}` });
+  assertEquals([...flags.keys()].sort(), ["m1", "m2", "m2-2", "m2-3"]);
+});
+
+Deno.test("the number of cores is inferred for a server whose flags are not known", () => {
+  assertEquals(
+    startManagerCommand(server, { status }),
+    `trilog server --listen m2:9001 ${SERVER} --cores 3`,
+  );
+});
