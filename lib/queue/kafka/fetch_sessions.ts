@@ -6,6 +6,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import type { Random } from "../../base/prng.ts";
+import { principalName } from "../access/access.ts";
 import type { KafkaPeer, RequestContext } from "./dispatcher.ts";
 import { kafkaError } from "./error_codes.ts";
 import { entriesOf, type FetchRequest, FetchSession } from "./fetch_session.ts";
@@ -32,6 +33,9 @@ export class FetchSessions {
   private readonly sessions = new Map<KafkaPeer, FetchSession>();
   private readonly knownPeers = new WeakSet<KafkaPeer>();
   private entries = 0;
+  /** The entries by user, and the user to which those of each session are charged. */
+  private readonly userEntries = new Map<string, number>();
+  private readonly users = new WeakMap<FetchSession, string>();
 
   constructor(
     private readonly clock: Clock,
@@ -67,13 +71,16 @@ export class FetchSessions {
 
   private open(request: FetchRequest, peer: KafkaPeer, usesTopicIds: boolean): FetchSession | null {
     this.close(peer);
-    if (!this.makeRoom(this.entries + entriesOf(request))) return null;
+    const user = principalName(peer.login.principal!);
+    const wanted = entriesOf(request);
+    if (wanted > this.limits.perSession || !this.makeRoom(user, wanted)) return null;
     if (!this.knownPeers.has(peer)) {
       this.knownPeers.add(peer);
       peer.signal.addEventListener("abort", () => this.close(peer), { once: true });
     }
     const id = 1 + Math.floor(this.random.next() * MAX_SESSION_ID);
     const session = new FetchSession(id, usesTopicIds, this.clock);
+    this.users.set(session, user);
     return this.update(peer, session, request) ? session : null;
   }
 
@@ -82,38 +89,53 @@ export class FetchSessions {
     const { perSession } = this.limits;
     // The request is measured first, because applying a huge one would block the process.
     if (entriesOf(request) <= perSession) {
-      this.entries -= session.entries;
+      const before = session.entries;
       session.update(request);
-      this.entries += session.entries;
+      if (session.entries !== before) this.charge(session, session.entries - before);
       this.sessions.delete(peer);
       this.sessions.set(peer, session);
-      if (session.entries <= perSession && this.makeRoom(this.entries)) return true;
+      if (session.entries <= perSession && this.makeRoom(this.users.get(session)!, 0)) return true;
     }
     this.close(peer);
     return false;
   }
 
   /**
-   * Evicts unused sessions until `wanted` entries, which include all present ones, are within the
-   * limit. Returns whether they are.
+   * Evicts sessions until `added` more entries of a user are within the limit, and returns whether
+   * they are. Unused sessions go first, and then those of users that would still have more entries.
    */
-  private makeRoom(wanted: number): boolean {
-    const { total } = this.limits;
-    if (wanted <= total) return true;
+  private makeRoom(user: string, added: number): boolean {
+    const allowed = this.limits.total - added;
+    if (this.entries <= allowed) return true;
     const nowMs = this.clock.monotonicMs();
-    for (const [peer, { usedMs, entries }] of this.sessions) {
-      if (wanted <= total || nowMs - usedMs < EVICTABLE_AFTER_MS) break;
-      wanted -= entries;
+    for (const [peer, { usedMs }] of this.sessions) {
+      if (this.entries <= allowed || nowMs - usedMs < EVICTABLE_AFTER_MS) break;
       this.close(peer);
     }
-    return wanted <= total;
+    const wanted = (this.userEntries.get(user) ?? 0) + added;
+    while (this.entries > allowed) {
+      const [largest, entries] = [...this.userEntries]
+        .reduce((left, right) => right[1] > left[1] ? right : left, [user, 0]);
+      if (entries <= wanted) return false;
+      const [peer] = this.sessions.entries().find(([, one]) => this.users.get(one) === largest)!;
+      this.close(peer);
+    }
+    return true;
+  }
+
+  private charge(session: FetchSession, added: number): void {
+    const user = this.users.get(session)!;
+    const entries = (this.userEntries.get(user) ?? 0) + added;
+    if (entries === 0) this.userEntries.delete(user);
+    else this.userEntries.set(user, entries);
+    this.entries += added;
   }
 
   private close(peer: KafkaPeer): void {
     const session = this.sessions.get(peer);
     if (session === undefined) return;
     session.close();
-    this.entries -= session.entries;
+    this.charge(session, -session.entries);
     this.sessions.delete(peer);
   }
 }

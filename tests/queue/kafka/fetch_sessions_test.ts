@@ -261,6 +261,22 @@ Deno.test("sessions are limited, and only unused ones are evicted", async () => 
   assertEquals(resolve(third, [1, 2, 3], added), notFound, "it has grown beyond the total");
 });
 
+Deno.test("a user that has filled the sessions gives way to users with fewer entries", () => {
+  const sessions = new FetchSessions(new VirtualClock(), new Prng(1), { perSession: 6, total: 15 });
+  const opens = (name: string, partitions: number[]) => {
+    const peer = { ...PEER, login: { principal: { kind: "user", name } } };
+    const key = { sessionId: 0, sessionEpoch: 0 };
+    const request = { ...fetchRequest(0, { partitions, ...key }), forgottenTopicsData: [] };
+    return sessions.resolve(request, { peer, version: 12 }) !== null;
+  };
+  const five = [0, 1, 2, 3];
+  assertEquals([1, 2, 3, 4].map(() => opens("greedy", five)), [true, true, true, false]);
+  assert(opens("shop", [0]));
+  assert(!opens("greedy", five), "it does not get its room back");
+  assert(opens("shop", five));
+  assert(!opens("shop", five), "it would have more than the other user");
+});
+
 interface FetchSessionKey {
   readonly id: number;
   readonly epoch: number;
