@@ -133,6 +133,8 @@ export const KEY_CLAIMS_LEVEL = FOURTH_LEVEL;
 export const QUIESCENT_WRITES_LEVEL = FOURTH_LEVEL;
 /** A key-value store postpones the expiry of its keys when the time of its log steps forward. */
 export const TIME_STEPS_LEVEL = FOURTH_LEVEL;
+/** Managers and coordinators repeat the checks of a user where a change could have overtaken them. */
+export const REPEATED_CHECKS_LEVEL = FOURTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 4;

@@ -8,6 +8,7 @@ const WAITING = "tests/queue/access/waiting_requests_test.ts";
 const OWNERS = "tests/queue/access/transaction_owners_test.ts";
 const SHARED = "tests/queue/access/shared_groups_test.ts";
 const CONCURRENT = "tests/queue/access/concurrent_requests_test.ts";
+const ACCOUNTS = "tests/queue/access/changed_accounts_test.ts";
 const STREAM = "tests/queue/http/stream_reconnect_test.ts";
 
 export const permissionMutants: readonly Mutant[] = [
@@ -30,8 +31,8 @@ export const permissionMutants: readonly Mutant[] = [
   {
     name: "manager-trusts-ended-login",
     file: "lib/queue/manager/gate.ts",
-    find: "    }\n    requireLogin(call);\n",
-    put: "    }\n",
+    find: "    requireLogin(call);\n",
+    put: "",
     breaks: "A manager that was disconnected lets an old password administer the cluster.",
     killers: [CONCURRENT],
   },
@@ -139,6 +140,38 @@ export const permissionMutants: readonly Mutant[] = [
     put: "at >= 0",
     breaks: "An earlier release cannot list users or take a backup once a user may inspect jobs.",
     killers: ["tests/releases/inspect_grants_test.ts"],
+  },
+  {
+    name: "delegated-login-unchecked",
+    file: "lib/queue/access/delegation.ts",
+    find: 'if (fingerprint === "") return true;',
+    put: "if (fingerprint !== null) return true;",
+    breaks: "An old password sets a new one through a gateway that was cut off.",
+    killers: [ACCOUNTS],
+  },
+  {
+    name: "command-outlasts-account",
+    file: "lib/queue/metadata/machine.ts",
+    find: "if (account !== null) requireUnchangedAccount(state, actor.who, account);",
+    put: "",
+    breaks: "A user adds an administrator just after its own permission was revoked.",
+    killers: [ACCOUNTS],
+  },
+  {
+    name: "offsets-of-foreign-producer",
+    file: "lib/queue/coordinator/service/transaction_service.ts",
+    find: "owners.needsCheck(principal, request)",
+    put: "false",
+    breaks: "A user adds offsets to another user's transaction.",
+    killers: [OWNERS],
+  },
+  {
+    name: "concurrent-joins-unchecked",
+    file: "lib/queue/coordinator/consumer_groups/classic_group_coordinator.ts",
+    find: 'if (user === "") return true;',
+    put: "if (user !== null) return true;",
+    breaks: "A user joins a new group beside members whose topics it may not consume.",
+    killers: [CONCURRENT],
   },
   {
     name: "stream-begins-without-id",

@@ -4,7 +4,7 @@
  * connection.
  */
 
-import { equalBytes } from "../../base/bytes.ts";
+import { equalBytes, hexOf } from "../../base/bytes.ts";
 
 /** The authenticated identity of the other side of a connection. */
 export type Principal =
@@ -86,6 +86,12 @@ export function isCurrentVerifier(
   return current !== undefined && equalBytes(current.storedKey, storedKey);
 }
 
+/** Returns a short text that changes with the password, and does not suffice for a login. */
+export function passwordFingerprint(verifiers: UserVerifiers): string {
+  const prefixOf = (hash: keyof UserVerifiers) => hexOf(verifiers[hash].storedKey.subarray(0, 6));
+  return prefixOf("sha-256") + prefixOf("sha-512");
+}
+
 /**
  * The login of a connection, which can become invalid. A user may be removed or get a new password,
  * and once a cluster has its first user, all clients must log in.
@@ -98,6 +104,11 @@ export class AuthenticatedLogin {
    */
   constructor(private readonly users: UserDirectory, readonly principal: Principal) {
     if (principal.kind === "user") this.verifiers = users.find(principal.name);
+  }
+
+  /** The {@link passwordFingerprint} at the time of the login, or "" if this is not a user. */
+  get fingerprint(): string {
+    return this.verifiers === null ? "" : passwordFingerprint(this.verifiers);
   }
 
   get isValid(): boolean {

@@ -25,7 +25,7 @@ export interface Call {
   readonly principal: Principal;
   /**
    * The connection's login, which may become invalid while a call waits. A call that a server makes
-   * on behalf of a client has no login.
+   * to a broker on behalf of a client has no login.
    */
   readonly login?: Pick<AuthenticatedLogin, "isValid">;
   /** The `host:port` that the call came from, for audit logs. */

@@ -8,11 +8,17 @@
 
 import * as t from "../../base/codec.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import type { Principal } from "../../consensus/net/credentials.ts";
+import { REPEATED_CHECKS_LEVEL } from "../../base/levels.ts";
+import {
+  type AuthenticatedLogin,
+  passwordFingerprint,
+  type Principal,
+  type UserDirectory,
+} from "../../consensus/net/credentials.ts";
 import type { Call, RpcServer } from "../../consensus/net/rpc.ts";
 import { serve } from "../protocol/calls.ts";
 import { type Requester, requesterFields } from "../protocol/coordinators.ts";
-import { batchMethod, type Method, method } from "../protocol/method.ts";
+import { batchMethod, type Method, method, omittingLaterFields } from "../protocol/method.ts";
 
 /** Sends requests to the managers. `Managers` in `lib/queue/client/managers.ts` implements it. */
 export interface ManagerRequests {
@@ -24,15 +30,20 @@ export interface ManagerRequests {
   ): Promise<Answer>;
 }
 
-const delegatedRequest = t.record({
+const delegatedFields = {
   ...requesterFields,
   /** The method that the client called, and its encoded parameters. */
   method: t.token,
   params: t.packed,
-});
+};
+const delegatedRequest = t.record(delegatedFields);
 
 /** Wraps a delegated request to the managers. Only servers of the cluster may call it. */
-export const delegatedMethod = method("manager.delegated", delegatedRequest, t.packed);
+export const delegatedMethod = omittingLaterFields(method("manager.delegated", {
+  ...delegatedFields,
+  /** The fingerprint of the password that the gateway has accepted, or "" if it is unknown. */
+  fingerprint: t.since(REPEATED_CHECKS_LEVEL, t.label, ""),
+}, t.packed));
 
 /**
  * Wraps a delegated request to a broker. The method changes no stored state and so needs no feature
@@ -41,28 +52,51 @@ export const delegatedMethod = method("manager.delegated", delegatedRequest, t.p
  */
 export const brokerDelegatedMethod = batchMethod("broker.delegated", delegatedRequest, t.packed);
 
-/** Returns a wrapper that sends each request to the managers on behalf of `principal`. */
+/** Returns a wrapper that sends each request to the managers on behalf of a client. */
 export function delegated(
   managers: ManagerRequests,
-  principal: Principal,
+  login: Pick<AuthenticatedLogin, "principal" | "fingerprint">,
   from: string,
 ): ManagerRequests {
-  const requester = requesterOf(principal, from);
+  const requester = requesterOf(login.principal, from);
   return {
-    async request({ name, request: codec, answer }, request, deadlineMs, longPollMs) {
+    async request({ name, request: codec, answer, changesUsers }, request, deadlineMs, longPollMs) {
       const params = codec.encode(request);
-      const wrapped = { ...requester, method: name, params };
-      const result = await managers.request(delegatedMethod, wrapped, deadlineMs, longPollMs);
+      const wrapped = { ...requester, method: name, params, fingerprint: login.fingerprint };
+      const wrapper = changesUsers ? { ...delegatedMethod, changesUsers } : delegatedMethod;
+      const result = await managers.request(wrapper, wrapped, deadlineMs, longPollMs);
       return answer.decode(result, name);
     },
   };
 }
 
-/** Registers the managers' handler for delegated requests. */
-export function serveDelegated(rpc: Pick<RpcServer, "handle" | "handler">): void {
-  serve(rpc, delegatedMethod, ({ method, params, ...requester }, call: Call) => {
-    const delegatedCall = callOnBehalfOf(call, requester, method);
-    return rpc.handler(method, delegatedCall.principal)(params, delegatedCall);
+/**
+ * Registers the managers' handler for delegated requests. The gateway may have accepted a password
+ * that has been changed, so the manager checks the login as it does for its own connections.
+ * `barrier` resolves when `users` includes every acknowledged change.
+ */
+export function serveDelegated(
+  rpc: Pick<RpcServer, "handle" | "handler">,
+  users: Pick<UserDirectory, "find">,
+  barrier: (call: Call) => Promise<void>,
+): void {
+  serve(rpc, delegatedMethod, ({ method, params, fingerprint, ...requester }, call: Call) => {
+    const login = {
+      get isValid() {
+        if (fingerprint === "") return true;
+        const verifiers = users.find(requester.user);
+        return verifiers !== null && passwordFingerprint(verifiers) === fingerprint;
+      },
+    };
+    const delegatedCall = Object.assign(callOnBehalfOf(call, requester, method), { login });
+    const run = () => rpc.handler(method, delegatedCall.principal)(params, delegatedCall);
+    if (login.isValid) return run();
+    // The gateway may know a newer password than this manager.
+    return barrier(call).then(() => {
+      if (login.isValid) return run();
+      const reason = "the user's account has changed; log in again";
+      throw new TrilogError("unauthorized", `Cannot answer request: ${reason}`);
+    });
   }, "peers");
 }
 

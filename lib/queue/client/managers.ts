@@ -11,7 +11,7 @@ import { errorReason, ServerFailures } from "../../base/failures.ts";
 import { refusal, resolvesWithin, retriesExhaustedError, Retry } from "../../base/retry.ts";
 import { ClusterLoss } from "./cluster_loss.ts";
 import { LeaderTracker } from "./leader_tracker.ts";
-import { type LevelCheck, levelCheckFor } from "../protocol/calls.ts";
+import { callEncoded, type Calls } from "../protocol/calls.ts";
 import type { Method } from "../protocol/method.ts";
 
 /** The timeout of one attempt, in milliseconds, after which another manager is tried. */
@@ -29,13 +29,6 @@ const PERMISSION_ERRORS: ReadonlySet<ErrorCode> = new Set(["unauthorized", "not_
 export interface ManagerAddress {
   readonly id: string;
   readonly address: string;
-}
-
-/** An encoded request. */
-interface EncodedRequest {
-  readonly name: string;
-  readonly params: Packable;
-  readonly check: LevelCheck;
 }
 
 /** The result of one call. */
@@ -85,11 +78,6 @@ export class Managers {
     longPollMs?: number,
   ): Promise<Result> {
     const retry = new Retry(this.clock, this.clock.monotonicMs() + deadlineMs);
-    const encoded = {
-      name: method.name,
-      params: method.request.encode(request),
-      check: levelCheckFor(method, request),
-    };
     const failures = new ServerFailures();
     const unusableAddresses = new Set<string>();
     let delayMs: number | null = null;
@@ -97,7 +85,7 @@ export class Managers {
       const attemptMs = Math.ceil(
         Math.min(Math.max(1, remainingMs), longPollMs ?? ATTEMPT_TIMEOUT_MS),
       );
-      const outcomes = await this.attempt(encoded, attemptMs, longPollMs === undefined);
+      const outcomes = await this.attempt(method, request, attemptMs, longPollMs === undefined);
       for (const outcome of outcomes) {
         this.loss.recordOutcome(outcome.address, "error" in outcome ? outcome.error : null);
       }
@@ -144,16 +132,20 @@ export class Managers {
    * request is also sent to the next manager. The last outcome in the returned list is the result
    * of the attempt. Any earlier one is a failure or a timeout.
    */
-  private async attempt(
-    { name, params, check: checkLevel }: EncodedRequest,
+  private async attempt<Request>(
+    method: Method<Request, unknown>,
+    request: Request,
     attemptMs: number,
     hedged: boolean,
   ): Promise<Outcome[]> {
     const aborted = new AbortController();
+    const calls: Calls = {
+      call: (address, name, params, options) =>
+        this.caller.call(address, name, params, { ...options, signal: aborted.signal }),
+    };
     const callManager = async (address: string, deadlineMs: number): Promise<Outcome> => {
-      const options = { deadlineMs, signal: aborted.signal, checkLevel };
       try {
-        return { address, answer: await this.caller.call(address, name, params, options) };
+        return { address, answer: await callEncoded(calls, address, method, request, deadlineMs) };
       } catch (thrown) {
         return { address, error: toTrilogError(thrown) };
       }
@@ -167,7 +159,7 @@ export class Managers {
     const isDecisive = "answer" in firstOutcome || !firstOutcome.error.retryable ||
       (firstOutcome.error.leader !== undefined && firstOutcome.error.leader !== current);
     const outcomes = isDecisive && firstOutcome.address === next
-      ? [abandonedOutcome(current, name), firstOutcome]
+      ? [abandonedOutcome(current, method.name), firstOutcome]
       : isDecisive
       ? [firstOutcome]
       : [firstOutcome, await (firstOutcome.address === next ? first : second)];

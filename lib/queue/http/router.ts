@@ -201,7 +201,7 @@ export class HttpRouter {
         principal,
         from: request.from,
         reauthorize,
-        managers: delegated(managers, principal, request.from),
+        managers: delegated(managers, login, request.from),
         parameters,
         signal: AbortSignal.any([request.signal, timeout.signal]),
         isServerStopping: request.isServerStopping ?? (() => false),

@@ -174,7 +174,7 @@ export class KafkaGateway implements OtherProtocol {
       allows: (right, topic) => this.host.allows(login.principal!, right, topic),
       audit,
       get managers() {
-        return delegated(managers, login.principal!, socket.remote);
+        return delegated(managers, login.authenticated!, socket.remote);
       },
       get groups() {
         return groups.onBehalfOf(requesterOf(login.principal!, socket.remote));

@@ -45,6 +45,11 @@ export class Login {
 
   constructor(private readonly options: LoginOptions) {}
 
+  /** The completed login, or null if the client has not logged in. */
+  get authenticated(): AuthenticatedLogin | null {
+    return this.authenticatedLogin;
+  }
+
   /** The client's principal, or null if the client has not logged in. */
   get principal(): Principal | null {
     return this.authenticatedLogin?.principal ?? null;

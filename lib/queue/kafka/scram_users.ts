@@ -96,10 +96,16 @@ export function scramUserHandlers({ newRequestId, clock }: KafkaHost): Handlers 
     },
     async AlterUserScramCredentials(changes, { peer }) {
       const names = [...changes.deletions, ...changes.upsertions].map(({ name }) => name);
-      const results = await mapInSlices(clock, [...new Set(names)], async (user) => ({
+      const users = [...new Set(names)];
+      const resultOf = async (user: string) => ({
         user,
         ...withClusterAuthError(await outcomeOf(() => alter(peer, user, changes))),
-      }));
+      });
+      // A change of the client's own password ends its login, so it comes last.
+      const { principal } = peer.login;
+      const ownAt = principal?.kind === "user" ? users.indexOf(principal.name) : -1;
+      const results = await mapInSlices(clock, users.filter((_, at) => at !== ownAt), resultOf);
+      if (ownAt >= 0) results.splice(ownAt, 0, await resultOf(users[ownAt]));
       return { results };
     },
   };

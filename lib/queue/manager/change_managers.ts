@@ -5,7 +5,6 @@
 
 import { prefixed, token } from "../../base/codec.ts";
 import { toTrilogError } from "../../base/errors.ts";
-import { limits } from "../../base/limits.ts";
 import {
   type MemberChange,
   memberChangeCodec,
@@ -14,6 +13,7 @@ import {
 import { serve } from "../protocol/calls.ts";
 import { method } from "../protocol/method.ts";
 import type { GatedContext } from "./gate.ts";
+import { auditRequestId } from "./leadership.ts";
 
 /**
  * Starts or continues a membership change, and returns the member's current state. The client
@@ -37,9 +37,9 @@ export function serveManagerChanges({ rpc, machine, leadership, gate }: GatedCon
     gate.cluster(change, call);
     /** Records an outcome in the audit log once, however often the request is repeated. */
     const recordOutcome = async (outcome: string) => {
-      const id = `${outcome}-${requestId}`.slice(0, limits.nameCharacters);
-      if (!machine.state.requests.has(id)) {
-        await leadership.recordInAuditLog(call, auditTextOf(change), outcome, id);
+      const action = auditTextOf(change);
+      if (!machine.state.requests.has(auditRequestId(call, action, outcome, requestId))) {
+        await leadership.recordInAuditLog(call, action, outcome, requestId);
       }
     };
     try {

@@ -39,6 +39,10 @@ export class PermissionGate {
 
   constructor(private readonly options: PermissionGateOptions) {}
 
+  get access(): Access {
+    return this.options.access;
+  }
+
   /** Requires the permission to administer the cluster. */
   readonly cluster: PermissionCheck<unknown> = (_, call) => this.require(call, "admin", CLUSTER);
 
@@ -63,14 +67,20 @@ export class PermissionGate {
       }
       throw thrown;
     }
-    requireLogin(call);
+    this.admit(call);
   }
 
   /** Like {@link require}, for a request about the account of `user`, which that user may make. */
   requireSelfOrAdmin(call: Call, user: string): void {
     const { principal } = call;
-    if (principal.kind === "user" && principal.name === user) requireLogin(call);
+    if (principal.kind === "user" && principal.name === user) this.admit(call);
     else this.require(call, "admin", CLUSTER);
+  }
+
+  private admit(call: Call): void {
+    requireLogin(call);
+    const user = this.access.userOf(call.principal);
+    if (user !== null) this.options.leadership.recordCheck(call, user);
   }
 
   /**

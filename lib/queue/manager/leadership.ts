@@ -4,9 +4,10 @@
  * It also notifies them when a leadership begins or ends, so that they can discard in-memory state.
  */
 
+import { createHash } from "node:crypto";
 import type { Clock } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, HIGHEST_LEVEL, REPEATED_CHECKS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Histogram } from "../../base/metrics.ts";
@@ -18,6 +19,7 @@ import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { RaftStatus } from "../../consensus/raft/types.ts";
 import { principalName } from "../access/access.ts";
 import {
+  type Actor,
   type Command,
   decodeCommandResult,
   encodeCommand,
@@ -25,8 +27,8 @@ import {
 } from "../metadata/command.ts";
 import type { MetadataMachine } from "../metadata/machine.ts";
 import { logUnrecorded } from "../access/unrecorded_audit.ts";
-import { recordAuditEntries } from "../metadata/users.ts";
-import type { CommandMethod, Consistency } from "../protocol/mod.ts";
+import { accountChecksum, recordAuditEntries } from "../metadata/users.ts";
+import type { CommandMethod, Consistency, UserRecord } from "../protocol/mod.ts";
 import type { WithRequestId } from "../protocol/method.ts";
 import { type Handlers, serve } from "../protocol/calls.ts";
 
@@ -88,6 +90,8 @@ export class Leadership {
   private readonly listeners: (() => void)[] = [];
   /** The number of requests by each user since the log timestamp `sinceMs`. */
   private userRequests = { sinceMs: -Infinity, counts: new Map<string, number>() };
+  /** For each call, the account with which it first passed a permission check. */
+  private readonly checkedAccounts = new WeakMap<Call, UserRecord>();
   readonly commitTimes = new Histogram();
   /** The number of elections that this manager has won since it started. */
   electionsWon = 0;
@@ -160,9 +164,22 @@ export class Leadership {
     if (level < HIGHEST_LEVEL) refuseUnsupported(command, fields, level);
     const isAudited = call !== undefined && call.principal.kind !== "peer" &&
       command.audit !== undefined;
-    const actor = isAudited ? { who: principalName(call.principal), from: call.from } : null;
+    const actor = isAudited ? this.actorOf(call) : null;
     const bytes = encodeCommand(command, fields, requestId, actor);
     return decodeCommandResult(command, await this.replicate(bytes, timeoutFor(call)));
+  }
+
+  /** Makes the administrative operations of a call fail if the account changes before they apply. */
+  recordCheck(call: Call, account: UserRecord): void {
+    if (!this.checkedAccounts.has(call)) this.checkedAccounts.set(call, account);
+  }
+
+  private actorOf(call: Call): Actor {
+    const checked = this.level >= REPEATED_CHECKS_LEVEL
+      ? this.checkedAccounts.get(call)
+      : undefined;
+    const account = checked === undefined ? null : accountChecksum(checked);
+    return { who: principalName(call.principal), from: call.from, account };
   }
 
   private async replicate(command: Uint8Array, deadlineMs: number): Promise<Packable> {
@@ -192,18 +209,20 @@ export class Leadership {
   }
 
   /**
-   * Records in the audit log an operation that is not a metadata command. Each `id` is recorded
-   * once.
+   * Records in the audit log an operation that is not a metadata command. Each outcome of a
+   * request is recorded once.
    */
   async recordInAuditLog(
-    { principal, from }: Call,
+    call: Call,
     action: string,
     outcome: string,
-    id: string,
+    requestId: string,
   ): Promise<void> {
+    const { principal, from } = call;
     const actions = [{ timeMs: 0, who: principalName(principal), from, act: action, outcome }];
+    const id = auditRequestId(call, action, outcome, requestId);
     try {
-      await this.run(recordAuditEntries, { acts: actions }, id.slice(0, limits.nameCharacters));
+      await this.run(recordAuditEntries, { acts: actions }, id);
     } catch (thrown) {
       logUnrecorded(this.logger, actions[0], thrown);
       throw thrown;
@@ -250,6 +269,20 @@ export function serveCommand<Fields, Reply>(
     await check(request, call);
     return await leadership.run(command, request, request.requestId, call);
   });
+}
+
+/**
+ * Returns the request id under which an audit entry is deduplicated. Clients choose their request
+ * ids, so it depends on the whole entry, and it contains a space, which their ids cannot.
+ */
+export function auditRequestId(
+  { principal }: Call,
+  action: string,
+  outcome: string,
+  requestId: string,
+): string {
+  const entry = JSON.stringify([principalName(principal), action, outcome, requestId]);
+  return `audit ${createHash("sha256").update(entry).digest("base64url")}`;
 }
 
 function timeoutFor(call: Call | undefined): number {

@@ -333,7 +333,7 @@ export class Manager {
     serveRestores(context);
     serve(rpc, protocol.createStoreMethod, (_, call) => this.createStore(call));
     if (levels !== undefined) serveLevel(context, levels);
-    serveDelegated(this.options.rpc);
+    serveDelegated(this.options.rpc, gate.access, (call) => leadership.barrier(call));
     serve(rpc, protocol.registerBrokerMethod, (request) => brokers.register(request), "peers");
     serve(rpc, protocol.heartbeatBrokerMethod, brokers.heartbeat.bind(brokers), "peers");
   }

@@ -5,14 +5,14 @@
  * is returned to the proposer as a refusal.
  *
  * A command is stored as `[request id or "", command name, fields]`. An administrative operation
- * has the caller's name and address `[who, from]` as a fourth element, so that the operation and
- * its audit entry are applied atomically. A result is encoded as `[true, result]` and a refusal as
+ * has its {@link Actor} as a fourth element, so that the operation and its audit entry are applied
+ * atomically. A result is encoded as `[true, result]` and a refusal as
  * `[false, wire error]`.
  */
 
 import * as t from "../../base/codec.ts";
 import { errorFromWire, errorToWire, TrilogError, type WireError } from "../../base/errors.ts";
-import { FIRST_LEVEL, levelTooLowError } from "../../base/levels.ts";
+import { FIRST_LEVEL, levelTooLowError, REPEATED_CHECKS_LEVEL } from "../../base/levels.ts";
 import { type Packable, unpack } from "../../base/msgpack.ts";
 import { packStandard } from "../../base/standard_msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
@@ -42,7 +42,15 @@ export interface Command<Fields, Reply, State = MetadataState> extends CommandBa
 export interface Actor {
   readonly who: string;
   readonly from: string;
+  /** The `accountChecksum` of the user when its permission was checked, or null. */
+  readonly account: number | null;
 }
+
+export const actorCodec: t.Codec<Actor> = t.record({
+  who: t.text,
+  from: t.text,
+  account: t.since(REPEATED_CHECKS_LEVEL, t.nullable(t.whole), null),
+});
 
 /** Defines a command, inferring the types of its fields and its result from their codecs. */
 export function command<Fields, Reply, State = MetadataState>(
@@ -134,7 +142,7 @@ export function encodeCommand<Fields>(
   actor: Actor | null = null,
 ): Uint8Array {
   const parts = [requestId, command.name, command.fields.encode(fields)];
-  return packStandard(actor === null ? parts : [...parts, [actor.who, actor.from]]);
+  return packStandard(actor === null ? parts : [...parts, actorCodec.encode(actor)]);
 }
 
 export function encodeSuccess(response: Packable): Uint8Array {

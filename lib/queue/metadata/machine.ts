@@ -8,7 +8,6 @@
  * newer release and is refused.
  */
 
-import * as t from "../../base/codec.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
@@ -23,7 +22,13 @@ import {
   registerBroker,
   replaceBroker,
 } from "./brokers.ts";
-import { type Actor, type AnyCommand, encodeRefusal, encodeSuccess } from "./command.ts";
+import {
+  type Actor,
+  actorCodec,
+  type AnyCommand,
+  encodeRefusal,
+  encodeSuccess,
+} from "./command.ts";
 import { setMinReplicas } from "./replication_factor.ts";
 import { setDefaultRetention } from "./default_retention.ts";
 import { addAssignedPartitions, createAssignedTopic } from "./replica_assignments.ts";
@@ -51,6 +56,7 @@ import {
   appendAuditEntry,
   recordAuditEntries,
   removeUser,
+  requireUnchangedAccount,
   setGrant,
   setPassword,
   USERS,
@@ -94,7 +100,6 @@ const commandList: readonly AnyCommand[] = [
   recordAuditEntries,
   recordHistorySample,
 ];
-const actorCodec = t.record({ who: t.text, from: t.text });
 const commands = new Map(commandList.map((command) => [command.name, command]));
 
 /**
@@ -235,7 +240,7 @@ export class MetadataMachine implements StateMachine {
       const action = actor === null ? null : command.audit?.(fields, this.current) ?? null;
       const result = action === null
         ? apply()
-        : audited(this.current, action, actorCodec.decode(actor, "actor"), timeMs, apply);
+        : audited(this.current, action, actorCodec.decode(actor, "actor", level), timeMs, apply);
       return encodeSuccess(command.answer.encode(result));
     });
   }
@@ -289,10 +294,11 @@ function* sectionsOf(snapshot: Uint8Array) {
 function audited<T>(
   state: MetadataState,
   action: string,
-  actor: Actor,
+  { account, ...actor }: Actor,
   timeMs: number,
   run: () => T,
 ): T {
+  if (account !== null) requireUnchangedAccount(state, actor.who, account);
   const recordOutcome = (outcome: string) =>
     appendAuditEntry(state, { ...actor, timeMs, act: action, outcome });
   try {

@@ -4,7 +4,9 @@
  * that receives a request (`lib/queue/access/access.ts`).
  */
 
+import { concatBytes, utf8 } from "../../base/bytes.ts";
 import * as t from "../../base/codec.ts";
+import { crc32c } from "../../base/crc32c.ts";
 import { fairEvictionIndex } from "../../base/fair_share.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
@@ -132,6 +134,23 @@ export function truncateAuditText(action: string): string {
 /** Returns whether a grant is the permission to administer the cluster. */
 export function isClusterAdmin({ right, topics }: Grant): boolean {
   return right === "admin" && topics === "*";
+}
+
+/** Returns a checksum of a user's password and permissions. Log entries contain it. */
+export function accountChecksum({ verifiers, grants }: UserRecord): number {
+  const keys = [verifiers["sha-256"].storedKey, verifiers["sha-512"].storedKey];
+  return crc32c(concatBytes([...keys, utf8(grants.map(keyOf).join(" "))]));
+}
+
+/**
+ * Throws a retryable error if a user's account has changed since a manager checked the permission
+ * for its command. The retry is checked against the new account.
+ */
+export function requireUnchangedAccount(state: MetadataView, name: string, checksum: number): void {
+  const user = state.users.get(name);
+  if (user !== undefined && accountChecksum(user) === checksum) return;
+  const reason = `the account of user ${name} has changed meanwhile; try again`;
+  throw new TrilogError("unavailable", `Cannot apply request: ${reason}`);
 }
 
 function storeUser(state: MetadataState, user: UserRecord): void {

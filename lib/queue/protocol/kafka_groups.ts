@@ -8,6 +8,7 @@ import * as t from "../../base/codec.ts";
 import {
   COORDINATOR_LEVEL,
   GROUP_MIGRATION_LEVEL,
+  REPEATED_CHECKS_LEVEL,
   STATIC_MEMBERS_LEVEL,
   SYNC_GROUP_CHECKS_LEVEL,
 } from "../../base/levels.ts";
@@ -23,6 +24,7 @@ const refusal = t.word(
   "inconsistent_protocol",
   "fenced_instance",
   "group_full",
+  "not_authorized",
 );
 export type KafkaGroupRefusal = t.Decoded<typeof refusal>;
 
@@ -34,7 +36,7 @@ const instance = t.nullable(t.text);
  * `pending` and the request must be repeated. A member that does not repeat it is removed.
  */
 export const joinKafkaGroupMethod = withOptional(
-  "canSkipAssignment",
+  ["canSkipAssignment", "user"],
   method("manager.join_kafka_group", {
     group: t.name,
     member: t.text,
@@ -53,6 +55,8 @@ export const joinKafkaGroupMethod = withOptional(
     maxWaitMs: t.whole,
     /** Whether the client understands `skipsAssignment`. */
     canSkipAssignment: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
+    /** The user that needs permission for the topics of the other members, or "" for no check. */
+    user: t.since(REPEATED_CHECKS_LEVEL, t.label, ""),
   }, {
     refusal,
     pending: t.flag,

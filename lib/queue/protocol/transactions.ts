@@ -5,7 +5,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { TRANSACTIONS_LEVEL } from "../../base/levels.ts";
+import { REPEATED_CHECKS_LEVEL, TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import { partitionRef } from "./coordinators.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
 
@@ -57,6 +57,11 @@ export const verifyParticipantMethod = readMethod(
      * null if `open` is true.
      */
     ended: t.nullable(ended),
+    /**
+     * The stored owner of the producer's transactional id. It is "" if no user has used the id, and
+     * null if the producer is unknown.
+     */
+    owner: t.since(REPEATED_CHECKS_LEVEL, t.nullable(t.text), null),
   },
   TRANSACTIONS,
 );

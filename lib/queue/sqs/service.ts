@@ -121,7 +121,7 @@ export class SqsService {
       clock,
       principal,
       from,
-      managers: delegated(managers, principal, from),
+      managers: delegated(managers, login, from),
       accessKey: signature?.accessKey ?? "",
       baseUrl: origin + endpointPathOf(request),
       account: ACCOUNT,

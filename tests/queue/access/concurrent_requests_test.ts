@@ -10,9 +10,11 @@ import { toTrilogError } from "../../../lib/base/errors.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
+import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../refusals.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
+import { joinOf, subscription } from "../kafka/groups/fixture.ts";
 import { DEADLINE_MS, SecuredCluster, type UserSession } from "./secured_cluster.ts";
 import { asRoot } from "./table/sqs.ts";
 
@@ -39,6 +41,45 @@ Deno.test("of two users that initialize a new transactional id at once, one is r
       assertEquals(outcomes.sort(), ["done", "not_authorized"]);
     }
   }));
+
+Deno.test("a user cannot join a new classic group while a member with a foreign topic is joining", () =>
+  SecuredCluster.run(async (cluster) => {
+    const shop = await cluster.addUser("shop", "consume orders");
+    const other = await cluster.addUser("other", "consume other");
+    const [first, second, third] = await Promise.all(
+      [shop, other, shop].map((user) => user.newKafkaClient()),
+    );
+    const join = async (client: typeof first, topic: string, delayMs: number) => {
+      await cluster.sleep(delayMs);
+      return (await client.ask("JoinGroup", 3, joinOf("g", subscription(topic)))).errorCode;
+    };
+    const joins = [
+      join(first, "orders", 0),
+      join(second, "other", 100),
+      join(third, "orders", 150),
+    ];
+    const { none, groupAuthorizationFailed } = kafkaError;
+    assertEquals(await Promise.all(joins), [none, groupAuthorizationFailed, none]);
+  }));
+
+Deno.test("without users, a work group is configured while it is being deleted", async () => {
+  const growth = { initialMembers: 1, joinsAtMs: [], secondIsLostAtMs: null };
+  const cluster = await VirtualCluster.start(1, { managers: 0, brokers: 1, growth });
+  const { client, clock } = cluster.program;
+  await cluster.settle(cluster.createTopic("t"));
+  const outcomes = new Set<string>();
+  await cluster.settle((async () => {
+    const jobs = client.jobs("g");
+    for (let delayMs = 0; delayMs < 12; delayMs += 0.25) {
+      await jobs.configure({ topics: ["t"] });
+      const deleted = sleep(clock, delayMs).then(() => jobs.delete());
+      await sleep(clock, 6);
+      outcomes.add(await outcomeOf(jobs.configure({ retries: 2 })));
+      await deleted;
+    }
+  })());
+  assertEquals([...outcomes], ["done"]);
+});
 
 Deno.test("a consumer group that is being created cannot be deleted without its topic", () =>
   SecuredCluster.run(async (cluster) => {

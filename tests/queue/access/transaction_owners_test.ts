@@ -7,6 +7,7 @@ import { type CoordinatorCommand, encodeCommand } from "../../../lib/queue/coord
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { commitOf, NO_MEMBER } from "../kafka/groups/fixture.ts";
 import { SecuredCluster, UserSession } from "./secured_cluster.ts";
 
 const { none, transactionalIdAuthorizationFailed: denied } = kafkaError;
@@ -89,3 +90,19 @@ Deno.test("an id changes its owner only from level 3 on, and only once for each 
   assertEquals(apply(THIRD_LEVEL, { ...transfer, user: "first:1" }), "first:1");
   assertEquals(apply(THIRD_LEVEL, { ...transfer, user: "second:1" }), "first:1");
 });
+
+Deno.test("only the owner of a transactional id adds offsets to its transaction", () =>
+  SecuredCluster.run(async (cluster) => {
+    const shop = await cluster.addUser("shop", "produce orders", "consume orders");
+    const stranger = await cluster.addUser("stranger", "produce other", "consume orders");
+    const producer = { ...await openTransaction(shop), groupId: "g" };
+    await (await shop.kafka()).ask("AddOffsetsToTxn", 3, producer);
+    const commit = async (user: UserSession) => {
+      const request = { ...producer, ...NO_MEMBER, ...commitOf(0, 0, null, "orders") };
+      const { topics } = await (await user.kafka()).ask("TxnOffsetCommit", 3, request);
+      return topics[0].partitions[0].errorCode;
+    };
+    assertEquals(await commit(stranger), denied);
+    assertEquals(await commit(shop), none);
+    assertEquals(await commit(stranger), denied);
+  }));

@@ -90,6 +90,47 @@ Deno.test("a group no longer reads a topic once all its offsets there are delete
   assertEquals(await topicsAfterDeleting("u", 0), ["u"]);
 });
 
+/** Starts a cluster in which the group has committed offsets in `t/0` and `u/0`. */
+async function clusterWithTwoTopics() {
+  const cluster = await filledCluster();
+  const { time, client } = cluster;
+  await time.settle(time.createTopic("u"));
+  for (const commit of [commitOf(0, 1), commitOf(0, 0, null, "u")]) {
+    await cluster.kafka("OffsetCommit", 8, { groupId: "g", ...NO_MEMBER, ...commit });
+  }
+  const topicsAfterDeletion = async () => {
+    const topics = [{ name: "t", partitions: [{ partitionIndex: 0 }] }];
+    await cluster.kafka("OffsetDelete", 0, { groupId: "g", topics });
+    const described = client.groups.request(describeGroupMethod, { group: "g" }, 5_000);
+    return (await time.settle(described)).group.topics;
+  };
+  return { cluster, topicsAfterDeletion };
+}
+
+Deno.test("a group keeps a topic in which it has a pending offset", async () => {
+  const { cluster, topicsAfterDeletion } = await clusterWithTwoTopics();
+  const id = { transactionalId: "x", transactionTimeoutMs: 60_000 };
+  const { producerId, producerEpoch } = await cluster.kafka("InitProducerId", 4, id);
+  const producer = { ...id, producerId, producerEpoch, groupId: "g" };
+  await cluster.kafka("AddOffsetsToTxn", 3, producer);
+  const request = { ...producer, ...NO_MEMBER, ...commitOf(0, 1) };
+  const { topics } = await cluster.kafka("TxnOffsetCommit", 3, request);
+  assertEquals(topics[0].partitions[0].errorCode, 0);
+  assertEquals(await topicsAfterDeletion(), ["t", "u"]);
+});
+
+Deno.test("a classic group holds back a topic again as soon as it is assigned a partition", async () => {
+  const { cluster, topicsAfterDeletion } = await clusterWithTwoTopics();
+  assertEquals(await topicsAfterDeletion(), ["u"]);
+  await cluster.time.run(30_000);
+  const { memberId, generationId } = await cluster.kafka("JoinGroup", 3, joinOf("g"));
+  const assignment = Uint8Array.of(0, 0, 0, 0, 0, 1, 0, 1, 116, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0);
+  const assignments = [{ memberId, assignment }];
+  await cluster.kafka("SyncGroup", 3, { groupId: "g", memberId, generationId, assignments });
+  const { raftGroupId } = cluster.time.deployment.metadata!.topics.get("t")!.partitions[0];
+  assertEquals(cluster.coordinator.replica.machine.finishedOffset(raftGroupId), 0);
+});
+
 Deno.test("a group without members can be described after one of its topics was deleted", async () => {
   const cluster = await filledCluster();
   const { time, client } = cluster;

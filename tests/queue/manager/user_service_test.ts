@@ -386,7 +386,7 @@ Deno.test("a request that a server forwards is checked and recorded under its cl
     const request = newTopic(name, `${name}-of-${principalName(principal)}`);
     const passed = delegated(
       { request: (method, params) => managers.ask(method, params, "m2") },
-      principal,
+      { principal, fingerprint: "" },
       "10.0.0.9:1234",
     );
     return passed.request(createTopicMethod, request, second).then(

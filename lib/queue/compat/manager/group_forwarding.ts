@@ -36,7 +36,7 @@ import {
   type Method,
   reserveGenerationMethod,
 } from "../../protocol/mod.ts";
-import { serve } from "../../protocol/calls.ts";
+import { requireLogin, serve } from "../../protocol/calls.ts";
 import type { GatedContext } from "../../manager/gate.ts";
 import { RESPONSE_MARGIN_MS } from "../../manager/leadership.ts";
 
@@ -160,7 +160,10 @@ export class GroupForwarder {
       (!method.isRead || machine.state.topics.has(COORDINATOR_TOPIC));
     if (canForwardNow) return this.forward(method, request, call);
     return leadership.barrier()
-      .then(() => this.canAnswerLocally(method, request))
+      .then(() => {
+        requireLogin(call);
+        return this.canAnswerLocally(method, request);
+      })
       .then((isLocal) => isLocal ? run(request, call) : this.forward(method, request, call));
   }
 
@@ -216,7 +219,7 @@ export class GroupForwarder {
 
   /**
    * Returns a function that records the outcome of an administrative operation in the audit log, or
-   * null for other requests. If the client retries, only the first outcome is recorded.
+   * null for other requests. If the client retries, each outcome is recorded only once.
    */
   private auditRecorder<Request>(
     { name }: Method<Request, unknown>,
@@ -229,7 +232,7 @@ export class GroupForwarder {
       : auditedCommands.get(name)?.audit?.(request, machine.state as MetadataState) ?? null;
     if (operation === null) return null;
     const { requestId } = request as { readonly requestId: string };
-    return (outcome) => leadership.recordInAuditLog(call, operation, outcome, `noted-${requestId}`);
+    return (outcome) => leadership.recordInAuditLog(call, operation, outcome, requestId);
   }
 
   private async exportChunk(coordinatorPartition: number, after: string): Promise<ExportedGroups> {

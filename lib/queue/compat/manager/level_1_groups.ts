@@ -26,6 +26,7 @@ export class LevelOneGroups {
       ...context,
       responseThrottle: new ResponseThrottle(clock),
       nativeGroups: () => this.groups,
+      mayConsume: (call, topic) => gate.allows(call, "consume", topic),
     });
     this.groups = new NativeGroupCoordinator({
       ...context,

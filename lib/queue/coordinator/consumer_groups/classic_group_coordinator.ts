@@ -41,7 +41,8 @@ import {
   type SyncKafkaGroupRequest,
   type SyncKafkaGroupResponse,
 } from "../../protocol/mod.ts";
-import { assignedPartitions } from "../../protocol/kafka_assignment.ts";
+import { callOnBehalfOf } from "../../access/delegation.ts";
+import { assignedPartitions, subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import type { GroupContext, ServeGroups } from "./context.ts";
 import { GroupLiveness, type GroupSessions } from "./group_liveness.ts";
 import { GroupMemory, MEMBER_BYTES } from "./group_memory.ts";
@@ -61,6 +62,7 @@ import { PendingSyncs } from "./pending_syncs.ts";
 export interface ClassicGroupCoordinatorOptions extends GroupContext {
   readonly responseThrottle: ResponseThrottle;
   readonly nativeGroups: () => SharedMembership;
+  readonly mayConsume: (call: Call, topic: string) => boolean;
 }
 
 /** The fields that all commands for classic groups have in common. */
@@ -160,6 +162,7 @@ export class ClassicGroupCoordinator {
     const member = joinedMember(request);
     const refusal = this.joinRefusal(request, member);
     if (refusal !== "none") return refusedJoin(refusal);
+    if (!this.mayJoin(request, member, call)) return refusedJoin("not_authorized");
     const former = this.replaceableMember(request, member);
     if (former !== null) return await this.replaceStaticMember(request, former, member);
     // There must be no await before the member is added to the rebalance, because the next join is
@@ -213,6 +216,25 @@ export class ClassicGroupCoordinator {
     const isFull = others.length >= limits.groupMembers || exceedsGroupLimit ||
       this.isTooLarge(group, others.length + 1, sizeBytes);
     return isFull ? "group_full" : "none";
+  }
+
+  /**
+   * Returns whether the user may consume the topics of the member that it replaces, or else those of
+   * all members. The broker's own check cannot see the members that are joining at the same time.
+   */
+  private mayJoin(
+    { group, protocolType, host, user = "" }: JoinKafkaGroupRequest,
+    member: JoinedKafkaMember,
+    call: Call,
+  ): boolean {
+    if (user === "") return true;
+    const members = this.latestMembersOf(group);
+    const replaced = members.filter(sameAs(member));
+    const topics = (replaced.length > 0 ? replaced : members)
+      .flatMap(({ protocols }) => protocols)
+      .flatMap(({ metadata }) => subscribedTopics(protocolType, metadata));
+    const userCall = callOnBehalfOf(call, { kind: "user", user, from: host }, call.method);
+    return [...new Set(topics)].every((topic) => this.options.mayConsume(userCall, topic));
   }
 
   /**

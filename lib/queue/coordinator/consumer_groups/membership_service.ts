@@ -37,6 +37,7 @@ import type { CoordinatorCommand } from "../commands.ts";
 import { type CoordinatorLeadership, replicate } from "../leadership.ts";
 import { splitIntoChunks } from "./command_chunks.ts";
 import { partitionIdsOf } from "./membership_state.ts";
+import { isInSameTopic } from "./offset_store.ts";
 import { requireNotWorkGroup } from "../work_groups/work_rules.ts";
 
 export interface MembershipServiceOptions extends CoordinatorLeadership {
@@ -134,7 +135,12 @@ export class MembershipService {
     };
     const responseThrottle = new ResponseThrottle(clock);
     const nativeGroups = () => this.groups;
-    this.kafkaGroups = new ClassicGroupCoordinator({ ...context, responseThrottle, nativeGroups });
+    this.kafkaGroups = new ClassicGroupCoordinator({
+      ...context,
+      responseThrottle,
+      nativeGroups,
+      mayConsume,
+    });
     this.groups = new NativeGroupCoordinator({
       ...context,
       responseThrottle,
@@ -189,7 +195,8 @@ export class MembershipService {
   async forgetUnusedTopic(group: string, { topic, raftGroupId }: PartitionRef): Promise<void> {
     const { machine, clusterLevel } = this.options;
     const hasOffset = () =>
-      machine.storedOffsets.readersOfTopic(raftGroupId).groups.includes(group);
+      machine.storedOffsets.readersOfTopic(raftGroupId).groups.includes(group) ||
+      machine.pendingOffsets.partitionsOf(group).some(isInSameTopic(raftGroupId));
     if (clusterLevel() < TOPIC_REMOVAL_LEVEL) return;
     if (!canRemoveTopic(machine.members, group, topic) || hasOffset()) return;
     await this.run(removeGroupTopic, { group, topic });

@@ -11,25 +11,33 @@
 import { TrilogError } from "../../../base/errors.ts";
 import { KeyedMutex } from "../../../base/keyed_mutex.ts";
 import { TRANSACTION_OWNERS_LEVEL } from "../../../base/levels.ts";
+import { RecentMap } from "../../../base/lru.ts";
 import { type Access, CLUSTER, type Principal } from "../../access/access.ts";
 import type { Client } from "../../client/client.ts";
 import { encodeCommand } from "../commands.ts";
-import { listUsersMethod, type UserRecord } from "../../protocol/mod.ts";
+import { listUsersMethod, type ProducerIdentity, type UserRecord } from "../../protocol/mod.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
+import { verifyPartition } from "./transaction_status.ts";
 
 type User = Pick<UserRecord, "name" | "createdAtMs">;
 
 const LIST_USERS_MS = 2_500;
+const MAX_CACHED_OWNERS = 10_000;
 
 export class TransactionOwners {
   /** Two users could otherwise both find an id unowned, and the second would fence its owner. */
   private readonly firstUses = new KeyedMutex<string>(Infinity);
+  /** The last known owners by producer id. They stay valid, because only a removal ends ownership. */
+  private readonly producerOwners = new RecentMap<number, string>(MAX_CACHED_OWNERS);
 
-  constructor(private readonly access: Access, private readonly queue: Pick<Client, "managers">) {}
+  constructor(private readonly access: Access, private readonly queue: Client) {}
 
   /** Returns whether a caller may use an id. Cluster administrators may use all ids. */
   mayUse(coordinatorPartition: CoordinatorPartition, id: string, principal: Principal): boolean {
-    const owner = ownerOf(coordinatorPartition, id);
+    return this.mayActAs(ownerOf(coordinatorPartition, id), principal);
+  }
+
+  private mayActAs(owner: string, principal: Principal): boolean {
     const user = this.access.userOf(principal);
     if (owner === "" || (user !== null && isOwner(user, owner))) return true;
     return this.access.allows(principal, "admin", CLUSTER);
@@ -44,6 +52,31 @@ export class TransactionOwners {
     if (this.mayUse(coordinatorPartition, id, principal)) return;
     const reason = "it belongs to another user. Choose a different id";
     throw new TrilogError("not_authorized", `Cannot use transactional id ${id}: ${reason}`);
+  }
+
+  /** Returns false if the caller is known to pass {@link requireOwnerOf}. */
+  needsCheck(principal: Principal, { producerId }: ProducerIdentity): boolean {
+    if (this.access.allows(principal, "admin", CLUSTER)) return false;
+    const owner = this.producerOwners.get(producerId);
+    return owner === undefined || !this.mayActAs(owner, principal);
+  }
+
+  /**
+   * Throws `not_authorized` unless the caller may use the transactional id of a producer, whose id
+   * is not secret. `participant` asks the producer's coordinator.
+   */
+  async requireOwnerOf(
+    participant: CoordinatorPartition,
+    { producerId, producerEpoch }: ProducerIdentity,
+    principal: Principal,
+  ): Promise<void> {
+    const query = { producerId, producerEpoch, partitionRef: participant };
+    const { owner } = await verifyPartition(this.queue, query);
+    if (owner === null) return;
+    this.producerOwners.set(producerId, owner);
+    if (this.mayActAs(owner, principal)) return;
+    const reason = "its transactional id belongs to another user";
+    throw new TrilogError("not_authorized", `Cannot act as producer ${producerId}: ${reason}`);
   }
 
   /**

@@ -126,14 +126,17 @@ function serveChanges(
     for (const { partitionRef: topicPartition } of request.offsets) {
       access.authorize(principal, "consume", topicPartition.topic);
     }
-    for (const topic of new Set(request.offsets.map(({ partitionRef }) => partitionRef.topic))) {
-      await recordTopic(coordinatorPartition, request.group, topic);
+    if (owners.needsCheck(principal, request)) {
+      await owners.requireOwnerOf(coordinatorPartition, request, principal);
     }
-    const offsetsStored = (await transactionCoordinatorOf(coordinatorPartition)).holdOffsets(
-      request,
-    ).then((
-      errors,
-    ) => ({ errors }));
+    const topics = new Set(request.offsets.map(({ partitionRef }) => partitionRef.topic));
+    for (const topic of topics) await recordTopic(coordinatorPartition, request.group, topic);
+    const coordinator = await transactionCoordinatorOf(coordinatorPartition);
+    const offsetsStored = coordinator.holdOffsets(request).then(async (errors) => {
+      // A deletion of offsets may have removed a topic meanwhile.
+      for (const topic of topics) await recordTopic(coordinatorPartition, request.group, topic);
+      return { errors };
+    });
     const nextTicket = () => coordinatorPartition.machine.pendingOffsets.ticketOf(request);
     return await withNextTicket(request, offsetsStored, { errors: [] }, nextTicket);
   });
@@ -169,7 +172,8 @@ function serveQueries(
         topicPartition.raftGroupId,
         latest,
       );
-      return { open: ended === null, ended };
+      const owner = coordinatorPartition.machine.transactions.ofProducer(producer.producerId)?.user;
+      return { open: ended === null, ended, owner: owner ?? null };
     },
     "peers",
   );

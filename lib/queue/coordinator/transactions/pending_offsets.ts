@@ -88,6 +88,12 @@ export class PendingOffsets {
     return false;
   }
 
+  /** Returns the Raft group ids of the partitions in which a group has a pending offset. */
+  partitionsOf(group: string): string[] {
+    return [...this.pending.values()].flatMap(({ offsets }) => [...offsets.values()])
+      .filter((offset) => offset.group === group).map(({ raftGroupId }) => raftGroupId);
+  }
+
   /**
    * Throws `no_transaction` if a transaction of the producer has ended since the leader validated
    * the request. `lastDecision` is the decision that was the latest at that time.

@@ -64,6 +64,10 @@ export class GroupRegistration {
       const settings = configuredSettings(current ?? DEFAULT_WORK_SETTINGS, request, allTopics);
       const mayStore = settings.steps || !machine.hasRecords(name);
       if (mayStore) await this.store(name, settings);
+      if (mayStore && machine.group(name) === undefined) {
+        const reason = "it has just been deleted; try again";
+        throw new TrilogError("unavailable", `Cannot configure group ${name}: ${reason}`);
+      }
       if (!mayStore || machine.group(name)?.settings.steps !== settings.steps) {
         const reason =
           "some of its jobs have steps, signals or a parent. Finish or cancel them first";

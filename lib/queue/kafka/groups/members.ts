@@ -4,7 +4,11 @@
  */
 
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
-import { STATIC_MEMBERS_LEVEL, SYNC_GROUP_CHECKS_LEVEL } from "../../../base/levels.ts";
+import {
+  REPEATED_CHECKS_LEVEL,
+  STATIC_MEMBERS_LEVEL,
+  SYNC_GROUP_CHECKS_LEVEL,
+} from "../../../base/levels.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
 import { RecentMap } from "../../../base/lru.ts";
 import {
@@ -19,6 +23,7 @@ import {
   type Method,
   syncKafkaGroupMethod,
 } from "../../protocol/mod.ts";
+import { CLUSTER } from "../../access/access.ts";
 import { topicsOrAny } from "../../access/group_visibility.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import { type Handler, type RequestContext, requireLogin } from "../dispatcher.ts";
@@ -77,6 +82,7 @@ const codes: Readonly<Record<KafkaGroupRefusal, KafkaErrorCode>> = {
   inconsistent_protocol: kafkaError.inconsistentGroupProtocol,
   fenced_instance: kafkaError.fencedInstanceId,
   group_full: kafkaError.groupMaxSizeReached,
+  not_authorized: kafkaError.groupAuthorizationFailed,
 };
 
 /**
@@ -147,6 +153,7 @@ export function joinGroupHandler(
       maxWaitMs: Math.min(MAX_LONG_POLL_MS, Math.floor(sessionTimeoutMs / 3)),
       canSkipAssignment: version >= SKIP_ASSIGNMENT_MIN_VERSION &&
         isAtLevel(host, STATIC_MEMBERS_LEVEL),
+      user: userToCheck(host, context),
     };
     const response = await pollUntilComplete(host, peer.signal, joinKafkaGroupMethod, join);
     if (response === null || response.pending) {
@@ -165,6 +172,13 @@ export function joinGroupHandler(
     permissions.rememberMember(peer, groupId, { id: member, instance: groupInstanceId });
     return joinedResponse(join, response);
   };
+}
+
+/** Returns the user whose permissions the coordinator must check for a join, or "" if none. */
+function userToCheck(host: GroupsHost, context: RequestContext): string {
+  if (!isAtLevel(host, REPEATED_CHECKS_LEVEL) || mayConsume(context, [CLUSTER])) return "";
+  const { principal } = context.peer.login;
+  return principal?.kind === "user" ? principal.name : "";
 }
 
 function joinedResponse(
