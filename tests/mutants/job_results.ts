@@ -16,6 +16,14 @@ function killedBy(file: string, filter: string) {
 
 export const jobResultMutants: readonly Mutant[] = [
   {
+    name: "changes-ignore-recorded-ids",
+    file: "lib/queue/client/job_group.ts",
+    find: "remembered.length === 0 && settings.keepResultsMs",
+    put: "false",
+    breaks: "A dead job whose id has expired is listed with that id, but cannot be retried by it.",
+    ...killedBy("ids", "an expired id"),
+  },
+  {
     name: "add-many-hides-an-unknown-outcome",
     file: "lib/queue/client/queue_batches.ts",
     find: "error === null || outcome.outcomeUnknown",

@@ -4,7 +4,6 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { counted } from "../../base/units.ts";
 import { visible } from "../../base/visible.ts";
 import type { Client } from "../../queue/client/client.ts";
-import { formatJobAddress } from "../../queue/client/job_address.ts";
 import type { JobAction } from "../../queue/client/job_changes.ts";
 import { readTimeline } from "../../queue/client/job_signals.ts";
 import type {
@@ -95,10 +94,8 @@ export function showJob(
 ): Promise<number> {
   const reference = referenceOf("show job", { group, address }, flags.id);
   return withClient(flags, async (client) => {
-    let job = await client.jobs(group).get(reference);
+    const job = await client.jobs(group).get(reference);
     const status = job === null ? await statusOf(client, group, reference) : null;
-    // The group may know an id that the topic has forgotten.
-    if (status !== null) job = await client.jobs(group).get(formatJobAddress(status));
     if (job !== null) await printJob(client, group, job, output);
     else if (status !== null && RESULT_OUTCOMES.some((outcome) => outcome === status.state)) {
       await printResult(output, statusObject(status), resultLines(status));

@@ -270,9 +270,9 @@ export class JobGroup {
     if (typeof id !== "string" || Object.values(others).some((value) => value !== undefined)) {
       throw invalid("find job", "give an address or an id, without other conditions");
     }
-    const topics = topicsOf((await this.call(describeWorkMethod, {})).lanes);
+    const { lanes, settings } = await this.call(describeWorkMethod, {});
     const addresses = await Promise.all(
-      topics.map((topic) =>
+      topicsOf(lanes).map((topic) =>
         findJobId(this.client, topic, id).catch((thrown) => {
           // A group keeps its state in a deleted topic for a while.
           if (thrown instanceof TrilogError && thrown.code === "no_such_topic") return null;
@@ -280,9 +280,22 @@ export class JobGroup {
         })
       ),
     );
-    return addresses.filter((address) => address !== null).map((address) =>
-      parseJobAddress(address)
-    );
+    const remembered = addresses.filter((address) => address !== null);
+    if (remembered.length === 0 && settings.keepResultsMs) {
+      return await this.recordedPositionsOf(id);
+    }
+    return remembered.map((address) => parseJobAddress(address));
+  }
+
+  /** A group with results knows the id of an unfinished job even after its topic has forgotten it. */
+  private async recordedPositionsOf(id: string): Promise<JobPosition[]> {
+    try {
+      const { job: { topic, partition, offset } } = await this.statusReader({ id }).read();
+      return [{ topic, partition, offset }];
+    } catch (thrown) {
+      if (thrown instanceof TrilogError && thrown.code === "no_such_job") return [];
+      throw thrown;
+    }
   }
 
   /** Returns the state of a job, or null if it is finished or does not exist. */

@@ -1,6 +1,6 @@
 /** These tests check which job an id names, and who may see ids. */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { GroupResults } from "../../../lib/queue/coordinator/work_groups/results/group_results.ts";
 import { SecuredCluster } from "../access/secured_cluster.ts";
 import { scenario } from "./scenario.ts";
@@ -31,6 +31,21 @@ Deno.test("an id names its newest job among several partitions and topics", () =
       await wait(20);
       assertEquals([(await jobs.job({ id: "x" }).status()).address, duplicate], [address, false]);
     }
+  }));
+
+Deno.test("an expired id still lets an unfinished job be read, retried and cancelled", () =>
+  scenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { retries: 0 });
+    const worker = queue.process(() => Promise.reject(new Error("failed")), { onError: () => {} });
+    const { address } = await queue.add("old", { id: "a", uniqueForMs: 1 });
+    await assertRejects(() => queue.job(address).result());
+    await worker.stop();
+    await wait(1_000);
+    const job = { id: "a" };
+    assertEquals((await queue.get(job))?.address, address);
+    assertEquals([await queue.retry(job), await queue.cancel(job)], [1, 1]);
+    assertEquals([await queue.get(job), await queue.cancel(job)], [null, 0]);
+    assertEquals(await queue.cancel({ id: "unknown" }), 0);
   }));
 
 Deno.test("a lookup by id does not depend on the records that were removed earlier", () => {
