@@ -2,6 +2,7 @@
 
 import asyncio
 import enum
+import os
 import threading
 import urllib.request
 
@@ -9,6 +10,7 @@ import pytest
 from processes import PATIENCE, eventually, fails_with
 
 import trilog
+from trilog._worker.outcomes import complete
 from trilog.testing import run_job
 
 
@@ -288,3 +290,24 @@ def test_a_worker_creates_the_queue_of_its_children_again_after_its_deletion(
             return parts.name in response.read().decode()
 
     eventually(is_created_again)
+
+
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
+@pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
+def test_a_process_that_a_handler_has_forked_cannot_report_for_the_worker(client, name, work):
+    queue = client.queue(name)
+
+    @queue.handler
+    def run(job):
+        if (child := os.fork()) == 0:
+            try:
+                job.progress("of the child")
+                # This is what the worker's code does if the child returns from the handler.
+                complete(job._attempt, job, "of the child")
+            finally:
+                os._exit(0)
+        os.waitpid(child, 0)
+        return "of the parent"
+
+    work(queue)
+    assert queue.add(None).result(PATIENCE) == "of the parent"

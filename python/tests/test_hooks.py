@@ -1,12 +1,14 @@
 """These tests check `on_error` and `on_dead`, and the names of workers."""
 
 import asyncio
+import threading
 import time
 
 import pytest
 from processes import PATIENCE, eventually, fails_with
 
 import trilog
+from trilog._worker import hooks
 
 
 @pytest.mark.parametrize("is_async", [False, True])
@@ -90,3 +92,16 @@ def test_a_stop_waits_for_on_dead_but_a_cancelled_job_has_not_died(client, name)
     assert dead == ["last"]
     with fails_with("invalid_argument", "option name"):
         trilog.Worker(queue, name="two words")
+
+
+def test_the_calls_behind_a_hook_that_hangs_are_limited(client, name, work, caplog, monkeypatch):
+    monkeypatch.setattr(hooks, "_MAX_WAITING_CALLS", 2, raising=False)
+    queue, calls, resumed = client.queue(name, retries=0), [], threading.Event()
+    queue.handler(lambda job: eventually(lambda: calls or job.data == 0) and 1 / 0)
+    queue.on_error(lambda error, job: calls.append(job.data) or resumed.wait(PATIENCE))
+    queue.add_many(range(5))
+    work(queue)
+    eventually(lambda: queue.counts().dead == 5)
+    resumed.set()
+    eventually(lambda: len(calls) >= 3)
+    assert (calls, caplog.text.count("2 earlier calls are waiting")) == ([0, 1, 2], 2)

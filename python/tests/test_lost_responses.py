@@ -34,7 +34,7 @@ def proxy(server):
                 return response.status, response.json()
 
             rule = listener.rules.get(f"{self.command} {self.path.rpartition('/')[2]}")
-            if response := rule(json.loads(body), forward) if rule else forward():
+            if response := rule(json.loads(body or "{}"), forward) if rule else forward():
                 self.send_response(response[0])
                 self.end_headers()
                 self.wfile.write(json.dumps(response[1]).encode())
@@ -203,3 +203,31 @@ def test_a_wait_reads_once_more_if_its_long_poll_fails_after_the_deadline(monkey
     assert step.fields["wait_seconds"] == 0
     with pytest.raises(StopIteration) if ending == "done" else fails_with("deadline_exceeded"):
         wait.throw(outage) if ending == "outage" else wait.send(response(ending))
+
+
+def test_an_outcome_that_always_gets_an_internal_error_holds_up_no_other(proxy, name, caplog):
+    queue = trilog.Client(proxy.address).queue(name, retries=0, lease=1)
+    failure = 500, {"status": "failure", "code": "internal", "message": "Cannot: it broke"}
+    proxy.rules["POST done"] = lambda body, forward: failure if "bad" in str(body) else forward()
+    queue.handler(lambda job: job.data)
+    bad, good = queue.add_many(["bad", "good"])
+    proxy.work(queue)
+    assert good.result(PATIENCE) == "good"
+    with fails_with("job_failed"):
+        bad.result(PATIENCE)
+    assert "Cannot report the outcome" in caplog.text
+
+
+def test_a_wait_without_a_timeout_ends_when_its_queue_is_deleted(proxy, client, name):
+    job = trilog.Client(proxy.address).queue(name).add(1)
+
+    def delete_after_the_first_read(body, forward):
+        del proxy.rules[rule]
+        response = forward()
+        client.queue(name).delete()
+        return response
+
+    rule = f"GET job?address={name}%2F0%2F0"
+    proxy.rules[rule] = delete_after_the_first_read
+    with fails_with("no_such_job"):
+        job.result(None)

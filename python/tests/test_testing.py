@@ -151,3 +151,16 @@ def test_a_server_that_cannot_start_says_why(tmp_path):
         pass
     with fails_with("unavailable", "server: [^{]*--colour"), Server(flags=["--colour"]):
         pass
+
+
+def test_a_handler_resumes_from_a_given_cursor(trilog_run):
+    queue = client.queue("any", steps=True)
+
+    @queue.handler
+    def resume(job):
+        page = job.saved("page")
+        job.save("page", page + 1)
+        return page
+
+    run = trilog_run(queue, None, cursors={"page": 7})
+    assert (run.result, run.steps) == (7, {"page": 8})

@@ -27,7 +27,8 @@ CONNECT_TIMEOUT = 3.0
 RESPONSE_TIMEOUT = 8.0
 #: A correct login gets this status while another client at its address sends wrong passwords.
 _TOO_MANY_REQUESTS = 429
-_TEMPORARY_STATUSES = (408, _TOO_MANY_REQUESTS, 500, 502, 503, 504)
+_INTERNAL_ERROR = 500
+_TEMPORARY_STATUSES = (408, _TOO_MANY_REQUESTS, _INTERNAL_ERROR, 502, 503, 504)
 #: A login, a permission or a limit on size can change between an attempt and its repetition.
 _CHANGEABLE_STATUSES = (401, 403, 413)
 
@@ -43,6 +44,8 @@ class Request:
     timeout: float | None = None
     #: Ends the repetitions early.
     is_obsolete: Callable[[], bool] | None = None
+    #: The request fails once trilog's servers have responded this often with an internal error.
+    max_internal_errors: int | None = None
 
 
 @dataclass(frozen=True)
@@ -88,6 +91,7 @@ class Attempts:
         timeout = servers.connection.timeout if request.timeout is None else request.timeout
         self._deadline = time.monotonic() + timeout
         self._failures = 0
+        self._internal_errors = 0
         self._untrusted: set[int] = set()
         self._may_have_effect = False
         #: The message of the last refusal for a full disk.
@@ -133,6 +137,9 @@ class Attempts:
             error = self._error(fields.get("code", "internal"), message, fields)
             error._follows_lost_response = self._may_have_effect
             raise error
+        self._internal_errors += status == _INTERNAL_ERROR
+        if self._internal_errors == self._request.max_internal_errors:
+            raise TrilogError("internal", message)
         causes = {one.get("cause", one["code"]) for one in (fields, *results) if "code" in one}
         if causes == {"disk_full"}:
             self._disk_full = message

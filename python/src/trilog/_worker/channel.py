@@ -1,14 +1,19 @@
 """The pair of pipes between a worker and its lease process."""
 
 import contextlib
+import logging
 import os
 import pickle
 import sys
 import threading
+import weakref
 from collections.abc import Iterator
 from typing import IO, Any
 
+log = logging.getLogger("trilog")
+
 _GREETING = b"trilog lease process\n"
+_channels: "weakref.WeakSet[Channel]" = weakref.WeakSet()
 
 
 class Channel:
@@ -16,6 +21,9 @@ class Channel:
         self._incoming = incoming
         self._outgoing = outgoing
         self._lock = threading.Lock()
+        self._owner = os.getpid()
+        self._has_warned = False
+        _channels.add(self)
 
     @classmethod
     def to_worker(cls) -> "Channel":
@@ -39,6 +47,11 @@ class Channel:
 
     def send(self, *message: object) -> None:
         """Drops the message if the other process has ended, which `receive` reports."""
+        if os.getpid() != self._owner:
+            if not self._has_warned:
+                self._has_warned = True
+                log.warning("Cannot report progress or an outcome from a forked process")
+            return
         data = pickle.dumps(message)
         with self._lock, contextlib.suppress(OSError, ValueError):
             self._outgoing.write(data)
@@ -57,3 +70,20 @@ class Channel:
         with self._lock, contextlib.suppress(OSError):
             self._outgoing.close()
         self._incoming.close()
+
+    def disconnect(self) -> None:
+        """Closing the pipes would write what the parent had in its buffer when it forked."""
+        nothing = os.open(os.devnull, os.O_RDWR)
+        for pipe in (self._incoming, self._outgoing):
+            with contextlib.suppress(OSError, ValueError):
+                os.dup2(nothing, pipe.fileno(), inheritable=False)
+        os.close(nothing)
+
+
+def _disconnect_after_fork() -> None:
+    for channel in _channels:
+        channel.disconnect()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_disconnect_after_fork)

@@ -17,6 +17,9 @@ from .leases import may_fail
 
 log = logging.getLogger("trilog")
 
+#: Each waiting call keeps its job in memory.
+_MAX_WAITING_CALLS = 10_000
+
 
 class Hooks:
     """The calls run in order in one thread, so that they delay neither jobs nor supervision."""
@@ -52,10 +55,15 @@ class Hooks:
         if name not in self._functions:
             return
         with self._lock:
-            self._calls.append((name, error, attempt))
+            is_full = len(self._calls) >= _MAX_WAITING_CALLS
+            if not is_full:
+                self._calls.append((name, error, attempt))
             if self.is_idle:
                 self.is_idle = False
                 threading.Thread(target=self._serve, name="trilog-hooks", daemon=True).start()
+        if is_full:
+            reason = f"{_MAX_WAITING_CALLS:,} earlier calls are waiting"
+            log.error("Cannot run %s for job %s: %s", name, attempt.job["address"], reason)
 
     def _serve(self) -> None:
         while True:

@@ -40,7 +40,7 @@ def main() -> None:
     for run in (listen, *(run for queue in queues for run in (queue.take, queue.renew))):
         start(run)
     reporters = [start(queue.report) for queue in queues]
-    # A process that a handler has forked keeps the pipe open after the worker has died.
+    # A process that C code in a handler has forked keeps the pipe open after the worker has died.
     while not ended.wait(0.5) and (os.name == "nt" or os.getppid() == parent):
         pass
     for queue in queues:

@@ -27,6 +27,8 @@ _BATCH_CHARACTERS = 90_000
 _OUTAGE_SECONDS = 3
 #: The worker takes no jobs while this many outcomes are waiting to be reported.
 _MAX_UNREPORTED = 1_000
+#: An outcome that causes this many internal errors is dropped, so that later ones can follow.
+_MAX_INTERNAL_ERRORS = 6
 #: The codes with which a server refuses a whole request because of one item.
 _INVALID_ITEM = ("invalid_argument", "malformed", "message_too_large", "value_too_large")
 
@@ -242,10 +244,8 @@ class Leases:
                         self._has_room.notify()
 
     def _report(self, route: str, items: list[Fields]) -> None:
-        path = self._queue.work_path(route)
-        request = Request("POST", path, {"jobs": items}, timeout=math.inf)
         try:
-            response = self._transport.send(request)
+            response = self._send_outcomes(route, {"jobs": items})
         except TrilogError as error:
             response = error.response
             if "results" in error.response:
@@ -253,11 +253,13 @@ class Leases:
                 for result in error.response["results"]:
                     if result["status"] == "failure":
                         self._warn(f"A job of queue {self._queue.name} failed: {result['message']}")
-            elif error.code not in _INVALID_ITEM:
+            elif error.code not in (*_INVALID_ITEM, "internal"):
                 raise
             elif len(items) > 1:
                 for item in items:
                     self._report(route, [item])
+            elif error.code == "internal":
+                self._drop(items[0]["job"], error)
             elif route == "reject":
                 raise
             else:
@@ -269,9 +271,25 @@ class Leases:
                 self._tell("reported", failures)
 
     def _reject(self, name: str, error: TrilogError) -> None:
-        fields = {"job": name, "error": str(error)}
-        request = Request("POST", self._queue.work_path("reject"), fields, timeout=math.inf)
-        response = self._transport.send(request)
+        try:
+            response = self._send_outcomes("reject", {"job": name, "error": str(error)})
+        except TrilogError as failure:
+            if failure.code != "internal":
+                raise
+            return self._drop(name, failure)
+        self._tell_refusal(name, error, response)
+
+    def _send_outcomes(self, route: str, fields: Fields) -> Fields:
+        path, limit = self._queue.work_path(route), _MAX_INTERNAL_ERRORS
+        request = Request("POST", path, fields, timeout=math.inf, max_internal_errors=limit)
+        return self._transport.send(request)
+
+    def _drop(self, name: str, error: TrilogError) -> None:
+        action = f"Cannot report the outcome of a job of queue {self._queue.name}"
+        self._warn(f"{action}: {error}. Its attempt fails when its lease expires")
+        self._tell_refusal(name, error, {})
+
+    def _tell_refusal(self, name: str, error: TrilogError, response: Fields) -> None:
         refusal = {"job": name, "status": "failure", "code": error.code, "message": str(error)}
         self._tell("reported", [{**response, **refusal}])
 

@@ -84,11 +84,12 @@ def _job_of(queue: BaseQueue[Any, Any], data: object, options: RunOptions) -> Lo
         [{"name": one.name, "value": as_json(one.value, "send the signal")} for one in signals],
         children,
     )
-    steps = fields.pop("steps", {})
+    stored = {"step": fields.pop("steps", {}), "cursor": fields.pop("cursors", {})}
     message = queue._message(NewJob(data, **fields), "run a job with this input")
     job = LocalJob(surroundings, queue._definition, queue._definition.handler, message)
-    for name, value in steps.items():
-        job.store(name, "step", as_json(value, f"store the value of step {name!r}"))
+    for kind, values in stored.items():
+        for name, value in values.items():
+            job.store(name, kind, as_json(value, f"store the value of {kind} {name!r}"))
     return job
 
 

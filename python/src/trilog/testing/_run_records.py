@@ -17,6 +17,8 @@ class RunOptions(TypedDict, total=False):
     headers: Mapping[str, str]
     #: The values of steps that count as stored, by name. Their functions do not run.
     steps: Mapping[str, object]
+    #: The values that `job.saved` returns until the handler saves others, by name.
+    cursors: Mapping[str, object]
     #: The signals that arrive, oldest first. The job and its children consume each one once.
     signals: Iterable[Signal]
     #: Handlers that replace the declared ones for children, by the name of their queue.
