@@ -45,7 +45,15 @@ export const sqsDeliveryMutants: readonly Mutant[] = [
     put: "false",
     breaks:
       "A server that has lost a response reveals the messages that the client's retry has got.",
-    killers: ["tests/queue/sqs/lost_responses_test.ts"],
+    killers: ["tests/queue/sqs_queues/fifo_test.ts"],
+  },
+  {
+    name: "sqs-failover-forgets-a-retried-receive",
+    file: "lib/queue/coordinator/sqs_queues/sqs_dispatcher.ts",
+    find: "supersedes !== null",
+    put: "false",
+    breaks: "After a failover, a server reveals the messages that the client's retry has got.",
+    killers: ["tests/queue/sqs_queues/fifo_test.ts"],
   },
   {
     name: "sqs-delay-reorders",

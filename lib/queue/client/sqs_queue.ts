@@ -160,14 +160,17 @@ export class SqsQueue {
   async purge(): Promise<void> {
     const { client, settings: { name: topic } } = this;
     await this.withTopic(async (fields, { partitions }) => {
-      const endOffsets = await Promise.all(partitions.map(async ({ partition, raftGroupId }) => {
-        const endOffset = await client.offset(topic, partition, "latest");
-        // The deduplication ids are freed before the purge. Otherwise a new message could count as
-        // a duplicate of a purged one.
-        await forgetJobIdsBefore(client, { topic, partition, raftGroupId }, endOffset);
-        return endOffset;
-      }));
+      const endOffsets = await Promise.all(
+        partitions.map(({ partition }) => client.offset(topic, partition, "latest")),
+      );
       await this.call(purgeQueueMethod, { ...fields, endOffsets });
+      // The ids are freed last, or a purge that fails would admit duplicates of the messages that
+      // remain. A send that is dropped in between counts as one from before the purge.
+      await Promise.all(
+        partitions.map(({ partition, raftGroupId }, at) =>
+          forgetJobIdsBefore(client, { topic, partition, raftGroupId }, endOffsets[at])
+        ),
+      );
     });
   }
 

@@ -132,3 +132,45 @@ for (const seed of [1, 2, 3]) {
     assertEquals(await queue.counts(), [0, 0, 0]);
   });
 }
+
+Deno.test("FIFO queues: a late release after a failover does not reveal what a retry has got", async () => {
+  const queue = await TestQueue.start({ isFifo: true });
+  await queue.send("a1");
+  const { client } = queue.sqs;
+  const { newRequestId } = client;
+  client.newRequestId = () => (client.newRequestId = newRequestId, "lost");
+  await queue.receive({ attemptId: "attempt" });
+  const [retried] = await queue.receive({ attemptId: "attempt" });
+  await queue.failOver();
+  await queue.world.settle(queue.sqs.release("lost", 5_000));
+  assertEquals([await queue.bodies(), await queue.delete(retried)], [[], ["done"]]);
+});
+
+Deno.test("FIFO queues: a purge that fails keeps the ids of the messages that remain", async () => {
+  const queue = await TestQueue.start({ isFifo: true });
+  const { world, sqs } = queue;
+  const send = () => world.settle(world.client.enqueue("mail", "x", { id: "once" }));
+  await send();
+  sqs.call = () => Promise.reject(new Error("no coordinator"));
+  const failure = await world.settle(sqs.purge().catch(({ message }) => message));
+  assertEquals([failure, (await send()).duplicate], ["no coordinator", true]);
+});
+
+Deno.test("FIFO queues: a release that arrives with the retry does not reveal its messages", async () => {
+  const queue = await TestQueue.start({ isFifo: true });
+  await queue.send("a1");
+  const { sqs, sqs: { client } } = queue;
+  const { newRequestId } = client;
+  client.newRequestId = () => (client.newRequestId = newRequestId, "lost");
+  await queue.receive({ attemptId: "attempt" });
+  // The release is served while the retry's entry is still to be written.
+  const { broker, served } = queue.coordinator();
+  const { sqs: dispatcher } = broker.broker.coordinators.leaderships.get(served).work;
+  const { change } = dispatcher;
+  dispatcher.change = async (...request) => {
+    dispatcher.change = change;
+    await sqs.release("lost", 5_000);
+    return await dispatcher.change(...request);
+  };
+  assertEquals(await queue.bodies({ attemptId: "attempt" }), ["a1"]);
+});

@@ -1,8 +1,9 @@
 /** These tests move messages to dead-letter queues and back. */
 
 import { assert, assertEquals } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
-import type { MoveTask } from "../../../lib/queue/protocol/mod.ts";
+import { type MoveTask, produceMethod } from "../../../lib/queue/protocol/mod.ts";
 import { World } from "../../cli/backup/world.ts";
 import { bodiesOf, TestQueue } from "./queue_world.ts";
 
@@ -94,3 +95,31 @@ Deno.test("move tasks: a missing destination or a foreign origin fails the task 
   assertEquals(failures, ["no_such_queue", "unknown_origin"]);
   assertEquals([await mail.counts(), await dead.counts()], [[0, 0, 0], [3, 0, 0]]);
 });
+
+for (const fault of ["a failover", "a lost response"]) {
+  Deno.test(`move tasks: after ${fault}, the unfinished batch comes first`, async () => {
+    const { world, dead, start, latest } = await withDeadLetters(10);
+    const other = await TestQueue.create(world, "other");
+    // Messages that have been received before are delivered in the order of their due times.
+    await dead.receive({ visibilityMs: 0 });
+    const { queue: client } = dead.coordinator().broker.broker.coordinators.options;
+    const send = client.partitionRequest;
+    let isStored = false;
+    client.partitionRequest = async (topic, ...rest) => {
+      const response = await send.call(client, topic, ...rest);
+      if (topic !== "other" || rest[1] !== produceMethod) return response;
+      client.partitionRequest = send;
+      isStored = true;
+      if (fault === "a failover") await new Promise(() => {});
+      throw new TrilogError("outcome_unknown", "Cannot produce: no response");
+    };
+    await start({ destination: "other", maxPerSecond: 1 });
+    await world.cluster.until("the first message is stored", () => isStored);
+    await (fault === "a failover" ? dead.failOver() : world.cluster.run(3_000));
+    await world.settle(dead.sqs.cancelMove("task"));
+    await world.cluster.run(21_000);
+    const [moved, left] = [await other.bodies(), await dead.bodies()];
+    assertEquals([moved[0], moved.length + left.length], ["a0", 10]);
+    assertEquals((await latest()).moved, moved.length);
+  });
+}

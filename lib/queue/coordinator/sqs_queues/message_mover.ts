@@ -1,8 +1,8 @@
 /**
  * This module runs the SQS message move tasks of one coordinator partition. A task moves messages
  * from a dead-letter queue to other queues. It receives messages, sends them to their destination,
- * deletes them and records its progress. If a failover interrupts these steps, the messages become
- * visible and are sent again, and their destination detects the duplicates.
+ * deletes them and records its progress. If a failover interrupts these steps, the next leader
+ * sends the same messages again, and their destination detects the duplicates.
  */
 
 import { sleep } from "../../../base/clock.ts";
@@ -19,8 +19,9 @@ import { NOT_BEFORE_HEADER } from "../../protocol/work.ts";
 import { isTopicDeletedError } from "../leadership.ts";
 import type { SharePartition } from "../machine.ts";
 import type { JobState } from "../work_groups/table/job_states.ts";
-import type { PickedMessage } from "./message_picker.ts";
+import type { HiddenMessage } from "./message_picker.ts";
 import type { QueueContext } from "./queue_groups.ts";
+import type { ReceiveAttempts } from "./receive_attempts.ts";
 
 const BATCH_MESSAGES = 10;
 /** The rate of a task that has no limit of its own, which is Amazon's highest. */
@@ -49,7 +50,11 @@ export class MessageMover {
   /** For each share partition, the queue's end offsets when its task was started. */
   private readonly startEnds = new Map<number, TaskEnds>();
 
-  constructor(private readonly context: QueueContext, private readonly logger: Logger) {}
+  constructor(
+    private readonly context: QueueContext,
+    private readonly attempts: ReceiveAttempts,
+    private readonly logger: Logger,
+  ) {}
 
   /** Starts the running tasks that are not being worked on. */
   check(): void {
@@ -102,8 +107,11 @@ export class MessageMover {
 
   /** Moves the next messages, and returns the task as it is afterwards. */
   private async moveBatch(source: SharePartition, task: MoveTask): Promise<MoveTask> {
-    const { clock, coordinator: { sqs } } = this.context;
+    const { sqs } = this.context.coordinator;
     const { group, topic, raftGroupId: partitionId } = source;
+    // Behind other messages, an unfinished batch could outlast the destination's memory of it.
+    const unfinished = await this.attempts.resume(group, task.id, VISIBILITY_MS);
+    if (unfinished?.messages.length) return await this.sendBatch(group, task, unfinished.messages);
     // The task cannot continue until the queue is empty, because messages that fail again return to
     // this queue. It stops after `toMove` messages, unless later arrivals were among them.
     const left = task.toMove - task.moved;
@@ -131,7 +139,18 @@ export class MessageMover {
     if (picked.length === 0) {
       return this.isDrained(source, task) ? { ...task, status: "completed" } : task;
     }
+    return await this.sendBatch(group, task, picked);
+  }
+
+  /** Sends hidden messages and deletes them, and returns the task as it is afterwards. */
+  private async sendBatch(
+    group: string,
+    task: MoveTask,
+    picked: readonly HiddenMessage[],
+  ): Promise<MoveTask> {
+    const { clock, coordinator: { sqs } } = this.context;
     let sent = 0;
+    let isInDoubt = false;
     let failure: MoveTask["failure"] = null;
     const endMs = clock.monotonicMs() + SENDING_MS;
     try {
@@ -143,11 +162,13 @@ export class MessageMover {
       }
     } catch (thrown) {
       if (toTrilogError(thrown).code === "not_leader") throw thrown;
+      isInDoubt = toTrilogError(thrown).outcomeUnknown;
       this.logger.warn("Cannot move a message yet", { reason: toTrilogError(thrown).message });
     }
+    // If a message may have been stored, the rest of the batch stays hidden for the next attempt.
     const results = await sqs.change(
       group,
-      picked.map((message, at) => (
+      picked.slice(0, isInDoubt ? sent : picked.length).map((message, at) => (
         { receipt: sqs.messageOf(message, 0).receipt, visibilityMs: at < sent ? null : 0 }
       )),
     );
@@ -205,7 +226,7 @@ export class MessageMover {
   private async send(
     { id, destination, origins }: MoveTask,
     { sharePartition, record: { key, value, offset, headers: original, compression } }:
-      PickedMessage,
+      HiddenMessage,
   ): Promise<MoveTask["failure"]> {
     const { queue } = this.context;
     const origin = deadLetterSourceOf(original);

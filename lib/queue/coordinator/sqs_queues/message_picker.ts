@@ -25,6 +25,8 @@ export interface PickedMessage {
   readonly untilMs: number;
 }
 
+export type HiddenMessage = Omit<PickedMessage, "untilMs">;
+
 export interface PickOptions {
   readonly maxMessages: number;
   readonly visibilityMs: number;

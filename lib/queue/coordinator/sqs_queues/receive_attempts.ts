@@ -9,7 +9,7 @@ import type { DeliveredMessage } from "../../protocol/sqs.ts";
 import type { SharePartition } from "../machine.ts";
 import { QueueMessages } from "../service/queue_messages.ts";
 import type { PollRequest } from "./sqs_dispatcher.ts";
-import type { PickedMessage } from "./message_picker.ts";
+import type { HiddenMessage, PickedMessage } from "./message_picker.ts";
 import type { QueueContext } from "./queue_groups.ts";
 
 /**
@@ -41,7 +41,8 @@ export class ReceiveAttempts {
   private readonly attempts = new Map<string, Attempt>();
   /**
    * The requests whose messages a client's retry has got through their attempt id. The server of
-   * such a request may still try to reveal them, while the client is processing them.
+   * such a request may still try to reveal them, while the client is processing them. The retry's
+   * entry records the same for the next leader, but this set also covers the time before its commit.
    */
   private readonly superseded = new Set<string>();
 
@@ -80,7 +81,10 @@ export class ReceiveAttempts {
     const messages = await this.read(known);
     if (messages === null) return null;
     this.supersede(known.requestId);
-    return await this.hideAgain(group, known, messages, visibilityMs);
+    return this.responseOf(
+      known,
+      await this.hideAgain(group, known, messages, visibilityMs, known.requestId),
+    );
   }
 
   /**
@@ -91,6 +95,18 @@ export class ReceiveAttempts {
     { group, requestId, visibilityMs }: PollRequest,
     attemptId: string | null,
   ): Promise<DeliveredMessage[] | null> {
+    const resumed = await this.resume(group, requestId, visibilityMs);
+    if (resumed === null) return null;
+    if (attemptId !== null) this.store(group, attemptId, resumed.attempt);
+    return this.responseOf(resumed.attempt, resumed.messages);
+  }
+
+  /** Like {@link recover}, but it returns the messages as they are stored. */
+  async resume(
+    group: string,
+    requestId: string,
+    visibilityMs: number,
+  ): Promise<{ attempt: Attempt; messages: HiddenMessage[] } | null> {
     const { clock, partition: { machine, replica } } = this.context;
     const ranges = machine.recentReceives.of(requestId);
     if (ranges === undefined) return null;
@@ -107,9 +123,14 @@ export class ReceiveAttempts {
     const attempt = { requestId, ...times, picked };
     const messages = await this.read(attempt);
     if (messages === null || this.superseded.has(requestId)) return null;
-    const hidden = await this.hideAgain(group, attempt, messages, visibilityMs);
-    if (attemptId !== null) this.store(group, attemptId, attempt);
-    return hidden;
+    return { attempt, messages: await this.hideAgain(group, attempt, messages, visibilityMs) };
+  }
+
+  private responseOf(
+    { receivedAtMs }: Attempt,
+    messages: readonly HiddenMessage[],
+  ): DeliveredMessage[] {
+    return messages.map((message) => this.context.coordinator.sqs.messageOf(message, receivedAtMs));
   }
 
   private supersede(requestId: string): void {
@@ -130,9 +151,9 @@ export class ReceiveAttempts {
   }
 
   /** Returns the messages of an attempt, or null if any of them has changed. */
-  private async read({ picked, receivedAtMs }: Attempt): Promise<DeliveredMessage[] | null> {
-    const { queue, coordinator: { sqs } } = this.context;
-    const messages: DeliveredMessage[] = [];
+  private async read({ picked }: Attempt): Promise<HiddenMessage[] | null> {
+    const { queue } = this.context;
+    const messages: HiddenMessage[] = [];
     let page: readonly BatchRecord[] = [];
     for (const [at, { sharePartition, offset, attempt }] of picked.entries()) {
       if (!picked.every((message) => this.isUnchanged(message))) return null;
@@ -142,7 +163,7 @@ export class ReceiveAttempts {
       }
       const record = find();
       if (record === undefined) return null;
-      messages.push(sqs.messageOf({ sharePartition, record, attempt }, receivedAtMs));
+      messages.push({ sharePartition, record, attempt });
     }
     return messages;
   }
@@ -150,16 +171,17 @@ export class ReceiveAttempts {
   private async hideAgain(
     group: string,
     { picked }: Attempt,
-    messages: readonly DeliveredMessage[],
+    messages: readonly HiddenMessage[],
     visibilityMs: number,
-  ): Promise<DeliveredMessage[]> {
+    supersedes: string | null = null,
+  ): Promise<HiddenMessage[]> {
     const { partition: { replica }, coordinator: { sqs } } = this.context;
     // This is a receive, so the limit on the total of all extensions does not apply.
     const nowMs = replica.logTimeMs();
-    const changes = messages.map(({ receipt }) => (
-      { receipt: { ...receipt, receivedAtMs: nowMs }, visibilityMs }
+    const changes = messages.map((message) => (
+      { receipt: sqs.messageOf(message, nowMs).receipt, visibilityMs }
     ));
-    const results = await sqs.change(group, changes);
+    const results = await sqs.change(group, changes, supersedes);
     for (const message of picked) {
       message.dueAtMs = dueTimeOf(message.sharePartition, message.offset);
     }

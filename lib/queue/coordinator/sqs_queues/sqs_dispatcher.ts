@@ -19,7 +19,12 @@ import type { JobSupply } from "../work_groups/dispatch/job_supply.ts";
 import type { PartitionJobs } from "../work_groups/dispatch/partition_jobs.ts";
 import type { Round } from "../work_groups/dispatch/round.ts";
 import { FirstReceives } from "./first_receives.ts";
-import { MessagePicker, type PickedMessage, type PickOptions } from "./message_picker.ts";
+import {
+  type HiddenMessage,
+  MessagePicker,
+  type PickedMessage,
+  type PickOptions,
+} from "./message_picker.ts";
 import { applyReceipt } from "./receipts.ts";
 import type { ReceivedRange, ServedReceive } from "./recent_receives.ts";
 
@@ -57,6 +62,7 @@ interface Poll {
 interface PendingChanges {
   readonly group: string;
   readonly changes: readonly MessageChange[];
+  readonly supersedes: string | null;
   results: ReceiptResult[];
   readonly resolve: (results: ReceiptResult[]) => void;
   readonly reject: (reason: unknown) => void;
@@ -117,17 +123,22 @@ export class SqsDispatcher {
     });
   }
 
-  change(group: string, changes: readonly MessageChange[]): Promise<ReceiptResult[]> {
+  /** `supersedes` is the id of a receive request that can no longer claim its messages afterwards. */
+  change(
+    group: string,
+    changes: readonly MessageChange[],
+    supersedes: string | null = null,
+  ): Promise<ReceiptResult[]> {
     if (this.stopReason !== null) return Promise.reject(this.stopReason);
     return new Promise((resolve, reject) => {
-      this.queuedChanges.push({ group, changes, results: [], resolve, reject });
+      this.queuedChanges.push({ group, changes, supersedes, results: [], resolve, reject });
       this.options.schedule();
     });
   }
 
   /** Returns a picked message in the form of a response. `receivedAtMs` is a log time. */
   messageOf(
-    { sharePartition, record, attempt }: Omit<PickedMessage, "untilMs">,
+    { sharePartition, record, attempt }: HiddenMessage,
     receivedAtMs: number,
   ): DeliveredMessage {
     const { offset, timestampMs, key, value, headers } = record;
@@ -156,10 +167,14 @@ export class SqsDispatcher {
 
   /** Returns what the entry of the current round records about its polls, or null without any. */
   servedReceives(): ServedReceive[] | null {
-    if (this.servedPolls.length === 0) return null;
-    return this.servedPolls.map(({ request: { requestId }, picked }) => (
+    if (this.servedPolls.length + this.servedChanges.length === 0) return null;
+    const receives = this.servedPolls.map(({ request: { requestId }, picked }) => (
       { requestId, ranges: rangesOf(picked) }
     ));
+    for (const { supersedes } of this.servedChanges) {
+      if (supersedes !== null) receives.push({ requestId: supersedes, ranges: [] });
+    }
+    return receives.length === 0 ? null : receives;
   }
 
   /** Responds to the requests of the round that has just been committed. */

@@ -145,11 +145,12 @@ export class SqsService {
     if (queues !== undefined) return queues;
     const { clock, logger, queue } = this.options;
     const context = { clock, queue, partition, coordinator };
+    const attempts = new ReceiveAttempts(context);
     queues = {
       ...context,
       groups: new QueueGroups(context),
-      attempts: new ReceiveAttempts(context),
-      mover: new MessageMover(context, logger),
+      attempts,
+      mover: new MessageMover(context, attempts, logger),
       receiving: new Map(),
     };
     this.queues.set(coordinator, queues);
