@@ -13,7 +13,7 @@ import {
 import { saveWork } from "../../../lib/queue/client/work_groups.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
-import { World } from "../../cli/backup/world.ts";
+import { beforeRequests, World } from "../../cli/backup/world.ts";
 import { temporaryFile } from "../../surroundings.ts";
 import { failure } from "../results/scenario.ts";
 import { aroundRequests, leaderOf, stepPagesOf, wait } from "./backup_world.ts";
@@ -260,6 +260,25 @@ Deno.test("the outbox of a deleted group is restored, and a child without a topi
   const withoutGroups = await World.restored(await world.backUp());
   await withoutGroups.cluster.run(1_000);
   assertEquals(await withoutGroups.values("events"), ["p"]);
+});
+
+Deno.test("a restored parent learns that its child is lost if that topic was deleted during the copy", async () => {
+  const { world, parents } = await start();
+  const worker = runParents(world);
+  await world.settle(parents.add("p", { id: "p" }).then((job) => untilState(job, "suspended")));
+  await world.settle(worker.stop().then(() => wait(world, 1_000)));
+  const backup = world.startBackup();
+  beforeRequests(backup, async (method, topic) => {
+    if (method !== protocol.backupFetchMethod.name || topic !== "children") return;
+    await world.client.deleteTopic("children");
+    await wait(world, 1_000);
+  });
+  await world.settle(backup.done);
+  assertMatch(backup.warnings.join(), /topic children was deleted before it was copied/);
+  const restored = await World.restored(backup.file);
+  runParents(restored);
+  const parent = queuesOf(restored).parents.job({ id: "p" });
+  assertEquals((await restored.settle(parent.result({ timeoutMs: 130_000 })))[0], "lost");
 });
 
 Deno.test("backups that would omit steps are refused, and so are pages that no job could have stored", async () => {

@@ -14,6 +14,7 @@ import {
 } from "../../../lib/queue/coordinator/work_groups/outbox/outbox.ts";
 import { OutboxSender } from "../../../lib/queue/coordinator/work_groups/outbox/outbox_sender.ts";
 import { StepLimits } from "../../../lib/queue/coordinator/work_groups/steps/step_limits.ts";
+import { WAKE_SIGNAL } from "../../../lib/queue/protocol/mod.ts";
 import { World } from "../../cli/backup/world.ts";
 import { failure } from "../results/scenario.ts";
 import { messagesIn, untilState } from "./observations.ts";
@@ -207,6 +208,21 @@ Deno.test("at the limit, early signals are refused, running jobs store their ste
     assertMatch(command, /job list a --state dead/);
     await queue.cancel({ state: "dead" });
     assertEquals((await findings()).filter(({ code }) => code === "job_records_full"), []);
+    await worker.stop();
+  }));
+
+Deno.test("at the limit, the wake signal still ends a sleep", () =>
+  limited(async ({ client }) => {
+    const queue = client.queue("a", { steps: true });
+    const job = await queue.add(0);
+    const worker = queue.process(async (job) => {
+      for (const name of "abcdefghijkl") await job.step(name, () => LARGE);
+      await job.sleep("long", 1e9);
+      return "awake";
+    }, ONE_AT_A_TIME);
+    await untilState(job, "suspended");
+    await failure(job.signal("early"), "storage_full");
+    assertEquals([await job.signal(WAKE_SIGNAL), await job.result()], [true, "awake"]);
     await worker.stop();
   }));
 

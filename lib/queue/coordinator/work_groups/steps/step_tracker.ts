@@ -17,6 +17,7 @@ import {
   type Notice,
   type StepRequest,
   type StepResponse,
+  WAKE_SIGNAL,
 } from "../../../protocol/job_steps.ts";
 import type { Delivery, WorkRequest } from "../../../protocol/work.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
@@ -246,6 +247,9 @@ export class StepTracker {
     if (stored.some(({ name }) => name === signal.name)) return null;
     // The signal that ends a wait needs no room, or jobs that all wait could never free any.
     const awaited = steps.findLast((step) => isOpen(step) && step.signals !== null)?.signals ?? [];
+    if (signal.name === WAKE_SIGNAL && (steps.findLast(isOpen)?.untilMs ?? null) !== null) {
+      return null;
+    }
     if (awaited.includes(signal.name) && !stored.some(({ name }) => awaited.includes(name))) {
       return null;
     }
