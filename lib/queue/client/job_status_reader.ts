@@ -114,9 +114,10 @@ export class JobStatusReader {
     const wait = this.begin(bounds);
     const condition = { until, knownVersion: null };
     let { address } = this.target;
-    // An id is resolved at once, so that a failover cannot turn the wait to a later job with that id.
-    if (address === null && wait.timeoutMs > 0) {
-      const first = await this.poll(null, condition, wait, 0);
+    // The job is identified at once. A repeated poll could otherwise turn to a later job with the
+    // same id, or to one at the same address in a topic that was created again.
+    if (!address?.raftGroupId && wait.timeoutMs > 0) {
+      const first = await this.poll(address, condition, wait, 0);
       if (hasEnded(first.job.state)) return first;
       address = first.job;
     }

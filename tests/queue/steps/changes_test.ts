@@ -163,3 +163,29 @@ Deno.test("the internal topic cannot take dead letters", () =>
     const configured = client.queue("q").configure({ deadLetters: COORDINATOR_TOPIC });
     await failure(configured, "invalid_argument", "internal");
   }));
+
+for (const isRecreated of [false, true]) {
+  const how = isRecreated ? "deleted and created again" : "deleted";
+  Deno.test(`no caller and no parent waits for ever for a queue that is ${how}`, () =>
+    scenario(async ({ world, client, wait }) => {
+      const [parents, children] = ["p", "c"].map((name) => client.queue(name, { steps: true }));
+      const worker = parents.process(async (job) =>
+        (await job.children("all", [children.child(1), children.child(2, { delayMs: 1e9 })]))
+          .map(({ state }) => state)
+      );
+      const parent = await parents.add(1);
+      await untilState(parent, "suspended");
+      const added = await children.add(3, { id: "three" });
+      const forEver = { timeoutMs: Infinity };
+      const waits = [added, children.job(added.address), children.job({ id: "three" })]
+        .flatMap((job) => [job.result(forEver), Array.fromAsync(job.watch(forEver))])
+        .map((waiting) => failure(waiting, "no_such_job"));
+      await wait(1_000);
+      const other = world.newProgram().client.queue("c");
+      await other.delete();
+      if (isRecreated) await other.addMany([4, 5, 6].map((data) => ({ data })));
+      await Promise.all(waits);
+      assertEquals(await parent.result({ timeoutMs: 5_000 }), ["lost", "lost"]);
+      await worker.stop();
+    }));
+}
