@@ -37,7 +37,12 @@ import {
   warnAboutMissingErrors,
 } from "./job_changes.ts";
 import { readDetails } from "./job_details.ts";
-import { publicSettingsOf, queryOf, settingsRequestOf } from "./job_group_options.ts";
+import {
+  limitsForEarlierServers,
+  publicSettingsOf,
+  queryOf,
+  settingsRequestOf,
+} from "./job_group_options.ts";
 import { JobHandle } from "./job_handle.ts";
 import { findJobId, type JobIdAccess } from "./job_ids.ts";
 import { type ListedResults, listResults, publicResultOf } from "./job_results.ts";
@@ -206,12 +211,8 @@ export class JobGroup {
         request.topics,
       );
     await send(request.limits).catch((thrown) => {
-      // A server of an earlier release does not know these settings, and has them switched off anyway.
-      const { keepResultsMs, steps, outcomes, earlyDelivery } = request.limits;
-      const isWanted = keepResultsMs || steps || outcomes || earlyDelivery;
-      if (isWanted || !isUnsupportedVersion(thrown)) throw thrown;
-      const unset = { keepResultsMs: null, steps: null, outcomes: null, earlyDelivery: null };
-      return send({ ...request.limits, ...unset });
+      if (!isUnsupportedVersion(thrown)) throw thrown;
+      return send(limitsForEarlierServers(request.limits));
     });
     return !existed;
   }

@@ -65,6 +65,20 @@ export function settingsRequestOf(
   };
 }
 
+/**
+ * Returns the limits without the settings of feature level 4 that are switched off. A server of an
+ * earlier release does not know them, and has them switched off anyway.
+ */
+export function limitsForEarlierServers(limits: LimitsUpdate): LimitsUpdate {
+  return {
+    ...limits,
+    keepResultsMs: limits.keepResultsMs || null,
+    steps: limits.steps || null,
+    outcomes: limits.outcomes || null,
+    earlyDelivery: limits.earlyDelivery || null,
+  };
+}
+
 /** Converts stored settings to the form that {@link settingsRequestOf} accepts. */
 export function publicSettingsOf(settings: WorkSettings): JobGroupSettings {
   const { retries, backoffMs, longestBackoffMs, leaseMs, deadLetters, ordered } = settings;

@@ -11,7 +11,7 @@ import {
   coordinatorPartitionOf,
   isCoordinatorTopicMissing,
 } from "./coordinators.ts";
-import { settingsRequestOf } from "./job_group_options.ts";
+import { limitsForEarlierServers, settingsRequestOf } from "./job_group_options.ts";
 import type { QueueSettings } from "./queue_types.ts";
 
 export const DEFAULT_KEEP_RESULTS_MS = 3_600_000;
@@ -148,14 +148,7 @@ export class QueueSetup {
     }
     // Below feature level 4 the queue keeps no results, and a server may not know `ifMissing`.
     if (ifMissing && await client.jobs(name).exists()) return;
-    const { steps, outcomes, earlyDelivery } = request.limits;
-    const limits = {
-      ...request.limits,
-      keepResultsMs: null,
-      steps: steps || null,
-      outcomes: outcomes || null,
-      earlyDelivery: earlyDelivery || null,
-    };
+    const limits = limitsForEarlierServers({ ...request.limits, keepResultsMs: null });
     try {
       await this.send({ ...request, limits, ifMissing: false, defaultKeepResultsMs: 0 });
     } catch (thrown) {
