@@ -28,8 +28,10 @@ export class LocalRecord {
     this.ended.set(name, { kind, value });
   }
 
-  storeStep(name: string, value: unknown): void {
-    this.set(name, "step", jsonOf(value, `step ${name}`));
+  preset(kind: "step" | "cursor", values: Readonly<Record<string, unknown>>): void {
+    for (const [name, value] of Object.entries(values)) {
+      this.set(name, kind, jsonOf(value, `${kind} ${name}`));
+    }
   }
 
   /** Returns the limit that a step would exceed, or null. A server also counts some overhead. */

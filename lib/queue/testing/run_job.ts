@@ -24,8 +24,8 @@ export async function runJob<Input, Output, Data, Result>(
   if (queue?.declared === undefined || typeof handler !== "function") {
     throw invalid("its queue or its handler is missing. Call runJob(queue, handler, input)");
   }
-  requireKnownOptions(options, ["id", "key", "headers", "steps", "signals", "children"]);
-  const { steps = {}, signals = [], children = {}, ...addOptions } = options;
+  requireKnownOptions(options, ["id", "key", "headers", "steps", "cursors", "signals", "children"]);
+  const { steps = {}, cursors = {}, signals = [], children = {}, ...addOptions } = options;
   if (!Array.isArray(signals) || signals.some((one) => problemOfStepName(one?.name) !== null)) {
     throw invalid('its signals are not a list such as [{ name: "approved", value: 1 }]');
   }
@@ -40,7 +40,8 @@ export async function runJob<Input, Output, Data, Result>(
   };
   const { message } = encodeJob(text ?? "", addOptions, systemClock.wallMs());
   const job = new LocalJob(surroundings, { name, declared, handler } as LocalQueue, message);
-  for (const [step, value] of Object.entries(steps)) job.record.storeStep(step, value);
+  job.record.preset("step", steps);
+  job.record.preset("cursor", cursors);
   const run = await job.run();
   if (run.state !== "done" || declared.output === undefined || !hasResults(declared)) {
     return run as JobRun<Result>;

@@ -12,6 +12,8 @@ export interface RunJobOptions {
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** The values of steps that count as stored, by name. Their functions do not run. */
   readonly steps?: Readonly<Record<string, unknown>> | undefined;
+  /** The values that `job.saved` returns until the handler saves others, by name. */
+  readonly cursors?: Readonly<Record<string, unknown>> | undefined;
   /** The signals that arrive, oldest first. The job and its children consume each one once. */
   readonly signals?: readonly { readonly name: string; readonly value?: unknown }[] | undefined;
   /** The handlers of children, by the name of their queue. The job's own queue has its own handler. */

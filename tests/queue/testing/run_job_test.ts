@@ -96,3 +96,13 @@ Deno.test("a queue that keeps no results gives none to its validator", async () 
   const { state, result } = await runJob(queue, () => "tea", 1);
   assertEquals([state, result], ["done", undefined]);
 });
+
+Deno.test("a handler resumes from a given cursor, and can move it", async () => {
+  const resume = async (job) => {
+    const page = job.saved("page");
+    await job.save("page", page + 1);
+    return page;
+  };
+  const { result, steps } = await runJob(plain, resume, 1, { cursors: { page: 7 } });
+  assertEquals([result, steps], [7, { page: 8 }]);
+});
