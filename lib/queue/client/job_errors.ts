@@ -1,7 +1,7 @@
 /** PURE. This module turns the value that a handler throws into the error of a failed attempt. */
 
 import { displayText, utf8 } from "../../base/bytes.ts";
-import { isError } from "../../base/errors.ts";
+import { isError, TrilogError } from "../../base/errors.ts";
 
 /** A handler throws this error to reject its job, which then becomes dead without any retry. */
 export class PermanentError extends Error {
@@ -70,4 +70,13 @@ function firstBytes(text: string, maxBytes: number): string {
   let end = Math.min(maxBytes, bytes.length);
   while (end < bytes.length && (bytes[end] & 0xc0) === 0x80) end -= 1;
   return displayText(bytes.subarray(0, end));
+}
+
+/** The error for a job whose worker has stopped before the cluster confirmed the outcome. */
+export class UnreportedOutcomeError extends TrilogError {
+  constructor(address: string) {
+    const reason =
+      "its worker has stopped while the cluster was unavailable. The job may run again";
+    super("outcome_unknown", `Cannot report the outcome of job ${address}: ${reason}`);
+  }
 }

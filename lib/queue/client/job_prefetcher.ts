@@ -45,6 +45,8 @@ import type { WorkAccess, WorkOptions } from "./work_options.ts";
 
 interface PendingOutcome extends WorkResult {
   readonly job: WorkJob;
+  /** The job that the application has received, or null if it was only prefetched. */
+  readonly started: Job | null;
   readonly onDead: JobReport["onDead"];
   readonly onRefused: JobReport["onRefused"];
   readonly resolve: () => void;
@@ -125,6 +127,9 @@ export class JobPrefetcher {
   private readonly name: string;
   private waiters: JobWaiter[] = [];
   private pendingOutcomes: PendingOutcome[] = [];
+  private outcomesInFlight: readonly PendingOutcome[] = [];
+  /** The outcomes that the worker has stopped waiting for, because it was stopped during an outage. */
+  private readonly unreported = new Set<PendingOutcome>();
   private sequence = 0;
   private isFetching = false;
   private mayHaveMissedJobs = false;
@@ -210,8 +215,7 @@ export class JobPrefetcher {
       const job: Job = new Job(delivered, this.context, (report) => {
         this.runningJobs.remove(delivered);
         this.progress.remove(delivered);
-        const steps = job.steps as JobSteps | null;
-        return this.reportOutcome(delivered, report, startedMs, steps?.messages);
+        return this.reportOutcome(delivered, report, startedMs, job);
       }, (value) => {
         if (this.leasedJobs.has(delivered)) this.progress.set(delivered, value);
       });
@@ -267,6 +271,13 @@ export class JobPrefetcher {
     await this.flushOutcomes();
   }
 
+  /** Returns each started job once whose outcome a stop has failed to report. */
+  takeUnreported(): Job[] {
+    const jobs = [...this.unreported].flatMap(({ started }) => started ?? []);
+    this.unreported.clear();
+    return jobs;
+  }
+
   /**
    * Leaves the group, unless this worker still has leased jobs. Leaving earlier would end the
    * leases of jobs that are still running.
@@ -290,6 +301,7 @@ export class JobPrefetcher {
     ) {
       await sleep(this.clock, 5);
     }
+    for (const one of [...this.outcomesInFlight, ...this.pendingOutcomes]) this.unreported.add(one);
   }
 
   /** Returns a promise only if no job has been prefetched. */
@@ -418,8 +430,9 @@ export class JobPrefetcher {
     job: WorkJob,
     report: JobReport,
     startedMs = 0,
-    sent: readonly SentMessage[] = NO_MESSAGES,
+    started: Job | null = null,
   ): Promise<void> {
+    const sent = (started?.steps as JobSteps | null)?.messages ?? NO_MESSAGES;
     const { sharePartition, offset, delivery } = job;
     const { outcome, delayMs, error, isAbandoned, value = null, onDead, onRefused } = report;
     const completion = outcome === "done" && this.knowsResults
@@ -432,6 +445,7 @@ export class JobPrefetcher {
     return new Promise((resolve, reject) => {
       this.pendingOutcomes.push({
         job,
+        started,
         sharePartition,
         offset,
         delivery,
@@ -479,7 +493,9 @@ export class JobPrefetcher {
       return at === MAX_RESULTS || (at > 0 && bytes > MAX_REPORT_BYTES);
     });
     const results = this.pendingOutcomes.splice(0, end === -1 ? MAX_RESULTS : end);
+    this.outcomesInFlight = results;
     if (results.length > 0) await this.sendRequest(NO_JOBS, results);
+    this.outcomesInFlight = [];
   }
 
   /**
@@ -531,6 +547,7 @@ export class JobPrefetcher {
       for (const result of results) {
         if (result.onDead !== undefined && this.hasDied(result, response)) result.onDead();
         this.leasedJobs.delete(result.job);
+        if (this.unreported.size > 0) this.unreported.delete(result);
         if (response.refused !== null) this.reportRefusal(result, response);
         result.resolve();
       }
@@ -605,6 +622,7 @@ export class JobPrefetcher {
     }
     for (const result of results) {
       this.leasedJobs.delete(result.job);
+      if (isTransient && !isClosed) this.unreported.add(result);
       result.reject(error);
     }
     if (!isTransient) this.fail(error);

@@ -18,7 +18,10 @@ import { Worker } from "./worker.ts";
 export interface ProcessOptions extends WorkOptions {
   /** The number of jobs that this worker runs at a time, up to 10,000. Defaults to 1. */
   readonly concurrency?: number;
-  /** Is called after each failed attempt in this worker, including one that timed out. */
+  /**
+   * Is called after each failed attempt in this worker, including one that timed out, and with
+   * `outcome_unknown` for each job whose outcome an outage keeps `stop` from reporting.
+   */
   readonly onError?: ((error: Error, job: Job) => unknown) | undefined;
   /**
    * Is called once it is durable that a failed attempt in this worker has made its job dead. No
@@ -117,6 +120,7 @@ export class JobProcessor {
   private readonly stopping = new AbortController();
   private readonly graceEnd = deferred<void>();
   private readonly observer: FailureObserver;
+  private readonly hasErrorCallback: boolean;
   /** The calls of `onError` and `onDead` that have not ended. */
   private readonly callbacks = new Set<Promise<void>>();
 
@@ -155,6 +159,7 @@ export class JobProcessor {
       onError: (error, job) => this.call("onError", options.onError, error, job),
       onDead: (error, job) => this.call("onDead", options.onDead, error, job),
     };
+    this.hasErrorCallback = options.onError !== undefined;
     this.connection.promise.catch(() => {});
     this.finished = this.run(concurrency, prepare);
   }
@@ -171,8 +176,8 @@ export class JobProcessor {
   /**
    * Stops the worker. It releases prefetched jobs at once, and waits up to `graceMs` for running
    * handlers and callbacks. It then aborts their signals and releases their jobs, which does not count as a
-   * failed attempt. Resolves when all outcomes have been reported. A later call can shorten the
-   * wait.
+   * failed attempt. Resolves when all outcomes have been reported. During an outage it gives up,
+   * and passes the affected jobs to `onError` or prints them. A later call can shorten the wait.
    */
   async stop({ graceMs = DEFAULT_GRACE_MS }: StopProcessingOptions = {}): Promise<void> {
     const delayMs = numberOption("graceMs", graceMs, 0);
@@ -196,6 +201,7 @@ export class JobProcessor {
         Array.from({ length: concurrency }, () => this.loop()),
       );
       await this.worker.stop();
+      this.worker.announceUnreported(this.hasErrorCallback ? this.observer.onError : undefined);
       if (this.callbacks.size > 0) {
         await Promise.race([Promise.all(this.callbacks), this.graceEnd.promise]);
       }

@@ -3,7 +3,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import type { Job } from "./job.ts";
-import { PermanentError } from "./job_errors.ts";
+import { PermanentError, UnreportedOutcomeError } from "./job_errors.ts";
 import { jsonOf, parsedJson, validated } from "./job_json.ts";
 import { JobProcessor, requireCallbacks } from "./job_processor.ts";
 import type { JobSteps } from "./job_steps.ts";
@@ -88,6 +88,7 @@ function asPermanent(thrown: unknown): never {
 }
 
 function printFailure(error: Error, job: QueueJob): void {
+  if (error instanceof UnreportedOutcomeError) return printWarning(error.message);
   // The outcome of a job that this worker no longer holds has no effect.
   if (job.signal.aborted && job.signal.reason.code !== "deadline_exceeded") {
     return printWarning(

@@ -5,8 +5,10 @@
  */
 
 import type { Job } from "./job.ts";
+import { UnreportedOutcomeError } from "./job_errors.ts";
 import { JobPrefetcher } from "./job_prefetcher.ts";
 import { integerOption } from "./options.ts";
+import { printWarning } from "./system_stderr.ts";
 import type { WorkAccess, WorkOptions } from "./work_options.ts";
 
 /**
@@ -72,6 +74,20 @@ export class Worker implements AsyncIterable<Job> {
       // An iterator cannot tell `break` from an exception.
       last?.reportAbandoned().catch(() => {});
       await this.stop();
+      this.announceUnreported();
+    }
+  }
+
+  /**
+   * Passes on the jobs whose outcomes a stop has failed to report. By default it prints a line for each.
+   *
+   * @internal
+   */
+  announceUnreported(
+    announce: (error: Error, job: Job) => void = (error) => printWarning(error.message),
+  ): void {
+    for (const job of this.prefetcher.takeUnreported()) {
+      announce(new UnreportedOutcomeError(job.address), job);
     }
   }
 

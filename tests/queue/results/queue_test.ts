@@ -288,3 +288,32 @@ Deno.test("a user that may not create a queue's topic learns who can, and how", 
     const otherTopic = cluster.root.client.queue("orders").configure({ deadLetters: "missing" });
     await failure(otherTopic, "no_such_topic", "missing");
   }));
+
+Deno.test("a worker that stops during an outage names the jobs whose outcomes it has not reported", () =>
+  scenario(async ({ world, client, printed, wait }) => {
+    const [reported, outage] = [[], Promise.withResolvers()];
+    let started = 0;
+    const handler = () => (started += 1) && outage.promise;
+    const onError = (error, job) => reported.push([error.code, job.address]);
+    const names = ["heard", "queue", "group", "loop"];
+    for (const name of names) await client.queue(name).add(1);
+    const workers = [
+      client.queue("heard").process(handler, { onError }),
+      client.queue("queue").process(handler),
+      client.process("group", { group: "group" }, handler),
+    ];
+    const looping = client.work("loop", { group: "loop" });
+    const loop = (async () => {
+      for await (const _ of looping) await handler();
+    })();
+    while (started < names.length) await wait(100);
+    for (const broker of world.cluster.deployment.brokers) broker.stop("kill");
+    outage.resolve();
+    await wait(100);
+    await Promise.all([...workers.map((worker) => worker.stop()), looping.stop(), loop]);
+    assertEquals(reported, [["outcome_unknown", "heard/0/0"]]);
+    const named = printed.map((line) =>
+      /^trilog: Cannot report the outcome of job (\w+)/.exec(line)[1]
+    );
+    assertEquals(named.sort(), ["group", "loop", "queue"]);
+  }));

@@ -2,7 +2,7 @@
 
 import { sleep } from "../../../base/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
-import { PermanentError } from "../../../queue/client/job_errors.ts";
+import { PermanentError, UnreportedOutcomeError } from "../../../queue/client/job_errors.ts";
 import type { Queue } from "../../../queue/client/queue.ts";
 import type { QueueJob } from "../../../queue/client/queue_job.ts";
 import type { ClientProcess } from "../deployment/clients.ts";
@@ -52,7 +52,7 @@ export class WorkflowWorkers {
   }
 
   private judge(thrown: unknown): void {
-    if (thrown instanceof PlannedFailure) return;
+    if (thrown instanceof PlannedFailure || thrown instanceof UnreportedOutcomeError) return;
     if (thrown instanceof PermanentError && thrown.message === "planned") return;
     const { code, retryable } = toTrilogError(thrown);
     if (code === "fenced") this.ledger.counts.fenced += 1;
