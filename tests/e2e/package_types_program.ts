@@ -77,6 +77,28 @@ export async function checkTypes(client: Client) {
   client.queue("untyped").process((job) => job.data.file);
 }
 
+/** This function is only compiled. */
+export async function checkJsonTypes(client: Client, job: QueueJob) {
+  const queue = client.queue<{ at: Date }, { sentAt: Date; seen: Set<string> }>("dates");
+  const added = await queue.add({ at: new Date() });
+  queue.process(({ data }) => ({ sentAt: new Date(data.at.trim()), seen: new Set() }));
+  const result = await added.result();
+  true satisfies Same<typeof result.sentAt, string>;
+  // @ts-expect-error: JSON turns a set into an empty object.
+  result.seen.size;
+  (await added.status()).result?.sentAt satisfies string | undefined;
+  (await queue.results()).results[0]?.result?.sentAt satisfies string | undefined;
+  (await queue.list()).jobs[0]?.data?.at satisfies string | undefined;
+  (await queue.get(added.address))?.data?.at satisfies string | undefined;
+  const [child] = await job.children("all", [queue.child({ at: new Date() })]);
+  child.result?.sentAt satisfies string | undefined;
+  job.saved<Date>("cursor") satisfies string | undefined;
+  (await job.waitFor<{ at: Date }>("signal"))?.value.at satisfies string | undefined;
+  // A validator that converts the text back has the last word.
+  const revived = client.queue("revived", { output: z.coerce.date<Date>() });
+  (await (await revived.add(1)).result()).getTime();
+}
+
 type Json = string | number | boolean | null | Json[] | { [name: string]: Json };
 
 interface Payment {

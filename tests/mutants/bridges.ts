@@ -47,6 +47,14 @@ export const bridgeMutants: readonly Mutant[] = [
     killers: [RELAY],
   },
   {
+    name: "old-row-is-not-looked-up",
+    file: MOVER,
+    find: "      await this.findEarlierJobs(rows);\n",
+    put: "",
+    breaks: "A row that has outlasted its id becomes a second job beside its unfinished first one.",
+    killers: [RELAY],
+  },
+  {
     name: "waiting-loop-ignores-retry-after",
     file: "lib/cli/work/work.ts",
     find: "jobs.length === 0 || !isPaused()",

@@ -43,6 +43,7 @@ import { probeServer } from "./probe.ts";
 import { Producer } from "./producer.ts";
 import type { ProducerOptions } from "./producer_options.ts";
 import { Queue } from "./queue.ts";
+import type { Stored } from "./step_types.ts";
 import type { QueueOptions } from "./queue_types.ts";
 import { PartitionReader, type ReaderOptions } from "./partition_reader.ts";
 import { callEncoded } from "../protocol/calls.ts";
@@ -298,7 +299,7 @@ export class Client {
    * Returns the queue of jobs with a name. It is created on first use. Give the types of its input
    * and output as type arguments, or as validators in the options.
    */
-  queue<Input = unknown, Output = unknown, Data = Input, Result = Output>(
+  queue<Input = unknown, Output = unknown, Data = Stored<Input>, Result = Stored<Output>>(
     name: string,
     options: QueueOptions<Input, Output, Data, Result> = {},
   ): Queue<Input, Output, Data, Result> {

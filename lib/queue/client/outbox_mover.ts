@@ -6,6 +6,7 @@ import { limits } from "../../base/limits.ts";
 import { withTimeout } from "../../base/retry.ts";
 import { counted } from "../../base/units.ts";
 import { printable } from "../../base/visible.ts";
+import { isIdOfRow } from "./idempotency_key.ts";
 import { asError, reportedErrorOf } from "./job_errors.ts";
 import { JsonText, refusalOf } from "./job_json.ts";
 import type { OutboxRow, OutboxTable } from "./outbox_table.ts";
@@ -32,6 +33,8 @@ export class OutboxMover {
    */
   private readonly sent = new Set<string>();
   private needsDeletion = false;
+  /** Returns the age of the last batch if that was complete and none of its rows had a job already. */
+  private ageOfNewBatch: (() => number) | null = null;
 
   constructor(
     private readonly clock: Clock,
@@ -44,7 +47,7 @@ export class OutboxMover {
   async moveBatch(): Promise<boolean> {
     const { table, queue, options: { batchSize } } = this;
     await this.deleteSent();
-    const requireRecent = ageCheckOfRead(this.clock);
+    const ageOfRead = stopwatch(this.clock);
     const rows = await table.read(queue.name, batchSize);
     if (rows.some(({ id }) => this.sent.has(id))) {
       this.needsDeletion = true;
@@ -58,7 +61,10 @@ export class OutboxMover {
     this.sent.clear();
     if (rows.length === 0) return false;
     try {
-      await this.send(await this.validRows(rows), requireRecent);
+      await this.findEarlierJobs(rows);
+      const unsent = rows.filter(({ id }) => !this.sent.has(id));
+      await this.send(await this.validRows(unsent), () => requireRecentRead(ageOfRead()));
+      if (unsent.length === rows.length) this.ageOfNewBatch = ageOfRead;
     } finally {
       this.needsDeletion = this.sent.size > 0;
       await this.deleteSent();
@@ -69,6 +75,27 @@ export class OutboxMover {
   private async deleteSent(): Promise<void> {
     if (this.needsDeletion) await this.table.delete([...this.sent]);
     this.needsDeletion = false;
+  }
+
+  /**
+   * Counts the old rows as sent whose jobs the queue still knows, which it does for longer than it
+   * drops their repetitions. Such rows are the oldest, so the rest of a backlog needs no lookups.
+   */
+  private async findEarlierJobs(rows: readonly OutboxRow[]): Promise<void> {
+    const followsNewRows = (this.ageOfNewBatch?.() ?? Infinity) < MAX_READ_AGE_MS;
+    this.ageOfNewBatch = null;
+    if (followsNewRows) return;
+    const old = rows.filter((row) => row.ageMs > MAX_READ_AGE_MS && isIdOfRow(jobIdOf(row)));
+    const failures: unknown[] = [];
+    await Promise.all(
+      old.map((row) =>
+        this.queue.requireJob(jobIdOf(row)).then(() => this.sent.add(row.id), (thrown) => {
+          if (!isFinalLookupError(thrown)) failures.push(thrown);
+        })
+      ),
+    );
+    // A queue with a very long backlog cannot tell, and its rows must not wait until that has shrunk.
+    if (failures.length > 0 && (await this.queue.counts()).unscanned === 0) throw failures[0];
   }
 
   /** Marks the rows that the queue's validator refuses, and returns the others. */
@@ -124,19 +151,27 @@ export class OutboxMover {
   }
 }
 
-/**
- * Returns a function that throws once a read that begins now is too old. Another relay may have sent
- * and deleted its rows, and the queue may have forgotten them. Both clocks are read, because the
- * monotonic one does not advance while the machine is suspended.
- */
-function ageCheckOfRead(clock: Clock): () => void {
+/** Both clocks are read, because the monotonic one does not advance while the machine is suspended. */
+function stopwatch(clock: Clock): () => number {
   const [monotonicMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
-  return () => {
-    const ageMs = Math.max(clock.monotonicMs() - monotonicMs, clock.wallMs() - wallMs);
-    if (ageMs <= MAX_READ_AGE_MS) return;
-    const reason = `they were read more than ${MAX_READ_AGE_MS / 1_000} seconds ago`;
-    throw new TrilogError("unavailable", `Cannot send the rows: ${reason}`);
-  };
+  return () => Math.max(clock.monotonicMs() - monotonicMs, clock.wallMs() - wallMs);
+}
+
+/** Another relay may have sent and deleted the rows of an old read, and the queue may have forgotten them. */
+function requireRecentRead(ageMs: number): void {
+  if (ageMs <= MAX_READ_AGE_MS) return;
+  const reason = `they were read more than ${MAX_READ_AGE_MS / 1_000} seconds ago`;
+  throw new TrilogError("unavailable", `Cannot send the rows: ${reason}`);
+}
+
+/** Whether a job is unknown, or can never be looked up by this relay. */
+function isFinalLookupError(thrown: unknown): boolean {
+  const { code } = asError(thrown) as TrilogError;
+  return ["no_such_job", "no_such_group", "not_authorized", "unsupported_version"].includes(code);
+}
+
+function jobIdOf(row: OutboxRow): string {
+  return `outbox-${row.id}`;
 }
 
 /** A validator that throws or hangs may depend on a service, so that says nothing about the row. */
@@ -191,7 +226,7 @@ function jobOf(row: OutboxRow, uniqueForMs: number): JobToAdd<unknown> {
   );
   const data = row.data === null ? undefined : new JsonText(row.data);
   return {
-    id: `outbox-${row.id}`,
+    id: jobIdOf(row),
     uniqueForMs,
     ...options,
     ...timesLeft(options, row.ageMs),

@@ -39,7 +39,7 @@ import type {
   QueueSchedules,
   QueueSettings,
 } from "./queue_types.ts";
-import type { SendOptions } from "./step_types.ts";
+import type { SendOptions, Stored } from "./step_types.ts";
 import { startWorker } from "./queue_worker.ts";
 
 const QUEUE_SETTINGS = SETTING_NAMES.filter((name) => name !== "topics");
@@ -48,10 +48,15 @@ const QUEUE_SETTINGS = SETTING_NAMES.filter((name) => name !== "topics");
  * A queue of jobs. Use `client.queue` to create it. Its name stands for an until-done topic and the
  * work group of the same name, which are created on first use. Inputs and results are JSON.
  *
- * `add` takes an `Input`, and the handler returns an `Output`. If the validators convert these
- * values, the handler receives `Data`, and `result` returns `Result`.
+ * `add` takes an `Input`, and the handler returns an `Output`. After JSON and the validators have
+ * converted these values, the handler receives `Data`, and `result` returns `Result`.
  */
-export class Queue<Input = unknown, Output = unknown, Data = Input, Result = Output> {
+export class Queue<
+  Input = unknown,
+  Output = unknown,
+  Data = Stored<Input>,
+  Result = Stored<Output>,
+> {
   /** The name of the queue, its topic and its work group. */
   readonly name: string;
   /** The schedules that add jobs to this queue at the times of cron expressions. */
@@ -155,6 +160,15 @@ export class Queue<Input = unknown, Output = unknown, Data = Input, Result = Out
     return this.client.tracing?.sendMany(this.name, jobs, store) ?? store(jobs);
   }
 
+  /**
+   * Rejects with `no_such_job` unless the queue knows a job with this id. No validator runs.
+   *
+   * @internal
+   */
+  async requireJob(id: string): Promise<void> {
+    await this.client.jobs(this.name).statusReader({ id }).read();
+  }
+
   /** Validates all jobs, and then stores them. */
   private async storeMany(
     jobs: readonly JobToAdd<Input>[],
@@ -236,18 +250,20 @@ export class Queue<Input = unknown, Output = unknown, Data = Input, Result = Out
   }
 
   /** Returns a page of unfinished jobs with their inputs and errors, ordered by address. */
-  async list(options: JobListOptions = {}): Promise<QueueJobPage<Input>> {
+  async list(options: JobListOptions = {}): Promise<QueueJobPage<Stored<Input>>> {
     const page = await this.withGroup((group) => group.list(options));
     return { ...page, jobs: page.jobs.map((job) => this.withInput(job)) };
   }
 
   /** Returns a page of stored results, newest first. Their values are not validated. */
-  results(options: JobResultListOptions = {}): Promise<JobResultPage<Output>> {
-    return this.withGroup((group) => group.results(options) as Promise<JobResultPage<Output>>);
+  results(options: JobResultListOptions = {}): Promise<JobResultPage<Stored<Output>>> {
+    return this.withGroup((group) =>
+      group.results(options) as Promise<JobResultPage<Stored<Output>>>
+    );
   }
 
   /** Returns an unfinished job with its input and errors, or null if there is no such job. */
-  async get(job: JobReference): Promise<QueueJobDetails<Input> | null> {
+  async get(job: JobReference): Promise<QueueJobDetails<Stored<Input>> | null> {
     const details = await this.withGroup((group) => group.get(job));
     return details && this.withInput(details);
   }
@@ -313,8 +329,8 @@ export class Queue<Input = unknown, Output = unknown, Data = Input, Result = Out
   }
 
   /** The validator does not run, because a list must also show the jobs that it has made dead. */
-  private withInput(job: JobDetails): QueueJobDetails<Input> {
-    return { ...job, data: inputOf(job.value) as Input | undefined };
+  private withInput(job: JobDetails): QueueJobDetails<Stored<Input>> {
+    return { ...job, data: inputOf(job.value) as Stored<Input> | undefined };
   }
 
   /** Runs a management call of the group. */

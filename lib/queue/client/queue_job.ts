@@ -123,8 +123,8 @@ export class QueueJob<Data = unknown> {
   }
 
   /** Returns the value that this or an earlier attempt has last saved, or undefined. */
-  saved<Value = unknown>(name: string): Value | undefined {
-    return this.steps.saved(name) as Value | undefined;
+  saved<Value = unknown>(name: string): Stored<Value> | undefined {
+    return this.steps.saved(name) as Stored<Value> | undefined;
   }
 
   /**
@@ -144,8 +144,8 @@ export class QueueJob<Data = unknown> {
   async waitFor<Value = unknown>(
     name: string,
     options: WaitForOptions = {},
-  ): Promise<ReceivedSignal<Value> | null> {
-    return await this.steps.waitFor(name, options) as ReceivedSignal<Value> | null;
+  ): Promise<ReceivedSignal<Stored<Value>> | null> {
+    return await this.steps.waitFor(name, options) as ReceivedSignal<Stored<Value>> | null;
   }
 
   /**

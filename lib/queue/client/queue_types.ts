@@ -5,6 +5,7 @@ import type { JobDetails, JobGroupOptions, JobPage } from "./job_types.ts";
 import type { QueueJob, Requeued } from "./queue_job.ts";
 import type { Schedule, ScheduleOptions, Schedules } from "./schedule_options.ts";
 import type { StandardSchema } from "./standard_schema.ts";
+import type { Stored } from "./step_types.ts";
 
 /**
  * The settings of a queue, which all of its workers share. `concurrency` limits the running jobs of
@@ -16,8 +17,12 @@ export type QueueSettings = Omit<JobGroupOptions, "topics">;
  * The options of a queue. Its settings apply when the queue is created, and whenever a worker starts.
  * A program that only adds jobs never changes the settings of an existing queue.
  */
-export interface QueueOptions<Input = unknown, Output = unknown, Data = Input, Result = Output>
-  extends QueueSettings {
+export interface QueueOptions<
+  Input = unknown,
+  Output = unknown,
+  Data = Stored<Input>,
+  Result = Stored<Output>,
+> extends QueueSettings {
   /** Checks the input, as it is after a conversion to JSON, in `add` and again in the worker. */
   readonly input?: StandardSchema<Input, Data> | undefined;
   /** Checks the handler's value, as it is after a conversion to JSON, in the worker and in `result`. */
@@ -55,8 +60,9 @@ export interface QueueProcessOptions<Data = unknown> {
   /** The name of this worker in lists and stored errors. Defaults to the client's name. */
   readonly name?: string | undefined;
   /**
-   * Is called after each failed attempt in this worker. Without it, the worker prints one line. If
-   * the input was invalid, `job.data` is undefined.
+   * Is called after each failed attempt in this worker, and with `outcome_unknown` for each job whose
+   * outcome an outage keeps `stop` from reporting. Without it, the worker prints one line. If the
+   * input was invalid, `job.data` is undefined.
    */
   readonly onError?: ((error: Error, job: QueueJob<Data | undefined>) => unknown) | undefined;
   /**
@@ -80,7 +86,7 @@ export interface QueueSchedules<Input> extends Omit<Schedules, "set"> {
 /** An unfinished job of a queue, with its input and its failed attempts. */
 export interface QueueJobDetails<Input = unknown> extends JobDetails {
   /**
-   * The input as it was added, which no validator has checked or converted. It is undefined if
+   * The input in its JSON form, which no validator has checked or converted. It is undefined if
    * `value` is null or is not JSON.
    */
   readonly data: Input | undefined;

@@ -36,7 +36,7 @@ export interface RelayOptions {
   readonly batchSize?: number | undefined;
   /**
    * How long a queue remembers the id of a job, unless its row has this option. A row that was sent
-   * but not deleted becomes a second job if it is sent again after this time. Defaults to one hour.
+   * but not deleted can become a second job if it is sent again after this time. Defaults to one hour.
    */
   readonly uniqueForMs?: number | undefined;
   /**

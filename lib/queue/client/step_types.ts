@@ -21,9 +21,11 @@ export type JsonValue =
   | readonly JsonValue[]
   | { readonly [name: string]: JsonValue | undefined };
 
-/** The type of a step's `Value` after its conversion to JSON, in which a `Date` is a string. */
+/** The type of a `Value` after its conversion to JSON, in which a `Date` is a string, and a `Map` is empty. */
 export type Stored<Value> = Value extends JsonValue ? Value
   : Value extends { toJSON(): infer Converted } ? Converted
+  : Value extends ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | RegExp
+    ? Record<never, never>
   : Value extends readonly unknown[] ? { [At in keyof Value]: Stored<Value[At]> }
   : Value extends object ? {
       [Name in keyof Value as Value[Name] extends CallableFunction ? never : Name]: Stored<

@@ -260,3 +260,56 @@ Deno.test("a relay survives a query that hangs, and refuses invalid options at o
     }
     new DatabaseSync(":memory:").exec(outboxSchema("sqlite", "main.jobs"));
   }));
+
+/**
+ * Sends the rows through a relay that ends before it has deleted them, and lets their ids expire.
+ * Its requests have other ids, which stands for the minutes after which a partition forgets those.
+ */
+async function sendWithoutDeleting(box, queue, wait) {
+  const query = (sql, values) => sql.startsWith("DELETE") ? [] : box.query(sql, values);
+  const { addRows } = queue;
+  queue.addRows = (jobs, rows) => {
+    const brief = jobs.map((job) => ({ ...job, uniqueForMs: 1_000 }));
+    return addRows.call(queue, brief, { ...rows, requestIds: [] });
+  };
+  const killed = box.relay([queue], { query });
+  await killed.flush().catch(() => {});
+  await killed.stop();
+  queue.addRows = addRows;
+  await wait(2_000);
+  box.query("UPDATE trilog_outbox SET created_at = datetime('now', '-1 hour')");
+}
+
+Deno.test("a row that outlasts its id adds no job while the queue knows the first one", () =>
+  scenario(async ({ client, wait }) => {
+    const box = outbox(client);
+    const queue = client.queue("mail");
+    for (const data of ["1", "2", "3"]) box.insert("mail", data);
+    await sendWithoutDeleting(box, queue, wait);
+    await queue.cancel("mail/0/0");
+    box.insert("mail", "4", null, 3_600);
+    // A lookup that fails must not count as one that has found nothing.
+    queue.requireJob = () => Promise.reject(new TrilogError("unavailable", "Cannot find the job"));
+    const relay = box.relay([queue], { batchSize: 2 });
+    await failure(relay.flush(), "unavailable");
+    delete queue.requireJob;
+    await relay.flush();
+    assertEquals([await client.offset("mail", 0, "latest"), box.left()], [4, []]);
+    assertEquals((await queue.list()).jobs.map(({ data }) => data), [2, 3, 4]);
+    await relay.stop();
+  }));
+
+Deno.test("a row that outlasts all traces of its job gives the next one the same idempotency key", () =>
+  scenario(async ({ client, wait }) => {
+    const box = outbox(client);
+    const queue = client.queue("mail", { keepResultsMs: 0 });
+    const keys = [];
+    const worker = queue.process((job) => keys.push(job.idempotencyKey));
+    for (const options of [null, null, { id: "outbox-7" }]) box.insert("mail", "1", options);
+    await sendWithoutDeleting(box, queue, wait);
+    const relay = box.relay([queue]);
+    await relay.flush();
+    await wait(1_000);
+    assertEquals(keys.map((key) => keys.indexOf(key)), [0, 1, 2, 0, 1, 5]);
+    await Promise.all([relay.stop(), worker.stop()]);
+  }));
