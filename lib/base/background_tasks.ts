@@ -4,18 +4,17 @@
  * failure is only logged, because the next check starts the task again.
  */
 
-import { toTrilogError } from "./errors.ts";
+import { FailureLog } from "./failure_log.ts";
 import type { LogFields, Logger } from "./logger.ts";
 
 export class BackgroundTasks {
   private readonly running = new Set<unknown>();
+  private readonly failures: FailureLog;
 
   /** `failureMessage` is the message that is logged when a task fails. */
-  constructor(
-    private readonly logger: Logger,
-    private readonly failureMessage: string,
-    private readonly severity: "debug" | "warn" = "debug",
-  ) {}
+  constructor(logger: Logger, failureMessage: string, severity: "debug" | "warn" = "debug") {
+    this.failures = new FailureLog(logger, failureMessage, severity);
+  }
 
   isBusy(subject?: unknown): boolean {
     return this.running.has(subject);
@@ -24,12 +23,8 @@ export class BackgroundTasks {
   /** Starts `work`, unless a task for the same subject is still running. */
   start(work: () => Promise<unknown>, subject?: unknown, fields: LogFields = {}): void {
     if (this.isBusy(subject)) return;
-    work().catch((thrown) => {
-      this.logger[this.severity](this.failureMessage, {
-        ...fields,
-        reason: toTrilogError(thrown).message,
-      });
-    }).finally(() => this.running.delete(subject));
+    work().catch((thrown) => this.failures.add(thrown, fields))
+      .finally(() => this.running.delete(subject));
     this.running.add(subject);
   }
 }

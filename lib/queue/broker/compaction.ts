@@ -25,7 +25,7 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
-import { toTrilogError } from "../../base/errors.ts";
+import { FailureLog } from "../../base/failure_log.ts";
 import { COMPACTION_LEVEL } from "../../base/levels.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Random } from "../../base/prng.ts";
@@ -77,8 +77,11 @@ export class Compaction {
   private readonly schedules = new WeakMap<ServedPartition, CompactionSchedule>();
   /** The partitions that are due, in the order in which they became due. */
   private readonly queue = new Map<ServedPartition, Omit<RoundContext, "settings">>();
+  private readonly failures: FailureLog;
 
-  constructor(private readonly options: CompactionOptions) {}
+  constructor(private readonly options: CompactionOptions) {
+    this.failures = new FailureLog(options.logger, "cannot compact a partition");
+  }
 
   /**
    * Queues the partition if a round is due. Call it every few seconds. `nowMs` is the log append
@@ -134,8 +137,7 @@ export class Compaction {
   }
 
   private logFailure({ label }: ServedPartition, thrown: unknown): void {
-    const reason = toTrilogError(thrown).message;
-    this.options.logger.debug("cannot compact a partition", { partition: label, reason });
+    this.failures.add(thrown, { partition: label });
   }
 
   /**

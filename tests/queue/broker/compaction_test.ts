@@ -1,6 +1,7 @@
 /** These tests check when rounds of log compaction run, and which messages they keep. */
 
 import { assert, assertEquals } from "@std/assert";
+import { corrupt } from "../../../lib/consensus/storage/corrupt_file.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { EMPTY_BYTES, utf8 } from "../../../lib/base/bytes.ts";
 import { emptyBatch } from "../../../lib/queue/batch/batch_header.ts";
@@ -392,4 +393,20 @@ Deno.test("the last message of each key survives any sequence of events", async 
       }
     }
   }
+});
+
+Deno.test("a round that always fails on a corrupt entry is logged as an error, once", async () => {
+  const world = new CompactionWorld();
+  world.produce([{ key: "k", value: "1" }, { key: "k", value: "2" }]);
+  world.roll();
+  world.commandsLeft = 0;
+  await world.compact();
+  assertEquals(world.errors, [], "a change of the leader is no error");
+  const error = corrupt("00000001.segment", 40, "the bytes there fail their checksum");
+  world.partition.replica.readCommitted = () => {
+    throw error;
+  };
+  await world.compact();
+  await world.compact();
+  assertEquals(world.errors, [error.message]);
 });

@@ -41,6 +41,8 @@ export class CompactionWorld extends PartitionWorld {
   /** The number of commands that a round may still apply before its leader fails. */
   commandsLeft = Infinity;
   settings = settings;
+  /** The reasons of the errors that compaction has logged. */
+  readonly errors: string[] = [];
   private compaction!: Compaction;
 
   constructor(private readonly random = new Prng(1)) {
@@ -114,7 +116,9 @@ export class CompactionWorld extends PartitionWorld {
     this.partition = this.served();
     this.partition.compaction = () => this.settings;
     const clock = { ...systemClock, nextTurn: queueMicrotask };
-    this.compaction = new Compaction({ clock, logger: silentLogger, random: this.random });
+    const logger = Object.create(silentLogger);
+    logger.error = (_: string, { reason }: { reason: string }) => this.errors.push(reason);
+    this.compaction = new Compaction({ clock, logger, random: this.random });
   }
 
   /**
