@@ -80,6 +80,14 @@ const MIN_LOG_TO_STATE_RATIO: Readonly<Record<Compaction, number>> = { previous:
 /** The approximate size of the state that one step of `StateMachine.preload` reads. */
 const STEP_BYTES = 64 * 1024;
 
+/** The limits on the number and the total size of the frozen states that wait to be written. */
+const MAX_WAITING = 16;
+const MAX_WAITING_BYTES = 16 * 1024 * 1024;
+
+/** The bounds of the pause after a failed checkpoint, which doubles with each failure. */
+const MIN_PAUSE_MS = 5_000;
+const MAX_PAUSE_MS = 60 * 60_000;
+
 interface PreloadedState {
   readonly last: LogId;
   readonly bytes: number;
@@ -97,8 +105,9 @@ export class Checkpoints {
   keepsOnlyNewest: () => boolean = () => false;
   /** Returns whether checkpoints should be frequent, because only a trim can free disk space. */
   isShortOfSpace: () => boolean = () => false;
-  /** Whether the newest segment start lacks a checkpoint that a full disk would have made due. */
-  isPostponed = false;
+  private lacksCheckpoint = false;
+  /** The end and the length of the pause after a checkpoint that could not be written. */
+  private pause = { endMs: -Infinity, lengthMs: 0 };
   private readonly store: LogStore;
   private readonly logger: Logger;
   /**
@@ -117,8 +126,8 @@ export class Checkpoints {
   private last = { index: 0, bytes: 0 };
   /** The checkpoint that is being written. */
   private task: SnapshotTask | null = null;
-  /** The function that starts to write a checkpoint, while it waits for the pacer. */
-  private waiting: (() => void) | null = null;
+  /** The checkpoints that wait for the pacer or for `task`, oldest first. */
+  private waiting: { readonly state: Iterable<Uint8Array>; readonly meta: SnapshotMeta }[] = [];
   /** Whether a trim is in progress. */
   private trimming = false;
   /**
@@ -138,6 +147,14 @@ export class Checkpoints {
     this.newestStart = this.store.segmentStarts().at(-1)?.first ?? 0;
     this.durableBase = this.store.recovered.snapshot?.last ?? null;
     this.recordedBase = this.durableBase;
+  }
+
+  /**
+   * Whether the newest segment start lacks a checkpoint that a full disk would have made due, so that
+   * another segment should be started.
+   */
+  get isPostponed(): boolean {
+    return this.lacksCheckpoint && this.options.clock.monotonicMs() >= this.pause.endMs;
   }
 
   /** The size of the newest checkpoint, or 0 if there is none. */
@@ -160,6 +177,10 @@ export class Checkpoints {
    */
   restoreNewest(machine: StateMachine): SnapshotMeta | null {
     this.removeForeign(Infinity);
+    if (this.options.compaction === "manual") {
+      // The replay adds the checkpoints that a crash has prevented, or that a copied log lacks.
+      this.dueSegmentStarts = this.store.segmentStarts().slice(1).map(({ first }) => first);
+    }
     for (const meta of this.list().reverse()) {
       if (this.unlessCorrupt(meta, () => this.restoreAt(meta, machine)) !== null) return meta;
     }
@@ -230,13 +251,17 @@ export class Checkpoints {
   private onRestored(index: Index, bytes: number): void {
     this.last = { index, bytes };
     this.dueSegmentStarts = this.dueSegmentStarts.filter((start) => start > index + 1);
-    this.isPostponed = this.logBytesUpTo(this.newestStart - 1) > bytes;
+    this.lacksCheckpoint = this.logBytesUpTo(this.newestStart - 1) > bytes;
   }
 
-  /** Returns the size of the segments that start after the newest checkpoint and up to `index`. */
+  /**
+   * Returns the size of the segments that start after the newest checkpoint, which may be unfinished,
+   * and up to `index`.
+   */
   private logBytesUpTo(index: Index): number {
+    const newest = (this.waiting.at(-1) ?? this.task?.writer)?.meta.last ?? this.last;
     return this.store.segmentStarts()
-      .filter(({ first }) => first > this.last.index && first <= index)
+      .filter(({ first }) => first > newest.index && first <= index)
       .reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
@@ -275,16 +300,25 @@ export class Checkpoints {
     if (this.dueSegmentStarts.length === 0 || this.dueSegmentStarts[0] > applied + 1) return false;
     const atStart = this.dueSegmentStarts.includes(applied + 1);
     this.dueSegmentStarts = this.dueSegmentStarts.filter((start) => start > applied + 1);
-    this.isPostponed = false;
-    if (!atStart || this.task !== null || this.waiting !== null) return false;
     const logBytes = this.logBytesUpTo(applied);
-    if (logBytes === 0) return false;
-    const freesSpace = logBytes > this.last.bytes;
+    const freesSpace = this.lacksCheckpoint = logBytes > this.last.bytes;
+    if (!atStart || !this.mayBegin || logBytes === 0) return false;
     const isDue = logBytes >= MIN_LOG_TO_STATE_RATIO[this.options.compaction] * this.last.bytes ||
       (freesSpace && this.isShortOfSpace()) ||
       (this.maxIntervalMs > 0 && nowMs - (this.list().at(-1)?.timeMs ?? 0) >= this.maxIntervalMs);
-    this.isPostponed = freesSpace && !isDue;
+    if (isDue) this.lacksCheckpoint = false;
     return isDue;
+  }
+
+  private get isBusy(): boolean {
+    return this.task !== null || this.waiting.length > 0;
+  }
+
+  /** A replica that catches up passes several segment starts at once, and retention needs each. */
+  private get mayBegin(): boolean {
+    const count = this.waiting.length + 1;
+    const hasRoom = count <= MAX_WAITING && count * this.last.bytes <= MAX_WAITING_BYTES;
+    return !this.isBusy || (this.options.compaction === "manual" && hasRoom);
   }
 
   private detectNewSegments(): void {
@@ -307,22 +341,30 @@ export class Checkpoints {
    * at the same time, the state is frozen now and written later.
    */
   begin(machine: StateMachine, meta: SnapshotMeta): void {
-    const { pacer, compaction, onFailed } = this.options;
+    const { pacer, compaction } = this.options;
     const freeze = () => frozenState(machine, levelOf(meta.membership));
     // Only `manual` compaction is used by many groups of one process.
     if (compaction === "previous") return this.start(freeze, meta);
-    if (pacer.tryRun(() => this.start(freeze, meta))) return;
-    const state = freeze();
-    this.waiting = () => {
-      this.waiting = null;
-      try {
-        this.start(() => state, meta);
-      } catch (error) {
-        onFailed(error);
-      }
-    };
-    pacer.enqueue(this.waiting);
+    if (!this.isBusy && pacer.tryRun(() => this.start(freeze, meta))) return;
+    this.waiting.push({ state: freeze(), meta });
+    this.scheduleWaiting();
   }
+
+  private scheduleWaiting(): void {
+    if (this.task === null && this.waiting.length > 0) {
+      this.options.pacer.enqueue(this.startWaiting);
+    }
+  }
+
+  private readonly startWaiting = (): void => {
+    const { state, meta } = this.waiting.shift()!;
+    try {
+      this.start(() => state, meta);
+      this.scheduleWaiting();
+    } catch (error) {
+      this.options.onFailed(error);
+    }
+  };
 
   private start(stateOf: () => Iterable<Uint8Array>, meta: SnapshotMeta): void {
     const { clock, onFailed } = this.options;
@@ -332,7 +374,8 @@ export class Checkpoints {
       this.write(task, stateOf()).catch((error) => {
         task.cancel();
         if (this.task === task) this.task = null;
-        if (!this.skipIfHarmless(error, meta)) onFailed(error);
+        if (this.skipIfHarmless(error, meta)) this.scheduleWaiting();
+        else onFailed(error);
       });
     } catch (error) {
       if (!this.skipIfHarmless(error, meta)) throw error;
@@ -346,6 +389,8 @@ export class Checkpoints {
     if (!await task.store(measure) || this.closed) return;
     this.task = null;
     this.last = { index: writer.meta.last.index, bytes: writer.size };
+    this.pause = { endMs: -Infinity, lengthMs: 0 };
+    this.scheduleWaiting();
     this.trimToPrevious();
   }
 
@@ -359,6 +404,11 @@ export class Checkpoints {
         reason,
       });
     } else return false;
+    // Each further attempt starts a segment, which takes space from a disk that may stay full.
+    const lengthMs = Math.min(Math.max(2 * this.pause.lengthMs, MIN_PAUSE_MS), MAX_PAUSE_MS);
+    const nowMs = this.options.clock.monotonicMs();
+    if (nowMs >= this.pause.endMs) this.pause = { endMs: nowMs + lengthMs, lengthMs };
+    this.lacksCheckpoint = true;
     return true;
   }
 
@@ -371,8 +421,8 @@ export class Checkpoints {
   private cancel(): void {
     this.task?.cancel();
     this.task = null;
-    if (this.waiting !== null) this.options.pacer.cancel(this.waiting);
-    this.waiting = null;
+    this.options.pacer.cancel(this.startWaiting);
+    this.waiting = [];
   }
 
   /**

@@ -23,7 +23,7 @@ import type { LargeBatchHost } from "./large_batches.ts";
 import type { LatestAssignments } from "./latest_assignments.ts";
 import type { Coordinators } from "./transaction_participant.ts";
 import { NO_RETENTION_LIMITS } from "../partition/retention_plan.ts";
-import { dropTrimmed } from "./retention.ts";
+import { configureSegments, dropTrimmed } from "./retention.ts";
 import { ServedPartition } from "./served_partition.ts";
 import type { ServedReplica } from "../replica/served_replica.ts";
 import { CoordinatorPartition } from "../coordinator/service/coordinator_partition.ts";
@@ -60,7 +60,7 @@ export interface ReplicaStartOptions {
  * topic exists.
  */
 export function isCoordinatorPartition(
-  { topic }: ReplicaManifest,
+  { topic }: Pick<ReplicaManifest, "topic">,
   { clusterLevel = () => COORDINATOR_LEVEL }: ReplicaStartOptions,
 ): boolean | null {
   if (topic !== COORDINATOR_TOPIC) return false;
@@ -162,5 +162,8 @@ function startPartition(
     partition.largeBatches.host = { clusterLevel, raisedLimit, coordinators, validations };
   }
   replica.onApplied(() => dropTrimmed(partition));
+  // A new replica may catch up before the first retention check.
+  const assigned = options.assignments.replica(manifest.raftGroupId);
+  if (assigned?.isRestoring === false) configureSegments(partition, assigned.settings);
   return partition;
 }

@@ -41,6 +41,7 @@ import {
 import { Compaction, type CompactionOptions } from "./compaction.ts";
 import { DAY_MS, tombstoneLagMs } from "./compaction_schedule.ts";
 import { needsEarlyRoll } from "./group_space.ts";
+import { OverdueMessages } from "./overdue_messages.ts";
 import { segmentsOf } from "./round_boundaries.ts";
 import { proposeBoundsCommand, type ServedPartition } from "./served_partition.ts";
 import { batchStartOf } from "./stored_batches.ts";
@@ -57,16 +58,14 @@ export class Retention {
   >();
   private readonly proposals: BackgroundTasks;
   private readonly configuredPartitions = new WeakSet<ServedPartition>();
+  private readonly overdue = new OverdueMessages();
 
   constructor(private readonly options: CompactionOptions) {
     this.compaction = new Compaction(options);
     this.proposals = new BackgroundTasks(options.logger, "cannot delete old messages");
   }
 
-  /**
-   * Returns whether {@link maintain} has been called for a partition. Only then does its log roll
-   * segments according to the topic's limits.
-   */
+  /** Returns whether {@link maintain} has been called for a partition. */
   isConfigured(partition: ServedPartition): boolean {
     return this.configuredPartitions.has(partition);
   }
@@ -112,11 +111,14 @@ export class Retention {
     const { trimTo } = plan;
     const planned = trimTo !== null && isTrimWorthwhile(partition, trimTo) ? trimTo : 0;
     const boundary = plan.reason === "size" ? sizeBoundary(partition, planned) : planned;
-    const index = Math.max(boundary, localTrimIndex(partition));
+    const overdue = boundary === 0 && nowMs !== null
+      ? this.overdue.trimIndex(partition, settings, Math.min(nowMs, clock.wallMs()))
+      : 0;
+    const index = Math.max(boundary, overdue, localTrimIndex(partition));
     if (index > 0) {
       logger.info("deleting old messages", {
         partition: partition.label,
-        reason: plan.reason ?? "disk_full",
+        reason: overdue > 0 ? "age" : plan.reason ?? "disk_full",
         before: partition.machine.offsetFrom(index),
       });
       return this.propose(partition, { kind: "trim", index });
@@ -198,7 +200,7 @@ export class Retention {
 }
 
 /** Configures when segments roll, so that retention and compaction can remove messages in time. */
-function configureSegments(partition: ServedPartition, settings: TopicSettings): void {
+export function configureSegments(partition: ServedPartition, settings: TopicSettings): void {
   const { replica: { store, checkpoints }, machine } = partition;
   const compaction = partition.compaction();
   const byAgeMs = rollAfterMs(settings);

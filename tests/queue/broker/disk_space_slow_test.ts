@@ -4,6 +4,7 @@
  */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { reportsIn } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
@@ -120,6 +121,27 @@ Deno.test("finished jobs are deleted on a full disk even if their ids make check
 
 Deno.test("a restart does not forget the checkpoint that a full disk makes due", () =>
   checkDeletionWithRareCheckpoints({ restarts: true }));
+
+Deno.test("a checkpoint that a full disk has refused is taken later", async () => {
+  const { cluster, client, machines: [machine], send, partitionOn } = await start(1, 256 * KIB);
+  await cluster.settle(client.createTopic("t", { untilDone: true }).then(() => send()));
+  const { store } = partitionOn(machine).replica;
+  const { beginSnapshot } = store;
+  store.beginSnapshot = () => {
+    throw new TrilogError("disk_full", "Cannot write a checkpoint: the disk is full");
+  };
+  let [sent, handled] = [1, 0];
+  for (; store.segmentStarts().length < 8; sent += 1) await cluster.settle(send());
+  const worker = client.process("t", { group: "g" }, () => void (handled += 1));
+  await cluster.until("all jobs are done", () => handled === sent);
+  await cluster.settle(worker.stop());
+  machine.disk.fill(0);
+  await cluster.settle(codeOf(send()));
+  await cluster.run(60_000);
+  assert(store.segmentStarts().length < 16, "each attempt costs a segment, so they are rare");
+  store.beginSnapshot = beginSnapshot;
+  await cluster.until("the jobs are deleted", () => store.bytes() < 128 * KIB);
+});
 
 Deno.test("a round of compaction that does not fit is reported, and runs once it fits", async () => {
   const { cluster, client, machines: [machine], send, sendMany, partitionOn, diskOf } = await start(

@@ -34,6 +34,8 @@ function partitionOf(present: { nowMs: number; term: number }) {
     },
     logTimeMs: () => present.nowMs,
     time: { isConfirmed: false },
+    appliedIndex: 1,
+    readCommitted: () => [{ index: 1, timeMs: LAST_STAMP_MS }],
     ageRolls: { check: () => {} },
     checkpoints: { list: () => [{ last, timeMs: LAST_STAMP_MS }] },
     store: {
