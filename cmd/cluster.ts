@@ -179,7 +179,10 @@ const recover = defineCommand({
     "message that was acknowledged after the highest offset shown by --dry-run is\n" +
     "lost. The partition continues from the surviving replica with the most complete\n" +
     "log, and its offsets have a gap at that point. If a lost replica returns later,\n" +
-    "it is refused and its files are set aside.",
+    "it is refused and its files are set aside.\n" +
+    "\n" +
+    "If the only remaining replica is corrupt, as on a single server, the command\n" +
+    "salvages its intact part. --dry-run lists the offsets that would be lost.",
   examples: [
     "trilog cluster recover --dry-run",
     "trilog cluster recover logs/0 logs/1 --accept-loss",

@@ -382,7 +382,8 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
     corrupt: [
       "A data file or a backup fails its checksum or is incomplete. The message names the file.",
       "Run `trilog verify` on the data directory. A cluster repairs or rebuilds a damaged " +
-      "replica from the others. For a single server, [restore a " +
+      "replica from the others. For a single server, [salvage the " +
+      "partition](../operations/salvage.md) or [restore a " +
       "backup](../operations/backup-and-restore.md), and for a damaged backup, use another one.",
     ],
   },

@@ -135,6 +135,8 @@ export const QUIESCENT_WRITES_LEVEL = FOURTH_LEVEL;
 export const TIME_STEPS_LEVEL = FOURTH_LEVEL;
 /** Managers and coordinators repeat the checks of a user where a change could have overtaken them. */
 export const REPEATED_CHECKS_LEVEL = FOURTH_LEVEL;
+/** An unclean recovery may continue from a quarantined replica. */
+export const SALVAGE_LEVEL = FOURTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 4;

@@ -32,6 +32,7 @@ import type { Mutant } from "./mutant.ts";
 import { operationsMutants } from "./operations.ts";
 import { idleQueueMutants } from "./idle_queues.ts";
 import { pacingMutants } from "./pacing.ts";
+import { salvageMutants } from "./salvage.ts";
 import { permissionMutants } from "./permissions.ts";
 import { queueMutants } from "./queue.ts";
 import { raftMutants } from "./raft.ts";
@@ -63,6 +64,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...journalMutants,
   ...writeBufferMutants,
   ...pacingMutants,
+  ...salvageMutants,
   ...idleQueueMutants,
   ...replicaMutants,
   ...clockMutants,

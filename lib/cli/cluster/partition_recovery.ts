@@ -6,6 +6,8 @@
 
 import { sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { levelTooLowError, SALVAGE_LEVEL } from "../../base/levels.ts";
+import { levelMethod } from "../../queue/manager/cluster_level.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { TopicPartition } from "../../queue/client/consumer_options.ts";
 import { exitStatus } from "../../terminal/program.ts";
@@ -32,8 +34,10 @@ import {
 import { waitUntilDone } from "../../terminal/progress.ts";
 import { parsePartition } from "../shared/log_position.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import { hasLosses, readSalvages, type SalvagedSurvivor, salvageLines } from "./salvage.ts";
 
 const SURVIVOR_QUERY_MS = 3_000;
+const LEVEL_QUERY_MS = 3_000;
 /** The time that replicas need to elect a leader, if they are able to elect one. */
 const ELECTION_MS = 2_000;
 
@@ -67,7 +71,7 @@ async function recoverEach(
   let failureCount = 0;
   for (const topicPartition of topicPartitions) {
     try {
-      const assessment = await assessPartition(callManager, caller, topicPartition);
+      const assessment = await assessPartition(callManager, caller, topicPartition, signal);
       if (acceptLoss) {
         await requestRecovery(callManager, assessment);
         recovered.push(topicPartition);
@@ -121,7 +125,7 @@ async function requestRecovery(
 ): Promise<void> {
   const { topic, partition, epoch } = status;
   const request = { requestId: newRequestId(), topic, partition, epoch, endOffset: nextOffset };
-  const [{ quorums }] = survivors;
+  const quorums = survivors.at(0)?.quorums ?? [];
   await callManager(recoverPartitionMethod, { ...request, survivor: survivor.replicaId, quorums });
 }
 
@@ -136,6 +140,8 @@ interface Assessment {
   readonly survivors: readonly NamedSurvivor[];
   /** The survivor from whose log the partition continues. */
   readonly survivor: NamedSurvivor;
+  /** What can be kept of that log if its replica is damaged, and null otherwise. */
+  readonly salvaged: SalvagedSurvivor | null;
   /** The highest end offset known to the managers or any survivor. */
   readonly endOffset: number;
   /** The first offset of the next epoch. It is above every offset that a client may have seen. */
@@ -146,6 +152,7 @@ async function assessPartition(
   callManager: ManagerCall,
   caller: Caller,
   topicPartition: TopicPartition,
+  signal: AbortSignal,
 ): Promise<Assessment> {
   const readState = async () => {
     const cluster = await readCurrentStatus(callManager);
@@ -174,12 +181,36 @@ async function assessPartition(
     const names = survivors.map(({ broker }) => broker).sort().join(", ");
     throw refuse(`${names} can elect a leader for it`);
   }
-  if (survivors.length === 0) throw refuse("no live broker has a replica of it");
-  const endOffsets = [status.endOffset, ...survivors.map((survivor) => survivor.endOffset)];
-  const endOffset = Math.max(...endOffsets);
-  const survivor = bestSurvivor(survivors);
+  const salvaged = await salvageOf(caller, cluster, status, survivors, signal);
+  const survivor = salvaged ?? (survivors.length > 0 ? bestSurvivor(survivors) : null);
+  if (survivor === null) throw refuse("no live broker has a replica of it");
+  if (status.quarantined.includes(survivor.replicaId)) {
+    const { level } = await callManager(levelMethod, { raise: false, deadlineMs: LEVEL_QUERY_MS });
+    const action = `recover ${partitionLabel(topicPartition)}`;
+    if (level < SALVAGE_LEVEL) throw levelTooLowError(action, SALVAGE_LEVEL, level, "a salvage");
+  }
+  const endOffset = Math.max(...[status, survivor, ...survivors].map((log) => log.endOffset));
   const nextOffset = nextEpochOffset(survivor.endOffset, endOffset);
-  return { status, members, living, survivors, survivor, endOffset, nextOffset };
+  return { status, members, living, survivors, survivor, salvaged, endOffset, nextOffset };
+}
+
+/**
+ * Returns the damaged replica from which the partition would continue, or null if there is none.
+ * Replicas that cannot be surveyed, such as quarantined ones, are the last resort.
+ */
+async function salvageOf(
+  caller: Caller,
+  { brokers }: ClusterStatus,
+  status: PartitionStatus,
+  survivors: readonly NamedSurvivor[],
+  signal: AbortSignal,
+): Promise<SalvagedSurvivor | null> {
+  const ids = survivors.length > 0
+    ? [bestSurvivor(survivors).replicaId]
+    : [...status.replicas, ...status.voters];
+  const candidates = brokers.filter(({ alive, replicaId }) => alive && ids.includes(replicaId));
+  const [best = null] = await readSalvages(caller, status, candidates, signal);
+  return best !== null && (survivors.length === 0 || hasLosses(best.salvage)) ? best : null;
 }
 
 /** Returns the reason that a partition needs no recovery. */
@@ -222,6 +253,7 @@ function assessmentObject(assessment: Assessment, recovered: boolean) {
     managersEndOffset: status.endOffset,
     survivors,
     survivor: survivor.broker,
+    salvage: assessment.salvaged?.salvage ?? null,
     highestOffset: endOffset - 1,
     nextOffset,
     recovered,
@@ -230,19 +262,22 @@ function assessmentObject(assessment: Assessment, recovered: boolean) {
 
 function assessmentLines(name: string, assessment: Assessment, recovered: boolean): string[] {
   const { status, members, living, survivors, survivor, endOffset, nextOffset } = assessment;
+  const { salvaged } = assessment;
   const alive = living.length === 0 ? "none is" : `only ${living.join(", ")} is`;
+  const condition = status.quarantined.length > 0 ? "alive and intact" : "alive";
   const survivorLines = survivors.map(({ broker, committedOffset, endOffset }) =>
     `${broker} has ${messagesTo(endOffset)}; it has committed ${messagesTo(committedOffset)}`
   );
   const continuation = `from the log of ${survivor.broker}. New messages begin at offset ` +
     `${groupedNumber(nextOffset)}, above every offset used so far`;
   return [
-    `${name} has lost its majority: of ${members.join(", ")} ${alive} alive`,
+    `${name} has lost its majority: of ${members.join(", ")} ${alive} ${condition}`,
     ...survivorLines,
     ...survivors.filter(({ isPartial }) => isPartial)
       .map(({ broker }) =>
         `${broker} lacks older messages: it was catching up with a compacted log`
       ),
+    ...(salvaged === null ? [] : salvageLines(status, salvaged)),
     `the last report to the managers showed ${messagesTo(status.endOffset)}`,
     endOffset === 0
       ? "the partition is not known to have had any messages"

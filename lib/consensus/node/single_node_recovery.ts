@@ -79,7 +79,12 @@ export function readStoredNode(disk: Disk): StoredNode {
   const { identity, groups, faults } = inspectDirectory(disk);
   const fault = [...faults, ...groups.flatMap((group) => group.faults)]
     .find(({ harmless }) => !harmless);
-  if (fault !== undefined) throw refused(`${fault.file}: ${fault.problem}`, "corrupt");
+  if (fault !== undefined) {
+    // Cutting this log at the fault could undo any number of topics, permissions or transfers.
+    const advice = "A corrupt log of a node cannot be salvaged. Recover another node, or restore " +
+      "a backup";
+    throw refused(`${fault.file}: ${fault.problem}. ${advice}`, "corrupt");
+  }
   if (identity === null || identity.cluster === null) throw refused("it belongs to no cluster");
   const [found] = groups;
   if (groups.some((group) => group.identity?.group.startsWith("p/"))) {

@@ -8,7 +8,16 @@ import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import { decodeMembership, encodeMembership, withLevel } from "../raft/membership.ts";
 import { type Entry, EntryKind, type Membership, type Term } from "../raft/types.ts";
-import type { LogStore } from "./store.ts";
+import { membershipOf } from "./segment_index.ts";
+import type { LogStore, RecoveredState, SnapshotReader } from "./store.ts";
+
+export type SnapshotSource = Pick<SnapshotReader, "meta" | "parts"> & Disposable;
+
+/** A log that can be copied, which is either an open log or the salvaged part of a corrupt one. */
+export interface LogSource extends Pick<LogStore, "firstIndex" | "read" | "close"> {
+  readonly recovered: Omit<RecoveredState, "termRuns" | "memberships">;
+  openSnapshot(index: number): SnapshotSource | null;
+}
 
 export interface CopyLogOptions {
   /** The membership of the new group. The target log must have been opened with it. */
@@ -17,6 +26,8 @@ export interface CopyLogOptions {
   readonly term: Term;
   /** Commands to append after the last entry. */
   readonly commands: readonly Uint8Array[];
+  /** The feature level that the commands need. A log that ends at a lower one is raised first. */
+  readonly commandLevel?: number;
   /** Called between chunks, so that a large log does not block other work. */
   readonly yieldNow: () => Promise<void>;
 }
@@ -27,17 +38,17 @@ const PART_BYTES = 1024 * 1024;
  * Returns the membership with which to open the copy of `from`. It is `membership` at the log's
  * initial feature level.
  */
-export function firstMembership(from: LogStore, membership: Membership): Membership {
+export function firstMembership(from: LogSource, membership: Membership): Membership {
   return withLevel(membership, levelOf(from.recovered.baseMembership));
 }
 
 /** Durably copies all of `from` into the empty log `to`. Errors of the stores are passed on. */
 export async function copyLog(
-  from: LogStore,
+  from: LogSource,
   to: LogStore,
   options: CopyLogOptions,
 ): Promise<void> {
-  const { commands, yieldNow } = options;
+  const { commands, commandLevel = FIRST_LEVEL, yieldNow } = options;
   const membership = firstMembership(from, options.membership);
   const { hardState, snapshot, last, lastTimeMs } = from.recovered;
   const term = Math.max(hardState.term, options.term, last.term);
@@ -47,18 +58,22 @@ export async function copyLog(
     await copySnapshot(from, to, snapshot.last.index, membership, yieldNow);
     to.adoptSnapshot({ ...snapshot, membership }, newHardState);
   } else to.append(newHardState, []);
+  let level = levelOf(membership);
   // An interrupted trim may have left entries before the log's base.
   for (let next = Math.max(from.firstIndex(), base + 1); next <= last.index;) {
     const entries = from.read(next, PART_BYTES);
     to.append(null, entries.map((entry) => convertEntry(entry, membership)));
+    for (const entry of entries) level = Math.max(level, levelOf(membershipOf(entry) ?? {}));
     next += entries.length;
     await to.sync();
     await yieldNow();
   }
   const index = last.index + 1;
-  const added = commands.map((data, at): Entry => {
-    return { index: index + at, term, kind: EntryKind.command, timeMs: lastTimeMs, data };
-  });
+  const raised = encodeMembership(withLevel(membership, commandLevel));
+  const added = [
+    ...(level < commandLevel ? [{ kind: EntryKind.membership, data: raised }] : []),
+    ...commands.map((data) => ({ kind: EntryKind.command, data })),
+  ].map((content, at): Entry => ({ index: index + at, term, timeMs: lastTimeMs, ...content }));
   if (added.length > 0) to.append(null, added);
   await to.sync();
 }
@@ -76,7 +91,7 @@ function convertEntry(entry: Entry, membership: Membership): Entry {
 }
 
 async function copySnapshot(
-  from: LogStore,
+  from: LogSource,
   to: LogStore,
   index: number,
   membership: Membership,

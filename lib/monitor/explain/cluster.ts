@@ -627,13 +627,10 @@ export function partitionFinding(partition: PartitionStatus, evidence: Evidence)
     advice: isMajorityLost || state === "degraded"
       ? adviceFor(partition, evidence, isMajorityLost)
       : null,
-    command: isMajorityLost && !isOnlyReplicaDamaged(partition)
-      ? clientCommand(status, `cluster recover ${subject} --dry-run`)
-      : null,
+    command: isMajorityLost ? clientCommand(status, `cluster recover ${subject} --dry-run`) : null,
   };
 }
 
-/** An unclean recovery cannot help such a partition, because it needs a replica that opens. */
 function isOnlyReplicaDamaged({ voters, quarantined }: PartitionStatus): boolean {
   return voters.length === 1 && quarantined.includes(voters[0]);
 }
@@ -651,7 +648,7 @@ function adviceFor(
   const { topic, partition: number, voters, quarantined } = partition;
   if (isOnlyReplicaDamaged(partition)) {
     return "The only replica is damaged. Restart its broker if the disk error has passed. " +
-      "Otherwise restore a backup, or delete the topic";
+      "Otherwise see what can be salvaged";
   }
   const stuckPartition = stuck.get(`${topic}/${number}`);
   // During a move, the missing replicas may differ from the voters that the managers have recorded.

@@ -239,7 +239,7 @@ function reasonOf(causes: Outage["causes"]): string {
 /** Describes the smallest action that lets all stopped partitions accept writes again. */
 function remedyFor(stopped: readonly StoppedPartition[], causes: Outage["causes"]): string {
   if (stopped.every(({ isOnlyReplicaDamaged }) => isOnlyReplicaDamaged)) {
-    return "There is no other replica";
+    return "There is no other replica, but the intact data can be salvaged";
   }
   if (stopped.some(({ majorityShortfall, restorable }) => restorable.length < majorityShortfall)) {
     return "The surviving data can be recovered";

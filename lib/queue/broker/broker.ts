@@ -45,6 +45,7 @@ import {
   lostOffsetsMethod,
   type Method,
   metricsMethod,
+  planSalvageMethod,
   produceMethod,
   renewPinMethod,
   type RequestOf,
@@ -95,11 +96,13 @@ import { PartitionBackups } from "./partition_backups.ts";
 import { type CommittedOffsetHandler, CommittedOffsets } from "./committed_offsets.ts";
 import { advance, produce, restore } from "./producing.ts";
 import { releaseFor, releaseMethod } from "./rebuilding.ts";
+import { raftGroupName } from "./replica_manifest.ts";
 import { requireKnownState } from "./replica_start.ts";
 import { Retention } from "./retention.ts";
 import { ServedPartition } from "./served_partition.ts";
 import { ReplicaReports } from "./reports.ts";
 import { Reconciler } from "./reconciler.ts";
+import { planSalvage } from "./salvage.ts";
 import { survey } from "./unclean_recovery.ts";
 import { MaintenanceRounds } from "./maintenance_rounds.ts";
 import { withoutZstd } from "./zstd_fallback.ts";
@@ -474,6 +477,23 @@ export class Broker {
     });
   }
 
+  private serveSalvage(): void {
+    serve(this.process.rpc, planSalvageMethod, async ({ raftGroupId, epoch }, call: Call) => {
+      const { hosting, access, clock } = this;
+      const hosted = hosting.byRaftGroup(raftGroupName({ raftGroupId, epoch }));
+      // The manifest of a quarantined replica may be a substitute that does not name the topic.
+      const assigned = this.assignments.replica(raftGroupId);
+      if (hosted === undefined || assigned === undefined) {
+        const reason = "this broker has no replica of that Raft group";
+        throw new TrilogError("unknown_group", `Cannot read the log of ${raftGroupId}: ${reason}`);
+      }
+      access.authorize(call.principal, "admin", assigned.topic);
+      const yieldNow = () => yieldToEventLoop(clock).then(() => call.signal.throwIfAborted());
+      const logDir = hosting.logDirectoryOf(hosted);
+      return (await planSalvage(logDir, hosting.holdsMessages(assigned), yieldNow)).outcome;
+    });
+  }
+
   private serveJobIds(): void {
     const { jobIds, metrics } = this;
     this.handle(appendUniqueMethod, "produce", (partition, request, call) => {
@@ -527,6 +547,7 @@ export class Broker {
       "admin",
       (partition) => Promise.resolve(survey(partition)),
     );
+    this.serveSalvage();
     this.handle(advanceMethod, "admin", advance);
     this.serveBackups();
     this.handleIn(

@@ -20,6 +20,7 @@ import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts
 import type { LogFields } from "../../base/logger.ts";
 import type { LogId, Membership } from "../../consensus/raft/types.ts";
 import type { DeferredSyncs } from "../../consensus/storage/deferred_syncs.ts";
+import { sizeOfSegments } from "../../consensus/storage/damaged_log.ts";
 import { isDiskFull } from "../../consensus/storage/disk.ts";
 import {
   compareGroups,
@@ -35,8 +36,8 @@ import {
   syncDirectoryChain,
   TEMPORARY_SUFFIX,
 } from "../../consensus/storage/layout.ts";
-import { firstMembership } from "../../consensus/storage/log_copy.ts";
-import type { LogStore } from "../../consensus/storage/store.ts";
+import { firstMembership, type LogSource } from "../../consensus/storage/log_copy.ts";
+import type { LogDirectory, LogStore } from "../../consensus/storage/store.ts";
 import { NO_MEMBERS } from "../../consensus/raft/membership.ts";
 import {
   COORDINATOR_TOPIC,
@@ -460,33 +461,49 @@ export class Hosting {
     return { number, directory: groupDirectory(number), manifest, partition: null };
   }
 
+  logDirectoryOf({ directory, manifest }: HostedReplica): LogDirectory {
+    return this.files.logDirectory(directory, raftGroupName(manifest));
+  }
+
+  /** Opens the log of a closed replica without starting the replica. */
+  openLogOf({ directory, manifest }: HostedReplica): LogStore {
+    return this.files.openStore(directory, raftGroupName(manifest));
+  }
+
+  /** Returns whether a partition stores messages rather than the state of groups or of the store. */
+  holdsMessages(partition: PartitionIdentity): boolean {
+    return isCoordinatorPartition(partition, this.options) === false;
+  }
+
   /**
    * Continues a replica's log in a new epoch after an unclean recovery. `copy` fills the new log
-   * from the old one, and the old files are set aside. `unclean_recovery.ts` describes the outcome of a
-   * crash.
+   * from the result of `openSource`, and the old files are set aside. `unclean_recovery.ts` describes
+   * the outcome of a crash.
    */
-  async continueInNewEpoch(
+  async continueInNewEpoch<Source extends LogSource>(
     superseded: HostedReplica,
     initial: InitialState,
-    copy: (from: LogStore, to: LogStore) => Promise<void>,
+    openSource: () => Source | Promise<Source>,
+    copy: (from: Source, to: LogStore) => Promise<void>,
   ): Promise<void> {
     const { disk } = this.options;
     const cannotCopy = (code: ErrorCode, reason: string) =>
       new TrilogError(code, `Cannot copy the log of ${initial.raftGroupId}: ${reason}`);
     this.close(superseded, true);
+    // Without this check, every retry of the copy would fill the disk.
+    const bytes = sizeOfSegments(this.logDirectoryOf(superseded));
+    const freeBytes = disk.freeBytes() ?? Infinity;
+    if (freeBytes < bytes) {
+      throw cannotCopy(
+        "disk_full",
+        `the copy needs ${bytes} bytes, but the disk has only ${freeBytes} bytes free`,
+      );
+    }
     const hosted = this.allocateDirectory(initial);
     const unfinished = hosted.directory + TEMPORARY_SUFFIX;
-    const from = this.files.openStore(superseded.directory, raftGroupName(superseded.manifest));
+    const from = await openSource();
     let to: LogStore | null = null;
     try {
-      // Without this check, every retry of the copy would fill the disk.
-      const [bytes, freeBytes] = [from.bytes(), disk.freeBytes() ?? Infinity];
-      if (freeBytes < bytes) {
-        throw cannotCopy(
-          "disk_full",
-          `the copy needs ${bytes} bytes, but the disk has only ${freeBytes} bytes free`,
-        );
-      }
       disk.makeDirectory(unfinished);
       const members = firstMembership(from, initial.bootstrap!);
       to = this.files.openStore(unfinished, raftGroupName(initial), members);

@@ -11,6 +11,7 @@ import type { Disk } from "../../consensus/storage/disk.ts";
 import type { DataDirectory } from "../../consensus/storage/identity.ts";
 import {
   GROUPS_DIRECTORY,
+  HOSTING_FILE,
   joinPath,
   makeDurableDirectory,
   nextSetAsideDirectory,
@@ -18,7 +19,7 @@ import {
 import { raiseFirstReleaseTerm } from "../../consensus/storage/first_terms.ts";
 import { listSegments } from "../../consensus/storage/segment_chain.ts";
 import { openSegmentLog } from "../../consensus/storage/segment_log.ts";
-import type { LogStore } from "../../consensus/storage/store.ts";
+import type { LogDirectory, LogStore } from "../../consensus/storage/store.ts";
 import {
   type HostingState,
   raftGroupName,
@@ -45,10 +46,15 @@ type ReplicaDirectory = Pick<HostedReplica, "directory" | "manifest">;
 export class ReplicaFiles {
   constructor(private readonly options: ReplicaFilesOptions) {}
 
+  logDirectory(directory: string, group: string): LogDirectory {
+    const { disk, identity: { cluster, replicaId } } = this.options;
+    return { disk, directory, identity: { cluster: cluster!, group, replica: replicaId } };
+  }
+
   openStore(directory: string, group: string, bootstrap: Membership | null = null): LogStore {
-    const { disk, logger, segmentBytes, identity } = this.options;
+    const { disk, logger, segmentBytes } = this.options;
     return openSegmentLog(disk, {
-      identity: { cluster: identity.cluster!, group, replica: identity.replicaId },
+      identity: this.logDirectory(directory, group).identity,
       directory,
       bootstrap,
       segmentBytes,
@@ -79,8 +85,7 @@ export class ReplicaFiles {
    * as it does after a passing read error. No other member can have rebuilt or replaced it.
    */
   isIntactSoleVoter({ directory, manifest }: ReplicaDirectory): boolean {
-    // The substitute for a lost manifest has version 0, and names neither the topic nor the fence.
-    if (manifest.state !== "quarantined" || manifest.assignedVersion === 0) return false;
+    if (manifest.state !== "quarantined" || isSubstitute(manifest)) return false;
     if (listSegments(this.options.disk, directory).length === 0) return false;
     const recovered = ignoringError(
       "disk_full",
@@ -117,10 +122,13 @@ export class ReplicaFiles {
   /**
    * Changes the state in a replica's manifest. A `disk_full` error is ignored, so that a full disk
    * cannot prevent a quarantine or a deletion. The next start then detects the reason for the
-   * change again.
+   * change again. For the same reason, a substitute need not replace a manifest that could not be
+   * read, and that the next start may be able to read.
    */
   setState(hosted: ReplicaDirectory, state: HostingState): void {
     hosted.manifest = { ...hosted.manifest, state };
+    const hasFile = this.options.disk.exists(joinPath(hosted.directory, HOSTING_FILE));
+    if (state === "quarantined" && isSubstitute(hosted.manifest) && hasFile) return;
     ignoringError(
       "disk_full",
       () => writeReplicaManifest(this.options.disk, hosted.directory, hosted.manifest),
@@ -146,6 +154,11 @@ export class ReplicaFiles {
     this.options.disk.remove(directory);
     this.options.disk.syncDirectory(GROUPS_DIRECTORY);
   }
+}
+
+/** The substitute for a lost manifest has version 0, and names neither the topic nor the fence. */
+function isSubstitute({ assignedVersion }: ReplicaManifest): boolean {
+  return assignedVersion === 0;
 }
 
 /** Returns the result of `action`, or null if it throws an error with the given code. */

@@ -9,6 +9,8 @@
  *   are the partition's intact replicas on live brokers. Nothing is recovered if the survivors can
  *   elect a leader. The survivors are queried a second time after a short delay, because the last
  *   messages of a lost leader may still arrive.
+ * - From feature level 4 on, a quarantined replica may take the place of a survivor. Its broker
+ *   salvages the intact part of its log (`../broker/salvage.ts`).
  * - The highest known offset is only a lower bound, because the managers store offsets every ten
  *   seconds. `--dry-run` states this, and the recovery runs only with `--accept-loss`.
  * - If a majority of the old replicas returns at the same time, they may serve the old epoch until
@@ -17,6 +19,7 @@
 
 import type * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { levelOf, SALVAGE_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { isNextRange, nextEpochOffset } from "../protocol/epoch_offsets.ts";
 import { recoverPartitionMethod } from "../protocol/maintenance.ts";
@@ -32,9 +35,9 @@ export const recover = change({
   name: "partitions.recover",
   audit: ({ topic, partition }) => `recover partition ${topic}/${partition} with loss`,
   fields: recoverPartitionMethod.fields,
-  apply(state, fields) {
+  apply(state, fields, context) {
     const before = existingPartition(state, "recover", fields);
-    validateRecovery(state, before, fields);
+    validateRecovery(state, before, fields, levelOf(context));
     const { raftGroupId } = before;
     const endOffset = Math.max(fields.endOffset, before.endOffset);
     const epoch = before.epoch + 1;
@@ -73,7 +76,12 @@ export function withNewEpochOffset<Fields extends RecoverFields>(
   return { ...fields, endOffset: nextEpochOffset(fields.endOffset, storedEndOffset) };
 }
 
-function validateRecovery(state: MetadataView, partition: Partition, fields: RecoverFields): void {
+function validateRecovery(
+  state: MetadataView,
+  partition: Partition,
+  fields: RecoverFields,
+  level: number,
+): void {
   const refuse = (reason: string) =>
     new TrilogError(
       "invalid_argument",
@@ -84,8 +92,8 @@ function validateRecovery(state: MetadataView, partition: Partition, fields: Rec
     throw refuse("a majority of its replicas is alive and sound");
   }
   const survivor = state.brokerOf(fields.survivor);
-  const isIntact = !partition.quarantined.includes(fields.survivor);
-  if (survivor?.alive !== true || !isIntact || !partition.placed.includes(fields.survivor)) {
+  const isEligible = level >= SALVAGE_LEVEL || !partition.quarantined.includes(fields.survivor);
+  if (survivor?.alive !== true || !isEligible || !partition.placed.includes(fields.survivor)) {
     throw refuse("the survivor is not a living broker with a sound replica of it");
   }
 }

@@ -145,10 +145,10 @@ export class CompactedBatches {
     this.updateTotals(this.list.splice(0, this.positionOf(offset)), -1);
   }
 
-  /** Removes the batches in log entries before `index`. */
-  removeLost(index: number): void {
-    this.updateTotals(this.list.filter((compacted) => compacted.index < index), -1);
-    this.list = this.list.filter((compacted) => compacted.index >= index);
+  /** Removes the batches whose log entries are lost. */
+  removeLost(isLost: (index: number) => boolean): void {
+    this.updateTotals(this.list.filter(({ index }) => isLost(index)), -1);
+    this.list = this.list.filter(({ index }) => !isLost(index));
   }
 
   /** Returns the lowest log index of any compacted batch, or `Infinity` if there is none. */

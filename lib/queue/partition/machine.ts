@@ -34,7 +34,7 @@ import {
   summaryResponse,
 } from "./commands.ts";
 import { IdTable } from "./id_table.ts";
-import { type Location, OffsetIndex } from "./offset_index.ts";
+import { type EntryRange, type Location, OffsetIndex } from "./offset_index.ts";
 import { OutboxMarks } from "./outbox_marks.ts";
 import {
   type CompactedBatch,
@@ -220,6 +220,15 @@ export class PartitionMachine implements StateMachine {
    */
   get missingOffsets(): readonly { readonly from: number; readonly to: number }[] {
     return this.index.gaps;
+  }
+
+  /**
+   * Forgets the batches outside the `intact` entries, which are in ascending order. The offsets from
+   * `startOffset` on that have lost their batch become gaps, and are returned. No command does this,
+   * so it must be used only to build the first state of a new epoch.
+   */
+  keepOnly(intact: readonly EntryRange[], startOffset: number): PartitionMachine["missingOffsets"] {
+    return this.index.keepOnly(intact, startOffset);
   }
 
   /**

@@ -34,7 +34,13 @@ export interface Location {
   readonly count: number;
 }
 
-/** The lookup methods without a comment are documented in `machine.ts`, which delegates to them. */
+/** The log entries from `first` to `last`, both included. */
+export interface EntryRange {
+  readonly first: number;
+  readonly last: number;
+}
+
+/** The methods without a comment are documented in `machine.ts`, which delegates to them. */
 export class OffsetIndex {
   private blocks: RunBlock[] = [];
   /** The last run, which can still grow. */
@@ -160,12 +166,39 @@ export class OffsetIndex {
       compacted.index < index
     );
     const { firstUncompactedOffset } = this;
-    this.compactedBatches.removeLost(index);
+    this.compactedBatches.removeLost((entry) => entry < index);
     this.trimRuns(index);
     lost.push({ from: firstUncompactedOffset, to: this.firstUncompactedOffset });
     this.gaps = [...this.gaps, ...lost.map(({ from, to }) => ({ from, to }))]
       .filter((gap) => gap.to > Math.max(gap.from, this.startOffset))
-      .sort((left, right) => left.from - right.from);
+      .sort(byStart);
+  }
+
+  keepOnly(intact: readonly EntryRange[], startOffset: number): OffsetGap[] {
+    const runs = [...this.blocks.flatMap((block) => this.runsOf(block)), this.openRun];
+    const accounted = [...this.gaps];
+    [this.blocks, this.openRun] = [[], null];
+    for (const run of runs) {
+      for (const { first, last } of intact) {
+        const rest = run && runFrom(run, first);
+        if (rest === null || rest.firstIndex > last) continue;
+        this.openRun = { ...rest, entries: Math.min(rest.entries, last + 1 - rest.firstIndex) };
+        accounted.push({ from: rest.baseOffset, to: endOffsetOf(this.openRun) });
+        this.seal();
+      }
+    }
+    this.compactedBatches.removeLost((index) =>
+      !intact.some(({ first, last }) => first <= index && index <= last)
+    );
+    const end = { from: this.endOffset, to: this.endOffset };
+    const lost: OffsetGap[] = [];
+    let next = startOffset;
+    for (const { from, to } of [...accounted, ...this.compactedBatches, end].sort(byStart)) {
+      if (from > next) lost.push({ from: next, to: from });
+      next = Math.max(next, to);
+    }
+    this.gaps = [...this.gaps, ...lost].sort(byStart);
+    return lost;
   }
 
   private trimRuns(index: number): void {
@@ -311,6 +344,10 @@ const offsetGap = t.record({
 });
 /** A range of offsets without messages, such as those that an unclean recovery has skipped. */
 type OffsetGap = t.Decoded<typeof offsetGap>;
+
+function byStart(left: OffsetGap, right: OffsetGap): number {
+  return left.from - right.from;
+}
 
 const storedIndex = t.record({
   next: t.whole,

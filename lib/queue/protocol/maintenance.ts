@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { COMPACTION_LEVEL } from "../../base/levels.ts";
+import { COMPACTION_LEVEL, SALVAGE_LEVEL } from "../../base/levels.ts";
 import {
   changed,
   commandMethod,
@@ -96,6 +96,25 @@ export const surveyMethod = readMethod(
   ),
 );
 export type SurveyResponse = ResponseOf<typeof surveyMethod>;
+
+/**
+ * Reads the whole log of a replica, which may be quarantined, and returns what an unclean recovery
+ * would keep of it.
+ */
+export const planSalvageMethod = readMethod("broker.plan_salvage", partitionFields, {
+  /** The term and index of the last entry whose effect is kept. */
+  lastTerm: t.whole,
+  lastIndex: t.whole,
+  /** The offset after the last message up to that entry. */
+  endOffset: t.whole,
+  /** The offsets before `endOffset` whose messages are corrupt. */
+  lostOffsets: t.list(t.record({ from: t.whole, to: t.whole })),
+  /** Whether the log is corrupt after that entry. */
+  isCut: t.flag,
+  /** The number of intact entries after the cut. */
+  droppedEntries: t.whole,
+}, { since: SALVAGE_LEVEL, act: "salvage a corrupt log" });
+export type SalvageResponse = ResponseOf<typeof planSalvageMethod>;
 
 /** Sets the offset of the next message, for a partition that is being restored from a backup. */
 export const advanceMethod = method(

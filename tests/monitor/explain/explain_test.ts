@@ -108,14 +108,14 @@ Deno.test("deleting messages is not advised for a manager's full disk", () => {
   assertEquals([subject, advice, command], ["m2", "Free some disk space", null]);
 });
 
-Deno.test("a recovery is not advised if the only replica is damaged", () => {
+Deno.test("a salvage is advised if the only replica is damaged", () => {
   const only = ["r-b1"];
   const fields = { replicas: only, voters: only, quarantined: only, leader: null };
   const findings = explainCluster(evidence({ partitions: [partition(fields)] }));
   const { advice, command } = findings.find(({ advice }) => advice !== null)!;
   assertStringIncludes(advice!, "The only replica is damaged");
-  assertEquals(command, null);
-  assertEquals(findings.filter(({ text }) => text.includes("can be recovered")), []);
+  assertStringIncludes(command!, "cluster recover logs/0 --dry-run");
+  assertStringIncludes(findings[0].text, "the intact data can be salvaged");
 });
 
 Deno.test("a restart is not advised for a broker with a damaged replica", () => {

@@ -202,7 +202,7 @@ const corruption = new TrilogError("corrupt", "Cannot trust it: a test says so")
  * Returns a function that copies a log for the next epoch, and calls `meanwhile` whenever the copy
  * yields.
  */
-function copying(meanwhile = () => {}): Parameters<Hosting["continueInNewEpoch"]>[2] {
+function copying(meanwhile = () => {}): Parameters<Hosting["continueInNewEpoch"]>[3] {
   const yieldNow = () => Promise.resolve(meanwhile());
   return (from, to) =>
     copyLog(from, to, { membership: initialMembers, term: 1, commands: [], yieldNow });
@@ -274,7 +274,8 @@ Deno.test("the copy for the next epoch takes effect atomically", async () => {
   const seen = await crashEverywhere(await withUsed(), async ({ hosting }, allow) => {
     allow("epoch 1 last 5", "epoch 2 last 5");
     const next = initialState("g", { epoch: 2 });
-    await hosting.continueInNewEpoch(hosting.get("g")!, next, copying());
+    const old = hosting.get("g")!;
+    await hosting.continueInNewEpoch(old, next, () => hosting.openLogOf(old), copying());
     allow("epoch 2 last 5");
   });
   assertEquals(seen, ["epoch 1 last 5", "epoch 2 last 5"]);
@@ -287,6 +288,7 @@ Deno.test("a topic that is deleted while its log is copied for the next epoch st
   const succession = hosting.continueInNewEpoch(
     hosting.get("g")!,
     initialState("g", { epoch: 2 }),
+    () => hosting.openLogOf(hosting.get("g")!),
     copy,
   );
   const error = await assertRejects(() => succession, TrilogError);

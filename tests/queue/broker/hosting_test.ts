@@ -480,6 +480,22 @@ Deno.test("a quarantined sole voter returns at the first start at which its log 
   assertEquals((await send()).offset, 1);
 });
 
+Deno.test("a sole voter returns at the first start at which its manifest is readable", async () => {
+  const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 });
+  const { program: { client }, deployment: { brokers: [machine] } } = cluster;
+  await cluster.settle(client.createTopic("t"));
+  await cluster.run(3_000);
+  const { path } = machine.disk.durableFiles().find(({ path }) => path.endsWith("/hosting"))!;
+  const restart = async () => {
+    machine.stop("kill");
+    machine.disk.corrupt(path, 30, 0xff);
+    machine.start();
+    await cluster.run(3_000);
+    return machine.broker.servedReplica("t", 0) !== undefined;
+  };
+  assertEquals([await restart(), await restart()], [false, true]);
+});
+
 Deno.test("a quarantined leader of an idle group is rebuilt", async () => {
   await using cluster = await TestBrokers.hosting(3);
   await cluster.deliver(batchOf(5));

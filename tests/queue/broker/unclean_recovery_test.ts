@@ -3,9 +3,16 @@
 import { assert, assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
+import { displayText } from "../../../lib/base/bytes.ts";
+import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import type { TrilogError } from "../../../lib/base/errors.ts";
-import { lostOffsetsMethod, surveyMethod } from "../../../lib/queue/protocol/mod.ts";
-import { codeOf, TestBrokers } from "./cluster.ts";
+import {
+  lostOffsetsMethod,
+  planSalvageMethod,
+  surveyMethod,
+} from "../../../lib/queue/protocol/mod.ts";
+import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
+import { codeOf, TARGET, TestBrokers } from "./cluster.ts";
 import { sentBy } from "../partition/support.ts";
 
 /** Abandons epoch 1 of `g`, so that the log of `b1` continues in epoch 2. */
@@ -56,6 +63,40 @@ Deno.test("a survivor's log continues in the next epoch, with offsets above all 
   await cluster.until("three voters", () => {
     return cluster.partition("b1")!.replica.raft.membership.voters.length === 3;
   });
+});
+
+Deno.test("a corrupt survivor is salvaged, and new replicas get the same offsets", async () => {
+  await using cluster = await TestBrokers.hosting(3, 4096);
+  for (let batch = 0; batch < 20; batch += 1) await cluster.deliver(sentBy(7, batch * 50, 50));
+  const before = await cluster.messages("b1");
+  await cluster.kill("b2");
+  await cluster.kill("b3");
+  const root = join(cluster.directory("b1"), cluster.hosted("b1")!.directory);
+  const path = join(root, "00000001-0000000000000001.segment");
+  Deno.writeFileSync(path, Deno.readFileSync(path).map((byte, at) => at === 2_000 ? ~byte : byte));
+  const { lostOffsets: [lost, ...others], isCut } = await cluster.call(
+    "b1",
+    planSalvageMethod,
+    TARGET,
+  );
+  assertEquals([lost.to - lost.from, others, isCut], [50, [], false]);
+  recover(cluster, 2_000);
+  for (const { id, address } of [...cluster.managers.registered.values()]) {
+    if (id !== "b1") cluster.start(id, address);
+  }
+  await cluster.until("three voters", () => {
+    return cluster.partition("b1")?.epoch === 2 &&
+      cluster.partition("b1")!.replica.raft.membership.voters.length === 3;
+  });
+  await cluster.level(2_000, "b2", "b3");
+  await cluster.kill("b1");
+  const leader = await cluster.until("another replica leads", () => cluster.leaders()[0]);
+  const { batches } = await cluster.fetch(leader, 0, { epoch: 2 });
+  const after = batches.flatMap((batch) => [...recordsOf(batch)])
+    .map(({ offset, value }) => `${offset}:${displayText(value!)}`);
+  assertEquals(after, before.toSpliced(lost.from, 50));
+  assertEquals(cluster.partition(leader)!.lostRanges, [lost, { from: 1_000, to: 2_000 }]);
+  assertEquals(setAsides(cluster, "b1").length, 1);
 });
 
 Deno.test("terms after a recovery are above those that the survivor missed", async () => {
@@ -135,4 +176,21 @@ Deno.test("a recovery is completed after a crash, whether or not its copy was co
   assertEquals(existsSync(old), false);
   await cluster.waitForLeader("b1");
   await cluster.level(5, "b1");
+});
+
+Deno.test("a survivor whose base names messages that it lacks reports them as lost", async () => {
+  await using cluster = await withOneSurvivor();
+  const { replica: { store, applied: { meta } }, machine } = cluster.partition("b1")!;
+  // This is the base of a replica that is catching up with a salvaged log.
+  const ahead = new PartitionMachine();
+  ahead.restore(machine.snapshot());
+  ahead.apply(sentBy(7, 3), { index: meta.last.index + 50, term: 1, timeMs: 0, level: 1 });
+  const writer = store.beginSnapshot(meta);
+  writer.write(ahead.snapshot());
+  writer.commit();
+  store.recordBase(meta);
+  recover(cluster, 10);
+  await inEpoch(cluster, "b1", 2);
+  await cluster.level(10, "b1");
+  assertEquals(cluster.partition("b1")!.lostRanges, [{ from: 3, to: 4 }, { from: 4, to: 10 }]);
 });

@@ -82,6 +82,17 @@ Deno.test("a partition whose two other initial voters lost their disks continues
   assertEquals(replicas.slice(1).sort(), ["r-new2", "r-new3"]);
 });
 
+Deno.test("a quarantined replica may be the survivor from feature level 4 on", () => {
+  const cluster = placed();
+  cluster.declareDead("r-b2", "r-b3");
+  cluster.machine.state.setPartition({ ...cluster.partition("t"), quarantined: ["r-b1"] });
+  cluster.level = 3;
+  assertThrows(() => cluster.run(recover, recoveryRequest([])), TrilogError, "no intact replica");
+  cluster.level = 4;
+  cluster.run(recover, recoveryRequest([]));
+  assertEquals(cluster.partition("t").epoch, 2);
+});
+
 function survivor(replicaId: string, lastIndex: number, ...quorums: string[][]): Survivor {
   const offsets = { committedOffset: 0, endOffset: 0 };
   return { replicaId, lastTerm: 1, lastIndex, ...offsets, quorums, isPartial: false };

@@ -434,6 +434,7 @@ const partitionRows: readonly Row[] = [
   row(CONSUME, consumerPositionMethod, { consumer: 1 }),
   row(CONSUME, deleteConsumerMethod, { consumer: 1 }),
   row(ADMIN, protocol.surveyMethod, {}),
+  row(ADMIN, protocol.planSalvageMethod, {}),
   row(ADMIN, protocol.advanceMethod, { offset: 0 }),
   row(ADMIN, protocol.restoreMethod, { batch }),
   { ...row("server", releaseMethod, {}), denial: "lacks the admin permission for orders" },

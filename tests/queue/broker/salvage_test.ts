@@ -1,0 +1,286 @@
+/** These tests salvage the corrupt logs of a single broker, on virtual time. */
+
+import { assert, assertEquals } from "@std/assert";
+import { displayText, utf8 } from "../../../lib/base/bytes.ts";
+import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
+import {
+  COORDINATOR_TOPIC,
+  fetchMethod,
+  planSalvageMethod,
+  recoverPartitionMethod,
+  STORE_PARTITION,
+} from "../../../lib/queue/protocol/mod.ts";
+import { callMethod } from "../../../lib/queue/protocol/calls.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { VirtualCluster } from "../../virtual_cluster.ts";
+
+const NEXT_EPOCH = 10 ** 12;
+
+async function start(segmentBytes = 16_384) {
+  const options = { managers: 1, brokers: 1, segmentBytes, journalBytes: 0, hasOracles: false };
+  const cluster = await VirtualCluster.start(1, { ...options, retentionEveryMs: 500 });
+  const { program: { client }, deployment: { brokers: [machine] } } = cluster;
+  const producer = client.producer({ lingerMs: 0 });
+  const send = (text: string, key = text) =>
+    cluster.settle(producer.send("t", { key: utf8(key), value: utf8(text.padEnd(1_000)) }));
+  const recordOf = (topic = "t", partition = 0) =>
+    cluster.deployment.metadata.topics.get(topic).partitions[partition];
+  const filesOf = (suffix: string, record = recordOf()) => {
+    const { directory } = machine.broker.hosting.get(record.raftGroupId);
+    return machine.disk.durableFiles().map(({ path }) => path)
+      .filter((path) => path.startsWith(directory) && path.endsWith(suffix)).sort();
+  };
+  /** Corrupts the last occurrence of a text in the segments, and restarts the broker. */
+  const corrupt = async (text: string, record = recordOf()) => {
+    await cluster.run(3_000);
+    const positionIn = (path: string) =>
+      new TextDecoder("latin1").decode(machine.disk.contentOf(path).durable).lastIndexOf(text);
+    const path = filesOf(".segment", record).findLast((path) => positionIn(path) >= 0);
+    await corruptAt(path, positionIn(path));
+  };
+  const corruptAt = async (path: string, position: number) => {
+    machine.stop("kill");
+    machine.disk.corrupt(path, position, 0xff);
+    machine.start();
+    await cluster.run(3_000);
+  };
+  const messages = async () => {
+    const found: string[] = [];
+    for (let offset = machine.broker.servedReplica("t", 0).startOffset;;) {
+      const request = {
+        offset,
+        maxBytes: 2 ** 20,
+        minBytes: 1,
+        maxWaitMs: 0,
+        isolation: "linearizable",
+      };
+      const { batches } = await cluster.settle(
+        client.partitionRequest("t", 0, fetchMethod, request, { deadlineMs: 5_000 }),
+      );
+      const records = batches.flatMap((batch) => [...recordsOf(batch)]).filter((one) =>
+        one.offset >= offset
+      );
+      if (records.length === 0) return found;
+      found.push(...records.map((one) => `${one.offset}:${displayText(one.value).trim()}`));
+      offset = records.at(-1).offset + 1;
+    }
+  };
+  const request = async (topic = "t", partition = 0) => {
+    const { raftGroupId, epoch } = recordOf(topic, partition);
+    await cluster.until(
+      "the quarantine is known",
+      () => recordOf(topic, partition).quarantined.length > 0,
+    );
+    const { address, process: { caller } } = machine.broker;
+    const plan = await cluster.settle(
+      callMethod(caller, address, planSalvageMethod, { raftGroupId, epoch }, 10_000),
+    );
+    const fields = { topic, partition, epoch, survivor: machine.replicaId, quorums: [] };
+    const endOffset = epoch * NEXT_EPOCH;
+    const requestId = `${raftGroupId}@${epoch}`;
+    await cluster.settle(
+      client.managers.request(recoverPartitionMethod, { ...fields, requestId, endOffset }, 10_000),
+    );
+    return plan;
+  };
+  const untilLed = (topic = "t", partition = 0) =>
+    cluster.until(
+      "it is led",
+      () => machine.broker.servedReplica(topic, partition)?.replica.status().readReady === true,
+    );
+  const salvage = async (topic = "t", partition = 0) => {
+    const plan = await request(topic, partition);
+    await untilLed(topic, partition);
+    return plan;
+  };
+  const sendMany = async (count: number) => {
+    for (let at = 0; at < count; at += 1) await send(`m${at};`);
+    return Array.from({ length: count }, (_, at) => `${at}:m${at};`);
+  };
+  /** Reads the corrupt entry of a closed segment, which quarantines the replica. */
+  const readUntilQuarantined = () => messages().catch(() => {});
+  const files = { filesOf, corrupt, corruptAt, readUntilQuarantined };
+  return {
+    cluster,
+    client,
+    machine,
+    send,
+    sendMany,
+    messages,
+    recordOf,
+    request,
+    untilLed,
+    salvage,
+    ...files,
+  };
+}
+
+Deno.test("a corrupt batch before a checkpoint is the only loss, and workers pass the gap", async () => {
+  const world = await start();
+  const { cluster, client, send, messages } = world;
+  await cluster.settle(client.createTopic("t"));
+  const worker = client.process("t", { group: "g" }, () => {});
+  await cluster.run(3_000);
+  await cluster.settle(worker.stop());
+  const sent = await world.sendMany(40);
+  await world.corrupt("m5;");
+  await world.readUntilQuarantined();
+  const { lostOffsets, isCut } = await world.salvage();
+  assertEquals([lostOffsets, isCut], [[{ from: 5, to: 6 }], false]);
+  await send("new");
+  assertEquals(await messages(), [...sent.toSpliced(5, 1), `${NEXT_EPOCH}:new`]);
+  const handled = new Set<number>();
+  client.process("t", { group: "g" }, ({ offset }) => void handled.add(offset));
+  await cluster.until("all intact jobs have run", () => handled.size === 40);
+});
+
+Deno.test("a log is cut at a corrupt entry after its newest checkpoint", async () => {
+  const world = await start();
+  await world.cluster.settle(world.client.createTopic("t"));
+  const sent = await world.sendMany(40);
+  await world.corrupt("m37;");
+  const { lostOffsets, isCut, endOffset, droppedEntries } = await world.salvage();
+  assertEquals([lostOffsets, isCut, endOffset, droppedEntries], [[], true, 37, 2]);
+  await world.send("new");
+  assertEquals(await world.messages(), [...sent.slice(0, 37), `${NEXT_EPOCH}:new`]);
+});
+
+Deno.test("a corrupt header costs no message, whenever the power fails during the salvage", async () => {
+  const world = await start();
+  const { cluster, machine } = world;
+  await cluster.settle(world.client.createTopic("t"));
+  const sent = await world.sendMany(40);
+  await cluster.run(3_000);
+  await world.corruptAt(world.filesOf(".segment")[1], 70);
+  await world.request();
+  const epoch = () => machine.broker.hosting.get(world.recordOf().raftGroupId).manifest.epoch;
+  let failures = 0;
+  for (; epoch() === 1; failures += 1) {
+    await cluster.run(2 * failures);
+    machine.stop("power");
+    machine.start();
+  }
+  assert(failures > 3);
+  await world.untilLed();
+  assertEquals(await world.messages(), sent);
+});
+
+Deno.test("a salvage keeps aborted messages hidden if their outcome is corrupt", async () => {
+  const world = await start();
+  const { cluster, client, machine } = world;
+  await cluster.settle(client.createTopic("t"));
+  const failure = Promise.withResolvers<void>();
+  const abort = client.transaction(async (transaction) => {
+    // The second message does not fit into the batch of the first, which is therefore sent.
+    for (const _ of [1, 2]) await transaction.produce("t", { value: new Uint8Array(600_000) });
+    await failure.promise;
+  });
+  await cluster.run(3_000);
+  failure.reject(new Error("abort"));
+  await cluster.settle(abort.catch(() => {}));
+  await cluster.run(3_000);
+  const path = world.filesOf(".segment").at(-1);
+  const closeEnd = machine.broker.servedReplica("t", 0).replica.store.activeSegmentBytes();
+  await cluster.settle(client.transaction((one) => one.produce("t", { value: utf8("committed") })));
+  await world.sendMany(20);
+  const before = await world.messages();
+  assertEquals(before[0], "1:committed");
+  await world.corruptAt(path, closeEnd - 5);
+  machine.broker.hosting.quarantine(
+    machine.broker.hosting.get(world.recordOf().raftGroupId),
+    new Error("corrupt"),
+  );
+  assertEquals((await world.salvage()).lostOffsets, []);
+  assertEquals(await world.messages(), before);
+});
+
+Deno.test("a large batch is lost as a whole if one of its pieces is corrupt", async () => {
+  const world = await start(2 ** 20);
+  const { cluster, client } = world;
+  await cluster.settle(client.createTopic("t", { maxMessageBytes: 4 * 2 ** 20 }));
+  await world.send("before");
+  await world.send("large".padEnd(1_500_000) + "second piece", "k");
+  await world.send("after");
+  await world.corrupt("second piece");
+  await world.readUntilQuarantined();
+  assertEquals((await world.salvage()).lostOffsets, [{ from: 1, to: 2 }]);
+  assertEquals(await world.messages(), ["0:before", "2:after"]);
+});
+
+Deno.test("the copies of compaction after a cut are kept", async () => {
+  const world = await start(2 ** 20);
+  const { cluster, client, machine } = world;
+  await cluster.settle(client.createTopic("t", { compact: true }));
+  const sent = await world.sendMany(10);
+  const { replica, machine: state } = machine.broker.servedReplica("t", 0);
+  replica.store.roll();
+  await world.send("newest");
+  await cluster.until(
+    "the originals are deleted",
+    () => !state.compactedBatches.isEmpty && replica.store.firstIndex() > 10,
+  );
+  await world.corrupt("newest");
+  assertEquals((await world.salvage()).lostOffsets, []);
+  assertEquals(await world.messages(), sent);
+});
+
+Deno.test("the store returns to its state before a corrupt entry, and reuses no revision", async () => {
+  const world = await start();
+  const { cluster, client: { kv } } = world;
+  await cluster.settle(kv.set("kept", "1"));
+  await cluster.settle(kv.set("undone", "2"));
+  const lost = await cluster.settle(kv.set("later", "3"));
+  const record = () => world.recordOf(COORDINATOR_TOPIC, STORE_PARTITION);
+  await world.corrupt("undone", record());
+  await world.salvage(COORDINATOR_TOPIC, STORE_PARTITION);
+  const exists = async (key: string) => await cluster.settle(kv.get(key)) !== null;
+  assertEquals([await exists("kept"), await exists("undone"), await exists("later")], [
+    true,
+    false,
+    false,
+  ]);
+  const next = await cluster.settle(kv.set("next", "4"));
+  assert(next.revision > lost.revision);
+  // Without any file the store continues empty.
+  world.machine.stop("kill");
+  for (const { path } of world.machine.disk.durableFiles()) {
+    if (
+      path.startsWith("groups/") && path.endsWith(".segment") &&
+      new TextDecoder().decode(world.machine.disk.contentOf(path).durable).includes(
+        `${record().raftGroupId}@`,
+      )
+    ) {
+      world.machine.disk.removeDurably(path);
+    }
+  }
+  world.machine.start();
+  await world.salvage(COORDINATOR_TOPIC, STORE_PARTITION);
+  assert((await cluster.settle(kv.set("last", "5"))).revision > next.revision);
+});
+
+Deno.test("a coordinator partition continues from its state before a corrupt entry", async () => {
+  const world = await start(2 ** 20);
+  const { cluster, client, machine } = world;
+  await cluster.settle(client.createTopic("t"));
+  const runs: number[] = [];
+  const work = async (count: number) => {
+    const worker = client.process("t", { group: "g" }, ({ offset }) => void runs.push(offset));
+    await cluster.until("the jobs have run", () => runs.length >= count);
+    await cluster.settle(worker.stop());
+    await cluster.run(3_000);
+  };
+  await world.send("first");
+  await work(1);
+  const number = coordinatorPartitionOf("g");
+  const position = machine.broker.servedReplica(COORDINATOR_TOPIC, number).replica.store
+    .activeSegmentBytes();
+  await world.send("second");
+  await work(2);
+  await world.corruptAt(
+    world.filesOf(".segment", world.recordOf(COORDINATOR_TOPIC, number)).at(-1),
+    position + 70,
+  );
+  assert((await world.salvage(COORDINATOR_TOPIC, number)).isCut);
+  await work(3);
+  assertEquals(runs, [0, 1, 1]);
+});
