@@ -104,7 +104,7 @@ export const TRANSACTION_OWNERS_LEVEL = THIRD_LEVEL;
 /** A delayed request of a Kafka client cannot affect a later transaction. */
 export const TRANSACTION_TICKETS_LEVEL = THIRD_LEVEL;
 
-/** The fourth level is not released, so its state machines may still change. */
+/** The fourth level is released. */
 export const FOURTH_LEVEL = 4;
 
 /** A work group may send first attempts to workers before their deliveries are committed. */
