@@ -24,8 +24,17 @@ export const LEVEL_2_RELEASE = "e70965e8";
 /** Release 0.4.0, whose servers support the feature levels up to 3. */
 export const LEVEL_3_RELEASE = "20b7281e";
 
+/** Release 0.5.0, whose servers support the feature levels up to 4. */
+export const LEVEL_4_RELEASE = "106d031d";
+
 /** All releases, oldest first. Each has a folder with its name in this directory. */
-export const RELEASES = ["2379b67", "a208c72", LEVEL_2_RELEASE, LEVEL_3_RELEASE] as const;
+export const RELEASES = [
+  "2379b67",
+  "a208c72",
+  LEVEL_2_RELEASE,
+  LEVEL_3_RELEASE,
+  LEVEL_4_RELEASE,
+] as const;
 
 /** Returns whether this repository contains a commit. A shallow clone may not. */
 export function hasSources(commit: string): boolean {

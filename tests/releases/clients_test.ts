@@ -8,7 +8,7 @@ import { existsSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
 import { temporaryDirectory } from "../surroundings.ts";
 import type { Codec } from "../../lib/base/codec.ts";
-import { FIRST_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../lib/base/levels.ts";
+import { FIRST_LEVEL, FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../lib/base/levels.ts";
 import * as present from "../../lib/queue/protocol/mod.ts";
 import * as brokerRegistrations from "../../lib/queue/registrations/broker_methods.ts";
 import * as managerRegistrations from "../../lib/queue/registrations/manager_methods.ts";
@@ -21,6 +21,7 @@ import {
   LEVEL_1_RELEASE,
   LEVEL_2_RELEASE,
   LEVEL_3_RELEASE,
+  LEVEL_4_RELEASE,
   sourcesOf,
 } from "./builds.ts";
 import { Program } from "./program.ts";
@@ -51,6 +52,7 @@ const LEVELS = [
   [LEVEL_1_RELEASE, FIRST_LEVEL],
   [LEVEL_2_RELEASE, SECOND_LEVEL],
   [LEVEL_3_RELEASE, THIRD_LEVEL],
+  [LEVEL_4_RELEASE, FOURTH_LEVEL],
 ] as const;
 
 /** The modules that declare methods. Early releases have only the first one. */

@@ -15,6 +15,7 @@ export async function recordJobCommands(
     await findings.eventually("topic create", ["mail", ...cluster]);
     await findings.json("cluster level", cluster);
     await recordJobs(findings, cluster);
+    if (findings.has("job wait")) await recordResults(findings, cluster);
     await recordSchedules(findings, cluster);
     await findings.exit("lock", "done", ["report", ...cluster, "--", "true"]);
     await findings.exit("lock", "the command fails", ["report", ...cluster, "--", "false"]);
@@ -46,6 +47,24 @@ async function recordJobs(findings: Findings, cluster: readonly string[]): Promi
   }
   for (const command of ["job show", "job retry", "job cancel"]) await findings.json(command, job);
   await findings.exit("job list", "refused", ["none", ...cluster]);
+}
+
+async function recordResults(findings: Findings, cluster: readonly string[]): Promise<void> {
+  const group = ["scalers", ...cluster];
+  const [done, delayed] = ["done", "delayed"].map((id) => [...group, "--id", id]);
+  await findings.json("topic create", ["photos", ...cluster]);
+  await findings.json("produce", ["photos", "--id", "done", ...cluster], "a\n");
+  await findings.json("produce", ["photos", "--id", "delayed", "--delay", "1h", ...cluster], "b\n");
+  await findings.json("group set", [...group, "--topic", "photos", "--steps"]);
+  await findings.exit("work", "--max", ["photos", "--group", ...group, "--max", "1", "--", "cat"]);
+  await findings.json("job wait", done);
+  await findings.json("job results", group);
+  await findings.json("job signal", [...delayed, "--name", "approved"]);
+  await findings.json("job show", delayed);
+  await findings.exit("job signal", "refused", [...done, "--name", "approved"]);
+  await findings.exit("job wait", "timeout", [...delayed, "--timeout", "100ms"]);
+  await findings.json("job cancel", delayed);
+  await findings.exit("job wait", "the job has failed", delayed);
 }
 
 async function recordSchedules(findings: Findings, cluster: readonly string[]): Promise<void> {

@@ -3,7 +3,6 @@
  * A difference means that a change needs a new feature level.
  */
 
-import { assert, assertEquals } from "@std/assert";
 import { StorePartitionMachine } from "../../lib/apps/kv/partition_machine.ts";
 import { THIRD_LEVEL } from "../../lib/base/levels.ts";
 import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
@@ -12,21 +11,13 @@ import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
 import { runQueueSeed, runSeed } from "../queue/job_model/random_run.ts";
 import { runScenario, SCENARIOS } from "../queue/job_model/scenarios.ts";
 import { cleanRuns } from "../verify/sim/clean_run.ts";
-import { hasSources, LEVEL_3_RELEASE } from "./builds.ts";
-import { simulateCluster, Twins } from "./twins.ts";
-
-const MACHINES = [
-  [GroupMachine, "queue/coordinator/machine.ts"],
-  [MetadataMachine, "queue/metadata/machine.ts"],
-  [PartitionMachine, "queue/partition/machine.ts"],
-  [StorePartitionMachine, "apps/kv/partition_machine.ts"],
-] as const;
+import { LEVEL_3_RELEASE } from "./builds.ts";
+import { declareComparisons, simulateCluster } from "./twins.ts";
 
 const level = THIRD_LEVEL;
 const SCHEDULE = SCENARIOS["a schedule sends each tick once although its servers fail"];
 
-/** Each load names the state machine that it must exercise. */
-const LOADS = [
+declareComparisons(level, LEVEL_3_RELEASE, [
   [
     "a cluster under faults",
     MetadataMachine,
@@ -38,20 +29,7 @@ const LOADS = [
   ["a FIFO queue of SQS", GroupMachine, () => runQueueSeed(1, [level, level])],
   ["a standard queue of SQS", GroupMachine, () => runQueueSeed(2, [level, level])],
   ["keys and locks", StorePartitionMachine, () => cleanRuns([1, 2], { system: "locks", level })],
-] as const;
-
-for (const [load, { name }, run] of LOADS) {
-  Deno.test(
-    `at feature level 3 the state machines behave as those of ${LEVEL_3_RELEASE}: ${load}`,
-    { ignore: !hasSources(LEVEL_3_RELEASE) },
-    async () => {
-      using twins = await Twins.start(LEVEL_3_RELEASE, MACHINES);
-      await run();
-      assertEquals(twins.differences.slice(0, 5), []);
-      assert(twins.compared.get(name)! > 100, `${twins.compared.get(name)} comparisons of ${name}`);
-    },
-  );
-}
+]);
 
 Deno.test("a simulated cluster upgrades from feature level 3 under faults, transactions and jobs", async () => {
   await simulateCluster(2, { isUpgraded: true, oldLevel: level, copiers: 2 });

@@ -12,6 +12,7 @@ import { eventually, Harness, type RunningProcess, sleep } from "../e2e/harness.
 import { STORED_PORTS } from "../e2e/ports.ts";
 import { outputOf } from "../programs.ts";
 import { answersOfLevel3, fillLevel3 } from "./level_3_data.ts";
+import { answersOfLevel4, fillLevel4 } from "./level_4_data.ts";
 import { messagesOf } from "./messages.ts";
 import { answersOfServer, fillServer, type Run, SERVER_TOKEN, STORED_USER } from "./server_data.ts";
 import { packFolder } from "./stored.ts";
@@ -162,16 +163,19 @@ async function recordServer(
   return answers;
 }
 
+function secretFile(name: string, text: string): string {
+  Deno.writeTextFileSync(join(work, name), text, { mode: 0o600 });
+  return join(work, name);
+}
+
+const token = ["--token-file", secretFile("token", SERVER_TOKEN)];
+const passwordFile = secretFile("password", STORED_USER.password);
+
 /** Records a server that uses the features of level 2. */
 function makeServer(client: string): Promise<object> {
-  const secret = (name: string, text: string) => {
-    Deno.writeTextFileSync(join(work, name), text, { mode: 0o600 });
-    return join(work, name);
-  };
-  const token = ["--token-file", secret("token", SERVER_TOKEN)];
   return recordServer("server", token, async (run, listen) => {
     await fillServer(run, client, listen);
-    const password = ["--new-password-file", secret("password", STORED_USER.password)];
+    const password = ["--new-password-file", passwordFile];
     await run(["user", "add", "root", "--admin", ...password]);
     await run(["user", "add", STORED_USER.name, ...password]);
     await run(["grant", STORED_USER.name, "consume", "paid"]);
@@ -257,6 +261,12 @@ try {
     ...await makeQueue(client),
     server: await makeServer(client),
     level3: await recordServer("level-3", [], fillLevel3, answersOfLevel3),
+    level4: await recordServer(
+      "level-4",
+      token,
+      (run, listen) => fillLevel4(run, client, listen, passwordFile),
+      answersOfLevel4,
+    ),
     bank: await makeNodes("atm", 30, deposits, BANK),
     store: await makeNodes("kv", 40, entries, STORE),
   };

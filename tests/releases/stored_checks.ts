@@ -9,8 +9,9 @@ import { join } from "@std/path";
 import { make, MemoryPersister, Network } from "trilog/raft";
 import * as present from "trilog/client";
 import { eventually, freeAddress, jsonLines, ROOT } from "../e2e/harness.ts";
-import { LEVEL_2_RELEASE, LEVEL_3_RELEASE, RELEASES } from "./builds.ts";
+import { LEVEL_2_RELEASE, LEVEL_3_RELEASE, LEVEL_4_RELEASE, RELEASES } from "./builds.ts";
 import { answersOfLevel3, assertJobIdIsKnown, assertLevel3Continues } from "./level_3_data.ts";
+import { answersOfLevel4, assertLevel4Continues } from "./level_4_data.ts";
 import { type Library, messagesOf } from "./messages.ts";
 import { Program } from "./program.ts";
 import { answersOfServer, SERVER_TOKEN, STORED_USER } from "./server_data.ts";
@@ -27,6 +28,8 @@ interface Answers {
   readonly server?: Json;
   /** This is absent for releases before feature level 3. */
   readonly level3?: Json;
+  /** This is absent for releases before feature level 4. */
+  readonly level4?: Json;
   readonly bank: readonly Json[];
   readonly store: readonly Json[];
 }
@@ -252,6 +255,7 @@ async function startServer(folder: string, data: string) {
   const login = ["--user", STORED_USER.name, "--password-file"];
   login.push(secret("password", STORED_USER.password));
   return {
+    address,
     run: (words: readonly string[]) => runOk([...words, "--bootstrap", address, ...token]),
     asUser: (words: readonly string[]) => runOk([...words, "--bootstrap", address, ...login]),
   };
@@ -315,6 +319,23 @@ function declareLevel3Tests(release: string): void {
   }
 }
 
+function declareLevel4Tests(release: string): void {
+  for (const source of ["level-4-clean", "level-4-hard", "level-4-backup"]) {
+    Deno.test(`the results, steps, waits and children in ${source} of ${release} open`, async () => {
+      await withStored(release, async (folder, { level4 }) => {
+        const isBackup = source.endsWith("backup");
+        const { address, run, asUser } = await startServer(folder, isBackup ? "new" : source);
+        if (isBackup) {
+          await eventually("the restore", () => run(["cluster", "restore", join(folder, source)]));
+        }
+        assertSame(await eventually("the server", () => answersOfLevel4(run)) as Json, level4!);
+        await asUser(["job", "wait", "orders", "--id", "finishes"]);
+        await assertLevel4Continues(run, address);
+      });
+    });
+  }
+}
+
 export function declareStoredDataTests(release: string): void {
   for (const [end, how] of [["clean", "stopped"], ["hard", "killed"]]) {
     declareQueueTest(release, end, how);
@@ -323,4 +344,5 @@ export function declareStoredDataTests(release: string): void {
   declareProgramTests(release);
   if (releasesFrom(LEVEL_2_RELEASE).includes(release)) declareLevel2Tests(release);
   if (releasesFrom(LEVEL_3_RELEASE).includes(release)) declareLevel3Tests(release);
+  if (releasesFrom(LEVEL_4_RELEASE).includes(release)) declareLevel4Tests(release);
 }

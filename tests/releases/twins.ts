@@ -3,10 +3,15 @@
  * a twin from the release's sources, which receives the same entries and snapshots.
  */
 
+import { assert, assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
+import { StorePartitionMachine } from "../../lib/apps/kv/partition_machine.ts";
 import { pack } from "../../lib/base/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../lib/consensus/multiraft/state_machine.ts";
 import { restoreState } from "../../lib/consensus/multiraft/state_stream.ts";
+import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
+import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
+import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
 import { deploymentScheduleOf } from "../../lib/verify/sim/deployment/faults.ts";
 import {
   type DeploymentOptions,
@@ -17,7 +22,7 @@ import {
   MICROTASK_TURNS,
 } from "../../lib/verify/sim/deployment/simulation.ts";
 import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
-import { sourcesOf } from "./builds.ts";
+import { hasSources, sourcesOf } from "./builds.ts";
 
 /** A class of this build, and the file below `lib` in which the release has it. */
 type MachineSource = readonly [{ readonly name: string; readonly prototype: StateMachine }, string];
@@ -104,6 +109,33 @@ export class Twins {
 
   [Symbol.dispose](): void {
     for (const putBack of this.originals) putBack();
+  }
+}
+
+/** The state machines of the releases from feature level 3 on. */
+const MACHINES = [
+  [GroupMachine, "queue/coordinator/machine.ts"],
+  [MetadataMachine, "queue/metadata/machine.ts"],
+  [PartitionMachine, "queue/partition/machine.ts"],
+  [StorePartitionMachine, "apps/kv/partition_machine.ts"],
+] as const;
+
+/** A load, with the state machine that it must exercise. */
+type Load = readonly [title: string, { readonly name: string }, run: () => Promise<unknown>];
+
+export function declareComparisons(level: number, release: string, loads: readonly Load[]): void {
+  for (const [load, { name }, run] of loads) {
+    Deno.test(
+      `at feature level ${level} the state machines behave as those of ${release}: ${load}`,
+      { ignore: !hasSources(release) },
+      async () => {
+        using twins = await Twins.start(release, MACHINES);
+        await run();
+        assertEquals(twins.differences.slice(0, 5), []);
+        const count = twins.compared.get(name)!;
+        assert(count > 100, `${count} comparisons of ${name}`);
+      },
+    );
   }
 }
 
