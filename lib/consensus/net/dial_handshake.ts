@@ -174,7 +174,7 @@ const UNPROVEN_REFUSALS: { readonly [Code in ErrorCode]?: string } = {
   too_many_attempts: "too many wrong passwords came from this address; wait a few seconds",
   unsupported_version: "it uses a different protocol version",
   wrong_cluster: "it belongs to another cluster",
-  unavailable: "it has not received its cluster's users yet",
+  unavailable: "it has not received its cluster's users yet, or the handshake took too long",
   overloaded: "it has reached its connection limit",
   shutting_down: "it is shutting down",
 };

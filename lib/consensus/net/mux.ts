@@ -23,8 +23,8 @@ import { Connection, type FrameSink } from "./connection.ts";
 import type { NetCounters } from "./counters.ts";
 import { AuthenticatedLogin } from "./credentials.ts";
 import {
-  badHandshake,
   type HandshakePolicy,
+  notAdmitted,
   type RemoteIdentity,
   type ReportedAddresses,
 } from "./handshake.ts";
@@ -256,7 +256,8 @@ export class Mux {
     const identities = [this.options, ...this.sharedIdentities];
     const [policy, ...others] = identities.map((identity) => identity.policy);
     const handshake = new AcceptHandshake(policy, admission, socket.remote, others);
-    const onTimeout = () => connection.close(badHandshake("the handshake timed out"));
+    // The other side may only have been paused, so it needs a code that it retries.
+    const onTimeout = () => connection.close(notAdmitted("unavailable", "the handshake timed out"));
     let timer = clock.after(limits.strangerMs, onTimeout);
     const sink: FrameSink = {
       frame: async (payload) => {

@@ -199,7 +199,8 @@ Deno.test("a hello that is sent too slowly gets an error and is closed in time",
     await until(() => clock.count === 1, "its handshake has begun");
     await client.call(node.address, "echo", 1, { deadlineMs: 5_000 });
     clock.runHeld();
-    assertEquals((await dribbling.framesUntilClosed()).map(codeIn), ["bad_handshake"]);
+    // A client that was only paused must get a code that it retries.
+    assertEquals((await dribbling.framesUntilClosed()).map(codeIn), ["unavailable"]);
     assertEquals(node.counters.connections, 1);
   }, { clock });
 });
