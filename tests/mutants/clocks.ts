@@ -60,6 +60,14 @@ export const clockMutants: readonly Mutant[] = [
     killers: [TIME_TEST],
   },
   {
+    name: "fast-clock-wins-a-tie",
+    file: TIME,
+    find: "upperMs > passedMs + MAX_STEP_MS",
+    put: "false",
+    breaks: "A clock that is ahead runs jobs early once the only other known clock is behind.",
+    killers: [TIME_TEST],
+  },
+  {
     name: "restart-forgets-clock-jump",
     file: "lib/consensus/multiraft/process.ts",
     find: "stored: readClockJump(disk),",

@@ -191,11 +191,16 @@ export class ClusterTime implements ClockExchange, Dates {
   /**
    * If the clocks are evenly split, the earlier ones count, unless they show a time that the cluster
    * has already passed. One clock of two that starts at 1970 would otherwise mislead both servers.
+   * If the later ones are also far from the last agreed time, that time continues.
    */
   private median(kind: "wallMs" | "nowMs", ownMs: number): number {
     const lowerMs = this.peers.lowerMedian(kind, ownMs);
     const passedMs = this.agreed === null ? this.storedMs : this.advanced(this.agreed);
-    return lowerMs < passedMs - MAX_STEP_MS ? this.peers.upperMedian(kind, ownMs) : lowerMs;
+    const isBehind = lowerMs < passedMs - MAX_STEP_MS;
+    if (!isBehind) return lowerMs;
+    const upperMs = this.peers.upperMedian(kind, ownMs);
+    const isAhead = this.agreed !== null && upperMs > passedMs + MAX_STEP_MS;
+    return isAhead ? Math.floor(passedMs) : upperMs;
   }
 
   /** Returns the time that it is now if the clock has not jumped since `moment`. */

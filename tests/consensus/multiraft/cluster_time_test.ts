@@ -172,3 +172,13 @@ Deno.test("cluster time: every jump suspends expiry, also across a restart, unti
   restarted.errorHours = 0.5;
   assertEquals([restarted.time.stateOf(START_MS + HOUR_MS / 4), jumps.stored], ["past", null]);
 });
+
+Deno.test("cluster time: it continues if the only clocks left are far behind and far ahead", () => {
+  const server = new Server(2);
+  for (const [peer, error] of Object.entries({ a: 0, b: 0, c: 0, behind: -2 })) {
+    server.hear(peer, error);
+  }
+  for (const peer of ["a", "b", "c"]) server.time.forget(peer);
+  server.elapsedMs += HOUR_MS;
+  assertEquals([server.time.nowMs(), server.time.wallMs()], [server.trueMs, server.trueMs]);
+});
