@@ -12,6 +12,14 @@ export const salvageMutants: readonly Mutant[] = [
     killers: ["tests/consensus/storage/damaged_log_test.ts"],
   },
   {
+    name: "salvage-leaves-transactions-open",
+    file: "lib/queue/broker/salvage.ts",
+    find: "if (outcome.isCut) machine.abortOpenTransactions();",
+    put: "",
+    breaks: "The next commit of a producer delivers its aborted messages.",
+    killers: ["tests/queue/broker/salvage_history_test.ts"],
+  },
+  {
     name: "salvage-at-a-released-level",
     file: "lib/queue/metadata/recoveries.ts",
     find: "level >= SALVAGE_LEVEL ||",

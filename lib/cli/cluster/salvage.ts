@@ -80,5 +80,8 @@ export function salvageLines({ topic }: PartitionStatus, survivor: SalvagedSurvi
     ...ranges,
     ...(unlisted > 0 ? [`  --json lists ${counted(unlisted, "more range")}`] : []),
     ...(isCut ? [`  ${lost}${dropped}`] : []),
+    ...(isCut && topic !== COORDINATOR_TOPIC
+      ? ["  so are the earlier messages of any transaction that had not ended at that offset"]
+      : []),
   ];
 }

@@ -30,8 +30,11 @@ import { hardStateIn, readHead } from "./segment.ts";
 import { listSegments } from "./segment_chain.ts";
 import { openSnapshotFile } from "./snapshot_format.ts";
 import type { LogDirectory } from "./store.ts";
+import { readSyncMark, type SyncMark } from "./sync_mark.ts";
 
 const PART_BYTES = 1024 * 1024;
+/** The maximum number of lost entries that one read returns. */
+const MAX_LOST_PER_READ = 4_096;
 
 /** The entries from `first` to `last`, both included. */
 export interface IndexRange {
@@ -56,7 +59,7 @@ export class DamagedLog {
   lastIndex: Index = 0;
   /** The highest term in any intact record. */
   term: Term = 0;
-  /** Whether invalid bytes follow the last intact entry. */
+  /** Whether invalid or missing bytes follow the last intact entry. */
   hasInvalidEnd = false;
   private readonly extents: Extent[] = [];
   /** The extent that the next record may continue. */
@@ -71,10 +74,14 @@ export class DamagedLog {
   /** Reads all files of the log, and calls `yieldNow` after each mebibyte. */
   static async scan(logDir: LogDirectory, yieldNow: () => Promise<void>): Promise<DamagedLog> {
     const log = new DamagedLog(logDir);
-    for (const segment of listSegments(logDir.disk, logDir.directory)) {
+    const mark = unlessCorrupt(() => readSyncMark(logDir));
+    const segments = listSegments(logDir.disk, logDir.directory);
+    const lacksEnd = mark !== null && endsBefore(logDir, segments.at(-1), mark);
+    for (const segment of segments) {
       for (const _ of log.scanSegment(segment)) await yieldNow();
     }
     for (const _ of log.findCheckpoint()) await yieldNow();
+    log.hasInvalidEnd ||= lacksEnd;
     return log;
   }
 
@@ -98,7 +105,9 @@ export class DamagedLog {
     const extent = this.extents.at(at);
     if (extent !== undefined && extent.first <= from) return this.entriesIn(extent, from);
     const { term, timeMs } = this.extents[at - 1] ?? { term: 0, timeMs: 0 };
-    return [{ index: from, term, kind: EntryKind.noop, timeMs, data: EMPTY_BYTES }];
+    const length = Math.min((extent?.first ?? from + 1) - from, MAX_LOST_PER_READ);
+    const content = { term, kind: EntryKind.noop, timeMs, data: EMPTY_BYTES };
+    return Array.from({ length }, (_, distance) => ({ index: from + distance, ...content }));
   }
 
   private entriesIn({ segment, position, end, last }: Extent, from: Index): Entry[] {
@@ -227,6 +236,16 @@ export class DamagedLog {
       return;
     }
   }
+}
+
+/** Returns whether the segments end before the position that is known to have been synced. */
+function endsBefore(
+  { disk, directory }: LogDirectory,
+  newest: SegmentId | undefined,
+  mark: SyncMark,
+): boolean {
+  if (newest?.number !== mark.segment) return (newest?.number ?? 0) < mark.segment;
+  return withFile(disk, segmentPath(directory, newest), "read", (file) => file.size()) < mark.bytes;
 }
 
 /** Returns the total size of a log's segments, without reading them. */

@@ -151,5 +151,7 @@ function hasCleanup(partition: ServedPartition): boolean {
 }
 
 function isCleanup({ kind, data }: Entry): boolean {
-  return kind !== EntryKind.command || CLEANUP_COMMANDS.has(commandKindOf(data));
+  // The no-ops of a salvaged log carry its batches.
+  if (kind === EntryKind.membership || data.length === 0) return true;
+  return CLEANUP_COMMANDS.has(commandKindOf(data));
 }

@@ -23,7 +23,7 @@ import { openSnapshotFile } from "../../consensus/storage/snapshot_format.ts";
 import type { LogDirectory } from "../../consensus/storage/store.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { levelOf } from "../../base/levels.ts";
-import { commandKindOf, decodeCommand } from "../partition/commands.ts";
+import { commandKindOf, decodeCommand, encodeCommand } from "../partition/commands.ts";
 import { PartitionMachine } from "../partition/machine.ts";
 import { entriesBefore } from "../partition/pieces.ts";
 import type { SalvageResponse } from "../protocol/mod.ts";
@@ -80,6 +80,8 @@ export async function planSalvage(
     state.meta.membership,
     entriesOf(log, later, yieldNow),
   );
+  // Their outcomes may be lost, and the next commit of the same producer would then commit them.
+  if (outcome.isCut) machine.abortOpenTransactions();
   const whole = ranges.map((range) => withoutPartialBatch(log, range));
   const lostOffsets = machine.keepOnly(whole, startOffset);
   return {
@@ -119,10 +121,18 @@ async function applyCleanup(
     const command = kind === EntryKind.command ? innerKindOf(data) : null;
     if (command !== "place" && command !== "trim" && command !== "delete_before") continue;
     const [before, level] = [machine.startOffset, levelOf(membership)];
-    machine.apply(data, { index, term, timeMs, level, isOfFirstRelease: machine.isOfFirstRelease });
+    const context = { index, term, timeMs, level, isOfFirstRelease: machine.isOfFirstRelease };
+    machine.apply(command === "delete_before" ? upToEnd(data, machine) : data, context);
     if (command !== "place" && machine.startOffset > before) startOffset = machine.startOffset;
   }
   return { startOffset, membership };
+}
+
+/** Limits a deletion to the end offset, because the state machine refuses one beyond it. */
+function upToEnd(data: Uint8Array, { endOffset }: PartitionMachine): Uint8Array {
+  const command = decodeCommand(data);
+  const isBeyond = command.kind === "delete_before" && command.offset > endOffset;
+  return isBeyond ? encodeCommand({ ...command, offset: endOffset }) : data;
 }
 
 function innerKindOf(data: Uint8Array): ReturnType<typeof commandKindOf> {

@@ -231,6 +231,13 @@ export class PartitionMachine implements StateMachine {
     return this.index.keepOnly(intact, startOffset);
   }
 
+  /** Like {@link keepOnly}, this must be used only to build the first state of a new epoch. */
+  abortOpenTransactions(): void {
+    for (const producerId of this.transactionState.abortOpen(this.endOffset)) {
+      this.senders.producers.endTransaction(producerId);
+    }
+  }
+
   /**
    * Returns the number of messages from `offset` to the end, which is the lag of a group at that
    * offset. Messages that compaction has removed are included.

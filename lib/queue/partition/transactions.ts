@@ -180,6 +180,16 @@ export class Transactions {
     this.forgetDecisions(timeMs);
   }
 
+  /** Aborts the open transactions without recording a decision, and returns their producer ids. */
+  abortOpen(endOffset: number): number[] {
+    const aborted = [...this.openTransactions.values()];
+    this.openTransactions.clear();
+    for (const { producerId, firstOffset } of aborted) {
+      this.add({ producerId, from: firstOffset, to: endOffset });
+    }
+    return aborted.map(({ producerId }) => producerId);
+  }
+
   /**
    * Returns whether a batch belongs to an aborted transaction. Its base offset must be filled in.
    */

@@ -72,3 +72,16 @@ Deno.test("an unreadable sector hides only its own entries", async () => {
   assertEquals(log.intactRanges(), [{ first: 1, last: 4 }, { first: 7, last: 10 }]);
   assertEquals(log.read(7), entries(7, 10, 1, 3_000));
 });
+
+Deno.test("consecutive lost entries are read together, because a copy syncs after each read", async () => {
+  const { store, scan } = newLog();
+  store.append({ term: 1, vote: null, commit: 0 }, entries(1, 500, 1));
+  store.close();
+  const log = await scan((_, position, into) => {
+    into.fill(0, Math.max(0, 4_096 - position), Math.max(0, 8_192 - position));
+  });
+  const [before, after] = log.intactRanges();
+  const lost = log.read(before.last + 1);
+  assertEquals([lost[0].index, lost.at(-1)!.index], [before.last + 1, after.first - 1]);
+  assert(lost.length > 10 && lost.every(({ kind }) => kind === EntryKind.noop));
+});

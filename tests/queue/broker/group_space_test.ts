@@ -1,0 +1,18 @@
+/** These tests check which entries may use the disk space that is reserved for cleanup. */
+
+import { assertEquals } from "@std/assert";
+import { EMPTY_BYTES } from "../../../lib/base/bytes.ts";
+import { EntryKind } from "../../../lib/consensus/raft/types.ts";
+import { prioritizeCleanup } from "../../../lib/queue/broker/group_space.ts";
+import { sentBy } from "../partition/support.ts";
+
+Deno.test("the batches of a salvaged log cannot use the space for cleanup", () => {
+  const purposes: string[] = [];
+  const replica = { store: {}, checkpoints: {} };
+  const disk = { writeFor: (purpose: string) => purposes.push(purpose) };
+  prioritizeCleanup({ replica }, { local: { disk } });
+  for (const data of [EMPTY_BYTES, sentBy(7, 0)]) {
+    replica.store.aroundAppend([{ kind: EntryKind.noop, data }], () => {});
+  }
+  assertEquals(purposes, ["cleanup", "data"]);
+});
