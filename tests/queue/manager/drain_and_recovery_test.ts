@@ -5,6 +5,7 @@
 
 import { assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { SALVAGE_LEVEL } from "../../../lib/base/levels.ts";
 import { countHeldReplicas, drain, removeBroker } from "../../../lib/queue/metadata/drains.ts";
 import { skipVersions } from "../../../lib/queue/metadata/recovery_skip.ts";
 import { deleteTopic } from "../../../lib/queue/metadata/topics.ts";
@@ -144,7 +145,9 @@ Deno.test("a quarantined replica does not count as live, so the intact third rep
   quarantine(true);
   assertEquals(codeOf(() => from("r-b3")), "invalid_argument", "b2 and b3 are a majority");
   cluster.register("b2", "r-b2-again");
-  assertEquals(codeOf(() => from("r-b1")), "invalid_argument", "it is quarantined");
+  cluster.level = SALVAGE_LEVEL - 1;
+  assertEquals(codeOf(() => from("r-b1")), "invalid_argument", "it cannot be salvaged yet");
+  cluster.level = SALVAGE_LEVEL;
   quarantine(false);
   assertEquals(codeOf(() => from("r-b3")), "invalid_argument", "it was rebuilt");
   quarantine(true);
