@@ -271,9 +271,9 @@ export class JobGroup {
     if (typeof id !== "string" || Object.values(others).some((value) => value !== undefined)) {
       throw invalid("find job", "give an address or an id, without other conditions");
     }
-    const { lanes, settings } = await this.call(describeWorkMethod, {});
+    const { lanes: sharePartitions, settings } = await this.call(describeWorkMethod, {});
     const addresses = await Promise.all(
-      topicsOf(lanes).map((topic) =>
+      topicsOf(sharePartitions).map((topic) =>
         findJobId(this.client, topic, id).catch((thrown) => {
           // A group keeps its state in a deleted topic for a while.
           if (thrown instanceof TrilogError && thrown.code === "no_such_topic") return null;
