@@ -62,7 +62,7 @@ export const clockMutants: readonly Mutant[] = [
   {
     name: "fast-clock-wins-a-tie",
     file: TIME,
-    find: "upperMs > passedMs + MAX_STEP_MS",
+    find: "upperMs > agreedMs + MAX_STEP_MS",
     put: "false",
     breaks: "A clock that is ahead runs jobs early once the only other known clock is behind.",
     killers: [TIME_TEST],

@@ -43,8 +43,10 @@ export class ClusterTime implements ClockExchange, Dates {
   /** The time to which the clock has jumped, or null while it is trusted. */
   private jumpedTo: Moment | null = null;
   private hasStoredJump: boolean;
-  /** The last time on which most servers agreed, or null if they have not since the start. */
+  /** The last settled time on which most servers agreed, or null if they have not since the start. */
   private agreed: Moment | null = null;
+  /** The same for the cluster time, which is later for an hour after a forward jump. */
+  private agreedNow: Moment | null = null;
 
   constructor(
     private readonly clock: Pick<Clock, "wallMs" | "monotonicMs">,
@@ -166,13 +168,10 @@ export class ClusterTime implements ClockExchange, Dates {
   }
 
   record(peer: ReplicaId, reading: ClockReading): void {
-    const { peers, clock } = this;
-    peers.record(peer, reading);
-    const ownMs = this.ownSettledMs();
-    const timeMs = peers.lowerMedian("settledMs", ownMs);
-    if (peers.hasMajority && peers.upperMedian("settledMs", ownMs) - timeMs <= MAX_STEP_MS) {
-      this.agreed = { timeMs, monotonicMs: clock.monotonicMs() };
-    }
+    this.peers.record(peer, reading);
+    const own = this.reading();
+    this.agreed = this.agreementOn("settledMs", own) ?? this.agreed;
+    this.agreedNow = this.agreementOn("nowMs", own) ?? this.agreedNow;
   }
 
   forget(peer: ReplicaId): void {
@@ -188,6 +187,15 @@ export class ClusterTime implements ClockExchange, Dates {
     return Math.min(this.settledTime.nowMs(), this.clock.wallMs());
   }
 
+  /** Returns the time on which most servers agree now, or null if there is none. */
+  private agreementOn(kind: "settledMs" | "nowMs", own: ClockReading): Moment | null {
+    const { peers, clock } = this;
+    const timeMs = peers.lowerMedian(kind, own[kind]);
+    const isAgreed = peers.hasMajority &&
+      peers.upperMedian(kind, own[kind]) - timeMs <= MAX_STEP_MS;
+    return isAgreed ? { timeMs, monotonicMs: clock.monotonicMs() } : null;
+  }
+
   /**
    * If the clocks are evenly split, the earlier ones count, unless they show a time that the cluster
    * has already passed. One clock of two that starts at 1970 would otherwise mislead both servers.
@@ -199,8 +207,12 @@ export class ClusterTime implements ClockExchange, Dates {
     const isBehind = lowerMs < passedMs - MAX_STEP_MS;
     if (!isBehind) return lowerMs;
     const upperMs = this.peers.upperMedian(kind, ownMs);
-    const isAhead = this.agreed !== null && upperMs > passedMs + MAX_STEP_MS;
-    return isAhead ? Math.floor(passedMs) : upperMs;
+    const agreedMs = Math.max(
+      passedMs,
+      this.agreedNow === null ? 0 : this.advanced(this.agreedNow),
+    );
+    const isAhead = this.agreed !== null && upperMs > agreedMs + MAX_STEP_MS;
+    return isAhead ? Math.floor(agreedMs) : upperMs;
   }
 
   /** Returns the time that it is now if the clock has not jumped since `moment`. */

@@ -182,3 +182,15 @@ Deno.test("cluster time: it continues if the only clocks left are far behind and
   server.elapsedMs += HOUR_MS;
   assertEquals([server.time.nowMs(), server.time.wallMs()], [server.trueMs, server.trueMs]);
 });
+
+Deno.test("cluster time: one clock of two that falls behind does not undo a jump that both followed", () => {
+  const server = new Server(-24);
+  server.hear("a", -24);
+  server.errorHours = 0;
+  server.time.nowMs();
+  server.elapsedMs += JUMP_FOLLOWED_AFTER_MS;
+  server.time.record("a", { ...server.time.reading(), server: "a" });
+  assertEquals(server.error, 0);
+  for (let ping = 0; ping < 10; ping += 1) server.hear("a", -48);
+  assertEquals([server.time.nowMs(), server.time.wallMs()], [server.trueMs, server.trueMs]);
+});
