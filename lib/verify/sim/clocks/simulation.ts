@@ -5,6 +5,7 @@
  */
 
 import { Prng } from "../../../base/prng.ts";
+import { JUMP_FOLLOWED_AFTER_MS } from "../../../consensus/multiraft/cluster_time.ts";
 import { Counts } from "../counts.ts";
 import { Deployment } from "../deployment/deployment.ts";
 import { describe } from "../deployment/health.ts";
@@ -92,7 +93,11 @@ export class ClockSimulation extends Simulation<ClockSimOptions, ClockFault> {
     if (!isAlone) await this.wait("the jobs are sent", program.send());
     await this.pass(fault.forMs / 2);
     this.moveClocks(wrong, -fault.byMs, fault.restartsAfter);
-    if (!isAlone) await this.pass(CORRECTION_MS);
+    if (!isAlone) return await this.pass(CORRECTION_MS);
+    // To a process that has known only the wrong clock, the correction is a forward jump.
+    if (fault.byMs < 0 && fault.startsWrong && !fault.restartsAfter) {
+      await this.pass(JUMP_FOLLOWED_AFTER_MS);
+    }
   }
 
   private async outage({ forMs }: ClockFault<"outage">): Promise<void> {

@@ -72,7 +72,8 @@ async function untilDone<T>({ clock }: Operator, command: () => Promise<T | null
   for (;;) {
     const result = await command().catch((thrown) => {
       const { retryable, outcomeUnknown, code } = toTrilogError(thrown);
-      if (retryable || outcomeUnknown || code === "unsupported_version") return null;
+      const lacksStore = code === "unsupported_version" || code === "no_such_topic";
+      if (retryable || outcomeUnknown || lacksStore) return null;
       throw thrown;
     });
     if (result !== null) return result;
