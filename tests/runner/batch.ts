@@ -11,6 +11,8 @@ export interface FileResult {
   readonly passed: number;
   /** The names of the tests that failed. */
   readonly failed: readonly string[];
+  /** If a test failed, this is what Deno printed about the errors of the whole batch. */
+  readonly errors: string;
   /** The names of the tests that were skipped. */
   readonly skipped: readonly string[];
   readonly reasons: readonly string[];
@@ -37,6 +39,8 @@ const V8_FLAGS =
 
 const END_LINE = new RegExp(`^${END_OF_FILE}.* \\.\\.\\. ok .*\\n`, "gm");
 
+const ERRORS = /^ ERRORS $(.*)^ FAILURES $/ms;
+
 /** Deno prints this between the name of a long test and its outcome. */
 export const SLOW_NOTICE = /(?<=^| \.\.\.)'.*' has been running for over \(\w+\)\n/gm;
 
@@ -60,6 +64,7 @@ function resultsOf(
   success: boolean,
 ): FileResult[] {
   const parts = output.split(END_LINE);
+  const errors = success ? "" : ERRORS.exec(parts.at(-1)!)?.[1] ?? "";
   const results = paths.map((path, at): FileResult => {
     const [part, record] = [parts[at] ?? "", records.find((record) => record.path === path)];
     const unfinished = record === undefined ? ["the process ended before this file did"] : [];
@@ -67,6 +72,7 @@ function resultsOf(
       path,
       passed: testsWith("ok", part).length,
       failed: [...testsWith("FAILED", part), ...unfinished],
+      errors,
       skipped: testsWith("ignored", part),
       reasons: record?.reasons ?? [],
       duration: record ?? null,

@@ -34,6 +34,7 @@ Deno.test("each file of a batch has its own results, reasons and processor time"
   assertStringIncludes(output, "the cause");
   const summary = summaryOf(files, 5);
   assertStringIncludes(summary, `${paths[1]}: there is no tool\n    needs a tool\n`);
+  assertMatch(summary, /\nThe errors begin with:\n {2}is wrong .*\n {2}error: Error: the cause\n/);
   assertMatch(summary, /\n2 passed, 1 failed, 1 skipped in 5 s$/);
 });
 
