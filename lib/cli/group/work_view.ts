@@ -39,7 +39,7 @@ export function workLines(
     `${counted(sum((sharePartition) => sharePartition.open), "job")} open`,
     ...ageMs === null ? [] : [`the oldest for ${roundedDuration(ageMs)}`],
     ...dead > 0 ? [`${groupedNumber(dead)} dead (trilog ${deadCommand})`] : [],
-    ...lost > 0 ? [`${groupedNumber(lost)} lost to retention`] : [],
+    ...lost > 0 ? [`${groupedNumber(lost)} lost to retention or recovery`] : [],
   ].join(", ");
   return [
     `work group ${group}: ${state}`,

@@ -17,9 +17,9 @@ export interface ReaderOptions {
   /** The offset of the first message to read. */
   readonly from: number;
   /**
-   * What to do if the next message no longer exists, because retention deleted it or it was lost in
-   * an unclean recovery. `fail`, the default, rejects with `offset_out_of_range`. `earliest` and
-   * `latest` continue at the start or the end of the partition.
+   * What to do if retention has deleted the next message. `fail`, the default, rejects with
+   * `offset_out_of_range`. `earliest` and `latest` continue at the start or the end of the
+   * partition.
    */
   readonly onBehind?: "earliest" | "latest" | "fail";
   /** The number of bytes to fetch in one request. Defaults to 1 MiB. */
@@ -147,8 +147,8 @@ export class PartitionReader implements AsyncIterable<Message> {
   }
 
   /**
-   * Returns the prefetched response or fetches one. Moves the position if `onBehind` or
-   * `onReplaced` applies.
+   * Returns the prefetched response or fetches one. Moves the position if it is in a lost range
+   * before the first message, or if `onBehind` or `onReplaced` applies.
    */
   private async responseAt(requestedOffset: number): Promise<FetchResponse> {
     const { prefetched } = this;
@@ -157,6 +157,9 @@ export class PartitionReader implements AsyncIterable<Message> {
       return await (prefetched ?? this.fetch(requestedOffset));
     } catch (thrown) {
       const { code } = toTrilogError(thrown);
+      if (code === "offset_out_of_range" && await this.passLostRange(requestedOffset)) {
+        return { batches: [], startOffset: this.position, endOffset: this.position };
+      }
       const at = this.resumePoint(code);
       if (at === null) throw thrown;
       // Keep the old topic's Raft group id until the new topic has responded, so that the next call
@@ -167,6 +170,22 @@ export class PartitionReader implements AsyncIterable<Message> {
       if (this.position === requestedOffset) this.position = offset;
       return { batches: [], startOffset: offset, endOffset: offset };
     }
+  }
+
+  /**
+   * Moves behind the lost range that contains `offset`, and returns whether there is one. If a
+   * recovery has lost the oldest messages, the partition starts behind the gap, and the broker
+   * refuses its offsets like those that retention has deleted.
+   */
+  private async passLostRange(offset: number): Promise<boolean> {
+    const ranges = await this.partitionReads(0).lostRanges();
+    const lost = ranges.find(({ from, to }) => from <= offset && offset < to);
+    if (lost === undefined) return false;
+    // A seek during the requests takes precedence.
+    if (this.position !== offset) return true;
+    this.options.onLoss?.(offset, lost.to);
+    this.position = lost.to;
+    return true;
   }
 
   /** Returns where reading resumes after an error, or null if it does not resume. */

@@ -13,8 +13,12 @@ import {
   fetchWithoutZstdMethod,
   type Isolation,
   listOffsetsMethod,
+  lostOffsetsMethod,
+  type LostRange,
 } from "../protocol/mod.ts";
 import type { PartitionRequests, RequestOptions } from "./access.ts";
+
+const UNREPORTED_CODES = ["unsupported_version", "unknown_method", "not_authorized"];
 
 export class PartitionReads {
   /** `requestOptions` is called for each request and returns its options. */
@@ -67,6 +71,22 @@ export class PartitionReads {
       requestOptions(),
     );
     return (await response).offset;
+  }
+
+  /**
+   * Returns the ranges that were lost in unclean recoveries, in ascending order. The list is empty
+   * if the broker is too old to report them, or if the caller may not ask.
+   */
+  async lostRanges(): Promise<readonly LostRange[]> {
+    const { client, partitionRef: { topic, partition }, requestOptions } = this;
+    try {
+      const options = requestOptions();
+      return (await client.partitionRequest(topic, partition, lostOffsetsMethod, {}, options))
+        .ranges;
+    } catch (thrown) {
+      if (!UNREPORTED_CODES.includes(toTrilogError(thrown).code)) throw thrown;
+      return [];
+    }
   }
 }
 

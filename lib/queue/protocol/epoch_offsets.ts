@@ -34,6 +34,15 @@ export function messagesBetween(startOffset: number, endOffset: number, epoch: n
   return Math.max(0, endOffset % EPOCH_OFFSETS - startOffset % EPOCH_OFFSETS);
 }
 
+/**
+ * Returns the number of offsets in [from, to), less the jumps between epochs. Across a jump it is an
+ * estimate, which is too low if `from` is beyond the end of the log that survived.
+ */
+export function offsetsWithoutJumps(from: number, to: number): number {
+  if (!isNextRange(to, from)) return Math.max(0, to - from);
+  return Math.max(0, to % EPOCH_OFFSETS - from % EPOCH_OFFSETS);
+}
+
 /** A range of offsets that an unclean recovery skipped. It holds no messages. */
 export interface LostRange {
   readonly from: number;

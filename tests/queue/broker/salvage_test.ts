@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../../lib/queue/protocol/mod.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { jobCountsOf } from "../../../lib/queue/client/work_groups.ts";
 import { NEXT_EPOCH, start } from "./salvage_world.ts";
 
 Deno.test("a corrupt batch before a checkpoint is the only loss, and workers pass the gap", async () => {
@@ -174,4 +175,54 @@ Deno.test("a coordinator partition continues from its state before a corrupt ent
   assert((await world.salvage(COORDINATOR_TOPIC, number)).isCut);
   await work(3);
   assertEquals(runs, [0, 1, 1]);
+});
+
+Deno.test("consumers and workers pass a cut at offset 0, and count only the jobs that existed", async () => {
+  const world = await start(2 ** 20);
+  const { cluster, client } = world;
+  await cluster.settle(client.createTopic("t"));
+  const idle = client.process("t", { group: "workers" }, () => {});
+  await cluster.run(3_000);
+  await cluster.settle(idle.stop());
+  await world.sendMany(5);
+  const first = client.consumer("readers", ["t"]);
+  await cluster.settle(first.next());
+  await cluster.settle(first.next());
+  await cluster.settle(first.stop());
+  await cluster.run(5_000);
+  await world.corrupt("m0;");
+  assertEquals((await world.salvage()).endOffset, 0);
+  await world.send("new");
+
+  const lossEnds: number[] = [];
+  const onLoss = ({ to }: { to: number }) => void lossEnds.push(to);
+  const second = client.consumer("readers", ["t"], { onLoss });
+  const { offset } = await cluster.settle(second.next());
+  assertEquals([offset, lossEnds], [NEXT_EPOCH, [NEXT_EPOCH]]);
+
+  const handled: number[] = [];
+  client.process("t", { group: "workers" }, ({ offset }) => void handled.push(offset));
+  await cluster.until("the new job has run", () => handled.length > 0);
+  const { counts } = await cluster.settle(jobCountsOf(client, "workers"));
+  assertEquals([handled, counts.lost], [[NEXT_EPOCH], 5]);
+});
+
+Deno.test("a reader passes a corrupt first batch, whatever it does when it is behind", async () => {
+  const world = await start();
+  const { cluster, client } = world;
+  await cluster.settle(client.createTopic("t"));
+  await world.sendMany(40);
+  await world.corrupt("m0;");
+  await world.readUntilQuarantined();
+  await world.salvage();
+  for (const onBehind of ["fail", "latest"] as const) {
+    const losses: number[][] = [];
+    const reader = client.reader("t", 0, {
+      from: 0,
+      onBehind,
+      onLoss: (...ends) => losses.push(ends),
+    });
+    const { value } = await cluster.settle(reader[Symbol.asyncIterator]().next());
+    assertEquals([value.offset, losses], [1, [[0, 1]]]);
+  }
 });

@@ -374,6 +374,8 @@ export class World {
         const { at } = request as RequestOf<typeof listOffsetsMethod>;
         return { offset: at === "earliest" ? machine.startOffset : machine.endOffset };
       }
+      case "broker.lost_offsets":
+        return { ranges: machine.missingOffsets };
       case "broker.committed_offset": {
         const { group, born } = request as RequestOf<typeof committedOffsetMethod>;
         const { startOffset, endOffset } = machine;

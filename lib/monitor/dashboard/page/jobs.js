@@ -205,7 +205,7 @@ const TOTALS = {
   failed_attempts: "failed attempts",
   cancelled: "cancelled",
   expired: "expired",
-  lost: "lost to retention",
+  lost: "lost to retention or recovery",
 };
 
 function Totals({ counts }) {

@@ -7,6 +7,7 @@
 
 import type { Clock } from "../../../../base/clock.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
+import { offsetsWithoutJumps } from "../../../protocol/epoch_offsets.ts";
 import { childHeaderIn } from "../../../protocol/parent_link.ts";
 import type { JobPriority, WorkSettings } from "../../../protocol/work.ts";
 import type { SharePartition } from "../../machine.ts";
@@ -220,13 +221,16 @@ export class PartitionScan {
 
   /**
    * Records the gap before an offset. Offsets that retention has deleted are recorded as `lose`,
-   * and offsets without a message as `pass`.
+   * and offsets without a message as `pass`. The jump of an unclean recovery holds no messages, even
+   * if it lies before the start offset.
    */
   private skipTo(offset: number, { changes }: Round): void {
     const { admittedTo, options: { sharePartition: { number } } } = this;
     if (offset <= admittedTo) return;
     const firstRetained = Math.min(offset, Math.max(admittedTo, this.startOffset));
-    if (firstRetained > admittedTo) changes.add(number, "lose", admittedTo, firstRetained);
+    const firstLost = firstRetained - offsetsWithoutJumps(admittedTo, firstRetained);
+    if (firstLost > admittedTo) changes.add(number, "pass", admittedTo, firstLost);
+    if (firstRetained > firstLost) changes.add(number, "lose", firstLost, firstRetained);
     if (offset > firstRetained) changes.add(number, "pass", firstRetained, offset);
     this.admittedTo = offset;
   }
