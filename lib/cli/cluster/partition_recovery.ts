@@ -260,9 +260,13 @@ function assessmentObject(assessment: Assessment, recovered: boolean) {
   };
 }
 
-function assessmentLines(name: string, assessment: Assessment, recovered: boolean): string[] {
-  const { status, members, living, survivors, survivor, endOffset, nextOffset } = assessment;
-  const { salvaged } = assessment;
+/** Returns the text that describes a recovery, or its dry run. */
+export function assessmentLines(
+  name: string,
+  assessment: Assessment,
+  recovered: boolean,
+): string[] {
+  const { status, members, living, survivors, survivor, salvaged, nextOffset } = assessment;
   const alive = living.length === 0 ? "none is" : `only ${living.join(", ")} is`;
   const condition = status.quarantined.length > 0 ? "alive and intact" : "alive";
   const survivorLines = survivors.map(({ broker, committedOffset, endOffset }) =>
@@ -278,14 +282,25 @@ function assessmentLines(name: string, assessment: Assessment, recovered: boolea
         `${broker} lacks older messages: it was catching up with a compacted log`
       ),
     ...(salvaged === null ? [] : salvageLines(status, salvaged)),
-    `the last report to the managers showed ${messagesTo(status.endOffset)}`,
-    endOffset === 0
-      ? "the partition is not known to have had any messages"
-      : `the highest known offset is ${groupedNumber(endOffset - 1)}`,
+    ...knownEndLines(assessment),
     recovered
       ? `${name} continues in epoch ${status.epoch + 1}, ${continuation}`
       : `with --accept-loss it continues ${continuation}`,
     `messages that were acknowledged after those ${recovered ? "are" : "would be"} lost`,
+  ];
+}
+
+/** Describes how far the partition is known to have reached. That is only a lower bound. */
+function knownEndLines({ status, salvaged, endOffset }: Assessment): string[] {
+  const isCut = salvaged?.salvage.isCut === true;
+  const reason = "because the managers learn of new messages only after some seconds";
+  if (isCut && endOffset === 0) return [`the number of lost messages is unknown, ${reason}`];
+  return [
+    `the last report to the managers showed ${messagesTo(status.endOffset)}`,
+    endOffset === 0
+      ? "the partition is not known to have had any messages"
+      : `the highest known offset is ${groupedNumber(endOffset - 1)}`,
+    ...(isCut ? [`more may be lost than that offset suggests, ${reason}`] : []),
   ];
 }
 

@@ -7,7 +7,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { ConsumerOptions } from "../../queue/client/consumer_options.ts";
-import type { LogPosition } from "../../queue/client/group_offsets.ts";
+import { type LogPosition, lossesFrom } from "../../queue/client/group_offsets.ts";
 import type { MessageBatch } from "../../queue/client/message.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { followFlag, queueFlags } from "../../terminal/common_flags.ts";
@@ -120,6 +120,7 @@ export function consumeTopic(
         printer,
         signal,
         onLoss,
+        lostRanges: (partition: number) => lossesFrom(client, topic, partition, 0),
       };
       if (last !== undefined) await consumeLast(client, last, { ...consumption, ...added });
       else await consumePartitions(client, { ...consumption, ...added });

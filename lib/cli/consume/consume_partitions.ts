@@ -12,6 +12,7 @@ import type { Client } from "../../queue/client/client.ts";
 import type { Loss } from "../../queue/client/consumer_options.ts";
 import type { LogPosition } from "../../queue/client/group_offsets.ts";
 import type { PartitionReader } from "../../queue/client/partition_reader.ts";
+import type { LostRange } from "../../queue/protocol/mod.ts";
 import type { MessagePrinter } from "./message_printer.ts";
 
 /** The client methods that this module uses. Tests supply a fake. */
@@ -28,6 +29,8 @@ export interface ConsumeOptions {
   readonly signal: AbortSignal;
   /** Called when the reader reaches a range of offsets that was lost in an unclean recovery. */
   readonly onLoss?: (loss: Loss) => void;
+  /** Looks up a partition's lost ranges, so that those before its first message are reported too. */
+  readonly lostRanges?: (partition: number) => Promise<readonly LostRange[]>;
   /**
    * With `follow`, this detects partitions that are added to the topic, so that they are printed
    * too.
@@ -135,11 +138,24 @@ async function consumePartition(
   const { follow, printer } = options;
   const end = follow ? Infinity : await offsetAt(queue, partition, options, "latest");
   const from = await startOffset(queue, partition, position, end, options);
+  if (position.kind === "earliest" && from > 0) await reportLossesBefore(partition, from, options);
   const minOffset = position.kind === "offset" ? position.offset : 0;
   for await (const records of recordsBetween(queue, partition, from, end, options)) {
     await printer.print(partition, records.filter(({ offset }) => offset >= minOffset));
     if (printer.isFull) return;
   }
+}
+
+/** Reports the lost ranges that a reader never reaches, because the partition starts behind them. */
+async function reportLossesBefore(
+  partition: number,
+  start: number,
+  { topic, signal, lostRanges, onLoss }: ConsumeOptions,
+): Promise<void> {
+  if (lostRanges === undefined) return;
+  // The messages matter more than the warning, so a failed lookup does not end the command.
+  const ranges = await unlessAborted(lostRanges(partition).catch(() => []), signal) ?? [];
+  for (const { from, to } of ranges) if (to <= start) onLoss?.({ topic, partition, from, to });
 }
 
 /**

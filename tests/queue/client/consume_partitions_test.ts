@@ -211,3 +211,16 @@ Deno.test("messages that arrive during the lookup of a relative position do not 
   assertEquals(await new Run(world, { position }).start(undefined, busy).end(), ["2", "3"]);
   assertEquals((await new Run(world).start(8, busy).end()).length, 8);
 });
+
+Deno.test("a loss before the first message is reported, and a failed lookup is ignored", async () => {
+  await using world = await worldWith(1);
+  world.partition("t", 0).applier.command({ kind: "advance", offset: 1_000 });
+  world.partition("t", 0).produce("new");
+  const losses: number[][] = [];
+  const onLoss: ConsumeOptions["onLoss"] = ({ from, to }) => void losses.push([from, to]);
+  const found = () => Promise.resolve(world.partition("t", 0).machine.missingOffsets);
+  for (const lostRanges of [found, () => Promise.reject(new Error("no answer"))]) {
+    assertEquals(await new Run(world, { onLoss, lostRanges }).start().end(), ["new"]);
+  }
+  assertEquals(losses, [[0, 1_000]]);
+});

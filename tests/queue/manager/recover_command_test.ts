@@ -1,9 +1,12 @@
-/** These tests check what `cluster recover` reports about partitions that need no recovery. */
+/** These tests check what `cluster recover` reports about a partition. */
 
-import { assertEquals } from "@std/assert";
-import { whyNoRecoveryNeeded } from "../../../lib/cli/cluster/partition_recovery.ts";
+import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
+import {
+  assessmentLines,
+  whyNoRecoveryNeeded,
+} from "../../../lib/cli/cluster/partition_recovery.ts";
 import { membersOf } from "../../../lib/queue/metadata/survivors.ts";
-import type { PartitionStatus } from "../../../lib/queue/protocol/mod.ts";
+import type { PartitionStatus, SalvageResponse } from "../../../lib/queue/protocol/mod.ts";
 import { broker, partition } from "./status_fixture.ts";
 
 const brokers = ["b1", "b2", "b3"].map((id) => broker(id, { alive: id !== "b2" }));
@@ -37,4 +40,32 @@ Deno.test("during a move, the voter set that has lost its majority is listed", (
   const next = ["r-b1", "r-b2", "r-gone"];
   const found = membersOf({ brokers }, partition({}), [former, next]);
   assertEquals(found, { members: ["b1", "b2", "(r-gone)"], living: ["b1"] });
+});
+
+/** Returns the dry run for a quarantined replica on a single server. */
+function dryRun(more: Partial<PartitionStatus>, outcome: Partial<SalvageResponse>): string {
+  const status = partition({ voters: ["r-b1"], quarantined: ["r-b1"], endOffset: 0, ...more });
+  const log = { lastTerm: 1, lastIndex: 12, endOffset: 0 };
+  const salvage = { ...log, lostOffsets: [], isCut: false, droppedEntries: 0, ...outcome };
+  const survivor = {
+    ...salvage,
+    broker: "b1",
+    replicaId: "r-b1",
+    committedOffset: 0,
+    isPartial: false,
+    quorums: [],
+    salvage,
+  };
+  const endOffset = Math.max(status.endOffset, salvage.endOffset);
+  const replicas = { members: ["b1"], living: [], survivors: [], survivor, salvaged: survivor };
+  return assessmentLines("t/0", { status, ...replicas, endOffset, nextOffset: 1e12 }, false).join(
+    "\n",
+  );
+}
+
+Deno.test("the dry run of a cut does not present the managers' offset as the whole loss", () => {
+  const unreported = dryRun({ endOffset: 0 }, { isCut: true });
+  assertMatch(unreported, /the number of lost messages is unknown/);
+  assertNotMatch(unreported, /no messages|any messages$/m);
+  assertMatch(dryRun({ endOffset: 2_000 }, { isCut: true }), /is 1,999\nmore may be lost/);
 });
