@@ -15,6 +15,8 @@ import { printError, printResult } from "../../terminal/terminal.ts";
 import { groupedNumber } from "../../base/units.ts";
 import {
   type ClusterStatus,
+  COORDINATOR_TOPIC,
+  isStorePartition,
   nextEpochOffset,
   type PartitionStatus,
   recoverPartitionMethod,
@@ -269,25 +271,47 @@ export function assessmentLines(
   const { status, members, living, survivors, survivor, salvaged, nextOffset } = assessment;
   const alive = living.length === 0 ? "none is" : `only ${living.join(", ")} is`;
   const condition = status.quarantined.length > 0 ? "alive and intact" : "alive";
-  const survivorLines = survivors.map(({ broker, committedOffset, endOffset }) =>
-    `${broker} has ${messagesTo(endOffset)}; it has committed ${messagesTo(committedOffset)}`
+  const isInternal = status.topic === COORDINATOR_TOPIC;
+  const survivorLines = survivors.map(({ broker, committedOffset, endOffset, lastIndex }) =>
+    isInternal
+      ? `${broker} has changes up to entry ${groupedNumber(lastIndex)}`
+      : `${broker} has ${messagesTo(endOffset)}; it has committed ${messagesTo(committedOffset)}`
   );
-  const continuation = `from the log of ${survivor.broker}. New messages begin at offset ` +
-    `${groupedNumber(nextOffset)}, above every offset used so far`;
+  const newOffsets = `. New messages begin at offset ${groupedNumber(nextOffset)}, above every ` +
+    "offset used so far";
+  const continuation = `from the log of ${survivor.broker}${isInternal ? "" : newOffsets}`;
+  const contents = isStorePartition(status) ? "the key-value store" : "the state of some groups";
   return [
     `${name} has lost its majority: of ${members.join(", ")} ${alive} ${condition}`,
+    ...(isInternal ? [`this internal partition holds ${contents}`] : []),
     ...survivorLines,
     ...survivors.filter(({ isPartial }) => isPartial)
       .map(({ broker }) =>
         `${broker} lacks older messages: it was catching up with a compacted log`
       ),
     ...(salvaged === null ? [] : salvageLines(status, salvaged)),
-    ...knownEndLines(assessment),
+    ...(isInternal ? [] : knownEndLines(assessment)),
     recovered
       ? `${name} continues in epoch ${status.epoch + 1}, ${continuation}`
       : `with --accept-loss it continues ${continuation}`,
-    `messages that were acknowledged after those ${recovered ? "are" : "would be"} lost`,
+    ...laterLossLines(assessment, recovered),
   ];
+}
+
+/**
+ * Warns of the writes that may lie beyond the end of the surviving log. A partition's only voter
+ * has all of them, unless its log is cut or ends below a known offset.
+ */
+function laterLossLines(assessment: Assessment, recovered: boolean): string[] {
+  const { status, members, survivor, salvaged, endOffset } = assessment;
+  const isOnlyVoter = members.length === 1 && members[0] === survivor.broker;
+  if (isOnlyVoter && salvaged?.salvage.isCut === false && endOffset === survivor.endOffset) {
+    return [];
+  }
+  const writes = status.topic === COORDINATOR_TOPIC
+    ? `changes that were acknowledged after entry ${groupedNumber(survivor.lastIndex)}`
+    : `messages that were acknowledged from offset ${groupedNumber(survivor.endOffset)} on`;
+  return [`any ${writes} ${recovered ? "are" : "would be"} lost`];
 }
 
 /** Describes how far the partition is known to have reached. That is only a lower bound. */

@@ -13,6 +13,7 @@ import { callMethod, type Calls } from "../../queue/protocol/calls.ts";
 import {
   type BrokerStatus,
   COORDINATOR_TOPIC,
+  isStorePartition,
   type PartitionStatus,
   planSalvageMethod,
   type SalvageResponse,
@@ -59,7 +60,8 @@ export function hasLosses({ isCut, lostOffsets }: SalvageResponse): boolean {
   return isCut || lostOffsets.length > 0;
 }
 
-export function salvageLines({ topic }: PartitionStatus, survivor: SalvagedSurvivor): string[] {
+export function salvageLines(status: PartitionStatus, survivor: SalvagedSurvivor): string[] {
+  const { topic } = status;
   const { broker, salvage } = survivor;
   const { lostOffsets, isCut, droppedEntries, endOffset, lastIndex } = salvage;
   if (!hasLosses(salvage)) return [`the replica on ${broker} is damaged, but no entry is corrupt`];
@@ -67,8 +69,12 @@ export function salvageLines({ topic }: PartitionStatus, survivor: SalvagedSurvi
     `  offsets ${groupedNumber(from)} to ${groupedNumber(to - 1)} are lost`
   );
   const unlisted = lostOffsets.length - ranges.length;
+  const contents = isStorePartition(status) ? "keys" : "groups";
+  const undone = lastIndex === 0
+    ? `all its ${contents} are lost`
+    : `all changes to its ${contents} after entry ${groupedNumber(lastIndex)} are undone`;
   const lost = topic === COORDINATOR_TOPIC
-    ? `all changes after entry ${groupedNumber(lastIndex)} are undone`
+    ? undone
     : `all offsets from ${groupedNumber(endOffset)} on are lost`;
   const dropped = droppedEntries === 0
     ? ""

@@ -6,7 +6,12 @@ import {
   whyNoRecoveryNeeded,
 } from "../../../lib/cli/cluster/partition_recovery.ts";
 import { membersOf } from "../../../lib/queue/metadata/survivors.ts";
-import type { PartitionStatus, SalvageResponse } from "../../../lib/queue/protocol/mod.ts";
+import {
+  COORDINATOR_TOPIC,
+  type PartitionStatus,
+  type SalvageResponse,
+  STORE_PARTITION,
+} from "../../../lib/queue/protocol/mod.ts";
 import { broker, partition } from "./status_fixture.ts";
 
 const brokers = ["b1", "b2", "b3"].map((id) => broker(id, { alive: id !== "b2" }));
@@ -68,4 +73,24 @@ Deno.test("the dry run of a cut does not present the managers' offset as the who
   assertMatch(unreported, /the number of lost messages is unknown/);
   assertNotMatch(unreported, /no messages|any messages$/m);
   assertMatch(dryRun({ endOffset: 2_000 }, { isCut: true }), /is 1,999\nmore may be lost/);
+});
+
+Deno.test("the dry run of an internal partition names its contents, and no messages or offsets", () => {
+  const store = { topic: COORDINATOR_TOPIC, partition: STORE_PARTITION };
+  const texts = [
+    [dryRun(store, { isCut: true }), /key-value store.*changes to its keys after entry 12/s],
+    [dryRun(store, { isCut: true, lastIndex: 0 }), /all its keys are lost/],
+    [dryRun({ topic: COORDINATOR_TOPIC }, { isCut: true }), /changes to its groups/],
+  ] as const;
+  for (const [text, expected] of texts) {
+    assertMatch(text, expected);
+    assertNotMatch(text, /message|offset/);
+  }
+});
+
+Deno.test("the dry run warns of later messages only if the only voter may lack some", () => {
+  assertNotMatch(dryRun({ endOffset: 40 }, { endOffset: 50 }), /would be lost/);
+  const warning = /from offset 50 on would be lost/;
+  assertMatch(dryRun({ endOffset: 60 }, { endOffset: 50 }), warning);
+  assertMatch(dryRun({ endOffset: 40 }, { endOffset: 50, isCut: true }), warning);
 });
