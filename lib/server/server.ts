@@ -14,6 +14,7 @@ import type { Call, RpcServer } from "../consensus/net/rpc.ts";
 import { HELLO_METHOD } from "../consensus/node/bootstrap.ts";
 import type { Node, NodeOptions } from "../consensus/node/node.ts";
 import { raftViewMethod } from "../consensus/node/raft_view.ts";
+import { errorInDirectory, inDirectory } from "../consensus/storage/corrupt_file.ts";
 import type { Disk } from "../consensus/storage/disk.ts";
 import { readIdentity } from "../consensus/storage/identity.ts";
 import { Access } from "../queue/access/access.ts";
@@ -78,7 +79,10 @@ export function startServer(options: ServerOptions): StartedServer {
   const mayBootstrap = !hasLostItsManager(options);
   const growth = { replaceAfterMs: settings.maintenance.replaceAfterMs, mayBootstrap };
   const managerSide = { ...common, ...disks.manager, peers, growth };
-  const manager = startManager(managerSide, settings, access, options.managerSizes);
+  const manager = inDirectory(
+    "manager",
+    () => startManager(managerSide, settings, access, options.managerSizes),
+  );
   const { node } = manager;
   const { process } = node;
   // The broker knows only the manager of its own server, so the broker registers once that manager
@@ -94,7 +98,7 @@ export function startServer(options: ServerOptions): StartedServer {
     broker = startBroker({ ...brokerOptions, neighbour: process, access, managers });
   } catch (thrown) {
     void manager.stop();
-    throw thrown;
+    throw errorInDirectory("broker", thrown);
   }
   mergeSharedMethods(process.rpc, broker);
   const { ready } = manager;
@@ -122,8 +126,10 @@ export function startServer(options: ServerOptions): StartedServer {
  * there is no `--join`, because the server would bootstrap a different cluster.
  */
 function hasLostItsManager({ disks, join, name }: ServerOptions): boolean {
-  const cluster = readIdentity(disks.broker.disk)?.cluster ?? null;
-  const isLost = cluster !== null && (readIdentity(disks.manager.disk)?.cluster ?? null) === null;
+  const clusterOf = (part: keyof typeof disks) =>
+    inDirectory(part, () => readIdentity(disks[part].disk))?.cluster ?? null;
+  const cluster = clusterOf("broker");
+  const isLost = cluster !== null && clusterOf("manager") === null;
   if (!isLost || join.length > 0) return isLost;
   const reason =
     `its broker has data of cluster ${cluster}, but its manager has none. Use --join with ` +

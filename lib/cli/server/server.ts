@@ -9,6 +9,7 @@ import { resolvesWithin } from "../../base/retry.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { isWildcard } from "../../consensus/net/address.ts";
+import { errorInDirectory, inDirectory } from "../../consensus/storage/corrupt_file.ts";
 import { DenoDisk } from "../../consensus/storage/deno_disk.ts";
 import { readIdentity } from "../../consensus/storage/identity.ts";
 import { prepareBroker } from "../../server/broker.ts";
@@ -112,7 +113,9 @@ export function runServer(
   const files = descriptorShares.files - managerFiles;
   return serve(terminal, signal, async (onFatal) => {
     const brokerDisk = serverDisk(data.broker, { files }, options.logger);
-    await prepareBroker({ ...options, disk: brokerDisk.disk });
+    await prepareBroker({ ...options, disk: brokerDisk.disk }).catch((thrown) => {
+      throw errorInDirectory("broker", thrown);
+    });
     restrictBroker({ startsBrokers: hasOtherCores(count, flags.data) });
     const siblings = new Map<string, string>();
     const { address, broker, stop } = startServer({
@@ -193,6 +196,9 @@ function checkAddresses(flags: Context<typeof serverCommandFlags>["flags"]): voi
 
 /** Returns the server's name as stored in its data directories, if any. */
 function storedName(data: Readonly<Record<string, string>>): string | undefined {
-  return Object.values(data).map((directory) => readIdentity(new DenoDisk(directory))?.name)
+  return Object.entries(data)
+    .map(([part, directory]) =>
+      inDirectory(part, () => readIdentity(new DenoDisk(directory)))?.name
+    )
     .find((name) => name !== undefined);
 }

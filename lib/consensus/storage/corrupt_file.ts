@@ -26,7 +26,12 @@ export function readOrCorrupt(
  * A file is corrupt or was not written by trilog. The error always names the file and the offset.
  */
 export class CorruptFileError extends TrilogError {
-  constructor(readonly file: string, readonly offset: number, reason: string, cause?: unknown) {
+  constructor(
+    readonly file: string,
+    readonly offset: number,
+    readonly reason: string,
+    cause?: unknown,
+  ) {
     super("corrupt", `Cannot trust ${file} at offset ${offset}: ${reason}`, { cause });
   }
 }
@@ -44,6 +49,24 @@ export function unlessCorrupt<T>(read: () => T): T | null {
   } catch (thrown) {
     if (!(thrown instanceof CorruptFileError)) throw thrown;
     return null;
+  }
+}
+
+/**
+ * Adds `directory` to the path in a file error, and returns other errors unchanged. A server's
+ * manager and broker have files of the same names, and each knows only paths within its directory.
+ */
+export function errorInDirectory(directory: string, thrown: unknown): unknown {
+  if (!(thrown instanceof CorruptFileError)) return thrown;
+  return corrupt(`${directory}/${thrown.file}`, thrown.offset, thrown.reason, thrown.cause);
+}
+
+/** Returns the result of `action`, and applies {@link errorInDirectory} to its error. */
+export function inDirectory<T>(directory: string, action: () => T): T {
+  try {
+    return action();
+  } catch (thrown) {
+    throw errorInDirectory(directory, thrown);
   }
 }
 
