@@ -141,3 +141,9 @@ Deno.test("after any changes, counts match the jobs, and snapshots and backups k
   assertEquals(seen.size, STATES.length - 1);
   assertNotEquals(Math.min(...Object.values(table.totals)), 0);
 });
+
+Deno.test("the jump of a recovery is not counted as unscanned, but the queue does not look empty", () => {
+  const table = WorkTable.beginAt(100);
+  const unscanned = (endOffset: number) => jobCounts([{ table, endOffset }], 0, 0).unscanned;
+  assertEquals([0, 100, 130, 1e12 + 130, 1e12 + 80].map(unscanned), [0, 0, 30, 30, 1]);
+});

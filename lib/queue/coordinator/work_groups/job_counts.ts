@@ -4,6 +4,7 @@
  * An invisible job counts as running until it is due again, and then as ready.
  */
 
+import { offsetsWithoutJumps } from "../../protocol/epoch_offsets.ts";
 import type { JobCounts } from "../../protocol/work.ts";
 import { classesOf, DELIVERABLE } from "./table/job_states.ts";
 import type { WorkTable } from "./table/work_table.ts";
@@ -41,7 +42,7 @@ export function jobCounts(
     blocked: sum((table) => table.count("blocked")),
     running: sum((table) => table.count("leased") + table.count("invisible")) - overdue,
     dead: sum((table) => table.count("dead") + table.count("copied")),
-    unscanned: sum((table, endOffset) => Math.max(0, endOffset - table.next)),
+    unscanned: sum(unscannedIn),
     oldestReadyAgeMs: ready === 0 ? null : Math.round(nowMs - oldestMs),
     // Only a forged backup can make this difference negative.
     completed: sum((table) => Math.max(0, table.count("finished") - table.totals.uncompleted)),
@@ -51,4 +52,12 @@ export function jobCounts(
     lost: sum((table) => table.lost),
     suspended,
   };
+}
+
+/**
+ * Estimates the number of messages that the scan has not read. It is 0 only if the scan is at the
+ * end, because callers conclude from that value that a queue is empty.
+ */
+function unscannedIn({ next }: WorkTable, endOffset: number): number {
+  return endOffset > next ? Math.max(1, offsetsWithoutJumps(next, endOffset)) : 0;
 }
