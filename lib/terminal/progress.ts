@@ -5,6 +5,8 @@
 
 import { unlessAborted } from "../base/abort.ts";
 import { type Clock, sleep, type Timer } from "../base/clock.ts";
+import { toTrilogError } from "../base/errors.ts";
+import { errorReason } from "../base/failures.ts";
 import { systemClock } from "../base/system_clock.ts";
 import type { OutputContext } from "./command.ts";
 import { printError, type Terminal } from "./terminal.ts";
@@ -13,6 +15,8 @@ import { clipped } from "./width.ts";
 
 const REDRAW_MS = 200;
 const POLL_MS = 300;
+/** A wait outlasts an election or a stall of the servers, but ends if they stay unavailable. */
+const MAX_OUTAGE_MS = 60_000;
 const ERASE_LINE = "\r\x1b[K";
 
 export interface ProgressOptions {
@@ -196,19 +200,33 @@ export class Progress {
 
 /**
  * Polls `poll` until it reports `done`, and shows its `text` whenever that changes. A terminal
- * shows the text on a single redrawn line. Returns false if the signal aborted the wait.
+ * shows the text on a single redrawn line. Returns false if the signal aborted the wait. Once a poll
+ * has succeeded, retryable errors are shown in the same way, until they have lasted for a minute.
  */
 export async function waitUntilDone(
   { terminal, signal }: OutputContext,
   poll: () => Promise<{ readonly text: string; readonly done: boolean }>,
+  clock: Clock = systemClock,
 ): Promise<boolean> {
   let displayedText = "";
+  let answeredAtMs = -Infinity;
+  const pollThroughOutage = async () => {
+    try {
+      const state = await poll();
+      answeredAtMs = clock.monotonicMs();
+      return state;
+    } catch (thrown) {
+      const error = toTrilogError(thrown);
+      if (!error.retryable || clock.monotonicMs() - answeredAtMs > MAX_OUTAGE_MS) throw thrown;
+      return { text: `waiting: ${errorReason(error)}`, done: false };
+    }
+  };
   const erase = () => {
     if (terminal.stderrIsTerminal && displayedText !== "") terminal.writeError(ERASE_LINE);
   };
   try {
     while (!signal.aborted) {
-      const { text, done } = await poll();
+      const { text, done } = await pollThroughOutage();
       if (done) return true;
       if (text !== displayedText) {
         erase();
@@ -216,7 +234,7 @@ export async function waitUntilDone(
         else terminal.writeError(clipped(text, terminal.columns() - 1));
         displayedText = text;
       }
-      await unlessAborted(sleep(systemClock, POLL_MS), signal);
+      await unlessAborted(sleep(clock, POLL_MS), signal);
     }
     return false;
   } finally {

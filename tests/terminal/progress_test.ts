@@ -1,7 +1,8 @@
 /** These tests check the progress line and its summary. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { Progress } from "../../lib/terminal/progress.ts";
+import { TrilogError } from "../../lib/base/errors.ts";
+import { Progress, waitUntilDone } from "../../lib/terminal/progress.ts";
 import { VirtualClock } from "../virtual_time.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
 
@@ -86,4 +87,37 @@ Deno.test("no line is drawn if the reader of a pipe may write to the same termin
   await clock.run(1_000);
   assertEquals(terminal.stderr, "");
   progress.finish();
+});
+
+/** Waits with polls that fail with `code` from `fromMs` to `toMs`, and are done after 100 s. */
+async function waitThroughFailures(code, fromMs: number, toMs: number) {
+  const [terminal, clock] = [new FakeTerminal(), new VirtualClock()];
+  const startMs = clock.monotonicMs();
+  const poll = () => {
+    const nowMs = clock.monotonicMs() - startMs;
+    return nowMs >= fromMs && nowMs < toMs
+      ? Promise.reject(new TrilogError(code, "Cannot poll: no quorum"))
+      : Promise.resolve({ text: "moving", done: nowMs >= 100_000 });
+  };
+  const output = { terminal, signal: new AbortController().signal };
+  const outcome = waitUntilDone(output, poll, clock).catch((error) => error.code);
+  await clock.run(101_000);
+  return [await outcome, terminal.stderr];
+}
+
+Deno.test("a wait continues through a short outage, and says why it waits", async () => {
+  const printed = "moving\nwaiting: no quorum\n";
+  assertEquals(await waitThroughFailures("unavailable", 1_000, 50_000), [
+    true,
+    `${printed}moving\n`,
+  ]);
+  assertEquals(await waitThroughFailures("unavailable", 1_000, 70_000), ["unavailable", printed]);
+});
+
+Deno.test("a wait ends at once if its first poll fails, or if a poll is refused", async () => {
+  assertEquals(await waitThroughFailures("unavailable", 0, 1_000), ["unavailable", ""]);
+  assertEquals(await waitThroughFailures("no_such_topic", 1_000, 2_000), [
+    "no_such_topic",
+    "moving\n",
+  ]);
 });
