@@ -151,6 +151,17 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
       await run.sleep(6_500);
     },
   },
+  "an ordered job cannot be cancelled while its dead worker's lease lasts": {
+    drivers: ["library"],
+    isSlow: true,
+    settings: { ordered: true, retries: 0 },
+    async direct(run, driver) {
+      const job = await run.send(driver, { id: "crashing" }, always("crash"));
+      run.startWorker("http", { concurrency: 1 });
+      await run.sleep(1_000);
+      await run.act(driver, "cancel", [job], (one) => one.act("cancel", { id: "crashing" }));
+    },
+  },
   "the first jobs of an added partition are delivered": {
     drivers: ["kafka", "library", "http"],
     isSlow: true,

@@ -177,7 +177,10 @@ export class JobLife {
     const mustChange = (state: State) => {
       if (transitions.afterAction(state, action).length === 0) return false;
       if (kind === "purge") return true;
-      if (kind === "cancel") return !history.settings.ordered || state.phase === "dead";
+      if (kind === "cancel" && !history.settings.ordered) return true;
+      // An ordered group refuses to cancel a running job, and a job runs until the coordinator has
+      // its report or its lease has expired.
+      if (kind === "cancel") return state.phase === "dead" && isSettled(state);
       return state.phase === "dead" ? isSettled(state) : this.isLongDelayed(state, action);
     };
     const text = `is not changed by the command at ${Math.round(fromMs)}`;
