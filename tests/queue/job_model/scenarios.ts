@@ -162,6 +162,23 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
       await run.act(driver, "cancel", [job], (one) => one.act("cancel", { id: "crashing" }));
     },
   },
+  "a dead worker's lease starts again at every failover": {
+    drivers: ["http"],
+    isSlow: true,
+    settings: { retries: 0, leaseMs: 5_000 },
+    async direct(run, driver) {
+      await run.send(driver, {}, always("crash"));
+      run.startWorker(driver, { concurrency: 1 });
+      await run.sleep(100);
+      await run.stopWorkers();
+      await run.sleep(1_000);
+      await run.fail("all");
+      await run.fail("all");
+      // The job is dead unless its lease outlasts this change.
+      const change = { retries: 1 };
+      await run.change(change, () => run.drivers[driver].operator!.configure(change));
+    },
+  },
   "the first jobs of an added partition are delivered": {
     drivers: ["kafka", "library", "http"],
     isSlow: true,

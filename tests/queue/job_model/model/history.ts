@@ -251,6 +251,17 @@ export class History {
     return fault === undefined ? sentMs + EFFECT_MS : this.effectiveMs(fault.toMs + 1);
   }
 
+  /**
+   * Extends the interval in which a lost lease expires by the server faults that begin within it. A
+   * new coordinator starts every lease again, except in an SQS queue, whose deadlines are stored.
+   */
+  extendedByFailovers(expiry: Interval): Interval {
+    if (this.settings.isQueue) return expiry;
+    const faults = this.faultsDuring(expiry.fromMs, expiry.toMs);
+    const toMs = Math.max(...faults.map(({ recoveredMs }) => recoveredMs));
+    return toMs > expiry.toMs ? this.extendedByFailovers({ ...expiry, toMs }) : expiry;
+  }
+
   /** Returns the earliest time at which the coordinator may have delivered the job of a run. */
   deliveredMs({ fromMs, worker }: Run): number {
     const earliestMs = fromMs - (worker.mayPrefetch ? PREFETCH_MS : EFFECT_MS);

@@ -94,7 +94,7 @@ export class Transitions {
       history.effectiveMs(run.toMs),
       ...hazards.map(({ recoveredMs }) => recoveredMs),
     );
-    const since = { fromMs, toMs };
+    const since = history.extendedByFailovers({ fromMs, toMs });
     if (history.settings.isQueue) {
       // No fault shortens a visibility timeout.
       const { leaseMs } = history.settings;
