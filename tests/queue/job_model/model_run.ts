@@ -16,6 +16,7 @@ import {
 } from "./drivers/driver.ts";
 import { DRIVER_NAMES, type DriverName, DRIVERS, QUEUE_DRIVER_NAMES } from "./drivers/drivers.ts";
 import { messageOf } from "./drivers/library.ts";
+import { RETRY_MS } from "./drivers/polling.ts";
 import { type SqsDriver, VISIBILITY_MS } from "./drivers/sqs.ts";
 import { JobCluster, type ServerFault } from "./job_cluster.ts";
 import { auditResults } from "./lookups.ts";
@@ -28,6 +29,7 @@ import {
   type Settings,
   type Violation,
 } from "./model/history.ts";
+import { LATE_MS } from "./model/job_states.ts";
 import { reportOf, violationsOf } from "./model/judge.ts";
 import { DISCOVERY_MS } from "./model/progress.ts";
 import { type Script, SimulatedWorker, SUCCEED } from "./workers.ts";
@@ -338,7 +340,21 @@ export class ModelRun {
     if (!this.keepsResults) await this.keepResults(level);
   }
 
+  /**
+   * Returns whether a server may still store a job for a request that its sender has repeated. The
+   * id of the job or of an HTTP request selects the partition, so the manual allows a second copy
+   * if the topic gains a partition meanwhile.
+   */
+  private mayBeStoredAgain({ driver, id, sent: { fromMs, toMs } }: Job): boolean {
+    if ((driver !== "http" && id === null) || toMs - fromMs < RETRY_MS) return false;
+    return this.history.faultsDuring(fromMs, toMs)
+      .some((fault) => Math.max(fault.toMs, toMs) + LATE_MS > this.cluster.nowMs);
+  }
+
+  /** Adds a partition as soon as that cannot store a job twice, which the model cannot express. */
   async addPartition(): Promise<void> {
+    const { jobs } = this.history;
+    while (jobs.values().some((job) => this.mayBeStoredAgain(job))) await this.sleep(100);
     const fromMs = this.cluster.nowMs;
     await this.cluster.setPartitions(this.partitions += 1);
     this.recordNewPartitions("a partition is added", fromMs);

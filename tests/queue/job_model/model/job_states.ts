@@ -35,7 +35,7 @@ const ROUNDING_MS = 1_024;
 /** The time in which a dead job is copied to the dead-letter topic while no server is failing. */
 const COPY_MS = 1_000;
 /** How long a request whose outcome is unknown may still take effect. */
-const LATE_MS = 2_000;
+export const LATE_MS = 2_000;
 
 export function isOpen({ phase }: State): boolean {
   return phase === "waiting" || phase === "running";
