@@ -337,6 +337,19 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
       await run.moveByBackup();
     },
   },
+  "a wait outlasts a coordinator that loses power": {
+    drivers: ["http", "library", "cli"],
+    isSlow: true,
+    keepResultsMs: 600_000,
+    async direct(run, driver) {
+      const job = await run.send("library", {}, always({ kind: "done" }, 5_000));
+      run.startWorker("library", { concurrency: 1 });
+      const wait = lookUp(run, driver, job, { timeoutMs: 20_000 });
+      await run.sleep(500);
+      await run.fail("power");
+      await wait;
+    },
+  },
   "running jobs are displayed as running": {
     drivers: ["library", "cli", "http", "kafka"],
     async direct(run, driver) {

@@ -24,6 +24,8 @@ const FINAL: readonly AnswerState[] = ["done", "cancelled", "expired"];
 const PROGRESS_MS = 2_000;
 /** How long a failing server may delay the end of a wait beyond its deadline. */
 const LATE_MS = 6_000;
+/** How late a result may be if a server loses power during the wait, as the manual states it. */
+const POWER_LOSS_MS = 30_000;
 
 export function* resultCheck(history: History, lives: Lives): Generator<Violation> {
   const ofJobs = Map.groupBy(
@@ -163,7 +165,12 @@ class JobRules {
     const isUnanswered = answer.state === "pending" &&
       history.faultsDuring(fromMs, toMs).length > 0;
     if (PENDING.includes(answer.state) && endedMs < fromMs && !isUnanswered) return true;
-    return timeoutMs > 0 && toMs > history.effectiveMs(Math.max(endedMs, fromMs)) + EFFECT_MS;
+    // A server without power closes no connection, so a long poll to it ends only by timing out.
+    const mayBeStranded = history.faultsDuring(fromMs, toMs).some(({ what }) =>
+      what.endsWith("power")
+    );
+    const promptMs = history.effectiveMs(Math.max(endedMs, fromMs)) + EFFECT_MS;
+    return timeoutMs > 0 && toMs > promptMs + (mayBeStranded ? POWER_LOSS_MS : 0);
   }
 
   /** Progress belongs to the current attempt, and is shown soon after its worker has reported it. */
