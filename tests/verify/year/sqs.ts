@@ -87,9 +87,10 @@ export class Sqs implements Workload {
   private async consume(program: ClientProcess, queue: string): Promise<never> {
     const input = { QueueUrl: urlOf(queue), MaxNumberOfMessages: 10, WaitTimeSeconds: 5 };
     for (;;) {
+      const requestedMs = this.site.nowMs;
       const { Messages = [] } = await callSqs(program, "ReceiveMessage", input);
-      const { nowMs } = this.site;
-      for (const message of Messages) await this.receive(program, queue, message, nowMs);
+      const times = { requestedMs, receivedMs: this.site.nowMs };
+      for (const message of Messages) await this.receive(program, queue, message, times);
     }
   }
 
@@ -97,7 +98,7 @@ export class Sqs implements Workload {
     program: ClientProcess,
     queue: string,
     received: SqsMessage,
-    receivedMs: number,
+    { requestedMs, receivedMs }: { requestedMs: number; receivedMs: number },
   ) {
     const { site } = this;
     const { Body, ReceiptHandle } = received;
@@ -112,7 +113,19 @@ export class Sqs implements Workload {
       message.wasReceived = true;
       if (queue === MAIL && message.queue === FAILED) return;
     }
-    await callSqs(program, "DeleteMessage", { QueueUrl: urlOf(queue), ReceiptHandle });
+    try {
+      await callSqs(program, "DeleteMessage", { QueueUrl: urlOf(queue), ReceiptHandle });
+    } catch (thrown) {
+      if (queue !== FIFO || !String(thrown).includes("The receipt handle has expired")) {
+        throw thrown;
+      }
+      // The visibility timeout cannot have begun before the message was both sent and requested.
+      const elapsedMs = site.nowMs - Math.max(requestedMs, message?.dueMs ?? 0);
+      const mayHaveExpired = elapsedMs >= VISIBILITY_SECONDS * 1_000;
+      site.require(mayHaveExpired, `the receipt handle of the SQS message ${Body} expired early`);
+      // The message stays open, because the queue must deliver it again.
+      return;
+    }
     // A deletion after the visibility timeout may have no effect.
     const isLate = site.nowMs - receivedMs > VISIBILITY_SECONDS * 500;
     if (isLate) this.repeatable.add(Body);
