@@ -1,6 +1,7 @@
 /** This module injects the troubles of the simulated year, and takes and restores its backups. */
 
 import { toTrilogError } from "../../../lib/base/errors.ts";
+import { unwrapDiskFull } from "../../../lib/base/retry.ts";
 import { backUp } from "../../../lib/cli/backup/backup.ts";
 import { BackupWriter } from "../../../lib/cli/backup/backup_file.ts";
 import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";
@@ -72,10 +73,11 @@ export class Troubles {
       try {
         offsets.add((await producer.send(BULK, { value: BULK_VALUE })).offset!);
       } catch (thrown) {
-        if (String(thrown).includes("the disk is full")) return offsets;
+        const error = toTrilogError(thrown);
+        // The text of the refusal depends on whether the leader's own disk is among the full ones.
+        if (unwrapDiskFull(error).code === "disk_full") return offsets;
         // A leader whose disk fills first transfers its leadership, which may outlast the deadline.
-        const { retryable, outcomeUnknown } = toTrilogError(thrown);
-        if (!retryable && !outcomeUnknown) throw thrown;
+        if (!error.retryable && !error.outcomeUnknown) throw thrown;
       }
     }
   }
