@@ -518,8 +518,24 @@ export class Checkpoints {
     });
     if (!isRecorded) return;
     this.recordedBase = base.last;
+    this.runTrim(() => this.dropBefore(base));
+  }
+
+  /**
+   * Starts deleting the files that precede the base of a log that has just been opened. A crash may
+   * have interrupted their deletion, and a power failure may have undone it, because removals are
+   * not synced. An idle log has no later trim that would delete them.
+   */
+  resumeTrim(): void {
+    const index = this.durableBase?.index ?? 0;
+    const hasLeftovers = this.store.firstIndex() <= index ||
+      this.store.snapshots().some(({ last }) => last.index < index);
+    if (hasLeftovers) this.runTrim(() => this.deleteFilesBefore(index));
+  }
+
+  private runTrim(trim: () => Promise<void>): void {
     this.trimming = true;
-    this.dropBefore(base).finally(() => {
+    trim().finally(() => {
       this.trimming = false;
     }).then(() => this.onConfirmed()).catch((error) => {
       // Files that could not be removed now are removed by the next trim or at the next start.
@@ -527,19 +543,21 @@ export class Checkpoints {
     });
   }
 
-  /**
-   * Deletes files one at a time and yields to the event loop in between, because removing a large
-   * file is slow.
-   */
   private async dropBefore(base: SnapshotMeta): Promise<void> {
     await this.store.sync();
     // The log may have adopted a newer snapshot during the sync.
     if (this.closed || base.last.index <= (this.durableBase?.index ?? 0)) return;
     this.durableBase = base.last;
     this.options.onTrimmed(base);
-    const olderSnapshots = this.store.snapshots().filter(({ last }) =>
-      last.index < base.last.index
-    );
+    await this.deleteFilesBefore(base.last.index);
+  }
+
+  /**
+   * Deletes files one at a time and yields to the event loop in between, because removing a large
+   * file is slow. The base at `baseIndex` must be durable.
+   */
+  private async deleteFilesBefore(baseIndex: Index): Promise<void> {
+    const olderSnapshots = this.store.snapshots().filter(({ last }) => last.index < baseIndex);
     const steps = [
       () => this.store.dropSegment(),
       ...olderSnapshots.map(({ last }) => this.store.retireSnapshot(last.index)),

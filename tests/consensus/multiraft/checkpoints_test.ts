@@ -214,3 +214,36 @@ Deno.test("a state whose checkpoint the state machine refuses is rebuilt from an
   await cluster.recover();
   assertEquals([refusals, linesOf(cluster)], [1, [...Array(at).keys()].map(line)]);
 });
+
+/** Starts a node with three checkpoints, and returns the newest as the base for a trim. */
+async function beforeTrim() {
+  const cluster = await journaling("manual", 100_000);
+  await writeUntil(cluster, () => stored(cluster).length === 3);
+  const replica = cluster.replica(cluster.nodes[0]);
+  return { cluster, replica, base: replica.checkpoints.list()[2] };
+}
+
+/** Checks that no segment and no checkpoint is left before the base at `index`. */
+async function assertTrimmedTo(cluster: TestCluster, index: number): Promise<void> {
+  await cluster.run(1_000);
+  const { store } = cluster.replica(cluster.nodes[0]);
+  assertEquals([store.firstIndex(), store.snapshots()[0].last.index], [index + 1, index]);
+}
+
+Deno.test("a start finishes a trim whose process was killed before it deleted the files", async () => {
+  const { cluster, replica: { store }, base } = await beforeTrim();
+  const lines = linesOf(cluster);
+  store.recordBase(base);
+  await cluster.settle(store.sync());
+  await cluster.recover("kill");
+  await assertTrimmedTo(cluster, base.last.index);
+  assertEquals(linesOf(cluster), lines);
+});
+
+Deno.test("a start deletes the trimmed files that a power failure has brought back", async () => {
+  const { cluster, replica, base } = await beforeTrim();
+  replica.trimTo(base);
+  await assertTrimmedTo(cluster, base.last.index);
+  await cluster.recover("power");
+  await assertTrimmedTo(cluster, base.last.index);
+});
