@@ -27,8 +27,8 @@ export const idleQueueMutants: readonly Mutant[] = [
     file: "lib/base/cached.ts",
     find: "cached?.version !== version",
     put: "cached === null",
-    breaks: "The results of an idle queue never expire.",
-    killers: [IDLE],
+    breaks: "A coordinator overlooks expired results and copied dead letters.",
+    killers: ["tests/base/cached_test.ts"],
   },
   {
     name: "resting-coordinator-answers-late",

@@ -29,7 +29,7 @@ export const pacingMutants: readonly Mutant[] = [
     find: "if (!mayWait) pacer.run(roll);",
     put: "if (mayWait || !mayWait) pacer.run(roll);",
     breaks: "Busy partitions that grow old together block their broker.",
-    killers: [ROLLS],
+    killers: ["tests/consensus/multiraft/age_rolls_test.ts"],
   },
   {
     name: "age-roll-always-waits",

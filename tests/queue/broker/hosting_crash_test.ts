@@ -234,6 +234,12 @@ Deno.test("a replica that a killed process quarantined stays quarantined after a
   assertThrows(() => hosting.quarantine(hosting.get("g")!, corruption), TrilogError);
   disk.syncDirectory = sync;
   opened.identity.close();
+  // A log that opens would sync the directory by itself.
+  const openFile = disk.open.bind(disk);
+  disk.open = (path, mode) => {
+    if (mode === "write" && /^groups\/00000002\/.*\.segment$/.test(path)) throw corruption;
+    return openFile(path, mode);
+  };
   assertEquals(stateOf(open(disk), "g"), "quarantined", "as the cache shows it");
   const lost = disk.imageAfter(disk.count, { kind: "lost" });
   assertEquals(stateOf(openImage(lost), "g"), "quarantined");
