@@ -14,7 +14,14 @@ import { outputOf } from "../programs.ts";
 import { answersOfLevel3, fillLevel3 } from "./level_3_data.ts";
 import { answersOfLevel4, fillLevel4 } from "./level_4_data.ts";
 import { messagesOf } from "./messages.ts";
-import { answersOfServer, fillServer, type Run, SERVER_TOKEN, STORED_USER } from "./server_data.ts";
+import {
+  answersOfServer,
+  fillServer,
+  type Run,
+  secretFile,
+  SERVER_TOKEN,
+  STORED_USER,
+} from "./server_data.ts";
 import { packFolder } from "./stored.ts";
 
 const PARTITIONS = ["logs/0", "orders/0", "orders/1", "orders/2", "kept/0", "web/0", "web/1"];
@@ -163,13 +170,8 @@ async function recordServer(
   return answers;
 }
 
-function secretFile(name: string, text: string): string {
-  Deno.writeTextFileSync(join(work, name), text, { mode: 0o600 });
-  return join(work, name);
-}
-
-const token = ["--token-file", secretFile("token", SERVER_TOKEN)];
-const passwordFile = secretFile("password", STORED_USER.password);
+const token = ["--token-file", secretFile(work, "token", SERVER_TOKEN)];
+const passwordFile = secretFile(work, "password", STORED_USER.password);
 
 /** Records a server that uses the features of level 2. */
 function makeServer(client: string): Promise<object> {

@@ -4,6 +4,7 @@
  * release, and `stored_checks.ts` runs the same queries against a later build.
  */
 
+import { join } from "@std/path";
 import { eventually, sleep } from "../e2e/harness.ts";
 
 export const SERVER_TOKEN = "the-token-of-the-stored-server";
@@ -79,4 +80,10 @@ export async function answersOfServer(run: Run): Promise<Record<string, unknown>
     dead: await ask("group", "dead", "senders"),
     users: await run(["user", "list"]),
   };
+}
+
+/** Writes a file that only its owner can read, and returns its path. */
+export function secretFile(folder: string, name: string, text: string): string {
+  Deno.writeTextFileSync(join(folder, name), text, { mode: 0o600 });
+  return join(folder, name);
 }

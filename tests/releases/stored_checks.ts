@@ -14,7 +14,7 @@ import { answersOfLevel3, assertJobIdIsKnown, assertLevel3Continues } from "./le
 import { answersOfLevel4, assertLevel4Continues } from "./level_4_data.ts";
 import { type Library, messagesOf } from "./messages.ts";
 import { Program } from "./program.ts";
-import { answersOfServer, SERVER_TOKEN, STORED_USER } from "./server_data.ts";
+import { answersOfServer, secretFile, SERVER_TOKEN, STORED_USER } from "./server_data.ts";
 import { metricLines } from "./service_surface.ts";
 import { unpackInto } from "./stored.ts";
 
@@ -246,14 +246,11 @@ function declareProgramTests(release: string): void {
 
 /** Starts a `trilog server` on a directory; returns a function that runs commands against it. */
 async function startServer(folder: string, data: string) {
-  const secret = (name: string, text: string) => {
-    Deno.writeTextFileSync(join(folder, name), text, { mode: 0o600 });
-    return join(folder, name);
-  };
-  const [address, token] = [freeAddress(), ["--token-file", secret("token", SERVER_TOKEN)]];
+  const address = freeAddress();
+  const token = ["--token-file", secretFile(folder, "token", SERVER_TOKEN)];
   await program.serve(["server", "--listen", address, "--data", join(folder, data), ...token]);
   const login = ["--user", STORED_USER.name, "--password-file"];
-  login.push(secret("password", STORED_USER.password));
+  login.push(secretFile(folder, "password", STORED_USER.password));
   return {
     address,
     run: (words: readonly string[]) => runOk([...words, "--bootstrap", address, ...token]),
