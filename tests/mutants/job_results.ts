@@ -147,7 +147,7 @@ export const jobResultMutants: readonly Mutant[] = [
     name: "id-is-resolved-before-the-scan",
     file: STATUS_SERVICE,
     find: "await coordinator.catchUp(current().group.name);",
-    put: "",
+    put: "true;",
     breaks: "An id returns the result of an earlier job instead of waiting for the new one.",
     ...killedBy("ids", "before the group has scanned it"),
   },

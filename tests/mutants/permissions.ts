@@ -128,8 +128,8 @@ export const permissionMutants: readonly Mutant[] = [
   {
     name: "inspector-changes-jobs",
     file: "lib/queue/coordinator/service/job_service.ts",
-    find: "group.requireToConsume();\n  let count = 0;",
-    put: "group.current();\n  let count = 0;",
+    find: "noSuchWorkGroup(this.name);\n    this.permissions.requireAllTopics();",
+    put: "noSuchWorkGroup(this.name);\n    this.current();",
     breaks: "A user who may only inspect jobs cancels them.",
     killers: ["tests/queue/access/inspect_test.ts"],
   },

@@ -45,7 +45,7 @@ export const restMutants: readonly Mutant[] = [
     find: "if (sent instanceof Error) error = sent;",
     put: "",
     breaks: "A message overtakes an earlier one of its batch that has to be sent again.",
-    killers: [SENDING],
+    killers: ["tests/queue/job_ids/enqueue_batch_test.ts"],
   },
   {
     name: "failed-batch-succeeds",

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { utf8 } from "../../lib/base/bytes.ts";
+import { sleep } from "../../lib/base/clock.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { HIGHEST_LEVEL, SECOND_LEVEL } from "../../lib/base/levels.ts";
 import { clusterLevel } from "../../lib/cli/shared/managers_client.ts";
@@ -24,6 +25,18 @@ function leaderOf({ deployment }: VirtualCluster): BrokerMachine {
   return deployment.brokers.find((broker) => storeOn(broker)?.isLeader)!;
 }
 
+/** Asks every few milliseconds, because the level is too low only briefly after the first election. */
+async function firstLevelReported({ client, clock }: VirtualCluster["program"]): Promise<number> {
+  const levels: number[] = [];
+  const calls: Promise<unknown>[] = [];
+  while (levels.length === 0) {
+    calls.push(clusterLevel(client.managers).then((level) => levels.push(level)));
+    await sleep(clock, 5);
+  }
+  await Promise.all(calls);
+  return levels[0];
+}
+
 for (
   const [layout, options] of [
     ["one server", serversOptions(1)],
@@ -40,7 +53,7 @@ for (
           client.kv.set("a", "1").then(({ revision }) => revision > 0),
           client.kv.get("b"),
           client.lock("first", { waitMs: 0 }).then((lock) => lock.release()),
-          clusterLevel(client.managers),
+          firstLevelReported(program),
         ]);
         calls.catch(() => {});
       });
