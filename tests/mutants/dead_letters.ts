@@ -42,7 +42,7 @@ export const deadLetterMutants: readonly Mutant[] = [
     put: "&& false",
     breaks: "The largest message of a topic never gets a dead letter.",
     killers: GROUPS,
-    filter: "largest message",
+    filter: "its sender is no peer",
   },
   {
     name: "second-level-letter-sent-again",
@@ -85,9 +85,9 @@ export const deadLetterMutants: readonly Mutant[] = [
     file: "lib/queue/sqs/actions/moves.ts",
     find: "await awaitLettersTo(context, catalog, source);",
     put: "",
-    breaks: "A move task completes without the dead letters that were in transit.",
+    breaks: "A move task starts although the dead letters in transit cannot be written.",
     killers: SQS,
-    filter: "a move task includes",
+    filter: "a move task is refused",
   },
   {
     name: "sqs-move-applies-redrive",

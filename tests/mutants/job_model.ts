@@ -64,9 +64,8 @@ export const jobModelMutants: readonly Mutant[] = [
     file: `${CODE}/table/work_table.ts`,
     find: "details?.wasDelivered ?? false",
     put: "false",
-    breaks: "After a restore, the next job of a key overtakes one that was released.",
-    killers,
-    filter: "after a restore",
+    breaks: "After a restore, a job that was running counts as never delivered, and loses its key.",
+    killers: ["tests/queue/work_groups/work_table_test.ts"],
   },
   {
     name: "third-level-forgets-released-jobs",

@@ -1,6 +1,6 @@
 /** These tests check that no message is lost on its way to or from a dead-letter queue. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { arnOf, type Endpoint, redriveTo, sqsTest } from "./sqs_world.ts";
 
 sqsTest("a message returns to its queue if its dead-letter queue is gone", async (sqs, other) => {
@@ -119,6 +119,19 @@ sqsTest("a move task includes the dead letters in transit", async (sqs) => {
   assertEquals(await moveAll(sqs, "dead"), ["COMPLETED", SENT]);
   assertEquals([await total(sqs, QueueUrl), await total(sqs, dead)], [SENT, 0]);
 });
+
+sqsTest(
+  "a move task is refused while the dead letters in transit cannot be written",
+  async (sqs) => {
+    await withLettersInTransit(sqs);
+    for (const { broker } of sqs.cluster.deployment.brokers) {
+      broker!.servedReplica("dead", 0).isRestoring = () => true;
+    }
+    await sqs.sleep(10_000);
+    const start = () => sqs.ok("StartMessageMoveTask", { SourceArn: arnOf("dead") });
+    await assertRejects(start, Error, "messages cannot be written to that queue at the moment");
+  },
+);
 
 sqsTest("a move task ignores the redrive policy of its source", async (sqs) => {
   const parked = await sqs.create("parked");

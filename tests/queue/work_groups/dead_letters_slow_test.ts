@@ -16,6 +16,7 @@ import {
   letterIdentity,
 } from "../../../lib/queue/coordinator/work_groups/failures/dead_letter_message.ts";
 import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
+import { produceMethod } from "../../../lib/queue/protocol/mod.ts";
 import { World } from "../../cli/backup/world.ts";
 import { rejectsWith } from "../../refusals.ts";
 import {
@@ -105,6 +106,32 @@ Deno.test("dead letters: the largest message of a topic fits into a topic with t
   const { value: letter } = await world.settle(consumer[Symbol.asyncIterator]().next());
   assertEquals([letter.value.length, textOf(letter.key)], [value.length, key]);
   assert(letter.headers.some(({ key }) => key === "trilog-dead-offset"));
+});
+
+Deno.test("dead letters: the letter of the largest message fits even if its sender is no peer", async () => {
+  const world = await start();
+  const source = { group: "g", topic: "jobs", partition: 0, raftGroupId: "p/1/0" };
+  const random = new Prng(1);
+  const [key, value] = [limits.recordBytes - limits.messageBytes, limits.messageBytes]
+    .map((length) => Uint8Array.from({ length }, () => random.below(256)));
+  const record = {
+    offset: 0,
+    timestampMs: 0,
+    key,
+    value,
+    headers: [],
+    compression: "none" as const,
+  };
+  const { message, identity } = deadLetterOf(source, record, {
+    attempts: 1,
+    diedAtMs: 1,
+    errors: [],
+  });
+  const request = { batch: singleMessageBatch(message, 0, identity), acks: "quorum" } as const;
+  await world.settle(
+    world.client.partitionRequest("dead", 0, produceMethod, request, { deadlineMs: 5_000 }),
+  );
+  assertEquals(lettersIn(world), 1);
 });
 
 Deno.test("dead letters: refused letters delay neither later letters nor a deletion", async () => {

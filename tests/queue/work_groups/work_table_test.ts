@@ -90,6 +90,14 @@ function changed(
   }
 }
 
+Deno.test("a table that is restored from a backup knows which jobs have been delivered", () => {
+  const table = WorkTable.beginAt(10);
+  table.apply(change("lease", 10, 11), { index: 7, timeMs: 1 });
+  const wasDelivered = (keepsClaims: boolean) =>
+    WorkTable.of(table.save(0, Infinity, keepsClaims)).at(10)!.wasDelivered;
+  assertEquals([wasDelivered(true), wasDelivered(false)], [true, false]);
+});
+
 Deno.test("a table that is restored from a backup redelivers the jobs that were running", () => {
   const table = WorkTable.beginAt(10);
   table.apply(change("lease", 10, 15), { index: 7, timeMs: 1 });
