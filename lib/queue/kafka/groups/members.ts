@@ -133,7 +133,7 @@ export function joinGroupHandler(
     if (refusal !== kafkaError.none) return refuse(refusal);
     const hasNoMemberId = request.memberId === "";
     const member = hasNoMemberId
-      ? newMemberId(groupInstanceId ?? clientId, host.newRequestId())
+      ? memberIdPrefix(groupInstanceId ?? clientId) + host.newRequestId()
       : request.memberId;
     if (hasNoMemberId && version >= MEMBER_ID_REQUIRED_MIN_VERSION && groupInstanceId === null) {
       issuedMemberIds.set(member, groupId);
@@ -376,11 +376,7 @@ function leave(host: GroupsHost, group: string, members: readonly NamedMember[])
   return requestCoordinator(host, leaveKafkaGroupMethod, { group, members });
 }
 
-/**
- * Returns a new member id in Kafka's format, which is the instance id or the client id followed by
- * a unique suffix.
- */
-function newMemberId(prefix: string | null, unique: string): string {
-  const readable = (prefix ?? "").replace(/[^A-Za-z0-9._-]/g, "_").slice(0, 100);
-  return `${readable}-${unique}`;
+/** Returns how the id of a classic member begins. As in Kafka, that is its instance id or client id. */
+export function memberIdPrefix(name: string | null): string {
+  return `${(name ?? "").replace(/[^A-Za-z0-9._-]/g, "_").slice(0, 100)}-`;
 }

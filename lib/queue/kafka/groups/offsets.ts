@@ -40,7 +40,7 @@ import {
   type GrantOf,
 } from "./consumer_commits.ts";
 import type { ConsumerMembers } from "./consumers.ts";
-import { heartbeat } from "./members.ts";
+import { heartbeat, memberIdPrefix } from "./members.ts";
 import type { MembersHost } from "./permissions.ts";
 
 /** The special offset that clients commit to reset a group to the beginning. */
@@ -228,7 +228,9 @@ export async function commitGenerationsOf(
       return await classicMemberGrants(host, request, response.memberEpoch, context);
     }
     if (isAccepted) return { generation: generationId, born: response.born };
-    if (response?.refusal !== "unknown_member") return { errorCode };
+    const isUnknown = response?.refusal === "unknown_member" ||
+      (response?.refusal === "fenced_instance" && await isReplacedConsumer(host, request));
+    if (!isUnknown) return { errorCode };
     if (generationId < 0) return null;
     // The member may be a KIP-848 consumer that sends its heartbeats to another broker.
   }
@@ -243,6 +245,17 @@ export async function commitGenerationsOf(
     const isNotFound = knowsEpochs || await isShareGroup(host, groupId);
     return { errorCode: isNotFound ? kafkaError.groupIdNotFound : kafkaError.illegalGeneration };
   }
+}
+
+/**
+ * Returns whether a static member that has been replaced uses KIP-848. Kafka tells such a member
+ * that it is unknown. A classic member must be fenced instead, or it would replace its successor.
+ */
+async function isReplacedConsumer(host: GroupsHost, request: Committer): Promise<boolean> {
+  const { groupId, memberId, groupInstanceId } = request;
+  if (memberId.startsWith(memberIdPrefix(groupInstanceId))) return false;
+  const view = await readGroupView(host, groupId);
+  return view !== null && isServerAssigned(view);
 }
 
 /**

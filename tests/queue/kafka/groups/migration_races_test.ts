@@ -99,6 +99,14 @@ Deno.test("the commit of a replaced classic member tells it that it is fenced", 
   assertEquals(topics[0].partitions[0].errorCode, kafkaError.fencedInstanceId);
 });
 
+Deno.test("the commit of an unknown member with a consumer's instance id is refused as in Kafka", async () => {
+  const cluster = await GroupCluster.start(3);
+  const { memberEpoch: generationId } = await consumerHeartbeat(cluster, { instanceId: "host 1" });
+  const identity = { groupId: "g", generationId, memberId: "former", groupInstanceId: "host 1" };
+  const { topics } = await cluster.kafka("OffsetCommit", 9, { ...identity, ...commitOf(0, 0) });
+  assertEquals(topics[0].partitions[0].errorCode, kafkaError.unknownMemberId);
+});
+
 Deno.test("a replaced consumer is fenced before and after a downgrade, even if it omits its instance id", async () => {
   const cluster = await GroupCluster.start(3);
   const { memberEpoch } = await consumerHeartbeat(cluster, { instanceId: "host 1" });
