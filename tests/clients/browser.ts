@@ -13,7 +13,9 @@ export const HORIZONTAL_OVERFLOW =
 export function launch(path: string): Promise<Browser> {
   // Chromium's sandbox does not start for the root user, which is common in containers.
   const args = Deno.uid() === 0 ? ["--no-sandbox"] : [];
-  return chromium.launch({ executablePath: path, args });
+  // It creates a socket in TMPDIR, and nested workspaces exceed the limit on a socket's path.
+  const env = { ...Deno.env.toObject(), TMPDIR: "/tmp" };
+  return chromium.launch({ executablePath: path, args, env });
 }
 
 /** Collects the errors of a page, including violations of its content security policy. */
