@@ -148,6 +148,11 @@ const excuses: Readonly<Record<string, readonly Excuse[]>> = {
       `${SHARE_TRANSACTIONS}dynamic_uncommitted_to_committed`,
       `${SHARE_TRANSACTIONS}two_groups_different_isolation_levels: two groups, different isolation levels`,
     ],
+  }, {
+    reason: "A message that a closing consumer gives back does not use up a delivery, so the " +
+      "test counts it as delivered for the first time twice. In some runs, no consumer has one.",
+    symptom: /Expected 4000 first-time deliveries, got 4\d{3} /,
+    cases: ["0174_share_consumer_concurrency.do_test_chaos_consumer_lifecycle"],
   }],
 };
 
