@@ -33,6 +33,7 @@ export const OTHER_FAILURES = {
   409: "The topic already exists, or the group still has workers.",
   413: "The request or one of its messages is too large.",
   429: "Too many wrong passwords have come from the caller's address.",
+  431: "The request line and the headers are too large together.",
 };
 
 const ENTITY_TAG = {

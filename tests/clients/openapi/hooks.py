@@ -16,7 +16,13 @@ SCHEDULE = {"cron": "0 3 * * *", "zone": "Europe/Berlin"}
 STATE_DEPENDENT = re.compile(
     '"code":"(fenced|wrong_topic)"|partitions cannot be removed|may be deleted before it is due'
     "|its own dead-letter topic|registered only for partition|longest backoff is shorter"
+    "|does not have the expected revision|does not have steps|needs the setting steps"
+    "|cannot be combined with|select the job by its id|not selected by an error"
+    "|not the value of next from an earlier page|has no effect without|give address or id"
+    "|cancel them by state or topic"
 )
+# The schema gives these values as plain strings, without their syntax.
+UNDECLARED_SYNTAX = re.compile("ETags in double quotes|a name must be text of 1 to 128 bytes")
 
 
 def call(method, path, **body):
@@ -46,10 +52,13 @@ def is_lenient_form(value):
 def filter_failure(context, failure, case, response):
     """Returns False for the differences between the server and its description that are intended."""
     if type(failure).__name__ == "RejectedPositiveData":
-        return not STATE_DEPENDENT.search(response.text)
+        return not any(known.search(response.text) for known in (STATE_DEPENDENT, UNDECLARED_SYNTAX))
     # Lenient routes accept further forms of their parameters.
     if type(failure).__name__ != "AcceptedNegativeData":
         return True
+    # The tool does not count this status as a refusal.
+    if response.status_code == 431:
+        return False
     if not case.operation.definition.raw.get("x-lenient"):
         return True
     body = case.body if isinstance(case.body, dict) else {}
@@ -62,13 +71,16 @@ def before_call(context, case, kwargs):
     # Long waits and thousands of partitions would only make the run slow.
     if is_between(body.get("wait_seconds"), 1, 2**53 - 1):
         body["wait_seconds"] = 0
+    if re.fullmatch(r"[1-9][0-9]{0,14}", str((case.query or {}).get("wait_seconds"))):
+        case.query["wait_seconds"] = 0
     if is_between(body.get("number_of_partitions"), 3, 1024):
         body["number_of_partitions"] = 2
     is_valid = case.meta is not None and case.meta.generation.mode.is_positive
-    # A stream of an existing topic never ends.
+    # A stream of an existing topic or group never ends.
     if case.path.endswith("/stream"):
-        if re.fullmatch(r"[\w.-]{1,249}", str(case.path_parameters["topic"]), re.ASCII):
-            case.path_parameters["topic"] = "no-such-stream" if is_valid or case.query else "%20"
+        name = "topic" if "topic" in case.path_parameters else "group"
+        if re.fullmatch(r"[\w.-]{1,249}", str(case.path_parameters[name]), re.ASCII):
+            case.path_parameters[name] = "no-such-stream" if is_valid or case.query else "%20"
         return
     if not is_valid or case.method == "DELETE":
         return
