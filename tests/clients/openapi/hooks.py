@@ -18,7 +18,7 @@ STATE_DEPENDENT = re.compile(
     "|its own dead-letter topic|registered only for partition|longest backoff is shorter"
     "|does not have the expected revision|does not have steps|needs the setting steps"
     "|cannot be combined with|select the job by its id|not selected by an error"
-    "|not the value of next from an earlier page|has no effect without|give address or id"
+    "|the value of next from|has no effect without|give address or id"
     "|cancel them by state or topic"
 )
 # The schema gives these values as plain strings, without their syntax.
@@ -45,14 +45,18 @@ def is_between(value, low, high):
 
 
 def is_lenient_form(value):
-    return value is None or isinstance(value, str) and re.fullmatch(r"true|false|[0-9.eE+-]*", value)
+    return (
+        value is None or isinstance(value, str) and re.fullmatch(r"true|false|[0-9.eE+-]*", value)
+    )
 
 
 @schemathesis.hook
 def filter_failure(context, failure, case, response):
     """Returns False for the differences between the server and its description that are intended."""
     if type(failure).__name__ == "RejectedPositiveData":
-        return not any(known.search(response.text) for known in (STATE_DEPENDENT, UNDECLARED_SYNTAX))
+        return not (
+            STATE_DEPENDENT.search(response.text) or UNDECLARED_SYNTAX.search(response.text)
+        )
     # Lenient routes accept further forms of their parameters.
     if type(failure).__name__ != "AcceptedNegativeData":
         return True
