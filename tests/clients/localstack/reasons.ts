@@ -11,6 +11,10 @@ export const REASONS: Readonly<Record<string, Reason>> = {
     symptom: /DID NOT RAISE/,
     reason: "The name of a deleted queue can be used again at once, not only after a minute.",
   },
+  test_fifo_receive_message_with_zero_visibility_timeout: {
+    symptom: /assert 'g2-m1' == 'g1-m2'/,
+    reason: "A receive that can be filled at once may omit a message that has only just been sent.",
+  },
   test_successive_purge_calls_fail: {
     symptom: /DID NOT RAISE/,
     reason: "A purge takes effect at once, so a second one within a minute is not refused.",
