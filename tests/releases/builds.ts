@@ -25,7 +25,7 @@ export const LEVEL_2_RELEASE = "e70965e8";
 export const LEVEL_3_RELEASE = "20b7281e";
 
 /** Release 0.5.0, whose servers support the feature levels up to 4. */
-export const LEVEL_4_RELEASE = "3e31f648";
+export const LEVEL_4_RELEASE = "149a7e12";
 
 /** All releases, oldest first. Each has a folder with its name in this directory. */
 export const RELEASES = [

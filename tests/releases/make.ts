@@ -124,7 +124,8 @@ async function sendWithHeaders(path: string): Promise<void> {
 async function makeQueue(client: string): Promise<object> {
   const { run, pids } = await up();
   await fillQueue(client);
-  await sleep(2_000);
+  // Retention must have finished, or it would later delete messages that the answers list.
+  await sleep(12_000);
   await queue(["cluster", "backup", join(work, "kept", "backup"), "--with-data"]);
   const answers = {
     messages: await messagesOf(await import(client), bootstrap, PARTITIONS),
