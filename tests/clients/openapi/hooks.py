@@ -17,9 +17,9 @@ STATE_DEPENDENT = re.compile(
     '"code":"(fenced|wrong_topic)"|partitions cannot be removed|may be deleted before it is due'
     "|its own dead-letter topic|registered only for partition|longest backoff is shorter"
     "|does not have the expected revision|does not have steps|needs the setting steps"
-    "|cannot be combined with|select the job by its id|not selected by an error"
+    "|cannot be combined with|Cannot free the ids? of|not selected by an error"
     "|the value of next from|has no effect without|give address or id"
-    "|cancel them by state or topic|the valid offsets are|steps must keep results"
+    "|the valid offsets are|steps must keep results"
 )
 # The schema gives these values as plain strings, without their syntax.
 UNDECLARED_SYNTAX = re.compile("ETags in double quotes|a name must be text of 1 to 128 bytes")
