@@ -39,7 +39,8 @@ export async function report(outcomes: readonly Outcome[], isWhole: boolean): Pr
     `${share(failures.length, outcomes.length)} cases, which count each dialect and parameter.`;
   console.log(summary);
   if (unexplained.length > 0) return false;
-  const rows = [...failed].sort().map((test) => [`\`${test}\``, REASONS[test].reason]);
+  // A test that depends on timing is listed even if it has passed in this run.
+  const rows = Object.keys(REASONS).sort().map((test) => [`\`${test}\``, REASONS[test].reason]);
   const table = markdownTable(["failing test", "reason"], rows);
   if (isWhole) await writeReadmeTable("localstack", `${summary}\n\n${table}`, PAGE);
   return true;
