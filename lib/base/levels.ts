@@ -138,8 +138,11 @@ export const REPEATED_CHECKS_LEVEL = FOURTH_LEVEL;
 /** An unclean recovery may continue from a quarantined replica. */
 export const SALVAGE_LEVEL = FOURTH_LEVEL;
 
+/** The fifth level is not released, so its state machines may still change. */
+export const FIFTH_LEVEL = 5;
+
 /** The highest feature level that this build supports. */
-export const HIGHEST_LEVEL = 4;
+export const HIGHEST_LEVEL = 5;
 
 /** An object with a feature level. A missing level means the first level. */
 export interface HasFeatureLevel {
