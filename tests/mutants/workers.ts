@@ -41,9 +41,9 @@ export const workerMutants: readonly Mutant[] = [
   },
   {
     name: "crashing-job-has-no-backoff",
-    file: "lib/queue/coordinator/work_groups/failures/lease_expiry.ts",
-    find: "job.isSuspect ? null : 0",
-    put: "0",
+    file: "lib/queue/coordinator/work_groups/failures/unreported.ts",
+    find: "job.isSuspect || end.cause",
+    put: "end.cause",
     breaks: "A worker that restarts slowly runs only one job between two crashes.",
     killers: ["tests/queue/work_groups/restarted_worker_test.ts"],
   },

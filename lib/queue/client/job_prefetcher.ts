@@ -287,9 +287,10 @@ export class JobPrefetcher {
     this.checkTimer?.cancel();
     if (!this.isConnected && !this.isFetching) return;
     // Without this request, the group would list the worker until its lease expires. If a fetch is
-    // in flight, the request carries the next sequence number, which makes the coordinator release
-    // any jobs that it has sent in response to that fetch.
-    const request = { ...NO_JOBS, sequence: this.isFetching ? this.sequence + 1 : 0 };
+    // in flight or has failed, the request carries the next sequence number, which makes the
+    // coordinator release any jobs that it has sent in response to that fetch.
+    const mayHaveJobs = this.isFetching || this.mayHaveMissedJobs;
+    const request = { ...NO_JOBS, sequence: mayHaveJobs ? this.sequence + 1 : 0 };
     await (this.leaving ??= this.sendRequest(request, [], [], LEAVE_TIMEOUT_MS));
   }
 

@@ -45,7 +45,7 @@ Deno.test("jobs of an unresponsive worker go to others; those of a live one surv
     await ask(world, "alive", { leased: [kept] });
   }
   const jobs = await ask(world, "other", { sequence: 1, maxJobs: 5, maxWaitMs: 5_000 });
-  assertEquals(jobs.map(({ offset, attempt }) => [offset, attempt]), [[1, 2]]);
+  assertEquals(jobs.map(({ offset, attempt }) => [offset, attempt]), [[1, 1]]);
   const late = await ask(world, "alive", { results: [resultOf(kept, "done")] });
   assertEquals([late.length, world.table().first], [0, 1]);
 });

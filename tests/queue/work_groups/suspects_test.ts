@@ -19,9 +19,10 @@ function attemptsOf(world: WorkWorld, offsets: readonly number[]): number[] {
 Deno.test("an expired lease costs an attempt only for the jobs that were to start at once", async () => {
   for (const failsOver of [false, true]) {
     const world = filled(4, { leaseMs: LEASE_MS });
-    await new TestWorker(world, "crashed").take(4, { immediate: 2 });
+    const leased = await new TestWorker(world, "crashed").take(4, { immediate: 2 });
     world.machine.restore(world.machine.snapshot());
     if (failsOver) world.newLeader();
+    await world.settle(world.call("crashed", { leased }));
     await world.run(2 * LEASE_MS);
     assertEquals(attemptsOf(world, [0, 1, 2, 3]), [1, 1, 0, 0]);
     assertEquals([...world.table().list()].map(({ isSuspect }) => isSuspect), [true, true]);

@@ -89,6 +89,8 @@ interface PendingRequest extends JobRequest {
   /** A key that is equal for requests that the same jobs could satisfy. */
   readonly matchKey: string;
   deadlineMs: number;
+  /** Whether the request ends without jobs. */
+  isDismissed?: boolean;
   readonly isCancelled: () => boolean;
   readonly resolve: (response: WorkResponse) => void;
   readonly reject: (reason: unknown) => void;
@@ -159,15 +161,17 @@ export class WorkGroupCoordinator {
     const { clock, machine } = options;
     const run = (command: CoordinatorCommand) => this.run(command);
     const { workers } = this;
+    const onUnresponsive = (worker: Worker) => this.dismissRequestsOf(worker);
     this.leaseExpiry = new LeaseExpiry({
       ...options,
       run,
       workers,
+      onUnresponsive,
       checkIntervalMs: CHECK_INTERVAL_MS,
     });
     this.early = this.newEarlyDelivery();
     this.recentRequests = new RecentRequests(clock);
-    this.timeouts = new JobTimeouts({ ...options, workers });
+    this.timeouts = new JobTimeouts({ ...options, workers, onUnresponsive });
     this.logTime = new LogTimeRecorder(options, () => this.writeEmptyEntry());
     this.results = new ResultTracker({ ...options, run, workers });
     this.steps = new StepTracker({ ...options, workers, schedule: () => this.schedule() });
@@ -440,7 +444,7 @@ export class WorkGroupCoordinator {
     const worker = this.workers.recordContact(
       key,
       nowMs,
-      () => new Worker(id, group, client, host),
+      () => new Worker(id, group, client, host, request.acceptsEarly),
     );
     if (sequence > 0 && worker.lastResponse?.sequence === sequence) {
       // The cached response may contain a lease length that a renewal has shortened since.
@@ -656,6 +660,18 @@ export class WorkGroupCoordinator {
     }
   }
 
+  /**
+   * Ends the waiting requests of a worker that may be dead or blocked. They would otherwise receive
+   * the jobs that it has just lost. A worker that can start jobs sends a new request.
+   */
+  private dismissRequestsOf({ key }: Worker): void {
+    for (const pending of this.waitingRequests) {
+      if (pending.worker.key !== key) continue;
+      pending.isDismissed = true;
+      pending.deadlineMs = 0;
+    }
+  }
+
   private serveWaitingRequests(round: Round, earlyId: number): void {
     // Hundreds of workers may wait for one message. If a request finds no job, the other requests
     // with the same `matchKey` are therefore skipped.
@@ -664,6 +680,7 @@ export class WorkGroupCoordinator {
     for (const pending of this.waitingRequests) {
       const { matchKey, worker, request, jobs } = pending;
       if (exhaustedMatchKeys.has(matchKey) || pending.isCancelled() || worker.hasLeft) continue;
+      if (pending.isDismissed) continue;
       pending.earlyId = earlyId > 0 && this.early.accepts(request) ? earlyId : 0;
       const isJobWithheld = this.assignJobs(pending, round);
       if (jobs.length === 0 && !isJobWithheld) exhaustedMatchKeys.add(matchKey);

@@ -3,7 +3,7 @@
  * these guarantees:
  *
  * - A job has only one worker at a time, and no job is lost.
- * - Attempts are counted correctly.
+ * - Attempts are counted correctly, and a job that cannot have started loses none.
  * - Jobs with the same key stay in order.
  * - Each job that was rejected or has no retries left is dead, and gets a dead letter.
  *
@@ -16,27 +16,17 @@ import { hexOf } from "../../../base/bytes.ts";
 import type {
   Delivery as DeliveryId,
   WorkJob,
-  WorkRequest,
   WorkResponse,
   WorkResult,
 } from "../../../queue/protocol/work.ts";
 import { BrokenInvariant } from "../oracle.ts";
+import { type Call, LostResponses } from "./lost_responses.ts";
 
 /**
  * The time within which a worker must report an early delivery, as the manual states it. Until a
  * coordinator has confirmed the report, this time replaces a longer lease.
  */
 export const EARLY_LEASE_MS = 2_000;
-
-/** One request of a worker to the group coordinator. */
-export interface Call {
-  readonly request:
-    & Pick<WorkRequest, "worker" | "results" | "maxJobs" | "leased">
-    & Partial<Pick<WorkRequest, "immediate">>;
-  readonly sentMs: number;
-  /** The Raft term of the group coordinator, or null if its partition had no leader. */
-  readonly term: number | null;
-}
 
 interface Delivery {
   readonly job: WorkJob;
@@ -46,6 +36,9 @@ interface Delivery {
    */
   readonly requestedMs: number;
   readonly atMs: number;
+  /** The terms of the coordinator at those two times. */
+  readonly requestedTerm: number | null;
+  readonly term: number | null;
   /**
    * Whether the worker fetched the job in advance, to start it later. If the lease of such a job
    * expires, the delivery does not count as an attempt.
@@ -102,8 +95,7 @@ export class WorkChecker {
   private readonly deliveries = new Map<string, Delivery>();
   /** The earliest time at which each worker's lease may expire. */
   private readonly leases = new Map<string, number>();
-  /** The requests for jobs that got no response. The checker cannot know which jobs they leased. */
-  private readonly unanswered = new Set<Call>();
+  private readonly lostResponses: LostResponses;
   /** The newest delivery of each key, by partition and key. */
   private readonly lastDeliveryByKey = new Map<string, Delivery>();
   deliveryCount = 0;
@@ -117,7 +109,8 @@ export class WorkChecker {
   /**
    * `leaseMs` is the shortest possible duration of a lease, given the clock error.
    * `coordinatorWasRecovered` returns whether the group's coordinator partition was recovered from an
-   * older state, in which case jobs may be delivered again.
+   * older state, in which case jobs may be delivered again. `hasSuspects` says whether the whole run is
+   * at a feature level with suspects.
    */
   constructor(
     private readonly leaseMs: number,
@@ -126,11 +119,14 @@ export class WorkChecker {
     readonly coordinatorTerm: () => number | null,
     private readonly ordered = false,
     private readonly earlyLeaseMs = EARLY_LEASE_MS,
-  ) {}
+    private readonly hasSuspects = true,
+  ) {
+    this.lostResponses = new LostResponses(leaseMs);
+  }
 
   recordRequest(call: Call): void {
-    const { worker, results, maxJobs } = call.request;
-    if (maxJobs > 0) this.unanswered.add(call);
+    const { worker, results } = call.request;
+    this.lostResponses.recordRequest(call);
     for (const result of results) {
       const delivery = this.deliveries.get(deliveryKey(worker, result));
       if (delivery === undefined || delivery.outcome !== null) continue;
@@ -141,7 +137,7 @@ export class WorkChecker {
 
   recordResponse(call: Call, { jobs, lost, isEarly }: WorkResponse, nowMs: number): void {
     const { request: { worker, results, leased }, sentMs } = call;
-    this.unanswered.delete(call);
+    this.lostResponses.recordResponse(call, jobs.length > 0, nowMs);
     for (const result of results) {
       const delivery = this.deliveries.get(deliveryKey(worker, result));
       if (delivery === undefined) continue;
@@ -209,6 +205,8 @@ export class WorkChecker {
       worker,
       requestedMs: sentMs,
       atMs: nowMs,
+      requestedTerm: call.term,
+      term: this.coordinatorTerm(),
       ...kind,
       outcome: null,
       reportedMs: Infinity,
@@ -333,38 +331,58 @@ export class WorkChecker {
    * retries left.
    */
   private retriesExhaustedAtMs(deliveries: readonly Delivery[]): number {
-    // Each unanswered call may have used an attempt. The calls are sorted by time.
-    const unanswered = [...this.unanswered];
+    const unanswered = this.costlyCalls(deliveries);
     const afterUnanswered = (attempts: number) =>
       unanswered[this.retries - attempts]?.sentMs ?? Infinity;
-    const ends = deliveries.map(({ job, outcome, wasInTime, requestedMs, reportedMs }) => {
-      const attempts = outcome === "release" && wasInTime ? job.attempt - 1 : job.attempt;
+    const ends = deliveries.map((delivery) => {
+      const { job, outcome, requestedMs, reportedMs } = delivery;
+      const attempts = this.isFree(delivery) ? job.attempt - 1 : job.attempt;
       if (attempts <= this.retries) return Math.max(requestedMs, afterUnanswered(attempts));
       return Math.min(outcome === "retry" ? reportedMs : Infinity, requestedMs + this.leaseMs);
     });
     return Math.min(afterUnanswered(0), ...ends);
   }
 
+  /** Returns the unanswered calls that may have cost a job with these deliveries an attempt. */
+  private costlyCalls(deliveries: readonly Delivery[]): Call[] {
+    const mayBeSuspect = deliveries.some(({ wasInTime }) => !wasInTime);
+    return this.lostResponses.costly(this.hasSuspects && !mayBeSuspect);
+  }
+
+  /** Returns whether a delivery has certainly cost no attempt. */
+  private isFree({ outcome, wasInTime, isPrefetched }: Delivery): boolean {
+    if (outcome === "release" && wasInTime) return true;
+    return this.hasSuspects && isPrefetched && (outcome === null || outcome === "release");
+  }
+
   /**
    * Checks that each delivery raises the attempt number by one, unless the previous delivery was
-   * released, or was prefetched or unconfirmed and may have expired.
+   * released, or may have expired while the coordinator could not know that the job had started.
    */
   private auditAttempts(jobId: string, deliveries: readonly Delivery[]): void {
     const inOrder = deliveries.toSorted((left, right) => left.job.delivery - right.job.delivery);
-    inOrder.forEach(({ job: { attempt }, atMs }, at) => {
+    inOrder.forEach(({ job: { attempt, isSuspect }, atMs, term }, at) => {
       const before = at === 0 ? null : inOrder[at - 1];
-      const wasReleased = before?.outcome === "release";
-      const mayBeUncounted = before !== null && (before.isPrefetched || before.isUnconfirmed);
-      const mayBeFree = wasReleased || (mayBeUncounted && !before.wasInTime);
+      const mayBeFree = before !== null && mayHaveBeenFree(before, term);
       const minAttempt = (before?.job.attempt ?? 0) + (mayBeFree ? 0 : 1);
-      // Deliveries whose responses were lost also count.
-      const lost = [...this.unanswered].filter(({ sentMs }) => sentMs < atMs).length;
-      const maxAttempt = (before?.job.attempt ?? 0) + (wasReleased && before!.wasInTime ? 0 : 1) +
-        lost;
+      // A lost response that has cost the job an attempt has also made it a suspect.
+      const lost = this.hasSuspects && !isSuspect
+        ? 0
+        : this.costlyCalls(inOrder.slice(0, at)).filter(({ sentMs }) => sentMs < atMs).length;
+      const isFree = before !== null && this.isFree(before);
+      const maxAttempt = (before?.job.attempt ?? 0) + (isFree ? 0 : 1) + lost;
       const holds = attempt >= minAttempt && attempt <= maxAttempt;
       assertInvariant(holds, `${jobId} has attempt ${attempt}, not ${minAttempt} to ${maxAttempt}`);
     });
   }
+}
+
+/** `nextTerm` is the coordinator's term when the job was delivered again. */
+function mayHaveBeenFree(delivery: Delivery, nextTerm: number | null): boolean {
+  const { job, outcome, wasInTime, isPrefetched, isUnconfirmed, requestedTerm } = delivery;
+  if (outcome === "release") return true;
+  const mayBeOrphan = requestedTerm === null || requestedTerm !== nextTerm;
+  return !wasInTime && (isPrefetched || isUnconfirmed || (mayBeOrphan && !job.isSuspect));
 }
 
 /** Checks that a job is delivered only when all earlier jobs with its key are done or dead. */

@@ -3,6 +3,7 @@
  * final audit.
  */
 
+import { SUSPECT_JOBS_LEVEL } from "../../../base/levels.ts";
 import { textOf } from "../../../base/bytes.ts";
 import { sleep } from "../../../base/clock.ts";
 import type { Prng } from "../../../base/prng.ts";
@@ -42,6 +43,7 @@ export class SimulatedWork {
       () => this.coordinatorTerm(),
       plan?.ordered ?? false,
       EARLY_LEASE_MS * slowestRate,
+      !deployment.options.isUpgraded || deployment.options.oldLevel >= SUSPECT_JOBS_LEVEL,
     );
     this.slots = numberedNames("w", plan?.workers ?? 0).map((name) =>
       new WorkerSlot(deployment, name, random.fork(), this.checker, this.early)

@@ -124,7 +124,7 @@ export interface Action extends Interval {
 export interface Hazard extends Interval {
   readonly what: string;
   readonly isServerFault: boolean;
-  /** The number of attempts that a ready job may lose without running. */
+  /** The number of attempts that a suspect may lose without running. */
   readonly attempts: number;
   /** The time by which the leases of the lost deliveries have expired. */
   readonly recoveredMs: number;

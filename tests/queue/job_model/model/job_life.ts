@@ -97,7 +97,7 @@ export class JobLife {
     addActions();
     for (const hazard of history.hazardsDuring(Math.max(lastEventMs, job.sent.fromMs), nowMs)) {
       const lost = history.extendedByFailovers({ fromMs: hazard.fromMs, toMs: hazard.recoveredMs });
-      for (let attempt = 0; attempt < hazard.attempts; attempt += 1) {
+      for (let attempt = 0; attempt < transitions.attemptsLostIn(hazard); attempt += 1) {
         add((state) =>
           state.since.fromMs <= hazard.toMs ? transitions.afterLostDelivery(state, lost) : []
         );

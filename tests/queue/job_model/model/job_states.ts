@@ -4,7 +4,7 @@
  * determine its result.
  */
 
-import type { Action, History, Interval, Job, Outcome, Run } from "./history.ts";
+import type { Action, Hazard, History, Interval, Job, Outcome, Run } from "./history.ts";
 
 /** `forgotten` is a dead job that was copied, which neither level 2 nor a queue keeps listed. */
 type Phase =
@@ -34,6 +34,8 @@ export interface State {
 const ROUNDING_MS = 1_024;
 /** The time in which a dead job is copied to the dead-letter topic while no server is failing. */
 const COPY_MS = 1_000;
+/** The drivers whose workers talk to the coordinator themselves. */
+const LIBRARY_DRIVERS = ["library", "cli"];
 /** How long a request whose outcome is unknown may still take effect. */
 export const LATE_MS = 2_000;
 
@@ -104,9 +106,42 @@ export class Transitions {
     const states = [undefined, 0].flatMap((delayMs) =>
       this.afterOutcome(state, { kind: "retry", ...delayMs === 0 && { delayMs } }, since)
     );
-    // The coordinator does not know that a prefetched job has started.
-    if (!run.worker.mayPrefetch || isSuspect(history, run)) return states;
+    if (isSuspect(history, run) || !this.mayHideStart(run, since)) return states;
     return [...states, ...this.afterOutcome(state, { kind: "release" }, since)];
+  }
+
+  /**
+   * Returns whether the coordinator may not know that a run has started, because the job was
+   * prefetched, another coordinator delivered it, or it timed out without a report.
+   */
+  private mayHideStart(run: Run, end: Interval): boolean {
+    const { history } = this;
+    const deliveredMs = history.deliveredMs(run);
+    return run.worker.mayPrefetch || history.faultsDuring(deliveredMs, end.toMs).length > 0 ||
+      history.settingsDuring(deliveredMs, end.toMs).some(({ timeoutMs }) => timeoutMs > 0);
+  }
+
+  /** Returns the number of attempts that a hazard may cost the job without a run. */
+  attemptsLostIn(hazard: Hazard): number {
+    const { history } = this;
+    const { fromMs, toMs, recoveredMs, attempts } = hazard;
+    if (!hazard.isServerFault || history.settings.isQueue) return attempts;
+    if (fromMs <= history.thirdLevelMs || this.mayBeSuspectIn(hazard)) return attempts;
+    // The server that such a worker is connected to takes jobs for it, and may die with them.
+    const hasRelayedWorker = history.workers.some((worker) =>
+      !LIBRARY_DRIVERS.includes(worker.driver) && worker.fromMs <= toMs && worker.toMs >= fromMs
+    );
+    const hasKilledWorker = history.workers.some(({ killedMs }) =>
+      killedMs >= fromMs && killedMs <= recoveredMs
+    );
+    return hasRelayedWorker || hasKilledWorker ? attempts : Math.max(0, attempts - 1);
+  }
+
+  /** Returns whether an earlier delivery of the job may have ended without a report. */
+  private mayBeSuspectIn(hazard: Hazard): boolean {
+    const { history, job: { sent, runs } } = this;
+    return history.hazardsDuring(sent.fromMs, hazard.toMs).some((other) => other !== hazard) ||
+      runs.some((run) => run.fromMs <= hazard.toMs && this.leaseEndMs(run) < Infinity);
   }
 
   /** Returns the states after a delivery that never reached a handler has expired. */

@@ -35,7 +35,7 @@ function contributions(
 
 function failedAttempts(history: History, { job, transitions }: JobLife, audit: Audit): Bounds {
   const hazards = history.hazardsDuring(job.sent.fromMs, audit.toMs);
-  let [min, max] = [0, hazards.reduce((sum, { attempts }) => sum + attempts, 0)];
+  let [min, max] = [0, hazards.reduce((sum, one) => sum + transitions.attemptsLostIn(one), 0)];
   const mayBeCancelled = job.actions.some(({ kind }) => kind === "cancel");
   for (const run of job.runs.filter(({ toMs }) => toMs < audit.fromMs)) {
     const hasFailed = run.outcome?.kind === "retry" || run.outcome?.kind === "reject";

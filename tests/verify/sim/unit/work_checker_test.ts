@@ -3,8 +3,8 @@
  */
 
 import { assertThrows } from "@std/assert";
+import type { Call } from "../../../../lib/verify/sim/deployment/lost_responses.ts";
 import {
-  type Call,
   type DeadLetter,
   WorkChecker,
 } from "../../../../lib/verify/sim/deployment/work_checker.ts";
@@ -39,7 +39,13 @@ class Scenario {
     this.call({ worker, results, maxJobs: 0, leased: null }, atMs, []);
   }
 
-  private call(request: Call["request"], atMs: number, jobs: WorkJob[]): void {
+  /** Sends a request for jobs whose response is lost. */
+  loseResponse(worker: string, sentMs: number, sequence: number): void {
+    const request = { worker, results: [], maxJobs: 9, leased: null, sequence };
+    this.judge.recordRequest({ request, sentMs, term: this.term });
+  }
+
+  call(request: Call["request"], atMs: number, jobs: WorkJob[]): void {
     const call = { request, sentMs: atMs - 1, term: this.term };
     this.judge.recordRequest(call);
     this.judge.recordResponse(call, {
@@ -168,4 +174,30 @@ Deno.test("in an ordered group a late done neither finishes a running job nor fr
   const overlapping = afterLateDone();
   const startNext = () => overlapping.deliver("a", 2_200, overlapping.job(1, 3, { key }));
   assertThrows(startNext, BrokenInvariant, "starts while b runs a job of its key");
+});
+
+Deno.test("a lost response excuses an attempt only if its worker may have crashed, or it was the second", () => {
+  const run = (scenario: Scenario, losses: number, reportMs: number, isSuspect = true) => {
+    for (let sequence = 1; sequence <= losses; sequence += 1) {
+      scenario.loseResponse("a", 10, sequence);
+    }
+    scenario.call({ worker: "a", results: [], maxJobs: 9, leased: [], sequence: 9 }, reportMs, []);
+    scenario.deliver("b", 5_000, scenario.job(0, 7, { attempt: 2, isSuspect }));
+    scenario.report("b", 5_010, scenario.job(0, 7), "done");
+    scenario.audit("finished", false, [0]);
+  };
+  run(new Scenario(), 1, 2 * LEASE_MS);
+  run(new Scenario(), 2, 100);
+  assertViolation("has attempt 2, not 1 to 1", (scenario) => run(scenario, 1, 100));
+  assertViolation("has attempt 2, not 1 to 1", (scenario) => run(scenario, 1, 2 * LEASE_MS, false));
+});
+
+Deno.test("a prefetched job whose lease expires loses no attempt", () => {
+  assertViolation("has attempt 2, not 1 to 1", (scenario) => {
+    const request = { worker: "a", results: [], maxJobs: 9, leased: null, immediate: 0 };
+    scenario.call(request, 10, [scenario.job(0, 1)]);
+    scenario.deliver("b", 5_000, scenario.job(0, 2, { attempt: 2, isSuspect: true }));
+    scenario.report("b", 5_010, scenario.job(0, 2), "done");
+    scenario.audit("finished", false, [0]);
+  });
 });

@@ -18,6 +18,8 @@ export interface LeasedJob extends Delivery {
   readonly sinceMs: number;
   /** The sequence number of the request that received the job. */
   readonly sequence: number;
+  /** Whether the worker held other jobs when it received this one, which may have to wait for them. */
+  readonly isBehindOthers: boolean;
   /** The job is redelivered if its worker sends no request for this long. */
   leaseMs: number;
   /** The producer's timestamp, or null if an earlier leader delivered the job. */
@@ -49,6 +51,8 @@ export class Worker {
     readonly group: string,
     readonly client: string,
     readonly host: string,
+    /** Whether it uses trilog's client library, whose event loop any code of its process can block. */
+    readonly isLibrary: boolean = false,
   ) {
     this.key = workerKeyOf(group, id);
   }
@@ -140,6 +144,7 @@ export class Workers {
         worker,
         sinceMs,
         sequence,
+        isBehindOthers: worker.jobs.size > 0,
         leaseMs,
         timestampMs,
         progress: null,

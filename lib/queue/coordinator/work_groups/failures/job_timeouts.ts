@@ -1,18 +1,22 @@
 /**
- * This module fails the attempts that exceed their group's timeout. Workers that use trilog's
+ * This module ends the deliveries that exceed their group's timeout. Workers that use trilog's
  * client library report a timeout themselves, so this is for other clients and for workers that
  * hang. The time counts from the delivery, and starts again under a new coordinator.
+ * `unreported.ts` decides whether the job loses an attempt.
  */
 
-import { formatDuration } from "../../../../base/units.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { WorkGroup } from "../../machine.ts";
 import type { JobChanges } from "../table/changes.ts";
-import { changeForOutcome } from "./retries.ts";
-import type { LeasedJob, Worker, Workers } from "../dispatch/workers.ts";
+import { endUnreported, type UnreportedEnd } from "./unreported.ts";
+import type { Worker, Workers } from "../dispatch/workers.ts";
 
 export interface JobTimeoutsOptions extends CoordinatorLeadership {
   readonly workers: Workers;
+  /** Returns the feature level of the coordinator partition. */
+  readonly level: () => number;
+  /** Is called for a worker that loses jobs, because it may be unable to start further ones. */
+  readonly onUnresponsive: (worker: Worker) => void;
 }
 
 /**
@@ -20,6 +24,8 @@ export interface JobTimeoutsOptions extends CoordinatorLeadership {
  * for a second before it starts the job, and its own report of the timeout has more detail.
  */
 export const TIMEOUT_GRACE_MS = 2_000;
+
+type Timeout = Extract<UnreportedEnd, { cause: "timeout" }>;
 
 export class JobTimeouts {
   private hasTimedOut = false;
@@ -31,36 +37,38 @@ export class JobTimeouts {
     return this.hasTimedOut ||= this.options.workers.holdJobs && !this.timedOut().next().done;
   }
 
-  /** Adds the changes and errors that fail the attempts which have timed out. */
+  /** Adds the changes and errors that end the deliveries which have timed out. */
   collect(changes: JobChanges): void {
     if (!this.hasTimedOut) return;
     this.hasTimedOut = false;
-    const nowMs = this.options.logTimeMs();
-    for (const { group: { settings, sharePartitions }, worker, job } of [...this.timedOut()]) {
-      const { sharePartition, offset, delivery } = job;
-      const table = sharePartitions.values().find(({ number }) => number === sharePartition)?.table;
-      const context = { settings, nowMs, delayMs: null };
-      const change = changeForOutcome("retry", table?.at(offset) ?? null, delivery, context);
-      if (change === null) {
-        this.options.workers.unassign(job);
+    const { machine, workers, onUnresponsive } = this.options;
+    const context = { level: this.options.level(), nowMs: this.options.logTimeMs(), changes };
+    const unresponsive = new Set<Worker>();
+    for (const [{ settings }, timeout] of [...this.timedOut()]) {
+      const { lease } = timeout;
+      const job = machine.sharePartition(lease.sharePartition)?.table.at(lease.offset);
+      if (job?.state !== "leased" || job.deliveryId !== lease.delivery) {
+        workers.unassign(lease);
         continue;
       }
-      changes.add(sharePartition, change.kind, offset, offset + 1, change);
-      const message = `The job timed out after ${formatDuration(settings.timeoutMs)}`;
-      changes.failures.add(job, worker, { message, stack: null });
+      endUnreported(lease, job, timeout, { ...context, settings });
+      unresponsive.add(lease.worker);
     }
+    for (const worker of unresponsive) onUnresponsive(worker);
   }
 
-  private *timedOut(): Generator<{ group: WorkGroup; worker: Worker; job: LeasedJob }, void, void> {
+  private *timedOut(): Generator<[WorkGroup, Timeout], void, void> {
     const { clock, machine, workers } = this.options;
     const nowMs = clock.monotonicMs();
     for (const worker of workers.all()) {
       const group = machine.group(worker.group);
       if (group === undefined || group.settings.timeoutMs === 0) continue;
+      let laterJobs = worker.jobs.size;
       // A worker's jobs are in the order of their delivery.
-      for (const job of worker.jobs.values()) {
-        if (nowMs - job.sinceMs < group.settings.timeoutMs + TIMEOUT_GRACE_MS) break;
-        yield { group, worker, job };
+      for (const lease of worker.jobs.values()) {
+        if (nowMs - lease.sinceMs < group.settings.timeoutMs + TIMEOUT_GRACE_MS) break;
+        laterJobs -= 1;
+        yield [group, { cause: "timeout", lease, laterJobs }];
       }
     }
   }

@@ -4,26 +4,25 @@
  * knows. Leases are kept only in memory, so every leased job gets a new lease when the leader
  * changes.
  *
- * From feature level 3 on, an expiry makes a job a suspect. A job that was only prefetched loses no
- * attempt, because it may never have started. A job that was already a suspect waits for the
- * group's backoff, and all others are ready at once.
+ * `unreported.ts` decides whether such a job loses an attempt.
  *
  * A group's former lease length is the length that it had before the setting was shortened. Running
  * jobs may still have that length.
  */
 
 import { cachedByVersion } from "../../../../base/cached.ts";
-import { SUSPECT_JOBS_LEVEL } from "../../../../base/levels.ts";
+import type { Delivery } from "../../../protocol/work.ts";
 import type { JobChanges } from "../table/changes.ts";
-import { LEASE_EXPIRED } from "./failure_batch.ts";
 import type { CoordinatorCommand } from "../../commands.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import { longestLeaseMs, type WorkGroup } from "../../machine.ts";
-import { changeForOutcome } from "./retries.ts";
+import { endUnreported, type UnreportedEnd } from "./unreported.ts";
 import type { Worker, Workers } from "../dispatch/workers.ts";
 
 export interface LeaseExpiryOptions extends CoordinatorLeadership {
   readonly workers: Workers;
+  /** Is called for a worker that loses jobs, because it may be unable to start further ones. */
+  readonly onUnresponsive: (worker: Worker) => void;
   /** Returns the feature level of the coordinator partition. */
   readonly level: () => number;
   readonly run: (command: CoordinatorCommand) => Promise<unknown>;
@@ -146,8 +145,9 @@ export class LeaseExpiry {
         worker: worker.id,
         jobs: expiredJobs.length,
       });
-      for (const { sharePartition, offset } of expiredJobs) {
-        this.requeue(group, sharePartition, offset, changes, worker);
+      this.options.onUnresponsive(worker);
+      for (const lease of expiredJobs) {
+        this.requeue(group, lease, { cause: "expiry", lease }, changes);
       }
     }
     for (const group of machine.list()) this.collectOrphans(group, nowMs, changes);
@@ -184,8 +184,8 @@ export class LeaseExpiry {
   private collectOrphans(group: WorkGroup, nowMs: number, changes: JobChanges): void {
     if (nowMs - this.orphansSinceMs(group) <= longestLeaseMs(group)) return;
     this.orphans.set(group.name, null);
-    for (const { sharePartition, offset } of this.orphansOf(group)) {
-      this.requeue(group, sharePartition, offset, changes);
+    for (const orphan of this.orphansOf(group)) {
+      this.requeue(group, orphan, { cause: "orphan" }, changes);
     }
   }
 
@@ -204,35 +204,14 @@ export class LeaseExpiry {
   }
 
   private requeue(
-    group: WorkGroup,
-    number: number,
-    offset: number,
+    { settings }: WorkGroup,
+    address: Pick<Delivery, "sharePartition" | "offset">,
+    end: UnreportedEnd,
     changes: JobChanges,
-    worker: Worker | null = null,
   ): void {
-    const sharePartition = [...group.sharePartitions.values()].find((sharePartition) =>
-      sharePartition.number === number
-    );
-    const job = sharePartition?.table.at(offset) ?? null;
+    const { machine, level, logTimeMs } = this.options;
+    const job = machine.sharePartition(address.sharePartition)?.table.at(address.offset);
     if (job?.state !== "leased") return;
-    if (this.options.level() >= SUSPECT_JOBS_LEVEL) {
-      changes.add(number, "suspect", offset, offset + 1, { delivery: job.deliveryId });
-    }
-    // Without a backoff, a job that crashes workers would be due again at each of their restarts.
-    const delayMs = job.isSuspect ? null : 0;
-    const context = { settings: group.settings, nowMs: this.options.logTimeMs(), delayMs };
-    const change = changeForOutcome(
-      job.isPrefetched ? "release" : "retry",
-      job,
-      job.deliveryId,
-      context,
-    );
-    if (change !== null) changes.add(number, change.kind, offset, offset + 1, change);
-    if (job.isPrefetched) return;
-    changes.failures.add(
-      { sharePartition: number, offset, delivery: job.deliveryId },
-      worker,
-      LEASE_EXPIRED,
-    );
+    endUnreported(address, job, end, { settings, level: level(), nowMs: logTimeMs(), changes });
   }
 }

@@ -43,8 +43,8 @@ const codes = {
   /** Like `lease`, for jobs that their worker does not start at once. */
   prefetch: 11,
   /**
-   * The lease of running jobs has expired, or their worker has abandoned them. They are flagged as
-   * suspects.
+   * Running jobs have lost their lease or timed out, or their worker has abandoned them. They are
+   * flagged as suspects.
    */
   suspect: 12,
   /** Waiting jobs of an ordered group wait for an earlier job with the same key. */

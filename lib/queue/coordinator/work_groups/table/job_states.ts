@@ -58,7 +58,7 @@ export interface JobRange extends SpanValues {
   readonly priority: JobPriority;
   /**
    * Whether the jobs are suspects, which may have crashed a worker. A job becomes a suspect when
-   * its lease expires or its worker abandons it.
+   * a delivery ends without a report from its worker, or its worker abandons it.
    */
   readonly isSuspect: boolean;
   /** Whether the jobs were delivered to a worker that buffers them and starts them later. */
