@@ -36,6 +36,7 @@ import { assembleReady } from "./ready.ts";
 import { onRemovalNotice } from "./removal.ts";
 import { forwardReads, onReadIndexRequest, onReadIndexResponse, read, tickReads } from "./reads.ts";
 import {
+  continueTransfer,
   deferFollower,
   evictEntries,
   followerUnreachable,
@@ -432,6 +433,7 @@ function onSynced(core: Core, sequence: number): void {
   core.durability.complete(sequence, core.nowMs);
   ownVoteSynced(core);
   if (core.leadership !== null) advanceCommit(core, core.leadership);
+  if (core.leadership !== null) continueTransfer(core, core.leadership);
   evictEntries(core);
 }
 

@@ -176,6 +176,27 @@ Deno.test("thesis 3.10: leadership is transferred to a chosen server without wai
   assertEquals([cluster.status("3").role, cluster.nowMs], ["leader", before]);
 });
 
+Deno.test("a leadership transfer waits until the proposals in flight are committed", () => {
+  for (const lastToSync of ["1", "3"]) {
+    const cluster = Cluster.ledBy("1");
+    cluster.advance(40);
+    cluster.propose("1", "a");
+    cluster.step("1", { kind: "transfer_leadership", to: "2" });
+    for (const _ of [1, 2, 3]) {
+      cluster.take("1");
+      cluster.deliverAll();
+      cluster.store("2");
+    }
+    assertEquals([cluster.status("1").role, cluster.status("2").role], ["leader", "follower"]);
+    cluster.store(lastToSync);
+    cluster.deliverAll();
+    assertEquals(cluster.status("1").commit, 2);
+    cluster.take("1");
+    cluster.deliverAll();
+    assertEquals(cluster.status("2").role, "candidate");
+  }
+});
+
 Deno.test("a group of one leads at once and serves alone", () => {
   const cluster = new Cluster({ voters: ["1"] });
   cluster.step("1", { kind: "tick" });
