@@ -36,8 +36,9 @@ export const command = defineCommand({
     "If a worker is killed, its jobs go to other workers when their leases expire.\n" +
     "--retries, --backoff, --dead-letters, --ordered and --lease are settings of the\n" +
     "group, so they apply to all of its workers. On Ctrl-C, running commands finish\n" +
-    "and the jobs that this worker has not started return to the group. A second\n" +
-    "Ctrl-C kills the commands.",
+    "and the jobs that this worker has not started return to the group. Commands that\n" +
+    "still run after --grace are killed, and their jobs return without losing an\n" +
+    "attempt. A second Ctrl-C kills the commands.",
   examples: [
     "trilog work jobs --group mail --parallel 4 -- ./send.sh",
     "trilog work jobs --group mail --retries 5 --backoff 1s..10m --dead-letters dead -- ./send.sh",

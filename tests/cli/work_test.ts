@@ -19,7 +19,12 @@ interface Behaviour {
   readonly errors?: string;
 }
 
-function startWork(world: HandlerWorld, flags: string, behave: (run: LaunchRequest) => Behaviour) {
+function startWork(
+  world: HandlerWorld,
+  flags: string,
+  behave: (run: LaunchRequest) => Behaviour,
+  environment = {},
+) {
   const state = { starts: 0, kills: 0, trouble: null as string | null, isOver: false };
   const launcher: CommandLauncher = {
     start(request) {
@@ -43,17 +48,18 @@ function startWork(world: HandlerWorld, flags: string, behave: (run: LaunchReque
     },
   } as unknown as Client;
   const words = `jobs --group g ${flags} -- program`.split(/ +/);
-  const terminal = new FakeTerminal();
+  const terminal = new FakeTerminal({ environment });
+  const stopping = new AbortController();
   const invocation = {
     flags: parseCommand(command, words, () => undefined).flags as WorkFlags,
     args: { topic: "jobs" },
     words: ["program"],
     json: false,
     terminal,
-    signal: new AbortController().signal,
+    signal: stopping.signal,
   };
   const ended = runWork(invocation, { client, launcher }).finally(() => state.isOver = true);
-  return { state, terminal, ended };
+  return { state, terminal, ended, stopping };
 }
 
 Deno.test("--idle counts from the end of the last job, however short the jobs are", async () => {
@@ -142,4 +148,43 @@ Deno.test("a command that cannot start costs its job no attempt", async () => {
   });
   await assertRejects(() => world.settle(ended), TrilogError, "no such program");
   assertEquals((await world.settle(world.worker().next()))?.attempt, 1);
+});
+
+Deno.test("after the grace period, commands are killed and their jobs lose no attempt", async () => {
+  const pod = { KUBERNETES_SERVICE_HOST: "127.0.0.1" };
+  const cases = [["--grace 3s", {}, 3_000], ["", pod, 25_000], [
+    "--grace 1m",
+    pod,
+    60_000,
+  ]] as const;
+  for (const [flag, environment, graceMs] of cases) {
+    const world = new HandlerWorld(2);
+    const flags = `--retries 0 --batch 2 ${flag}`.trim();
+    const { state, terminal, ended, stopping } = startWork(
+      world,
+      flags,
+      () => ({ takesMs: 500_000 }),
+      environment,
+    );
+    await world.run(500);
+    stopping.abort();
+    await world.run(graceMs - 100);
+    assertEquals(state.kills, 0);
+    assertEquals([await world.settle(ended, 500), state.kills], [130, 1]);
+    const { ready, failedAttempts } = await world.counts();
+    assertEquals([ready, failedAttempts], [2, 0]);
+    assertStringIncludes(terminal.stderr, "0 jobs done, 2 released");
+  }
+});
+
+Deno.test("outside Kubernetes, a stopped worker waits for its commands however long they take", async () => {
+  const world = new HandlerWorld(1);
+  const { terminal, ended, stopping } = startWork(
+    world,
+    "--retries 0",
+    () => ({ takesMs: 40_000 }),
+  );
+  await world.run(500);
+  stopping.abort();
+  assertEquals([await world.settle(ended), terminal.stderr], [130, "1 job done\n"]);
 });

@@ -8,6 +8,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { every } from "../../base/periodic.ts";
 import { RunningTime } from "../../base/running_time.ts";
 import type { Client } from "../../queue/client/client.ts";
+import { kubernetesGraceMs } from "../../queue/client/grace_period.ts";
 import type { Job } from "../../queue/client/job.ts";
 import type { WorkOptions } from "../../queue/client/work_options.ts";
 import type { Worker } from "../../queue/client/worker.ts";
@@ -23,6 +24,7 @@ import { RESULT_FORMATS } from "./command_result.ts";
 import { DenoLauncher } from "./deno_launcher.ts";
 import { DenoEndpoint } from "./deno_endpoint.ts";
 import { endpointFlags, endpointSettingsOf } from "./endpoint_flags.ts";
+import { GracePeriod } from "./grace_period.ts";
 import { runJobs } from "./job_command.ts";
 import { JobPoster } from "./job_poster.ts";
 import type { JobOutcome, JobRunner } from "./job_runner.ts";
@@ -83,6 +85,12 @@ export const workFlags = {
   },
   max: { type: "integer", min: 1, help: "stop after this many jobs" },
   idle: { type: "duration", help: "stop after this long without a job" },
+  grace: {
+    type: "duration",
+    help:
+      "how long running jobs may continue after Ctrl-C or SIGTERM, before they are interrupted " +
+      "and return to the group (default: no limit, or 25s in Kubernetes)",
+  },
   ...endpointFlags,
   ...queueFlags,
 } as const;
@@ -160,7 +168,9 @@ export async function runWorker(
   await client.topic(topic);
   const worker = client.work(topic, workOptions(flags));
   const outageReportTimer = reportOutages(client, terminal);
-  const counts = await workAll(client, worker, flags, runner, signal)
+  const graceMs = flags.grace ?? kubernetesGraceMs((name) => terminal.environment(name));
+  using limitedRunner = new GracePeriod(client.clock, runner, signal, graceMs ?? Infinity);
+  const counts = await workAll(client, worker, flags, limitedRunner, signal)
     .finally(() => outageReportTimer.cancel());
   await runner.flush?.();
   if (json) await terminal.print(JSON.stringify(counts));

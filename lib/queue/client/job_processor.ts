@@ -6,10 +6,12 @@
 import { afterLongDelay, type Clock, type Timer } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { kubernetesGraceMs } from "./grace_period.ts";
 import type { FailureObserver, Job } from "./job.ts";
 import { asError, PermanentError } from "./job_errors.ts";
 import { RELEASE_UNSTARTED_AFTER_MS } from "./job_prefetcher.ts";
 import { integerOption, numberOption, requireKnownOptions } from "./options.ts";
+import { environmentVariable } from "./system_environment.ts";
 import { printWarning } from "./system_stderr.ts";
 import type { WorkAccess, WorkOptions } from "./work_options.ts";
 import { Worker } from "./worker.ts";
@@ -33,8 +35,9 @@ export interface ProcessOptions extends WorkOptions {
 /** The options for stopping a {@link JobProcessor}. */
 export interface StopProcessingOptions {
   /**
-   * How long running handlers may continue, in milliseconds. Defaults to 30,000. With `Infinity`
-   * they may take any time.
+   * How long running handlers may continue, in milliseconds. With `Infinity` they may take any time.
+   * Defaults to 30,000, or to 25,000 where `KUBERNETES_SERVICE_HOST` is set, because Kubernetes kills
+   * a container 30 seconds after SIGTERM.
    */
   readonly graceMs?: number;
 }
@@ -68,6 +71,10 @@ const DEFAULT_GRACE_MS = 30_000;
  * worker permanently.
  */
 const TIMEOUT_GRACE_MS = 1_000;
+
+function defaultGraceMs(): number {
+  return kubernetesGraceMs(environmentVariable) ?? DEFAULT_GRACE_MS;
+}
 
 /** Throws `invalid_argument` for unknown options, and explains the two most common mistakes. */
 function requireProcessOptions(options: ProcessOptions): void {
@@ -179,7 +186,7 @@ export class JobProcessor {
    * failed attempt. Resolves when all outcomes have been reported. During an outage it gives up,
    * and passes the affected jobs to `onError` or prints them. A later call can shorten the wait.
    */
-  async stop({ graceMs = DEFAULT_GRACE_MS }: StopProcessingOptions = {}): Promise<void> {
+  async stop({ graceMs = defaultGraceMs() }: StopProcessingOptions = {}): Promise<void> {
     const delayMs = numberOption("graceMs", graceMs, 0);
     const timer = afterLongDelay(this.clock, delayMs, () => this.releaseRunning());
     this.stopping.abort();

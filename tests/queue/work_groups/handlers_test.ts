@@ -7,6 +7,7 @@ import { ClientClosedError, TrilogError } from "../../../lib/base/errors.ts";
 import type { Job } from "../../../lib/queue/client/job.ts";
 import { PermanentError, reportedErrorOf } from "../../../lib/queue/client/job_errors.ts";
 import { jobValue } from "../../../lib/queue/client/job_message.ts";
+import { stubEnv } from "../../surroundings.ts";
 import { HandlerWorld } from "./handler_world.ts";
 
 const DAY_MS = 24 * 3_600_000;
@@ -122,6 +123,20 @@ Deno.test("stop waits for running handlers, and then aborts and releases the oth
   assertEquals(outcomesOf(world), ["0 done -", "1 release -"]);
   assertEquals([jobs.length, jobs[1].signal.reason.code], [2, "cancelled"]);
   assertEquals((await world.settle(world.worker().next()))?.attempt, 1);
+});
+
+Deno.test("the default grace period ends before Kubernetes kills the worker", async () => {
+  for (const [host, graceMs] of [["127.0.0.1", 25_000], ["", 30_000]] as const) {
+    using _ = stubEnv("KUBERNETES_SERVICE_HOST", host);
+    const world = new HandlerWorld(1);
+    const worker = world.processor(never);
+    await world.run(100);
+    void worker.stop();
+    await world.run(graceMs - 100);
+    assertEquals(outcomesOf(world), []);
+    await world.run(200);
+    assertEquals(outcomesOf(world), ["0 release -"]);
+  }
 });
 
 Deno.test("a timeout fails the attempt, and a handler that hangs does not keep its place", async () => {
