@@ -1,5 +1,6 @@
 /** This module lists all mutants. */
 
+import { unreportedMutants } from "./unreported.ts";
 import { addressMutants } from "./addresses.ts";
 import { kafkaAdministrationMutants } from "./kafka_administration.ts";
 import { backupMutants } from "./backups.ts";
@@ -76,6 +77,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...joinMutants,
   ...sqsActionMutants,
   ...jobIdMutants,
+  ...unreportedMutants,
   ...jobResultMutants,
   ...jobStepMutants,
   ...sqsQueueMutants,
