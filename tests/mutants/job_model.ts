@@ -35,9 +35,9 @@ export const jobModelMutants: readonly Mutant[] = [
   })),
   {
     name: "failing-key-stops-all-keys",
-    file: `${CODE}/dispatch/ordered_jobs.ts`,
-    find: "MAX_BLOCKED_JOBS = 1_000_000;",
-    put: "MAX_BLOCKED_JOBS = 10_000;",
+    file: "lib/base/server_limits.ts",
+    find: "blockedJobs: 1_000_000,",
+    put: "blockedJobs: 10_000,",
     breaks: "The backlog of one failing key stops the jobs of all other keys.",
     killers,
     filter: "a failing key",

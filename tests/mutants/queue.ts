@@ -153,7 +153,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "producers-not-in-the-snapshot",
     file: "lib/queue/partition/machine.ts",
-    find: "ProducerTable.restore(producers)",
+    find: "ProducerTable.restore(producers, this.limits)",
     put: "new ProducerTable()",
     breaks: "A restored partition stores retried batches again.",
     killers: [PARTITION, MODEL],

@@ -33,7 +33,7 @@ export const stepLimitMutants: readonly Mutant[] = [
   {
     name: "outbox-compared-with-average",
     file: "lib/queue/coordinator/work_groups/steps/step_limits.ts",
-    find: "share >= MAX_OUTBOX_BYTES",
+    find: "share >= outboxBytes",
     put: "share >= outbox.bytes",
     breaks: "Two groups take turns to fill the outbox without a bound.",
     killers: KILLERS,

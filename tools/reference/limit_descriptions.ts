@@ -15,27 +15,12 @@ import * as buffers from "../../lib/consensus/storage/write_buffers.ts";
 import { MAX_ID_BYTES } from "../../lib/queue/client/job_message.ts";
 import { MAX_CONCURRENCY } from "../../lib/queue/client/job_processor.ts";
 import { MIN_LOCK_TTL_MS } from "../../lib/queue/client/lock_options.ts";
-import { MAX_MISSED_TICKS } from "../../lib/queue/coordinator/schedules/scheduler.ts";
 import { MAX_ID_LENGTH } from "../../lib/queue/coordinator/service/transaction_service.ts";
-import {
-  ID_EXPIRY_MS,
-  MAX_TRANSACTIONAL_IDS,
-} from "../../lib/queue/coordinator/transactions/machine.ts";
-import { MAX_COPIED_JOBS } from "../../lib/queue/coordinator/work_groups/failures/dead_letters.ts";
+import { ID_EXPIRY_MS } from "../../lib/queue/coordinator/transactions/machine.ts";
 import { MAX_ERROR_BYTES } from "../../lib/queue/coordinator/work_groups/failures/failure_batch.ts";
-import {
-  MAX_ATTEMPTS_PER_JOB,
-  MAX_FAILURE_BYTES,
-} from "../../lib/queue/coordinator/work_groups/failures/failure_log.ts";
+import { MAX_ATTEMPTS_PER_JOB } from "../../lib/queue/coordinator/work_groups/failures/failure_log.ts";
 import { MIN_LEASE_MS } from "../../lib/queue/coordinator/work_groups/limits/group_settings.ts";
-import { MAX_BLOCKED_JOBS } from "../../lib/queue/coordinator/work_groups/dispatch/ordered_jobs.ts";
 import { RECORD_BYTES as RESULT_OVERHEAD_BYTES } from "../../lib/queue/coordinator/work_groups/results/group_results.ts";
-import {
-  MAX_OPEN_ID_BYTES,
-  MAX_TABLE_BYTES,
-} from "../../lib/queue/coordinator/work_groups/results/result_table.ts";
-import { MAX_OUTBOX_BYTES } from "../../lib/queue/coordinator/work_groups/outbox/outbox.ts";
-import { MAX_SPANS } from "../../lib/queue/coordinator/work_groups/table/work_table.ts";
 import { MAX_BATCH } from "../../lib/queue/http/declaration.ts";
 import { MAX_WAIT_SECONDS } from "../../lib/queue/http/declarations/workers.ts";
 import { LONG_BODY_BYTES, MAX_VALUES } from "../../lib/queue/http/parameters.ts";
@@ -48,7 +33,6 @@ import {
   MAX_SESSION_TIMEOUT_MS,
   MIN_SESSION_TIMEOUT_MS,
 } from "../../lib/queue/kafka/groups/members.ts";
-import { ID_LIMITS } from "../../lib/queue/partition/id_table.ts";
 import { MAX_PRODUCERS } from "../../lib/queue/partition/producers.ts";
 import { MAX_REQUESTS } from "../../lib/queue/partition/requests.ts";
 import { MAX_COMMIT_DELAY_MS } from "../../lib/queue/protocol/backups.ts";
@@ -69,6 +53,7 @@ import { MAX_NAME_CHARACTERS } from "../../lib/queue/sqs/actions/queue_names.ts"
 import { MAX_TAGS } from "../../lib/queue/sqs/actions/tags.ts";
 import * as sqs from "../../lib/queue/sqs/actions/queue_attributes.ts";
 import { size, time } from "./quantities.ts";
+import { DEFAULT_LIMITS } from "../../lib/base/server_limits.ts";
 
 export interface LimitSection {
   readonly title: string;
@@ -219,7 +204,7 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     ["Id of a job", size(MAX_ID_BYTES), "The job is refused with `invalid_argument`."],
     [
       "Remembered job ids of one partition",
-      count(ID_LIMITS.ids),
+      count(DEFAULT_LIMITS.jobIds),
       "A job with a new id is refused with `storage_full`. No id is forgotten early.",
     ],
     [
@@ -235,12 +220,12 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     ],
     [
       "Ranges of jobs that a group tracks in one partition",
-      `${count(MAX_SPANS)}; neighbouring jobs in the same state share a range`,
+      `${count(DEFAULT_LIMITS.tableSpans)}; neighbouring jobs in the same state share a range`,
       "New jobs wait in the topic until older ones finish, and `trilog explain` reports it.",
     ],
     [
       "Jobs of one partition that wait for an earlier job with their key",
-      count(MAX_BLOCKED_JOBS),
+      count(DEFAULT_LIMITS.blockedJobs),
       "Later jobs wait, even if their keys are free.",
     ],
     ["Stored error of an attempt", size(MAX_ERROR_BYTES), "The text is shortened."],
@@ -252,12 +237,12 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     [
       `Stored errors of all groups in one of the ${COORDINATOR_PARTITIONS} internal ` +
       "partitions",
-      size(MAX_FAILURE_BYTES),
+      size(DEFAULT_LIMITS.failuresBytes),
       "The group with the most errors loses its oldest. Its jobs stay as they are.",
     ],
     [
       "Listed jobs that were copied to a dead-letter topic",
-      `${count(MAX_COPIED_JOBS)} per group and partition`,
+      `${count(DEFAULT_LIMITS.copiedJobs)} per group and partition`,
       "The oldest leave the list. Their copies stay in the dead-letter topic.",
     ],
     [
@@ -272,14 +257,14 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     ],
     [
       "Results of all groups in one internal partition",
-      `${size(MAX_TABLE_BYTES)}, counting values, ids, errors and ${
+      `${size(DEFAULT_LIMITS.resultsBytes)}, counting values, ids, errors and ${
         size(RESULT_OVERHEAD_BYTES)
       } per result`,
       "The largest group loses its oldest results early, and their jobs are `forgotten`.",
     ],
     [
       "Ids of unfinished jobs that the groups with results record in one internal partition",
-      size(MAX_OPEN_ID_BYTES),
+      size(DEFAULT_LIMITS.openIdsBytes),
       "Further jobs may be found by their ids only until those expire.",
     ],
     ["Jobs in one page of a list", count(MAX_LISTED_JOBS), "Ask for the next page with `after`."],
@@ -296,7 +281,7 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     ],
     [
       "Missed runs that `--missed all` sends after an outage",
-      count(MAX_MISSED_TICKS),
+      count(DEFAULT_LIMITS.missedTicks),
       "Older runs are skipped.",
     ],
   ],
@@ -340,7 +325,7 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     ],
     [
       "Outbox of one internal partition",
-      size(MAX_OUTBOX_BYTES),
+      size(DEFAULT_LIMITS.outboxBytes),
       "The groups that fill it get no deliveries until their messages are sent. With a topic of outcomes, the cancellation of several jobs waits too.",
     ],
   ],
@@ -364,8 +349,8 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     ],
     [
       "Transactional ids",
-      `${count(MAX_TRANSACTIONAL_IDS * COORDINATOR_PARTITIONS)}, or ` +
-      `${count(MAX_TRANSACTIONAL_IDS)} in each internal partition`,
+      `${count(DEFAULT_LIMITS.transactionalIds * COORDINATOR_PARTITIONS)}, or ` +
+      `${count(DEFAULT_LIMITS.transactionalIds)} in each internal partition`,
       "The least recently used idle ids are forgotten early. If all have open transactions, " +
       "a new id gets `overloaded`.",
     ],

@@ -17,6 +17,7 @@ import type { FlagValues } from "../../terminal/flags.ts";
 import type { DescriptorShares } from "./deno_descriptors.ts";
 import { refuseUnprotected, type ServerFlags } from "./deno_server_setup.ts";
 import type { ServerTls } from "../credentials/server_tls.ts";
+import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
 
 const dashboardOperations = {
   type: "boolean",
@@ -197,7 +198,7 @@ export function brokerSettings(flags: FlagValues<typeof brokerFlags>, data: stri
   return {
     segmentBytes: flags.segmentBytes,
     journalBytes: flags.journalBytes,
-    maxJobRecordsBytes: flags.maxJobRecords,
+    limits: { ...DEFAULT_LIMITS, jobRecordsBytes: flags.maxJobRecords },
     logDirectory: resolve(data),
     autoCreatesTopics: flags.autoCreate === "on",
     newRequestId: randomIdentity,

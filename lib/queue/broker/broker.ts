@@ -115,6 +115,7 @@ import { offsetsForMigration, unmigratedOffsets } from "../compat/broker/offset_
 import { fetchRanges } from "./range_fetching.ts";
 import { raiseLevel, requireLevel } from "./feature_level.ts";
 import type { StoreHosting } from "./store_hosting.ts";
+import type { ServerLimits } from "../../base/server_limits.ts";
 
 /** The class `ServedReplica` or one of its subclasses. */
 type ReplicaClass<Served> = abstract new (...parameters: never[]) => Served;
@@ -234,7 +235,7 @@ export class Broker {
       logger,
       access,
       queue,
-      maxRecordsBytes: this.options.maxJobRecordsBytes,
+      limits: this.hosting.limits,
       clusterLevel: () => this.knownLevel(),
       coordinatorPartitions: () => this.coordinatorPartitions(),
       coordinatorPartition: (raftGroupId, epoch) =>
@@ -490,7 +491,8 @@ export class Broker {
       access.authorize(call.principal, "admin", assigned.topic);
       const yieldNow = () => yieldToEventLoop(clock).then(() => call.signal.throwIfAborted());
       const logDir = hosting.logDirectoryOf(hosted);
-      return (await planSalvage(logDir, hosting.holdsMessages(assigned), yieldNow)).outcome;
+      const holdsMessages = hosting.holdsMessages(assigned);
+      return (await planSalvage(logDir, holdsMessages, yieldNow, hosting.limits)).outcome;
     });
   }
 
@@ -862,8 +864,8 @@ export interface BrokerOptions extends Omit<ProcessOptions, "addressesOf" | "onM
    * `limits.journalBytes`.
    */
   readonly journalBytes?: number;
-  /** The limit of job records in a coordinator partition. The default is `limits.jobRecordsBytes`. */
-  readonly maxJobRecordsBytes?: number | undefined;
+  /** The default is the limits of real servers. */
+  readonly limits?: ServerLimits | undefined;
   /** The interval between retention checks. The default is five seconds. */
   readonly retentionEveryMs?: number;
   /**

@@ -58,6 +58,7 @@ import { type HostedReplica, ServedPartition } from "./served_partition.ts";
 import { partitionLabel } from "../protocol/partition_label.ts";
 import type { PartitionIdentity, ServedReplica } from "../replica/served_replica.ts";
 import { reopenStranded } from "../compat/broker/stranded_replicas.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
 
 export interface HostingOptions extends ReplicaFilesOptions, ReplicaStartOptions {
   /** The layer of `disk` that defers syncs, so that many replicas can be synced together. */
@@ -98,6 +99,10 @@ export class Hosting {
 
   constructor(private readonly options: HostingOptions) {
     this.files = new ReplicaFiles(options);
+  }
+
+  get limits(): ServerLimits {
+    return this.options.limits ?? DEFAULT_LIMITS;
   }
 
   /** Returns the entries that begin a new epoch of a partition of the internal topic. */

@@ -31,10 +31,13 @@ import type { Replica } from "../../consensus/multiraft/replica.ts";
 import { assert } from "../../base/assert.ts";
 import { StateReader } from "../../consensus/multiraft/state_stream.ts";
 import type { StoreHosting } from "./store_hosting.ts";
+import type { ServerLimits } from "../../base/server_limits.ts";
 
 export interface ReplicaStartOptions {
   readonly host: Host;
   readonly clock: Clock;
+  /** The default is the limits of real servers. */
+  readonly limits?: ServerLimits | undefined;
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
   readonly assignments: Pick<LatestAssignments, "replica">;
@@ -107,7 +110,7 @@ function startOfItsKind(
       (machine) => openReplica(manifest, { machine, store, compaction: "previous" }, options),
     );
   }
-  const machine = new GroupMachine();
+  const machine = new GroupMachine(options.limits);
   // A snapshot of the group state replaces the log entries before it.
   const storage = { machine, store, compaction: "previous", storesDueTimes: true } as const;
   const replica = openReplica(manifest, storage, options);
@@ -136,7 +139,7 @@ function startPartition(
   store: LogStore,
   options: ReplicaStartOptions,
 ): ServedPartition {
-  const machine = new PartitionMachine();
+  const machine = new PartitionMachine(options.limits);
   // The log holds the messages, so only retention may delete its entries.
   const storage = { machine, store, compaction: "manual", writesWhileQuiescent: true } as const;
   const replica = openReplica(manifest, storage, options);

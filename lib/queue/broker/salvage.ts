@@ -27,6 +27,7 @@ import { commandKindOf, decodeCommand, encodeCommand } from "../partition/comman
 import { PartitionMachine } from "../partition/machine.ts";
 import { entriesBefore } from "../partition/pieces.ts";
 import type { SalvageResponse } from "../protocol/mod.ts";
+import type { ServerLimits } from "../../base/server_limits.ts";
 
 export interface Salvage {
   readonly outcome: SalvageResponse;
@@ -45,6 +46,7 @@ export async function planSalvage(
   logDir: LogDirectory,
   holdsMessages: boolean,
   yieldNow: () => Promise<void>,
+  limits: ServerLimits,
 ): Promise<Salvage> {
   const log = await DamagedLog.scan(logDir, yieldNow);
   const start = log.checkpoint ?? EMPTY_STATE;
@@ -66,7 +68,7 @@ export async function planSalvage(
     const read = (from: number) => log.read(from).filter(({ index }) => index <= cut);
     return { outcome, source: sourceOf(log, { base: log.checkpoint, end, openBase, read }) };
   }
-  const machine = new PartitionMachine();
+  const machine = new PartitionMachine(limits);
   if (log.checkpoint !== null) {
     using reader = openSnapshotFile(logDir, start.last);
     restoreState(machine, reader.parts());

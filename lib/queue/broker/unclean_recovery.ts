@@ -79,6 +79,7 @@ export async function continueInNewEpoch(
       hosting.logDirectoryOf(hosted),
       holdsMessages,
       yieldNow,
+      hosting.limits,
     );
     logger.warn("salvaging the intact part of a corrupt log", {
       partition: partitionLabel(assigned),
@@ -142,7 +143,7 @@ export function survey(served: ServedReplica): SurveyResponse {
 /** Surveys a message partition by applying the rest of its log to a copy of its state machine. */
 export function surveyPartition({ machine, replica, compaction }: ServedPartition): SurveyResponse {
   const { term } = replica.status();
-  const copy = new PartitionMachine();
+  const copy = new PartitionMachine(machine.limits);
   copy.restore(machine.snapshot());
   const state = new AppliedState(copy, replica.applied.meta);
   forEachUnapplied(replica, (entry) => state.apply(entry, term));

@@ -54,6 +54,7 @@ import {
   SNAPSHOT_VERSION,
   snapshotParts,
 } from "./snapshot_format.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
 
 /** A work group remembers this many names of deleted topics, and forgets the oldest first. */
 const MAX_DELETED_TOPICS = 1_000;
@@ -79,13 +80,13 @@ export class GroupMachine implements StateMachine {
   private nextSharePartitionNumber = 1;
   storedOffsets = new OffsetStore();
   members = new MembershipState();
-  transactions = new TransactionTable();
+  transactions: TransactionTable;
   pendingOffsets = new PendingOffsets();
-  schedules = new ScheduleTable();
-  failures = new FailureLog();
+  schedules: ScheduleTable;
+  failures: FailureLog;
   results = new ResultTable();
   records = new RecordTable();
-  outbox = new Outbox();
+  outbox: Outbox;
   moves = new MoveTable();
   readonly recentReceives = new RecentReceives();
   /**
@@ -97,6 +98,14 @@ export class GroupMachine implements StateMachine {
   onMembersChanged: () => void = () => {};
   onResult: (result: StoredResult, isStored: boolean) => void = () => {};
   onDerivedChange: (sharePartition: number, change: Change) => void = () => {};
+
+  /** The coordinators of this partition read their limits from here too. */
+  constructor(readonly limits: ServerLimits = DEFAULT_LIMITS) {
+    this.transactions = new TransactionTable(limits);
+    this.schedules = new ScheduleTable(limits);
+    this.failures = new FailureLog(limits);
+    this.outbox = new Outbox(limits);
+  }
 
   keepResultsMs(group: string): number {
     return this.groups.get(group)?.settings.keepResultsMs ?? 0;
@@ -232,7 +241,7 @@ export class GroupMachine implements StateMachine {
   }
 
   *preload(parts: Iterable<Uint8Array>): Generator<void, () => void, void> {
-    const { state, ...tables } = yield* readSnapshot(parts);
+    const { state, ...tables } = yield* readSnapshot(parts, this.limits);
     return () => {
       this.restoreState(state);
       Object.assign(this, tables);
@@ -246,15 +255,15 @@ export class GroupMachine implements StateMachine {
     const { nextSharePartitionNumber, groups, committedOffsets, members, transactions } = stored;
     const [packedTransactions, packedPendingOffsets] = (transactions ?? []) as readonly Packable[];
     this.transactions = packedTransactions === undefined
-      ? new TransactionTable()
-      : TransactionTable.restore(packedTransactions);
+      ? new TransactionTable(this.limits)
+      : TransactionTable.restore(packedTransactions, this.limits);
     this.pendingOffsets = packedPendingOffsets === undefined
       ? new PendingOffsets()
       : PendingOffsets.restore(packedPendingOffsets);
     this.storedOffsets = OffsetStore.restore(committedOffsets);
     this.members = MembershipState.restore(members);
-    this.schedules = ScheduleTable.restore(stored.schedules);
-    this.failures = FailureLog.restore(stored.failures);
+    this.schedules = ScheduleTable.restore(stored.schedules, this.limits);
+    this.failures = FailureLog.restore(stored.failures, this.limits);
     this.moves = MoveTable.restore(stored.moves);
     this.onMembersChanged();
     this.groups = new Map();
@@ -452,7 +461,7 @@ export class GroupMachine implements StateMachine {
       recordFailures(this.failures, this.sharePartitions, failures, context.timeMs);
     }
     new WorkEntry(this, command, context).apply();
-    this.results.evict(context.timeMs, (group) => this.keepResultsMs(group));
+    this.evictResults(context.timeMs);
     if (receives !== null) this.recentReceives.record(receives, this.sharePartitions);
   }
 
@@ -464,7 +473,11 @@ export class GroupMachine implements StateMachine {
       return sharePartition?.group === group ? sharePartition.table : undefined;
     };
     restoreResults(results, tableOf, page, timeMs);
-    this.results.evict(timeMs, (name) => this.keepResultsMs(name));
+    this.evictResults(timeMs);
+  }
+
+  private evictResults(timeMs: number): void {
+    this.results.evict(timeMs, (group) => this.keepResultsMs(group), this.limits.resultsBytes);
   }
 
   private resetGroup(command: CommandOf<"reset">, level: number): void {
@@ -596,6 +609,7 @@ export class GroupMachine implements StateMachine {
   }
 
   private addSharePartition(sharePartition: SharePartition): void {
+    sharePartition.table.maxSpans = this.limits.tableSpans;
     this.sharePartitions.set(sharePartition.number, sharePartition);
     (this.groups.get(sharePartition.group)!.sharePartitions as Map<string, SharePartition>).set(
       sharePartition.raftGroupId,

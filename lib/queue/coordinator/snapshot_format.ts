@@ -12,6 +12,7 @@ import { StateReader, streamOf } from "../../consensus/multiraft/state_stream.ts
 import { Outbox } from "./work_groups/outbox/outbox.ts";
 import { ResultTable } from "./work_groups/results/result_table.ts";
 import { RecordTable } from "./work_groups/steps/record_table.ts";
+import type { ServerLimits } from "../../base/server_limits.ts";
 
 /** The tables that can be large, and are therefore written and read in small steps. */
 export interface StreamedTables {
@@ -69,6 +70,7 @@ function* framesOf(
 /** Reads the parts of {@link snapshotParts} in small steps. */
 export function* readSnapshot(
   parts: Iterable<Uint8Array>,
+  limits: ServerLimits,
 ): Generator<void, StreamedTables & { state: Uint8Array }, void> {
   const reader = new StateReader(parts);
   const isStream = reader.version !== null;
@@ -85,6 +87,6 @@ export function* readSnapshot(
     state,
     results: isStream ? yield* ResultTable.load(reader) : new ResultTable(),
     records: isStream ? yield* RecordTable.load(reader) : new RecordTable(),
-    outbox: isStream ? yield* Outbox.load(reader) : new Outbox(),
+    outbox: isStream ? yield* Outbox.load(reader, limits) : new Outbox(limits),
   };
 }

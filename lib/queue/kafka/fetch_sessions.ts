@@ -10,6 +10,7 @@ import { principalName } from "../access/access.ts";
 import type { KafkaPeer, RequestContext } from "./dispatcher.ts";
 import { kafkaError } from "./error_codes.ts";
 import { entriesOf, type FetchRequest, FetchSession } from "./fetch_session.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
 
 /** The session epochs of a fetch that opens a session, and of one that closes or has none. */
 const OPENING_EPOCH = 0;
@@ -20,13 +21,8 @@ const FIRST_VERSION_WITH_TOPIC_IDS = 13;
 /** A session that has not been used for this long makes room for another, as in Kafka. */
 export const EVICTABLE_AFTER_MS = 120_000;
 
-/** The limits on {@link FetchSession.entries}. An entry takes about 400 bytes. */
-export interface SessionLimits {
-  readonly perSession: number;
-  readonly total: number;
-}
-
-const DEFAULT_LIMITS: SessionLimits = { perSession: 20_000, total: 100_000 };
+/** The limits on {@link FetchSession.entries}. */
+type SessionLimits = Pick<ServerLimits, "entriesPerFetchSession" | "entriesOfAllFetchSessions">;
 
 export class FetchSessions {
   /** The sessions, least recently used first. */
@@ -40,7 +36,7 @@ export class FetchSessions {
   constructor(
     private readonly clock: Clock,
     private readonly random: Random,
-    private readonly limits = DEFAULT_LIMITS,
+    private readonly limits: SessionLimits = DEFAULT_LIMITS,
   ) {}
 
   /**
@@ -73,7 +69,7 @@ export class FetchSessions {
     this.close(peer);
     const user = principalName(peer.login.principal!);
     const wanted = entriesOf(request);
-    if (wanted > this.limits.perSession || !this.makeRoom(user, wanted)) return null;
+    if (wanted > this.limits.entriesPerFetchSession || !this.makeRoom(user, wanted)) return null;
     if (!this.knownPeers.has(peer)) {
       this.knownPeers.add(peer);
       peer.signal.addEventListener("abort", () => this.close(peer), { once: true });
@@ -86,7 +82,7 @@ export class FetchSessions {
 
   /** Returns false, and closes the session, if it would exceed a limit. */
   private update(peer: KafkaPeer, session: FetchSession, request: FetchRequest): boolean {
-    const { perSession } = this.limits;
+    const perSession = this.limits.entriesPerFetchSession;
     // The request is measured first, because applying a huge one would block the process.
     if (entriesOf(request) <= perSession) {
       const before = session.entries;
@@ -105,7 +101,7 @@ export class FetchSessions {
    * they are. Unused sessions go first, and then those of users that would still have more entries.
    */
   private makeRoom(user: string, added: number): boolean {
-    const allowed = this.limits.total - added;
+    const allowed = this.limits.entriesOfAllFetchSessions - added;
     if (this.entries <= allowed) return true;
     const nowMs = this.clock.monotonicMs();
     for (const [peer, { usedMs }] of this.sessions) {

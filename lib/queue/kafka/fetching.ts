@@ -69,7 +69,7 @@ export function fetchHandler(host: KafkaHost, unreadResponses: UnreadResponses):
   const fetchService = new FetchService(host.clock, Infinity);
   const epochCheck = new EpochCheck(host.clock);
   const converter = new BatchConverter(host.clock);
-  const sessions = new FetchSessions(host.clock, host.random);
+  const sessions = new FetchSessions(host.clock, host.random, host.limits);
   return async (request, context) => {
     const { signal, responsePath: path } = context.peer;
     if (signal.aborted) throw clientDisconnected("answer the request");

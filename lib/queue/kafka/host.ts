@@ -12,6 +12,7 @@ import type { Client } from "../client/client.ts";
 import type { GroupRequests } from "../client/group_requests.ts";
 import type { Managers } from "../client/managers.ts";
 import type { ServedReplica } from "../replica/served_replica.ts";
+import type { ServerLimits } from "../../base/server_limits.ts";
 
 /** A permission for a topic. `admin` includes the other two. */
 export type TopicPermission = "produce" | "consume" | "admin";
@@ -24,6 +25,8 @@ export interface KafkaHost {
    * them.
    */
   addresses(): ServerAddresses;
+  /** The default is the limits of real servers. */
+  readonly limits?: ServerLimits | undefined;
   /** Whether a topic is created automatically when a client requests one that does not exist. */
   readonly autoCreatesTopics: boolean;
   /**

@@ -16,19 +16,13 @@ import type { Packable } from "../../base/msgpack.ts";
 import { groupedNumber } from "../../base/units.ts";
 import { VarintReader, writeVarlong } from "../batch/varint.ts";
 import { merged, NO_TICKS, type TickGap, tickGap, type TickHistory } from "./tick_history.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
 
 export const ID_HASH_BYTES = 16;
 /** The maximum stored size of one id, which consists of its hash and two varlongs. */
 const STORED_ID_BYTES = ID_HASH_BYTES + 20;
 
-export interface IdLimits {
-  /** The maximum number of ids that have not expired. */
-  readonly ids: number;
-  /** The maximum number of schedules whose last tick is remembered individually. */
-  readonly schedules: number;
-}
-
-export const ID_LIMITS: IdLimits = { ids: 500_000, schedules: 10_000 };
+type IdLimits = Pick<ServerLimits, "jobIds" | "tickHistories">;
 
 export interface RememberedId {
   /** The hash, with one character per byte. */
@@ -61,7 +55,7 @@ export class IdTable {
   /** The sum of the checksums of all ids and ticks. */
   private sum = 0;
 
-  constructor(private readonly limits: IdLimits = ID_LIMITS) {}
+  constructor(private readonly limits: IdLimits = DEFAULT_LIMITS) {}
 
   /** The number of ids, including expired ones that have not been removed yet. */
   get size(): number {
@@ -91,14 +85,15 @@ export class IdTable {
 
   /** The number of further ids that fit even if none expires. */
   get room(): number {
-    return this.limits.ids - this.ids.size;
+    return this.limits.jobIds - this.ids.size;
   }
 
   /** Throws `storage_full` if the id is new and the table has no room for it. */
   requireCapacity(idHash: Uint8Array, timeMs: number): void {
-    if (this.ids.size < this.limits.ids || this.hasExpired(timeMs)) return;
+    if (this.ids.size < this.limits.jobIds || this.hasExpired(timeMs)) return;
     if (this.ids.has(keyOf(idHash))) return;
-    const reason = `its partition remembers ${groupedNumber(this.limits.ids)} job ids, which is ` +
+    const reason =
+      `its partition remembers ${groupedNumber(this.limits.jobIds)} job ids, which is ` +
       "the limit. Wait until ids expire, keep ids for a shorter time, or use more partitions";
     throw new TrilogError("storage_full", `Cannot enqueue job: ${reason}`);
   }
@@ -145,7 +140,7 @@ export class IdTable {
     this.removeTicks(key);
     this.ticks.set(key, history);
     this.addToSum(key, 1, checksumOf(history));
-    if (this.ticks.size <= this.limits.schedules) return;
+    if (this.ticks.size <= this.limits.tickHistories) return;
     const [[idleKey, idleHistory]] = this.ticks;
     this.evictedTicks = merged(this.evictedTicks, idleHistory);
     this.removeTicks(idleKey);
@@ -177,7 +172,7 @@ export class IdTable {
   }
 
   /** Decodes the result of `store`. Throws `malformed`. */
-  static restore(packed: Packable, limits: IdLimits = ID_LIMITS): IdTable {
+  static restore(packed: Packable, limits: IdLimits = DEFAULT_LIMITS): IdTable {
     const { ids: bytes, ticks, evictedTickMs, evictedGaps } = storedTable.decode(packed, "job ids");
     const table = new IdTable(limits);
     const reader = new VarintReader(bytes, 0, bytes.length);

@@ -54,6 +54,7 @@ import {
 } from "../compat/partition/first_release.ts";
 import { StoredOffsets } from "../compat/partition/stored_offsets.ts";
 import { withTick } from "./tick_history.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
 
 /**
  * The highest offset to which a partition can be advanced. It is far beyond any real offset, and
@@ -93,11 +94,11 @@ function headerOf(batch: Uint8Array, { isLarge }: BatchContext): BatchHeader {
 export class PartitionMachine implements StateMachine {
   private index = new OffsetIndex();
   private timeIndex = new TimeIndex();
-  private senders: SenderTables = { producers: new ProducerTable(), requests: new RequestTable() };
+  private senders: SenderTables;
   private storedOffsets = new StoredOffsets();
   private transactionState = new Transactions();
   backups = new BackupState();
-  ids = new IdTable();
+  ids: IdTable;
   outboxMarks = new OutboxMarks();
   /**
    * The log index before which the broker may delete entries. It comes from the `trim` commands
@@ -110,6 +111,11 @@ export class PartitionMachine implements StateMachine {
    * replicated state.
    */
   private readonly appendTimes = { term: 0, lastMs: 0, ofEarlierTermsMs: 0 };
+
+  constructor(readonly limits: ServerLimits = DEFAULT_LIMITS) {
+    this.senders = { producers: new ProducerTable(limits), requests: new RequestTable(limits) };
+    this.ids = new IdTable(limits);
+  }
 
   /** The offset of the first retained message, or the end offset if there is none. */
   get startOffset(): number {
@@ -405,15 +411,16 @@ export class PartitionMachine implements StateMachine {
       laterFields;
     this.index = OffsetIndex.restore(index);
     this.timeIndex = TimeIndex.restore(timeIndex);
-    this.senders = version === FIRST_VERSION
-      ? restoreFirstTables(producers, requests)
-      : { producers: ProducerTable.restore(producers), requests: RequestTable.restore(requests) };
+    this.senders = version === FIRST_VERSION ? restoreFirstTables(producers, requests) : {
+      producers: ProducerTable.restore(producers, this.limits),
+      requests: RequestTable.restore(requests, this.limits),
+    };
     this.storedOffsets = StoredOffsets.restore(groups, consumers, storedOffsets);
     this.transactionState = transactionState === undefined
       ? new Transactions()
       : Transactions.restore(transactionState);
     this.backups = backups === undefined ? new BackupState() : BackupState.restore(backups);
-    this.ids = ids === undefined ? new IdTable() : IdTable.restore(ids);
+    this.ids = ids === undefined ? new IdTable(this.limits) : IdTable.restore(ids, this.limits);
     this.outboxMarks = marks === undefined ? new OutboxMarks() : OutboxMarks.restore(marks);
     if (!this.index.compactedBatches.isEmpty) this.trimmedTo = this.lowestIndex;
   }

@@ -24,6 +24,7 @@ import {
   FIRST_KAFKA_PRODUCER_ID,
   FIRST_SINGLE_BATCH_PRODUCER_ID,
 } from "../batch/batch_header.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
 
 const rememberedBatch = t.record({
   baseSequence: t.whole,
@@ -64,11 +65,16 @@ export const SEQUENCE_MODULUS = 2 ** 31;
 /** Upper bounds on the stored size of one batch, and of one producer with all its batches. */
 const BATCH_BYTES = 40;
 const PRODUCER_BYTES = 24 + limits.producerInflight * BATCH_BYTES;
-export const MAX_PRODUCERS = Math.floor(limits.partitionProducersBytes / PRODUCER_BYTES);
+export const MAX_PRODUCERS = maxProducersOf(DEFAULT_LIMITS);
+
+function maxProducersOf({ partitionProducersBytes }: ServerLimits): number {
+  return Math.floor(partitionProducersBytes / PRODUCER_BYTES);
+}
 
 export class ProducerTable {
   /** The producers that have an open transaction. */
   private transactional = new RecencyMap<number, Producer>();
+  private readonly maxProducers: number;
 
   /**
    * `single` holds the producers that have sent one batch, and `continuing` holds those that have
@@ -76,9 +82,12 @@ export class ProducerTable {
    * transaction.
    */
   constructor(
+    serverLimits: ServerLimits = DEFAULT_LIMITS,
     protected readonly single = new RecencyMap<number, Producer>(),
     private readonly continuing = new RecencyMap<number, Producer>(),
-  ) {}
+  ) {
+    this.maxProducers = maxProducersOf(serverLimits);
+  }
 
   get size(): number {
     return this.single.size + this.continuing.size + this.transactional.size;
@@ -178,8 +187,8 @@ export class ProducerTable {
   protected removeExpired(timeMs: number): void {
     this.evict(this.single, isExpired, timeMs);
     this.evict(this.continuing, isExpired, timeMs);
-    if (this.size <= MAX_PRODUCERS) return;
-    const shouldEvict = (age: number) => this.size > MAX_PRODUCERS && isOldEnough(age);
+    if (this.size <= this.maxProducers) return;
+    const shouldEvict = (age: number) => this.size > this.maxProducers && isOldEnough(age);
     this.evict(this.single, shouldEvict, timeMs);
     this.evict(this.continuing, shouldEvict, timeMs);
   }
@@ -209,8 +218,8 @@ export class ProducerTable {
   }
 
   /** Decodes the result of `store`. Throws `malformed`. */
-  static restore(packed: Packable): ProducerTable {
-    const table = new ProducerTable();
+  static restore(packed: Packable, serverLimits?: ServerLimits): ProducerTable {
+    const table = new ProducerTable(serverLimits);
     const [single, continuing, transactional] = storedTables.decode(packed, "producers");
     for (const { id, ...producer } of single ?? []) table.single.set(id, producer);
     for (const { id, ...producer } of continuing ?? []) table.continuing.set(id, producer);
@@ -225,12 +234,12 @@ export class ProducerTable {
   /** Throws `overloaded` if the producer is new and the table has no capacity for it. */
   requireCapacity({ producerId }: BatchHeader, timeMs: number): void {
     if (this.producerOf(producerId) === undefined && !this.hasCapacity(timeMs)) {
-      throw tableFullError(producerId);
+      throw tableFullError(producerId, this.maxProducers);
     }
   }
 
   private hasCapacity(timeMs: number): boolean {
-    return this.size < MAX_PRODUCERS || [this.single, this.continuing].some((table) => {
+    return this.size < this.maxProducers || [this.single, this.continuing].some((table) => {
       const oldest = table.oldest?.value;
       return oldest !== undefined && isOldEnough(timeMs - lastBatchOf(oldest).timeMs);
     });
@@ -275,11 +284,11 @@ function isOldEnough(ageMs: number): boolean {
   return ageMs >= limits.minProducerMemoryMs;
 }
 
-function tableFullError(producerId: number): TrilogError {
+function tableFullError(producerId: number, maxProducers: number): TrilogError {
   // The table is full, and none of its producers has been inactive long enough to be evicted.
   return new TrilogError(
     "overloaded",
-    `Cannot append batch of producer ${producerId}: the partition remembers ${MAX_PRODUCERS} ` +
+    `Cannot append batch of producer ${producerId}: the partition remembers ${maxProducers} ` +
       `producers that sent something within ${limits.minProducerMemoryMs / 60_000} minutes`,
   );
 }

@@ -12,6 +12,7 @@ import { RecentRequests } from "../../base/recent_requests.ts";
 import { type BatchHeader, FIRST_SINGLE_BATCH_PRODUCER_ID } from "../batch/batch_header.ts";
 import { VarintReader, writeVarlong } from "../batch/varint.ts";
 import { outOfOrder } from "./producers.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
 
 /** The offset and the log append time that a request's batch received. */
 export interface RememberedRequest {
@@ -21,11 +22,21 @@ export interface RememberedRequest {
 
 /** The maximum stored size of one request, which consists of three varlongs. */
 const REQUEST_BYTES = 30;
-export const MAX_REQUESTS = Math.floor(limits.partitionRequestsBytes / REQUEST_BYTES);
+export const MAX_REQUESTS = maxRequestsOf(DEFAULT_LIMITS);
+
+function maxRequestsOf({ partitionRequestsBytes }: ServerLimits): number {
+  return Math.floor(partitionRequestsBytes / REQUEST_BYTES);
+}
 
 export class RequestTable {
   /** The requests, keyed by producer id minus `FIRST_SINGLE_BATCH_PRODUCER_ID`. */
-  private readonly requests = new RecentRequests<number, RememberedRequest>(MAX_REQUESTS);
+  private readonly requests: RecentRequests<number, RememberedRequest>;
+  private readonly maxRequests: number;
+
+  constructor(serverLimits: ServerLimits = DEFAULT_LIMITS) {
+    this.maxRequests = maxRequestsOf(serverLimits);
+    this.requests = new RecentRequests(this.maxRequests);
+  }
 
   get size(): number {
     return this.requests.size;
@@ -52,7 +63,7 @@ export class RequestTable {
     // The table is full, and none of its requests is old enough to be evicted.
     throw new TrilogError(
       "overloaded",
-      `Cannot append message: the partition took ${MAX_REQUESTS} requests within ` +
+      `Cannot append message: the partition took ${this.maxRequests} requests within ` +
         `${limits.minRequestMemoryMs / 1_000} seconds and must remember them`,
     );
   }
@@ -87,8 +98,8 @@ export class RequestTable {
   }
 
   /** Decodes the result of `store`. Throws `malformed`. */
-  static restore(packed: Packable): RequestTable {
-    const table = new RequestTable();
+  static restore(packed: Packable, serverLimits?: ServerLimits): RequestTable {
+    const table = new RequestTable(serverLimits);
     const bytes = t.binary.decode(packed, "requests");
     const reader = new VarintReader(bytes, 0, bytes.length);
     let baseOffset = 0;

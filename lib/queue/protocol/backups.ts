@@ -24,6 +24,7 @@ import {
 import { createConfiguredTopicMethod } from "./topic_options.ts";
 import { userRecord } from "./users.ts";
 import { savedSharePartition, workSettings } from "./work.ts";
+import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
 
 const BACKUP = { since: CONSISTENT_BACKUPS_LEVEL, act: "take a consistent backup" } as const;
 const RESTORE = { since: RESUMABLE_RESTORES_LEVEL, act: "run a resumable restore" } as const;
@@ -32,7 +33,7 @@ const RESTORE = { since: RESUMABLE_RESTORES_LEVEL, act: "run a resumable restore
  * The maximum number of spans in one page of a work group's state. A span is a range of consecutive
  * jobs that have the same state.
  */
-export const PAGE_SPANS = 10_000;
+export const PAGE_SPANS: number = DEFAULT_LIMITS.pageSpans;
 /** The longest time for which one request can delay the commits of transactions. */
 export const MAX_COMMIT_DELAY_MS = 20_000;
 /** The longest time for which one request can pin a partition. */

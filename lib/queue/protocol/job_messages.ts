@@ -2,9 +2,10 @@
 
 import * as t from "../../base/codec.ts";
 import { groupedNumber } from "../../base/units.ts";
+import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
 
 /** The limits of the children in one call, and of the messages in one step or one attempt. */
-export const MAX_SENT_MESSAGES = 1_000;
+export const MAX_SENT_MESSAGES: number = DEFAULT_LIMITS.messagesPerStep;
 export const MAX_SENT_BYTES = 256 * 1024;
 
 const MESSAGE_OVERHEAD_BYTES = 24;
@@ -44,8 +45,12 @@ export function bytesOfAllSent(messages: readonly SentMessage[] | null | undefin
 }
 
 /** Returns which limit a number of messages with a total size exceeds, or null if none. */
-export function exceededSendLimit(count: number, bytes: number): string | null {
-  if (count > MAX_SENT_MESSAGES) return `the limit is ${groupedNumber(MAX_SENT_MESSAGES)} at once`;
+export function exceededSendLimit(
+  count: number,
+  bytes: number,
+  maxCount: number = MAX_SENT_MESSAGES,
+): string | null {
+  if (count > maxCount) return `the limit is ${groupedNumber(maxCount)} at once`;
   if (bytes <= MAX_SENT_BYTES) return null;
   return `they have ${groupedNumber(bytes)} bytes, and the limit is ${
     groupedNumber(MAX_SENT_BYTES)

@@ -10,17 +10,18 @@ import { sentMessage } from "./job_messages.ts";
 import { pinnedAddress, RESULT_OUTCOMES } from "./job_results.ts";
 import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
 import { type GroupJob, groupJob, parentLink } from "./parent_link.ts";
+import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
 
 const STEPS = { since: JOB_STEPS_LEVEL, act: "use jobs with steps" } as const;
 
 /** The limits of one job's record. Cursors and waits count as steps. */
-export const MAX_STEPS = 1_000;
-export const MAX_RECORD_BYTES = 512 * 1024;
+export const MAX_STEPS: number = DEFAULT_LIMITS.stepsPerJob;
+export const MAX_RECORD_BYTES: number = DEFAULT_LIMITS.stepBytesPerJob;
 export const MAX_STEP_NAME_BYTES = 128;
 /** The number of signal names in one wait, and of signals that a job has not consumed. */
-export const MAX_SIGNALS = 100;
+export const MAX_SIGNALS: number = DEFAULT_LIMITS.signalsPerJob;
 /** The size of the signals that a job has not consumed. It leaves room for the job's steps. */
-export const MAX_SIGNALS_BYTES = 128 * 1024;
+export const MAX_SIGNALS_BYTES: number = DEFAULT_LIMITS.signalBytesPerJob;
 
 /** This signal ends the present or next sleep of a job, or lets its wait for signals time out. */
 export const WAKE_SIGNAL = "trilog-wake";

@@ -12,6 +12,7 @@ import {
 } from "../../base/levels.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "./method.ts";
 import { PRIORITIES, settingsUpdate } from "./work.ts";
+import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
 
 const MANAGE = { since: JOB_MANAGEMENT_LEVEL, act: "manage jobs" } as const;
 
@@ -28,9 +29,9 @@ const jobState: t.Codec<typeof JOB_STATES[number]> = {
 };
 
 /** The maximum number of jobs in one page of a list. */
-export const MAX_LISTED_JOBS = 1_000;
+export const MAX_LISTED_JOBS: number = DEFAULT_LIMITS.listedJobs;
 /** The maximum number of jobs that one request retries or cancels. */
-export const MAX_CHANGED_JOBS = 5_000;
+export const MAX_CHANGED_JOBS: number = DEFAULT_LIMITS.selectedJobs;
 
 /** The header of a dead letter that holds the errors of the job's attempts, as a JSON array. */
 export const DEAD_ERRORS_HEADER = "trilog-dead-errors";

@@ -12,6 +12,7 @@ import { groupedNumber } from "../../base/units.ts";
 import { partitionRef } from "./coordinators.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
 import { PRIORITIES, PRIORITY_HEADER } from "./work.ts";
+import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
 
 /** The header that holds the name of the schedule that sent a message. */
 export const SCHEDULE_HEADER = "trilog-schedule";
@@ -21,7 +22,7 @@ export const TICK_HEADER = "trilog-tick";
 export const MANUAL_RUN_HEADER = "trilog-manual";
 
 /** The maximum number of schedules in one coordinator partition. */
-export const MAX_SCHEDULES = 1_000;
+export const MAX_SCHEDULES: number = DEFAULT_LIMITS.schedules;
 /** The maximum total size of a schedule's cron expression, zone, key, value and headers. */
 export const MAX_SCHEDULE_BYTES = 4 * 1024;
 /** The maximum number of headers of a schedule. */

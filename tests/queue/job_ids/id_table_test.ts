@@ -86,7 +86,7 @@ Deno.test("ids: a repeated cancellation or purge spares the ids of later jobs", 
 
 Deno.test("ids: a full table refuses new ids, and accepts one as soon as any has expired", () => {
   const partition = new Partition();
-  partition.machine.ids = new IdTable({ ids: 2, schedules: 2 });
+  partition.machine.ids = new IdTable({ jobIds: 2, tickHistories: 2 });
   partition.append("long");
   partition.append("short", { uniqueForMs: 10 });
   assertEquals([partition.append("c"), partition.append("long")], ["storage_full", "0 duplicate"]);
@@ -118,7 +118,7 @@ Deno.test("ticks: only a later tick is appended, however much time passes", () =
 
 Deno.test("ticks: evicting an idle schedule admits no duplicate of its ticks", () => {
   const partition = new Partition();
-  partition.machine.ids = new IdTable({ ids: 2, schedules: 2 });
+  partition.machine.ids = new IdTable({ jobIds: 2, tickHistories: 2 });
   ["a", "b", "c"].forEach((name, at) => partition.tick(name, 10 + at));
   assertEquals(partition.machine.ids.scheduleCount, 2);
   assertEquals([partition.tick("a", 10), partition.tick("a", 20)], [false, true]);
@@ -127,7 +127,7 @@ Deno.test("ticks: evicting an idle schedule admits no duplicate of its ticks", (
 Deno.test("ticks: a gap accepts ticks in order while it lies ahead, also after its eviction", () => {
   const partition = new Partition();
   partition.level = FOURTH_LEVEL;
-  partition.machine.ids = new IdTable({ ids: 2, schedules: 1 });
+  partition.machine.ids = new IdTable({ jobIds: 2, tickHistories: 1 });
   const tick = (name: string, at: number, now = at) => partition.tick(name, at * 1e6, now * 1e6);
   assertEquals([tick("a", 10), tick("a", 90), tick("a", 20, 91)], [true, true, false]);
   assertEquals([20, 20, 10, 90].map((at) => tick("a", at, 20)), [true, false, false, false]);
@@ -142,7 +142,7 @@ Deno.test("ticks: no tick is appended twice, whatever the clocks do", () => {
   const random = new Prng(2);
   const partition = new Partition();
   partition.level = FOURTH_LEVEL;
-  partition.machine.ids = new IdTable({ ids: 2, schedules: 2 });
+  partition.machine.ids = new IdTable({ jobIds: 2, tickHistories: 2 });
   const appended: string[] = [];
   for (let step = 0; step < 2_000; step += 1) {
     const [name, tickMs] = [`s${random.below(4)}`, (1 + random.below(50 + step)) * 40_000];

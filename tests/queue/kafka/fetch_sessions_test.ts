@@ -237,7 +237,10 @@ withClient.test("another connection can neither use nor close a session", async 
 
 Deno.test("sessions are limited, and only unused ones are evicted", async () => {
   const clock = new VirtualClock();
-  const sessions = new FetchSessions(clock, new Prng(1), { perSession: 6, total: 10 });
+  const sessions = new FetchSessions(clock, new Prng(1), {
+    entriesPerFetchSession: 6,
+    entriesOfAllFetchSessions: 10,
+  });
   const [first, second, third] = [1, 2, 3].map(() => ({ ...PEER }));
   // A topic with four partitions takes five entries.
   const resolve = (peer: typeof PEER, partitions: number[], session?: FetchSessionKey) => {
@@ -262,7 +265,10 @@ Deno.test("sessions are limited, and only unused ones are evicted", async () => 
 });
 
 Deno.test("a user that has filled the sessions gives way to users with fewer entries", () => {
-  const sessions = new FetchSessions(new VirtualClock(), new Prng(1), { perSession: 6, total: 15 });
+  const sessions = new FetchSessions(new VirtualClock(), new Prng(1), {
+    entriesPerFetchSession: 6,
+    entriesOfAllFetchSessions: 15,
+  });
   const opens = (name: string, partitions: number[]) => {
     const peer = { ...PEER, login: { principal: { kind: "user", name } } };
     const key = { sessionId: 0, sessionEpoch: 0 };

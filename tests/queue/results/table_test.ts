@@ -5,10 +5,10 @@ import { concatBytes } from "../../../lib/base/bytes.ts";
 import { JOB_RESULTS_LEVEL } from "../../../lib/base/levels.ts";
 import { requireKnownState } from "../../../lib/queue/broker/replica_start.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
-import { MAX_TABLE_BYTES } from "../../../lib/queue/coordinator/work_groups/results/result_table.ts";
 import { JobChanges } from "../../../lib/queue/coordinator/work_groups/table/changes.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
 import { resultOf, TAKE, WorkWorld } from "../work_groups/work_world.ts";
+import { DEFAULT_LIMITS } from "../../../lib/base/server_limits.ts";
 
 function worldWithResults(keepResultsMs = 3_600_000) {
   const world = new WorkWorld({ keepResultsMs });
@@ -50,7 +50,10 @@ Deno.test("a full table evicts the oldest results of the largest group", () => {
   for (let at = 0; at < 600; at += 1) complete(world, 1, at, `"${"x".repeat(60_000)}"`);
   const { results } = world.machine;
   const { evictedCount, jobCount, oldest } = results.of("g");
-  assert(results.bytes <= MAX_TABLE_BYTES && results.bytes > MAX_TABLE_BYTES - 61_000);
+  assert(
+    results.bytes <= DEFAULT_LIMITS.resultsBytes &&
+      results.bytes > DEFAULT_LIMITS.resultsBytes - 61_000,
+  );
   assertEquals([evictedCount + jobCount, oldest.offset], [600, evictedCount]);
   assertEquals(results.of("small").resultOf(2, 0).value, "1");
 });

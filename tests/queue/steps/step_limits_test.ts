@@ -8,16 +8,14 @@ import { explainJobs } from "../../../lib/monitor/explain/job_findings.ts";
 import { allJobReports } from "../../../lib/monitor/explain/job_reports.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
 import { PermanentError } from "../../../lib/queue/client/mod.ts";
-import {
-  MAX_OUTBOX_BYTES,
-  Outbox,
-} from "../../../lib/queue/coordinator/work_groups/outbox/outbox.ts";
+import { Outbox } from "../../../lib/queue/coordinator/work_groups/outbox/outbox.ts";
 import { OutboxSender } from "../../../lib/queue/coordinator/work_groups/outbox/outbox_sender.ts";
 import { StepLimits } from "../../../lib/queue/coordinator/work_groups/steps/step_limits.ts";
 import { WAKE_SIGNAL } from "../../../lib/queue/protocol/mod.ts";
 import { World } from "../../cli/backup/world.ts";
 import { failure } from "../results/scenario.ts";
 import { messagesIn, untilState } from "./observations.ts";
+import { DEFAULT_LIMITS } from "../../../lib/base/server_limits.ts";
 
 const LIMIT_BYTES = 100_000;
 const LARGE = "x".repeat(9_000);
@@ -29,7 +27,7 @@ const NEIGHBOUR = Array.from({ length: 200 }, (_, at) => `b${at}`)
 async function limited(test): Promise<void> {
   const world = await World.start(1, {
     ...{ managers: 1, brokers: 1, heartbeatMs: 200, electionTimeoutMs: 1_000 },
-    ...{ retentionEveryMs: 2_000, segmentBytes: 2 ** 22, maxJobRecordsBytes: LIMIT_BYTES },
+    ...{ retentionEveryMs: 2_000, segmentBytes: 2 ** 22, limits: { jobRecordsBytes: LIMIT_BYTES } },
   });
   const { client } = world;
   const findings = async () => {
@@ -313,9 +311,15 @@ Deno.test("the cancellation of many jobs waits until the outbox has room for the
   }));
 
 Deno.test("two groups that fill the outbox are both stopped", () => {
-  const groupBytes = new Map([["a", 0.7 * MAX_OUTBOX_BYTES], ["b", 0.6 * MAX_OUTBOX_BYTES]]);
-  const machine = { outbox: { groupBytes, bytes: 1.3 * MAX_OUTBOX_BYTES }, records: { bytes: 0 } };
-  const limits = new StepLimits(machine, LIMIT_BYTES);
+  const groupBytes = new Map([["a", 0.7 * DEFAULT_LIMITS.outboxBytes], [
+    "b",
+    0.6 * DEFAULT_LIMITS.outboxBytes,
+  ]]);
+  const machine = {
+    outbox: { groupBytes, bytes: 1.3 * DEFAULT_LIMITS.outboxBytes },
+    records: { bytes: 0 },
+  };
+  const limits = new StepLimits({ ...machine, limits: DEFAULT_LIMITS });
   assertEquals(
     ["a", "b", "c"].map((name) => limits.pressureOn({ name, settings: { steps: true } })),
     ["outbox_full", "outbox_full", null],

@@ -7,7 +7,6 @@ import { limits } from "../../../lib/base/limits.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { JobChanges } from "../../../lib/queue/coordinator/work_groups/table/changes.ts";
-import { MAX_COPIED_JOBS } from "../../../lib/queue/coordinator/work_groups/failures/dead_letters.ts";
 import { deadLetterOf } from "../../../lib/queue/coordinator/work_groups/failures/dead_letter_message.ts";
 import {
   clippedError,
@@ -16,13 +15,11 @@ import {
   MAX_ERROR_BYTES,
   NO_REASON,
 } from "../../../lib/queue/coordinator/work_groups/failures/failure_batch.ts";
-import {
-  FailureLog,
-  MAX_FAILURE_BYTES,
-} from "../../../lib/queue/coordinator/work_groups/failures/failure_log.ts";
+import { FailureLog } from "../../../lib/queue/coordinator/work_groups/failures/failure_log.ts";
 import { applyAction, selectJobs } from "../../../lib/queue/coordinator/work_groups/job_search.ts";
 import type { ExpectedJobs, Outcome, WorkJob } from "../../../lib/queue/protocol/mod.ts";
 import { ask, filled, resultOf, TAKE, type WorkWorld } from "./work_world.ts";
+import { DEFAULT_LIMITS } from "../../../lib/base/server_limits.ts";
 
 const failed = (job: WorkJob, message: string, outcome: Outcome = "retry") => {
   return { ...resultOf(job, outcome), delayMs: 0, error: { message, stack: null } };
@@ -165,7 +162,9 @@ Deno.test("failures: equal texts count once, and the largest group loses its old
   const restored = FailureLog.restore(log.store());
   for (const target of [log, restored]) grow(target, 8_000, 8_100);
   assertEquals(restored.checksum(), log.checksum());
-  assert(log.bytes <= MAX_FAILURE_BYTES && log.bytes > MAX_FAILURE_BYTES - 3_000);
+  assert(
+    log.bytes <= DEFAULT_LIMITS.failuresBytes && log.bytes > DEFAULT_LIMITS.failuresBytes - 3_000,
+  );
   assertEquals(log.offsetsOf(small).length, 10_000);
   const kept = log.offsetsOf(large);
   assertEquals([kept[0], kept.at(-1)], [8_100 - kept.length, 8_099]);
@@ -241,12 +240,12 @@ Deno.test("failures: a job that is retried while its letter is sent runs again",
 Deno.test("failures: only the latest 100,000 dead-lettered jobs stay listed", async () => {
   const world = await withDeadJob(3_600_000);
   const changes = new JobChanges();
-  const end = MAX_COPIED_JOBS + 11;
+  const end = DEFAULT_LIMITS.copiedJobs + 11;
   const details = { delivery: world.index + 1 };
   for (const kind of ["lease", "reject", "copy"] as const) changes.add(1, kind, 1, end, details);
   world.apply({ kind: "work", sharePartitions: changes.encode(), failures: null, receives: null });
   await world.run(1_100);
-  assertEquals(world.table().count("copied"), MAX_COPIED_JOBS);
+  assertEquals(world.table().count("copied"), DEFAULT_LIMITS.copiedJobs);
   // `apply` gives its entry the time 0, so these jobs died before the first one.
   assertEquals([0, 11, 12].map((at) => world.table().at(at)?.state), [
     "copied",

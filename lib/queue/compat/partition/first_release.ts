@@ -14,6 +14,7 @@ import {
   storedProducers,
 } from "../../partition/producers.ts";
 import { RequestTable } from "../../partition/requests.ts";
+import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
 
 /**
  * The snapshot version of the first release. Such a snapshot has one list of producers, and stores
@@ -66,7 +67,7 @@ class FirstReleaseProducers extends ProducerTable {
     for (const [id, producer] of this.single) {
       (producer.batches.length === 1 ? withOneBatch : withSeveralBatches).set(id, producer);
     }
-    return new ProducerTable(withOneBatch, withSeveralBatches);
+    return new ProducerTable(DEFAULT_LIMITS, withOneBatch, withSeveralBatches);
   }
 
   /** Converts this table, whose producers each represent one request, into a request table. */

@@ -87,11 +87,12 @@ export class ClassicGroupCoordinator {
   private readonly changes: ChangeNotifier;
   private readonly rebalances = new Map<string, ClassicRebalance>();
   private readonly pendingSyncs = new PendingSyncs();
-  private readonly memory = new GroupMemory(storedSizeOf);
+  private readonly memory: GroupMemory<KafkaGroup>;
   private readonly classicMembers: ClassicMembers;
   private readonly checkTimer: PeriodicTask;
 
   constructor(private readonly options: ClassicGroupCoordinatorOptions) {
+    this.memory = new GroupMemory(storedSizeOf, options.groupsBytes);
     const { serve, clock, responseThrottle, leadership, machine } = options;
     this.changes = new ChangeNotifier(clock);
     this.classicMembers = new ClassicMembers(options, options.nativeGroups);

@@ -66,6 +66,8 @@ export interface GroupContext {
     /** Calls `listener` whenever a consumer group has changed. */
     onGroups(listener: () => void): void;
   };
+  /** The size of the members of all groups of one protocol. The default is the real limit. */
+  readonly groupsBytes?: number;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly leadership: GroupLeadership;

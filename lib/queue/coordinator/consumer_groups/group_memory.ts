@@ -9,13 +9,15 @@ import { type GroupsView, shareOf } from "./state/group_state.ts";
 
 /** The approximate overhead of a member, in addition to the data in its join request. */
 export const MEMBER_BYTES = 512;
-const GUARANTEED_BYTES = limits.groupsBytes / limits.groups;
 
 export class GroupMemory<Group extends object> {
   private readonly sizes = new WeakMap<Group, number>();
 
   /** `sizeOf` estimates the stored size of a group, in bytes. */
-  constructor(private readonly sizeOf: (group: Group) => number) {}
+  constructor(
+    private readonly sizeOf: (group: Group) => number,
+    private readonly maxBytes: number = limits.groupsBytes,
+  ) {}
 
   /** Returns the stored size of a group, or 0 if the group does not exist. */
   bytesOf(group: Group | undefined): number {
@@ -36,9 +38,9 @@ export class GroupMemory<Group extends object> {
     bytes: number,
     joiningBytes: () => number = () => 0,
   ): boolean {
-    if (bytes <= GUARANTEED_BYTES) return true;
+    if (bytes <= this.maxBytes / limits.groups) return true;
     let sum = bytes + joiningBytes();
     for (const [other, group] of groups) if (other !== name) sum += this.bytesOf(group);
-    return sum <= shareOf(state, limits.groupsBytes);
+    return sum <= shareOf(state, this.maxBytes);
   }
 }

@@ -124,6 +124,7 @@ export class MembershipService {
       },
       clock,
       logger,
+      groupsBytes: machine.limits.groupsBytes,
       leadership: this.newLeadership(),
       serve: (method, run, allowedCallers) => serve(this.rpc, method, run, allowedCallers),
       // Earlier releases let a classic group take the name of a work group.

@@ -104,9 +104,7 @@ export class NativeGroupCoordinator {
   /** The heartbeats that are waiting for a new assignment. */
   private readonly changes: ChangeNotifier;
   private readonly assignmentChanges = new AssignmentChanges();
-  private readonly memory = new GroupMemory<ConsumerGroup>(({ members }) =>
-    members.reduce((sum, member) => sum + sizeOf(member) + classicBytesOf(member), 0)
-  );
+  private readonly memory: GroupMemory<ConsumerGroup>;
   private joiningBytes = 0;
   private readonly joins: Batcher<MemberJoin, Refusal | null>;
   private readonly leaves: Batcher<GroupMemberName, null>;
@@ -126,6 +124,11 @@ export class NativeGroupCoordinator {
   private leadershipChangedMs = -Infinity;
 
   constructor(private readonly options: NativeGroupCoordinatorOptions) {
+    this.memory = new GroupMemory<ConsumerGroup>(
+      ({ members }) =>
+        members.reduce((sum, member) => sum + sizeOf(member) + classicBytesOf(member), 0),
+      options.groupsBytes,
+    );
     const { machine, clock, leadership } = options;
     this.joins = new Batcher({
       clock,

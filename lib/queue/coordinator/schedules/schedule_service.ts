@@ -28,12 +28,6 @@ import { CronTicks } from "./cron.ts";
 import { areSameDefinitions, type ScheduleTable, type StoredSchedule } from "./schedule_table.ts";
 import { planningTime, type Scheduler } from "./scheduler.ts";
 
-/**
- * The maximum number of schedules in a response. The response fits in one frame even if every
- * schedule has the maximum size.
- */
-const MAX_PAGE_SCHEDULES = 100;
-
 export interface ScheduleServiceOptions {
   readonly access: Access;
   readonly queue: Pick<Client, "topic" | "latestMetadata">;
@@ -72,7 +66,7 @@ export function serveSchedules(options: ScheduleServiceOptions): void {
     const later = partition.machine.schedules.list().filter(({ name, target: { topic } }) =>
       topic > afterTopic || (topic === afterTopic && name > afterName)
     );
-    return { schedules: later.slice(0, MAX_PAGE_SCHEDULES) };
+    return { schedules: later.slice(0, partition.machine.limits.listedSchedules) };
   });
 }
 
@@ -135,7 +129,7 @@ function listSchedules(
 ): ResponseOf<typeof listSchedulesMethod> {
   const schedules = context.table().list()
     .filter((schedule) => belongsTo(context.topic, schedule) && schedule.name >= from);
-  const count = Math.min(limit, MAX_PAGE_SCHEDULES);
+  const count = Math.min(limit, context.table().limits.listedSchedules);
   return {
     schedules: schedules.slice(0, count).map((schedule) => statusOf(context, schedule)),
     next: schedules[count]?.name ?? null,

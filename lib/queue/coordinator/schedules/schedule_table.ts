@@ -13,12 +13,9 @@ import { pack, type Packable } from "../../../base/msgpack.ts";
 import { groupedNumber } from "../../../base/units.ts";
 import { responseCodec } from "../../partition/commands.ts";
 import { partitionRef } from "../../protocol/coordinators.ts";
-import {
-  MAX_SCHEDULES,
-  type ScheduleDefinition,
-  scheduleDefinition,
-} from "../../protocol/schedules.ts";
+import { type ScheduleDefinition, scheduleDefinition } from "../../protocol/schedules.ts";
 import type { CommandOf } from "../commands.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
 
 /** The number of deletions whose retries are recognised. */
 const REMEMBERED_DELETIONS = 100;
@@ -70,6 +67,8 @@ export class ScheduleTable {
   /** The request ids of the latest deletions, oldest first. */
   private deletions: readonly string[] = [];
   clock: ClockRecord = NO_CLOCK_RECORD;
+
+  constructor(readonly limits: ServerLimits = DEFAULT_LIMITS) {}
 
   get size(): number {
     return this.schedules.size;
@@ -133,8 +132,8 @@ export class ScheduleTable {
   }
 
   /** Decodes the result of `store`. Throws `malformed`. */
-  static restore(packed: Packable): ScheduleTable {
-    const table = new ScheduleTable();
+  static restore(packed: Packable, limits?: ServerLimits): ScheduleTable {
+    const table = new ScheduleTable(limits);
     if (packed === null) return table;
     const { schedules, clock, deletions } = storedTable.decode(packed, "schedules");
     for (const schedule of schedules) table.put(detached(schedule));
@@ -146,8 +145,8 @@ export class ScheduleTable {
   private set(command: CommandOf<"set_schedule">, index: number): boolean {
     const { name, target, definition, plannedAtMs, nextAtMs } = command;
     const existing = this.get(target.topic, name);
-    if (existing === undefined && this.schedules.size >= MAX_SCHEDULES) {
-      const reason = `the topics of its coordinator have ${groupedNumber(MAX_SCHEDULES)} ` +
+    if (existing === undefined && this.schedules.size >= this.limits.schedules) {
+      const reason = `the topics of its coordinator have ${groupedNumber(this.limits.schedules)} ` +
         "schedules, which is the limit. Delete schedules, or use delayed jobs";
       throw new TrilogError("storage_full", `Cannot set schedule ${name}: ${reason}`);
     }

@@ -22,8 +22,6 @@ import { CronTicks } from "./cron.ts";
 import { ScheduleClock } from "./schedule_clock.ts";
 import { type ScheduleCommand, scheduleResponse, type StoredSchedule } from "./schedule_table.ts";
 
-/** The maximum number of missed ticks that a schedule with `missed: "all"` sends. */
-export const MAX_MISSED_TICKS = 1_000;
 /** The maximum number of schedules that start sending in one step. The others follow in later ones. */
 const MAX_STARTS_PER_STEP = 100;
 const REQUEST_MS = 5_000;
@@ -212,7 +210,7 @@ export class Scheduler {
     nowMs: number,
   ): Promise<number[]> {
     if (nextAtMs === null || nextAtMs > nowMs) return [];
-    const limit = missed === "all" ? MAX_MISSED_TICKS : 1;
+    const limit = missed === "all" ? this.options.machine.limits.missedTicks : 1;
     const due: number[] = [];
     for (let untilMs = nowMs; due.length < limit;) {
       const tickMs = ticks.atOrBefore(untilMs);

@@ -13,7 +13,6 @@ import {
   delayCommitsMethod,
   endOfSavedSharePartition,
   MAX_COMMIT_DELAY_MS,
-  PAGE_SPANS,
   type RequestOf,
   type ResponseOf,
   restoreJobsMethod,
@@ -140,7 +139,7 @@ export function jobsPage(
     throw noSuchPartition(`save the jobs of ${request.group}`, request);
   }
   const { topic, partition, raftGroupId: partitionId, number, table } = sharePartition;
-  const limit = Math.max(1, Math.min(request.limit, PAGE_SPANS));
+  const limit = Math.max(1, Math.min(request.limit, coordinatorPartition.machine.limits.pageSpans));
   const saved = table.save(request.from, limit, savesClaims(coordinatorPartition, request.group));
   const page = { topic, partition, ...withDates(saved, coordinatorPartition) };
   return { partitionId, number, next: table.touchedTo, page };

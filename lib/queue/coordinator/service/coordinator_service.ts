@@ -99,6 +99,7 @@ import { QueueGroupGuard } from "../sqs_queues/queue_group_guard.ts";
 import { bytesOfCompletions, withSpace } from "./step_space.ts";
 import { GroupChangeLock, WorkPermissions } from "./work_permissions.ts";
 import { partitionLabel } from "../../protocol/partition_label.ts";
+import type { ServerLimits } from "../../../base/server_limits.ts";
 
 export interface CoordinatorServiceOptions {
   readonly clock: Clock;
@@ -106,8 +107,7 @@ export interface CoordinatorServiceOptions {
   readonly access: Access;
   readonly queue: Client;
   readonly rpc: Handlers<Call>;
-  /** The size of the job records in one coordinator partition above which groups are held back. */
-  readonly maxRecordsBytes?: number | undefined;
+  readonly limits: ServerLimits;
   /** Returns the cluster's feature level, or null if it is not known yet. */
   readonly clusterLevel: () => number | null;
   /** Returns the coordinator partitions that have a replica on this broker. */
@@ -419,7 +419,8 @@ export class CoordinatorService {
     this.handle(finishedRangesMethod, async (coordinatorPartition, { partitionRef, from, to }) => {
       const leadership = await this.leadership(coordinatorPartition);
       const machine = await currentState(coordinatorPartition, leadership, partitionRef);
-      return finishedRangesPage(machine.readersOf(partitionRef.raftGroupId), from, to);
+      const readers = machine.readersOf(partitionRef.raftGroupId);
+      return finishedRangesPage(readers, from, to, machine.limits.pageSpans);
     }, "peers");
     this.handle(finishedOffsetMethod, async (coordinatorPartition, { partitionRef }) => {
       const machine = await currentState(
@@ -760,9 +761,8 @@ export class CoordinatorService {
     const { replica } = coordinatorPartition;
     const coordinator = new WorkGroupCoordinator({
       ...this.contextOf(coordinatorPartition, term),
-      messages: new QueueMessages(this.options.queue),
+      messages: new QueueMessages(this.options.queue, this.options.limits.scanBytes),
       transport: outboxTransport(this.options.queue, coordinatorPartition),
-      maxRecordsBytes: this.options.maxRecordsBytes,
       scanBudget: this.scanBudget,
       level: () => replica.level,
       clusterLevel: () => this.options.clusterLevel() ?? replica.level,

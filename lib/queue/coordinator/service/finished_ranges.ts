@@ -9,19 +9,17 @@ import { OffsetRanges } from "../../partition/offset_ranges.ts";
 import type { finishedRangesMethod, ResponseOf } from "../../protocol/mod.ts";
 import type { PartitionReaders } from "../machine.ts";
 import type { WorkTable } from "../work_groups/table/work_table.ts";
+import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
 
 /**
- * The number of spans that one response examines. A span is a range of adjacent jobs with the same
- * state. Examining this many takes a few milliseconds.
+ * Returns the first page of the finished offsets in [from, to). It ends after `pageSpans` spans of
+ * a table, because examining all of them could hold the event loop.
  */
-const PAGE_SPANS = 10_000;
-
-/** Returns the first page of the finished offsets in [from, to). */
 export function finishedRangesPage(
   { offsets, tables }: PartitionReaders,
   from: number,
   to: number,
-  pageSpans = PAGE_SPANS,
+  pageSpans: number = DEFAULT_LIMITS.pageSpans,
 ): ResponseOf<typeof finishedRangesMethod> {
   if (offsets.length + tables.length === 0) return { bounds: null, next: null };
   const end = offsets.reduce((lowest, offset) => Math.min(lowest, offset), to);

@@ -28,7 +28,6 @@ import {
   listJobsMethod,
   listResultsMethod,
   MAX_CHANGED_JOBS,
-  MAX_LISTED_JOBS,
   type Method,
   noSuchWorkGroup,
   pauseWorkMethod,
@@ -63,11 +62,13 @@ import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import type { TransactionOptions } from "./transaction_service.ts";
 import { type GroupChangeLock, WorkPermissions } from "./work_permissions.ts";
 import { noSuchPartition } from "./work_service.ts";
+import type { ServerLimits } from "../../../base/server_limits.ts";
 
 const REFRESH_MS = 1_000;
 
 export interface JobServiceOptions extends Pick<TransactionOptions, "access" | "queue" | "handle"> {
   readonly clock: Clock;
+  readonly limits: ServerLimits;
   /** Returns the cluster's feature level, or null if it is not known yet. */
   readonly clusterLevel: () => number | null;
   readonly queueGroups: QueueGroupGuard;
@@ -167,7 +168,7 @@ function serveResults(options: JobServiceOptions): void {
     return awaitStatus({ ...options, coordinator, signal, current, mayRead }, request);
   });
   handle(listResultsMethod, (group, request) => {
-    const limit = Math.max(1, Math.min(request.limit, MAX_LISTED_JOBS));
+    const limit = Math.max(1, Math.min(request.limit, options.limits.listedJobs));
     return listResults(group.current(), { ...request, limit });
   });
   handle(
@@ -197,15 +198,19 @@ function serveResults(options: JobServiceOptions): void {
 
 export function serveJobs(options: JobServiceOptions): void {
   const handle = groupHandler(options);
+  const { selectedJobs } = options.limits;
   serveResults(options);
   handle(listJobsMethod, async (group, request) => {
-    const limit = Math.max(1, Math.min(request.limit, MAX_LISTED_JOBS));
+    const limit = Math.max(1, Math.min(request.limit, options.limits.listedJobs));
     return listJobs(await group.scanned(request), request, limit);
   });
-  handle(selectJobsMethod, async (group, query) => selectJobs(await group.scanned(query), query));
+  handle(
+    selectJobsMethod,
+    async (group, query) => selectJobs(await group.scanned(query), query, selectedJobs),
+  );
   handle(
     selectJobsWithoutErrorsMethod,
-    (group, query) => selectJobsWithoutErrors(group.current(), query),
+    (group, query) => selectJobsWithoutErrors(group.current(), query, selectedJobs),
   );
   handle(
     getJobMethod,

@@ -25,9 +25,8 @@ import type {
   MessageSource,
 } from "../work_groups/message_source.ts";
 import type { SharePartition } from "../machine.ts";
+import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
 
-/** The number of bytes to read from a partition in one request. */
-const READ_BYTES = 256 * 1024;
 /**
  * The time for which a read waits for messages. After it, the coordinator checks whether any worker
  * is still waiting.
@@ -37,7 +36,11 @@ const READ_WAIT_MS = 1_000;
 const REQUEST_MS = 5_000;
 
 export class QueueMessages implements MessageSource {
-  constructor(private readonly queue: Client) {}
+  /** `readBytes` is the number of bytes to read from a partition in one request. */
+  constructor(
+    private readonly queue: Client,
+    private readonly readBytes: number = DEFAULT_LIMITS.scanBytes,
+  ) {}
 
   async partitions(topic: string): Promise<PartitionRef[]> {
     if (topic === COORDINATOR_TOPIC) {
@@ -141,7 +144,7 @@ export class QueueMessages implements MessageSource {
     { topic, partition, raftGroupId }: PartitionRef,
     offset: number,
     waitMs: number,
-    maxBytes: number = READ_BYTES,
+    maxBytes: number = this.readBytes,
   ) {
     const { clock } = this.queue;
     const endMs = clock.monotonicMs() + waitMs;

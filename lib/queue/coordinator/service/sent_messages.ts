@@ -25,9 +25,11 @@ import {
 } from "../../protocol/mod.ts";
 import { timeIn } from "../work_groups/dispatch/job_headers.ts";
 import { CompactedTopics } from "./compacted_topics.ts";
+import type { ServerLimits } from "../../../base/server_limits.ts";
 
 export interface SentMessagesOptions {
   readonly clock: Clock;
+  readonly limits: ServerLimits;
   readonly access: Access;
   readonly queue: Client;
 }
@@ -51,7 +53,11 @@ export class SentMessages {
     action: string,
   ): Promise<readonly SentMessage[]> {
     const { access } = this.options;
-    const exceeded = exceededSendLimit(messages.length, bytesOfAllSent(messages));
+    const exceeded = exceededSendLimit(
+      messages.length,
+      bytesOfAllSent(messages),
+      this.options.limits.messagesPerStep,
+    );
     if (exceeded !== null) throw new TrilogError("message_too_large", `${action}: ${exceeded}`);
     for (const [topic, ofTopic] of Map.groupBy(messages, ({ topic }) => topic)) {
       access.authorize(principal, "produce", topic);

@@ -7,7 +7,6 @@ import { CLUSTER } from "../../access/access.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
 import {
   MAX_COMMIT_DELAY_MS,
-  PAGE_SPANS,
   pauseOutboxMethod,
   readStepsViewMethod,
   restoredTopicsMethod,
@@ -55,7 +54,7 @@ export function serveStepBackups(options: JobServiceOptions): void {
   });
   handle(readStepsViewMethod, async (partition, { cutId, index, limit }, call) => {
     const { pauses } = await coordinatorFor(partition, call);
-    const maxItems = Math.max(1, Math.min(limit, PAGE_SPANS));
+    const maxItems = Math.max(1, Math.min(limit, options.limits.pageSpans));
     return { page: pauses.view(cutId)?.page(index, maxItems) ?? null };
   });
   handle(restoreStepsMethod, async (partition, { page }, call) => {

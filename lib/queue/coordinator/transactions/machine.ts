@@ -24,6 +24,7 @@ import {
 } from "../../protocol/transactions.ts";
 import { responseCodec } from "../../partition/commands.ts";
 import type { CommandOf } from "../commands.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
 
 const identity = t.record(producer);
 /** The response to `begin_producer`, `join_transaction` and `end_transaction`. */
@@ -60,17 +61,14 @@ export type Transaction = t.Decoded<typeof stored>;
 export const LAST_EPOCH = 2 ** 15 - 2;
 /** An id that is unused for this long expires, as in Kafka. */
 export const ID_EXPIRY_MS = 7 * 24 * 3_600_000;
-/**
- * When a coordinator partition has this many ids, the least recently used idle ones are evicted
- * early.
- */
-export const MAX_TRANSACTIONAL_IDS = 10_000;
 
 export class TransactionTable {
   /** The ids, least recently used first. */
   private readonly ids = new Map<string, Transaction>();
   private readonly idsOfProducers = new Map<number, string>();
   private readonly unfinishedIds = new Set<string>();
+
+  constructor(private readonly limits: ServerLimits = DEFAULT_LIMITS) {}
 
   get(id: string): Transaction | undefined {
     return this.ids.get(id);
@@ -248,8 +246,8 @@ export class TransactionTable {
     return storedList.encode([...this.ids.values()]);
   }
 
-  static restore(packed: Packable): TransactionTable {
-    const table = new TransactionTable();
+  static restore(packed: Packable, limits?: ServerLimits): TransactionTable {
+    const table = new TransactionTable(limits);
     for (const transaction of storedList.decode(packed, "transactions")) table.put(transaction);
     return table;
   }
@@ -284,13 +282,14 @@ export class TransactionTable {
    * Evicts expired or idle ids to make space for a new one. Throws `overloaded` if all are in use.
    */
   private evictIds(timeMs: number): void {
+    const { transactionalIds } = this.limits;
     for (const { id, state, sinceMs } of this.ids.values()) {
-      if (this.ids.size < MAX_TRANSACTIONAL_IDS && timeMs - sinceMs <= ID_EXPIRY_MS) return;
+      if (this.ids.size < transactionalIds && timeMs - sinceMs <= ID_EXPIRY_MS) return;
       if (state === "idle") this.remove(id);
     }
-    if (this.ids.size < MAX_TRANSACTIONAL_IDS) return;
+    if (this.ids.size < transactionalIds) return;
     // The text means that all ids of this coordinator partition ("home") are in use.
-    const reason = `${MAX_TRANSACTIONAL_IDS} others of its home have open transactions`;
+    const reason = `${transactionalIds} others of its home have open transactions`;
     throw new TrilogError("overloaded", `Cannot begin transactions under another id: ${reason}`);
   }
 }

@@ -60,8 +60,6 @@ import { DEFAULT_WORK_SETTINGS } from "./work_rules.ts";
 export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
   readonly transport: OutboxTransport;
-  /** The size of the job records above which groups with steps are held back. */
-  readonly maxRecordsBytes?: number | undefined;
   readonly scanBudget: ScanBudget;
   /** Returns the feature level of the coordinator partition. */
   readonly level: () => number;
@@ -550,7 +548,8 @@ export class WorkGroupCoordinator {
     const queuedChanges = this.queuedChanges.splice(0);
     this.followLevel();
     const changes = new JobChanges();
-    const round = { changes, nowMs: this.options.logTimeMs(), time: this.options.time };
+    const { time, machine: { limits } } = this.options;
+    const round = { changes, nowMs: this.options.logTimeMs(), time, limits };
     if (writeBytes > 0) writes.collect(round);
     this.isRequested = this.newRequests.length > 0 || !writes.isEmpty;
     for (const { record } of queuedChanges) record(changes);

@@ -96,13 +96,17 @@ export function listJobs(context: SearchContext, query: JobQuery, limit: number)
 }
 
 /** Returns the next jobs for a bulk action, and the position after which the next page starts. */
-export function selectJobs(context: SearchContext, query: JobQuery) {
-  return selectionOf(matches(context, query), query);
+export function selectJobs(
+  context: SearchContext,
+  query: JobQuery,
+  limit: number = MAX_CHANGED_JOBS,
+) {
+  return selectionOf(matches(context, query), query, limit);
 }
 
 /** Like {@link selectJobs}, for the jobs that might match the query if all errors were stored. */
-export function selectJobsWithoutErrors(context: SearchContext, query: JobQuery) {
-  return selectionOf(undecidedMatches(context, query), query);
+export function selectJobsWithoutErrors(context: SearchContext, query: JobQuery, limit: number) {
+  return selectionOf(undecidedMatches(context, query), query, limit);
 }
 
 function* undecidedMatches(context: SearchContext, query: JobQuery): Generator<Match, void, void> {
@@ -119,9 +123,9 @@ function* undecidedMatches(context: SearchContext, query: JobQuery): Generator<M
   }
 }
 
-function selectionOf(found: Iterable<Match>, query: JobQuery) {
+function selectionOf(found: Iterable<Match>, query: JobQuery, limit: number) {
   const selected: ExpectedJobs[] = [];
-  let room = MAX_CHANGED_JOBS;
+  let room = limit;
   for (const { sharePartition: { number, topic, partition }, jobs } of found) {
     const { from } = jobs;
     const stamp = spanValueOf(jobs);

@@ -9,6 +9,7 @@ import type { LivenessSettings } from "../../../queue/manager/liveness.ts";
 import type { ReplicaMoveSettings } from "../../../queue/manager/replica_mover.ts";
 import { DISK_FAULTS, journalBytesOf, MACHINE_FAULTS, type WorldOptions } from "../options.ts";
 import { goodLinks, type LinkQuality } from "../links.ts";
+import type { ServerLimits } from "../../../base/server_limits.ts";
 
 /**
  * The time without heartbeats after which a server that lost its disk may reclaim its name at
@@ -95,7 +96,8 @@ export interface DeploymentOptions extends WorldOptions {
   readonly links: LinkQuality;
   readonly managerSegmentBytes: number;
   readonly retentionEveryMs: number;
-  readonly maxJobRecordsBytes?: number;
+  /** The limits that differ from those of real servers. All servers get the same values. */
+  readonly limits?: Partial<ServerLimits>;
   /** The mean virtual time between two messages of a producer. */
   readonly messageEveryMs: number;
   /**

@@ -19,6 +19,7 @@ import { subDisk } from "../sub_disk.ts";
 import { SimHttpAdapter } from "./http.ts";
 import { identityFrom, Machine, type Program } from "./machine.ts";
 import type { DeploymentOptions } from "./options.ts";
+import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
 
 export class ManagerMachine extends Machine {
   node: Node | null = null;
@@ -62,9 +63,12 @@ export class BrokerMachine extends Machine {
   }
 
   protected brokerSettings() {
-    const { segmentBytes, journalBytes, retentionEveryMs, maxJobRecordsBytes } = this.world.options;
+    const { segmentBytes, journalBytes, retentionEveryMs } = this.world.options;
     return {
-      ...{ segmentBytes, journalBytes, retentionEveryMs, maxJobRecordsBytes },
+      segmentBytes,
+      journalBytes,
+      retentionEveryMs,
+      limits: { ...DEFAULT_LIMITS, ...this.world.options.limits },
       rack: this.rack,
       publicAddress: this.publicAddress,
       logDirectory: this.name,

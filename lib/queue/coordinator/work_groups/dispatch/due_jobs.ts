@@ -16,13 +16,11 @@ interface ListedRange {
   checkedIn: Round | null;
 }
 
-/** The number of ranges that one search returns. */
-const MAX_RANGES = 1_024;
 /**
- * The table is searched again when the list has fewer jobs than this, and also fewer than
- * `MAX_RANGES / 2` ranges.
+ * The table is searched again when the list has fewer than half of the ranges of a search, and
+ * fewer jobs than this for each range of a search.
  */
-const ENOUGH_JOBS = 8_192;
+const ENOUGH_JOBS_PER_RANGE = 8;
 
 export class DueJobs {
   private ranges: ListedRange[] = [];
@@ -53,15 +51,18 @@ export class DueJobs {
    */
   refill(round: Round): void {
     this.isComplete = false;
-    if (this.ranges.length - this.at >= MAX_RANGES / 2) return;
-    if (this.size(ENOUGH_JOBS) < ENOUGH_JOBS) this.search(round);
+    const { windowRanges } = round.limits;
+    const enoughJobs = windowRanges * ENOUGH_JOBS_PER_RANGE;
+    if (this.ranges.length - this.at >= windowRanges / 2) return;
+    if (this.size(enoughJobs) < enoughJobs) this.search(round);
   }
 
   /** Replaces the list with the result of a new search. */
   search(round: Round): void {
-    const found = [...this.dueBy(round.nowMs, MAX_RANGES)];
+    const { windowRanges } = round.limits;
+    const found = [...this.dueBy(round.nowMs, windowRanges)];
     this.replace(found, round);
-    this.isComplete = found.length < MAX_RANGES;
+    this.isComplete = found.length < windowRanges;
   }
 
   /** Yields the first `limit` ranges of the table that are due by a time, in the order of delivery. */

@@ -315,6 +315,7 @@ export class JobSupply implements JobSource {
     const partition: PartitionJobs = new PartitionJobs({
       ...{ clock, logTimeMs, messages, budget, sharePartition, ordered },
       level: this.options.level,
+      limits: this.options.machine.limits,
       secondLevelEnd: () => this.secondLevelEnds.get(sharePartition) ?? 0,
       resultTable: () => this.options.machine.results,
       recordTable: () => this.options.machine.records,

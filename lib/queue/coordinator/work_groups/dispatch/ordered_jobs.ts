@@ -38,11 +38,6 @@ export interface WantedMessages {
   readonly queue: DueJobs | null;
 }
 
-/** No further keys are checked while this many jobs of a partition are blocked. */
-export const MAX_BLOCKED_JOBS = 1_000_000;
-/** The maximum number of due jobs in each queue that get their locks before they are delivered. */
-const LOOKAHEAD_JOBS = 1_024;
-
 export class OrderedJobs {
   wanted: WantedMessages | null = null;
   /** Whether keys remain to be checked, or jobs to be blocked or unblocked. */
@@ -123,13 +118,14 @@ export class OrderedJobs {
     const { number, table } = this.sharePartition;
     const holders: { from: number; to: number }[] = [];
     let holderCount = 0;
-    let room = MAX_BLOCKED_JOBS - table.count("blocked");
+    const { blockedJobs, lookaheadJobs } = round.limits;
+    let room = blockedJobs - table.count("blocked");
     const listed = [...queue.remaining()];
     checking:
     for (const [at, { from, to }] of listed.entries()) {
       for (let offset = from; offset < to; offset += 1) {
-        if (holderCount === LOOKAHEAD_JOBS) break checking;
-        // `MAX_BLOCKED_JOBS` does not apply to jobs before `checkedTo`, because the holders that
+        if (holderCount === lookaheadJobs) break checking;
+        // `blockedJobs` does not apply to jobs before `checkedTo`, because the holders that
         // must run may be listed after those jobs.
         if (room <= 0 && offset >= this.checkedTo) break checking;
         const isHolder = this.locks.holds(offset) || this.acquire(offset, round);

@@ -17,16 +17,18 @@ import { notBeforeOf, priorityOf } from "./job_headers.ts";
 import { classesOf, classesOfQueues } from "../table/job_states.ts";
 import { contentBytes } from "./message_cache.ts";
 import { endOf, type FetchedRecords, type MessageSource } from "../message_source.ts";
-import { MAX_SCANNED_ID_BYTES, type ResultTable } from "../results/result_table.ts";
+import type { ResultTable } from "../results/result_table.ts";
 import { isFull, type Round } from "./round.ts";
 import type { ScanBudget } from "./scan_budget.ts";
 import { roundedDueTime } from "../work_rules.ts";
+import type { ServerLimits } from "../../../../base/server_limits.ts";
 
 export interface PartitionScanOptions {
   readonly clock: Clock;
   readonly logTimeMs: () => number;
   readonly messages: MessageSource;
   readonly budget: ScanBudget;
+  readonly limits: ServerLimits;
   readonly sharePartition: SharePartition;
   readonly resultTable: () => ResultTable;
   readonly settings: () => WorkSettings | undefined;
@@ -164,7 +166,7 @@ export class PartitionScan {
     if (page === null || table.isFull) return this.skipTo(this.startOffset, round);
     const leadMs = nowMs - round.time.toDate(nowMs, nowMs);
     const results = this.options.resultTable();
-    const recordsIds = results.of(group) && results.idBytes < MAX_SCANNED_ID_BYTES;
+    const recordsIds = results.of(group) && results.hasRoomForScannedIds(round.limits);
     const hasSteps = this.options.settings()?.steps;
     for (const { records } = page.fetched; page.at < records.length; page.at += 1) {
       if (isFull(round)) return;

@@ -40,10 +40,10 @@ export class ReadAhead {
   private failedAtMs = -Infinity;
 
   constructor(private readonly options: ReadAheadOptions) {
-    const { cache, queues } = options;
-    this.windows = new Map(queues.map((due) => [due, new ReadWindow(cache)]));
-    this.keys = new ReadWindow(cache);
-    this.waiters = new ReadWindow(cache);
+    const { cache, queues, limits } = options;
+    this.windows = new Map(queues.map((due) => [due, new ReadWindow(cache, limits)]));
+    this.keys = new ReadWindow(cache, limits);
+    this.waiters = new ReadWindow(cache, limits);
   }
 
   addScanned({ records }: FetchedRecords): void {

@@ -6,12 +6,11 @@
 
 import type { OffsetRange } from "../../../batch/record_selection.ts";
 import type { MessageCache } from "./message_cache.ts";
+import type { ServerLimits } from "../../../../base/server_limits.ts";
 
-/** The bounds of a window, in ranges of consecutive offsets. */
-const MIN_RANGES = 1_024;
-const MAX_RANGES = 16_384;
-/** A window may take this much memory, or `BYTES_PER_RANGE` for each range if that is more. */
-const MIN_BYTES = 2 * 1024 * 1024;
+/** A window grows to at most this multiple of the ranges with which it starts. */
+const MAX_GROWTH = 16;
+/** A window may take its initial memory, or this much for each range if that is more. */
 const BYTES_PER_RANGE = 1_024;
 /** Ranges of this average size fill much of their batches, so a larger window would gain nothing. */
 const DENSE_RANGE_BYTES = 32 * 1024;
@@ -21,7 +20,7 @@ const RESET_AFTER_MS = 30_000;
 
 export class ReadWindow {
   /** The most ranges that the window may have. */
-  maxRanges = MIN_RANGES;
+  maxRanges: number;
   /** The offsets of the window at the time of the last read. */
   planned: readonly number[] = [];
   /** The offset after the last of them, or Infinity if the window had room for more. */
@@ -29,10 +28,12 @@ export class ReadWindow {
   private plannedAtMs = -Infinity;
   private mayGrow = false;
 
-  constructor(private readonly cache: MessageCache) {}
+  constructor(private readonly cache: MessageCache, private readonly limits: ServerLimits) {
+    this.maxRanges = limits.windowRanges;
+  }
 
   get maxBytes(): number {
-    return Math.max(MIN_BYTES, this.maxRanges * BYTES_PER_RANGE);
+    return Math.max(this.limits.windowBytes, this.maxRanges * BYTES_PER_RANGE);
   }
 
   /**
@@ -41,8 +42,8 @@ export class ReadWindow {
    */
   isLow(upcoming: Iterable<OffsetRange>): boolean {
     const { cache } = this;
-    let jobs = Math.max(2, Math.floor(MIN_BYTES / 2 / cache.meanBytes));
-    let ranges = MIN_RANGES / 2;
+    let jobs = Math.max(2, Math.floor(this.limits.windowBytes / 2 / cache.meanBytes));
+    let ranges = this.limits.windowRanges / 2;
     for (const { from, to } of upcoming) {
       const count = Math.min(to - from, jobs);
       if (!cache.has(from) || (count > 1 && !cache.has(from + count - 1))) return true;
@@ -56,9 +57,9 @@ export class ReadWindow {
   /** Moves the window to the next jobs, and returns the offsets whose messages must be read. */
   plan(upcoming: Iterable<OffsetRange>, nowMs: number): number[] {
     const ageMs = nowMs - this.plannedAtMs;
-    if (ageMs > RESET_AFTER_MS) this.maxRanges = MIN_RANGES;
+    if (ageMs > RESET_AFTER_MS) this.maxRanges = this.limits.windowRanges;
     else if (this.mayGrow && ageMs < GROW_WITHIN_MS) {
-      this.maxRanges = Math.min(MAX_RANGES, 2 * this.maxRanges);
+      this.maxRanges = Math.min(MAX_GROWTH * this.limits.windowRanges, 2 * this.maxRanges);
     }
     const { offsets, isFull, isTooSmall } = this.select(upcoming);
     const missing = offsets.filter((offset) => !this.cache.has(offset));
@@ -78,7 +79,7 @@ export class ReadWindow {
   select(
     upcoming: Iterable<OffsetRange>,
   ): { offsets: number[]; isFull: boolean; isTooSmall: boolean } {
-    const { cache, maxRanges, maxBytes } = this;
+    const { cache, maxRanges, maxBytes, limits: { windowBytes } } = this;
     const offsets: number[] = [];
     // Ascending offsets cannot repeat, so they need no set.
     let seen: Set<number> | null = null;
@@ -88,7 +89,7 @@ export class ReadWindow {
         if (offset <= previous) seen ??= new Set(offsets);
         if (seen?.has(offset)) continue;
         if (offset !== previous + 1) ranges += 1;
-        const isDense = bytes >= MIN_BYTES && bytes >= ranges * DENSE_RANGE_BYTES;
+        const isDense = bytes >= windowBytes && bytes >= ranges * DENSE_RANGE_BYTES;
         // The second message is read while the first is delivered, however large they are.
         if (offsets.length >= 2 && (isDense || ranges > maxRanges || bytes >= maxBytes)) {
           return { offsets, isFull: true, isTooSmall: !isDense };

@@ -9,6 +9,7 @@ import type { WorkRequest } from "../../../protocol/work.ts";
 import type { JobChanges } from "../table/changes.ts";
 import { contentBytesOf } from "./message_cache.ts";
 import type { AssignedJob, Worker } from "./workers.ts";
+import type { ServerLimits } from "../../../../base/server_limits.ts";
 
 export interface Round {
   /** The changes so far. The tables do not reflect them until the entry is committed. */
@@ -16,6 +17,7 @@ export interface Round {
   /** The log time at the start of the round. */
   readonly nowMs: number;
   readonly time: Dates;
+  readonly limits: ServerLimits;
 }
 
 export interface JobRequest {
@@ -28,11 +30,9 @@ export interface JobRequest {
   earlyId?: number;
 }
 
-/** A round with this many changes leaves scanning and key checks to the next round. */
-const MAX_CHANGES = 20_000;
-
-export function isFull({ changes }: Round): boolean {
-  return changes.size >= MAX_CHANGES || changes.results.isFull || changes.steps.isFull;
+/** A full round leaves scanning and key checks to the next round. */
+export function isFull({ changes, limits }: Round): boolean {
+  return changes.size >= limits.roundChanges || changes.results.isFull || changes.steps.isFull;
 }
 
 /**

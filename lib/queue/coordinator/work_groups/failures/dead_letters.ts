@@ -180,12 +180,13 @@ export class DeadLetters {
 
   private async dropOldCopies(): Promise<void> {
     const { clock, logTimeMs, time, changeInRound } = this.options;
+    const { copiedJobs } = this.options.machine.limits;
     const overdue = () => {
       const now = { logMs: logTimeMs(), trustedMs: time.trustedMs() };
       return this.withCopies().map((one) => (
         { ...one, nowMs: nowFor(one.sharePartition.table.earliestMs(COPIED), now) }
       )).filter(({ sharePartition, settings, nowMs }) =>
-        hasOldCopies(sharePartition, settings, nowMs)
+        hasOldCopies(sharePartition, settings, nowMs, copiedJobs)
       );
     };
     this.nextDropMs = Infinity;
@@ -195,7 +196,7 @@ export class DeadLetters {
         await changeInRound((changes) => {
           const [next] = overdue();
           if (next === undefined) return;
-          dropOldCopies(next.sharePartition, next.settings, next.nowMs, changes);
+          dropOldCopies(next.sharePartition, next.settings, next.nowMs, copiedJobs, changes);
         });
       }
     } catch {
@@ -311,8 +312,6 @@ export class DeadLetters {
   }
 }
 
-/** The number of copied jobs that one share partition keeps. */
-export const MAX_COPIED_JOBS = 100_000;
 /** The number of ranges that one round drops. */
 const MAX_DROPPED_RANGES = 2_000;
 const COPIED = classesOf("copied");
@@ -322,8 +321,9 @@ function hasOldCopies(
   { table }: SharePartition,
   { keepDeadMs }: WorkSettings,
   nowMs: number,
+  maxCopies: number,
 ): boolean {
-  return table.count("copied") > MAX_COPIED_JOBS || table.earliestMs(COPIED) + keepDeadMs <= nowMs;
+  return table.count("copied") > maxCopies || table.earliestMs(COPIED) + keepDeadMs <= nowMs;
 }
 
 /** Drops the copied jobs that are too old, and the oldest of those beyond the limit. */
@@ -331,9 +331,10 @@ function dropOldCopies(
   { number, table }: SharePartition,
   { keepDeadMs }: WorkSettings,
   nowMs: number,
+  maxCopies: number,
   changes: JobChanges,
 ): void {
-  let excess = table.count("copied") - MAX_COPIED_JOBS;
+  let excess = table.count("copied") - maxCopies;
   const oldest = table.oldest({ classes: COPIED }, MAX_DROPPED_RANGES);
   for (const { from, to, diedAtMs } of oldest) {
     const count = diedAtMs + keepDeadMs <= nowMs ? to - from : Math.min(to - from, excess);

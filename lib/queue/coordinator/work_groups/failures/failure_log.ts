@@ -10,9 +10,8 @@ import { mixOf } from "../../../../base/mix.ts";
 import type { Packable } from "../../../../base/msgpack.ts";
 import { type FailedAttempt, textIndexFields } from "../../../protocol/jobs.ts";
 import { textAt, TextTable } from "./text_table.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../../../base/server_limits.ts";
 
-/** The size of all records and texts of one coordinator partition. */
-export const MAX_FAILURE_BYTES = 16 * 1024 * 1024;
 export const MAX_ATTEMPTS_PER_JOB = 10;
 /**
  * Each record counts as this many bytes towards the limit. Each text counts as this many bytes plus
@@ -99,7 +98,9 @@ class GroupFailures {
 export class FailureLog {
   private readonly groups = new Map<string, GroupFailures>();
 
-  /** The size that counts towards {@link MAX_FAILURE_BYTES}. */
+  constructor(private readonly limits: ServerLimits = DEFAULT_LIMITS) {}
+
+  /** The size that counts towards the limit. */
   get bytes(): number {
     return this.groups.values().reduce((sum, { bytes }) => sum + bytes, 0);
   }
@@ -148,7 +149,7 @@ export class FailureLog {
   trim(): void {
     // The iterators are kept, because a new one would skip all deleted records again.
     const oldest = new Map<GroupFailures, Iterator<FailureRecord>>();
-    while (this.bytes > MAX_FAILURE_BYTES) {
+    while (this.bytes > this.limits.failuresBytes) {
       const [name, group] = this.groups.entries().reduce((largest, other) =>
         (other[1].bytes - largest[1].bytes || (other[0] < largest[0] ? 1 : -1)) > 0
           ? other
@@ -184,8 +185,8 @@ export class FailureLog {
   }
 
   /** Decodes the result of `store`. Throws `malformed`. */
-  static restore(packed: Packable): FailureLog {
-    const log = new FailureLog();
+  static restore(packed: Packable, limits?: ServerLimits): FailureLog {
+    const log = new FailureLog(limits);
     for (const { group, texts, records } of storedLog.decode(packed ?? [], "failed attempts")) {
       for (const { sharePartition: number, offset, attempt, atMs, ...indexes } of records) {
         log.add({ group, number }, offset, { attempt, atMs, ...textsOf(texts, indexes) });

@@ -19,11 +19,8 @@ import { type Notice, notice, receiverOf, senderOf } from "../../../protocol/job
 import { childHeader } from "../../../protocol/parent_link.ts";
 import { bytesOfEnding, bytesOfLink } from "../steps/job_record.ts";
 import { detached, WithheldPages } from "./withheld_pages.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../../../base/server_limits.ts";
 
-/** Above this size, the groups that fill the outbox get no deliveries. */
-export const MAX_OUTBOX_BYTES = 16 * 1024 * 1024;
-/** A batch ends with the message that reaches this size. */
-const BATCH_BYTES = 512 * 1024;
 const FRAME_BYTES = 64 * 1024;
 /** A message or a notice counts as this many bytes, in addition to its content. */
 const ENTRY_BYTES = 200;
@@ -93,6 +90,8 @@ export class Outbox {
   readonly withheld = new WithheldPages();
   bytes = 0;
   private nextNumber = 1;
+
+  constructor(private readonly limits: ServerLimits = DEFAULT_LIMITS) {}
 
   get isEmpty(): boolean {
     return this.bytes === 0;
@@ -231,8 +230,8 @@ export class Outbox {
   }
 
   /** Reads the frames of {@link freeze}, one in each step. Throws `malformed`. */
-  static *load(reader: StateReader): Generator<void, Outbox, void> {
-    const outbox = new Outbox();
+  static *load(reader: StateReader, limits: ServerLimits): Generator<void, Outbox, void> {
+    const outbox = new Outbox(limits);
     const { nextNumber, dropped } = storedCounters.decode(reader.next(), "outbox");
     outbox.nextNumber = nextNumber;
     for (const { group, ...one } of dropped) outbox.dropped.set(group, one);
@@ -265,7 +264,7 @@ export class Outbox {
   }
 
   private formBatch(queue: TargetQueue): void {
-    const [batch] = batched(queue.messages, bytesOfMessage, BATCH_BYTES);
+    const [batch] = batched(queue.messages, bytesOfMessage, this.limits.outboxBatchBytes);
     queue.batchLength = batch.length;
     queue.number = this.nextNumber++;
   }

@@ -12,15 +12,8 @@ import type { StateReader } from "../../../../consensus/multiraft/state_stream.t
 import { isOlderThan, type RetentionTime } from "../retention_time.ts";
 import { bytesOfId, bytesOfResult, GroupResults, storedResult } from "./group_results.ts";
 import { openId } from "./result_batch.ts";
+import type { ServerLimits } from "../../../../base/server_limits.ts";
 
-/** The size of all results of one coordinator partition. */
-export const MAX_TABLE_BYTES = 32 * 1024 * 1024;
-/**
- * The size of the ids of unfinished jobs. The scan stops recording them at three quarters of it, so
- * that a long backlog leaves room for the ids of the jobs that are delivered.
- */
-export const MAX_OPEN_ID_BYTES = 32 * 1024 * 1024;
-export const MAX_SCANNED_ID_BYTES = MAX_OPEN_ID_BYTES * 3 / 4;
 const FRAME_BYTES = 64 * 1024;
 
 const storedGroup = t.record({
@@ -50,6 +43,14 @@ export class ResultTable {
     let bytes = 0;
     for (const group of this.groups.values()) bytes += group.idBytes;
     return bytes;
+  }
+
+  /**
+   * Returns whether the scan records the ids of jobs. It stops at three quarters of their limit, so
+   * that a long backlog leaves room for the ids of the jobs that are delivered.
+   */
+  hasRoomForScannedIds({ openIdsBytes }: ServerLimits): boolean {
+    return this.idBytes < openIdsBytes * 3 / 4;
   }
 
   /** Returns the results of a group, or undefined if the group keeps none. */
@@ -89,8 +90,8 @@ export class ResultTable {
   }
 
   /** Evicts results until the table fits. Those that have expired do not count as evicted. */
-  evict(timeMs: number, keepMsOf: (group: string) => number): void {
-    while (this.bytes > MAX_TABLE_BYTES) {
+  evict(timeMs: number, keepMsOf: (group: string) => number, maxBytes: number): void {
+    while (this.bytes > maxBytes) {
       const [name, group] = this.largest();
       const { count, endedAtMs } = group.oldest!;
       if (endedAtMs + keepMsOf(name) > timeMs) group.countEviction(count, timeMs);

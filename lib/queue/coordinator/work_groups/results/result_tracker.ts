@@ -21,7 +21,6 @@ import {
   type ResultBatch,
   withStorableValue,
 } from "./result_batch.ts";
-import { MAX_OPEN_ID_BYTES, MAX_SCANNED_ID_BYTES } from "./result_table.ts";
 
 export interface ResultTrackerOptions extends CoordinatorLeadership {
   readonly workers: Workers;
@@ -131,10 +130,9 @@ export class ResultTracker {
     const results = machine.results.of(group);
     if (results === undefined) return;
     // A signal may need the id of a suspended job long after its topic has forgotten it.
-    if (machine.results.idBytes >= MAX_OPEN_ID_BYTES && !machine.group(group)!.settings.steps) {
-      return;
-    }
-    const scansIds = machine.results.idBytes < MAX_SCANNED_ID_BYTES;
+    const isFull = machine.results.idBytes >= machine.limits.openIdsBytes;
+    if (isFull && !machine.group(group)!.settings.steps) return;
+    const scansIds = machine.results.hasRoomForScannedIds(machine.limits);
     for (const job of jobs) {
       const { sharePartition, offset, headers } = job;
       if (headers.length === 0 || results.idOf(sharePartition, offset) !== null) continue;

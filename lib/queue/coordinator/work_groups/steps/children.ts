@@ -3,12 +3,7 @@
  * were sent and how they ended, and passes cancellations on to them.
  */
 
-import {
-  type ChildEnding,
-  type ChildEntry,
-  MAX_RECORD_BYTES,
-  type Notice,
-} from "../../../protocol/job_steps.ts";
+import { type ChildEnding, type ChildEntry, type Notice } from "../../../protocol/job_steps.ts";
 import type { GroupJob, ParentLink } from "../../../protocol/parent_link.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import type { OutboxMessage } from "../outbox/outbox.ts";
@@ -31,8 +26,8 @@ import {
 } from "./step_context.ts";
 
 export const LOST: ChildEnding = { state: "lost", value: null, error: null, isOmitted: false };
-/** The endings of children leave this much of a record for the parent's later steps. */
-const RESERVED_BYTES = 96 * 1024;
+/** The endings of children leave this share of a record for the parent's later steps. */
+const RESERVED_SHARE = 3 / 16;
 
 /**
  * Replaces a child in its parent's record with what `change` returns, and wakes the parent after its
@@ -104,9 +99,10 @@ export function applyNotice(context: StepContext, { kind, link, child, ending }:
   if (kind === "cancel") return applyCancellation(context, link, child);
   if (kind === "check") return applyCheck(context.state, link, child);
   if (ending === null) return;
+  const maxBytes = context.state.limits.stepBytesPerJob * (1 - RESERVED_SHARE);
   updateChild(context, link, (entry, record) => {
     if (!acceptsEnding(entry, child)) return entry;
-    const fits = record.bytes + bytesOfEnding(ending) <= MAX_RECORD_BYTES - RESERVED_BYTES ||
+    const fits = record.bytes + bytesOfEnding(ending) <= maxBytes ||
       bytesOfEnding(ending) === 0;
     const stored = fits ? ending : { ...ending, value: null, error: null, isOmitted: true };
     return { ...entry, offset: child.offset, ending: stored };

@@ -7,9 +7,11 @@ import type { Outbox } from "../outbox/outbox.ts";
 import type { ResultTable } from "../results/result_table.ts";
 import type { Change, ChangeKind } from "../table/changes.ts";
 import type { RecordTable } from "./record_table.ts";
+import type { ServerLimits } from "../../../../base/server_limits.ts";
 
 /** The part of the coordinator partition's state that the rules use. */
 export interface StepState {
+  readonly limits: ServerLimits;
   readonly records: RecordTable;
   readonly outbox: Outbox;
   readonly results: ResultTable;

@@ -4,8 +4,6 @@
  */
 
 import type { GroupMachine, WorkGroup } from "../../machine.ts";
-import { MAX_OUTBOX_BYTES } from "../outbox/outbox.ts";
-import { MAX_SCANNED_ID_BYTES } from "../results/result_table.ts";
 import type { Round } from "../dispatch/round.ts";
 import type { PartitionRecords } from "./record_table.ts";
 
@@ -26,10 +24,11 @@ export class StepLimits {
   /** The groups that have delivered a job in the round, which the tables do not show yet. */
   private readonly delivering = new WeakMap<Round, Set<string>>();
 
-  constructor(
-    private readonly machine: GroupMachine,
-    readonly maxRecordsBytes: number,
-  ) {}
+  constructor(private readonly machine: GroupMachine) {}
+
+  get maxRecordsBytes(): number {
+    return this.machine.limits.jobRecordsBytes;
+  }
 
   /** Returns the sum of a value over the records of a group. */
   total({ sharePartitions }: WorkGroup, valueOf: (records: PartitionRecords) => number): number {
@@ -43,11 +42,11 @@ export class StepLimits {
 
   pressureOn(group: WorkGroup): StepPressure | null {
     if (!group.settings.steps) return null;
-    const { outbox, records } = this.machine;
+    const { outbox, records, limits: { outboxBytes } } = this.machine;
     // A group is compared with its share of the limit. If it were compared with the average, two
     // groups would overtake each other without end.
     const share = (outbox.groupBytes.get(group.name) ?? 0) * outbox.groupBytes.size;
-    if (outbox.bytes >= MAX_OUTBOX_BYTES && share >= MAX_OUTBOX_BYTES) return "outbox_full";
+    if (outbox.bytes >= outboxBytes && share >= outboxBytes) return "outbox_full";
     if (records.bytes >= this.maxRecordsBytes) return "records_full";
     return this.isTooLarge(group) ? "records_large" : null;
   }
@@ -72,7 +71,7 @@ export class StepLimits {
       return isRunning || this.delivering.get(round)?.has(group.name) ? 0 : 1;
     }
     // The id of a job must not be left out of the entry, because signals find the job by it.
-    return this.machine.results.idBytes < MAX_SCANNED_ID_BYTES
+    return this.machine.results.hasRoomForScannedIds(this.machine.limits)
       ? Infinity
       : round.changes.results.idRoom;
   }

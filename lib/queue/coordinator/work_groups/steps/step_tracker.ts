@@ -4,16 +4,11 @@
  */
 
 import { type ErrorCode, TrilogError } from "../../../../base/errors.ts";
-import { limits } from "../../../../base/limits.ts";
 import { counted, groupedNumber } from "../../../../base/units.ts";
 import { visible } from "../../../../base/visible.ts";
 import { bytesOfAllSent } from "../../../protocol/job_messages.ts";
 import { MAX_RESULT_BYTES } from "../../../protocol/job_results.ts";
 import {
-  MAX_RECORD_BYTES,
-  MAX_SIGNALS,
-  MAX_SIGNALS_BYTES,
-  MAX_STEPS,
   type Notice,
   type StepRequest,
   type StepResponse,
@@ -40,7 +35,6 @@ import { isWokenBy, wakeRequestOf } from "./wake_signal.ts";
 export interface StepTrackerOptions extends CoordinatorLeadership {
   readonly workers: Workers;
   readonly schedule: () => void;
-  readonly maxRecordsBytes?: number | undefined;
 }
 
 /** What the writes of one round add to a record, which the table does not show yet. */
@@ -74,9 +68,9 @@ export class StepTracker {
   private derived: [sharePartition: number, change: Change][] = [];
 
   constructor(private readonly options: StepTrackerOptions) {
-    const { machine, schedule, maxRecordsBytes = limits.jobRecordsBytes } = options;
+    const { machine, schedule } = options;
     this.writes = new RoundWrites(schedule);
-    this.limits = new StepLimits(machine, maxRecordsBytes);
+    this.limits = new StepLimits(machine);
     machine.onDerivedChange = (sharePartition, change) => {
       if (!options.isOver()) this.derived.push([sharePartition, change]);
     };
@@ -231,12 +225,13 @@ export class StepTracker {
       (sum, { childGroup, topic }) => sum + bytesOfChild({ group: childGroup!, topic }),
       bytesOfStep(request) - (stored === undefined ? 0 : bytesOfStep(stored)),
     );
+    const { stepsPerJob, stepBytesPerJob } = round.limits;
     const advice = "Divide the work among child jobs";
-    if ((record?.steps.length ?? 0) + growth.steps > MAX_STEPS) {
-      return `a job has at most ${groupedNumber(MAX_STEPS)} steps. ${advice}`;
+    if ((record?.steps.length ?? 0) + growth.steps > stepsPerJob) {
+      return `a job has at most ${groupedNumber(stepsPerJob)} steps. ${advice}`;
     }
-    if ((record?.bytes ?? 0) + growth.bytes <= MAX_RECORD_BYTES) return null;
-    return `the steps of a job have at most ${groupedNumber(MAX_RECORD_BYTES)} bytes. ${advice}`;
+    if ((record?.bytes ?? 0) + growth.bytes <= stepBytesPerJob) return null;
+    return `the steps of a job have at most ${groupedNumber(stepBytesPerJob)} bytes. ${advice}`;
   }
 
   private problemOfSignal(signal: SignalWrite, round: Round): string | null {
@@ -256,14 +251,15 @@ export class StepTracker {
     if (records.bytes >= this.limits.maxRecordsBytes) {
       return `${action}: the records of jobs have reached their limit. See trilog explain`;
     }
+    const { signalsPerJob, signalBytesPerJob } = round.limits;
     const growth = this.growthOf(signal, round);
     const bytes = stored.reduce((sum, one) => sum + bytesOfSignal(one), bytesOfSignal(signal));
     if (
-      stored.length + growth.signals >= MAX_SIGNALS ||
-      bytes + growth.signalBytes > MAX_SIGNALS_BYTES
+      stored.length + growth.signals >= signalsPerJob ||
+      bytes + growth.signalBytes > signalBytesPerJob
     ) {
-      return `${action}: a job holds at most ${MAX_SIGNALS} signals and ` +
-        `${groupedNumber(MAX_SIGNALS_BYTES)} bytes that it has not consumed. Send it again later`;
+      return `${action}: a job holds at most ${signalsPerJob} signals and ` +
+        `${groupedNumber(signalBytesPerJob)} bytes that it has not consumed. Send it again later`;
     }
     growth.signals += 1;
     growth.signalBytes += bytesOfSignal(signal);

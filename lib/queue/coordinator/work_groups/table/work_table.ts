@@ -46,14 +46,9 @@ import {
 } from "./job_states.ts";
 import { type Span, SpanMap } from "./span_map.ts";
 import { type ChangeContext, changedJob } from "./transitions.ts";
+import { DEFAULT_LIMITS } from "../../../../base/server_limits.ts";
 
 export { type JobRange, type JobState, STATES } from "./job_states.ts";
-
-/**
- * The maximum number of spans, which are ranges of adjacent jobs with the same state. This many
- * spans take 24 to 48 MB on each replica.
- */
-export const MAX_SPANS = 1_000_000;
 
 const OPEN = classesOf("waiting", "leased", "blocked", "invisible");
 const NEW_TAGS = {
@@ -85,6 +80,8 @@ export type SavedTable = Omit<SavedSharePartition, "topic" | "partition">;
 export class WorkTable {
   /** The attempts that have ended in a wait since this table was loaded. Only metrics read it. */
   suspensionCount = 0;
+  /** The state machine sets this to its own limit when it adds the table. */
+  maxSpans: number = DEFAULT_LIMITS.tableSpans;
   private readonly jobs: SpanMap;
   /** The number of jobs in each class of `job_states.ts`. The value for finished jobs is unused. */
   private readonly classSizes: number[] = new Array(CLASS_COUNT).fill(0);
@@ -209,7 +206,7 @@ export class WorkTable {
 
   /** Whether the table has reached its memory limit, so that new jobs have to wait. */
   get isFull(): boolean {
-    return this.jobs.size >= MAX_SPANS;
+    return this.jobs.size >= this.maxSpans;
   }
 
   /** The offset of the first job that is neither finished nor dead, or `next` if there is none. */
