@@ -29,7 +29,7 @@ export interface ManagerSettings extends
   Required<
     Pick<ManagerOptions, "liveness" | "maintenance" | "maxPartitions" | "groupRetentionMs">
   >,
-  Pick<ManagerOptions, "defaultRetentionMs"> {
+  Pick<ManagerOptions, "defaultRetentionMs" | "marks"> {
   /**
    * Whether the manager, while it leads, periodically records samples of the cluster's state (see
    * `queue/metadata/history.ts`).

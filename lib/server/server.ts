@@ -49,7 +49,7 @@ export interface ServerOptions extends Omit<ProcessOptions, "disk" | "syncTimes"
   readonly managerSizes?: Pick<NodeOptions, "segmentBytes">;
   readonly broker:
     & Pick<BrokerOptions, "rack" | "segmentBytes" | "journalBytes" | "retentionEveryMs">
-    & Pick<BrokerOptions, "publicAddress" | "limits">
+    & Pick<BrokerOptions, "publicAddress" | "limits" | "marks" | "afterRound">
     & KafkaSettings;
   /**
    * Starts serving HTTP on the port. It is injected because the simulator must handle requests on

@@ -82,7 +82,10 @@ import { collectOffsetMetrics } from "./offset_metrics.ts";
 import { responsePathOf } from "./response_path.ts";
 import { FinishedMessages } from "./finished_messages.ts";
 import { offsetMethods } from "../coordinator/service/offset_service.ts";
-import { CoordinatorService } from "../coordinator/service/coordinator_service.ts";
+import {
+  CoordinatorService,
+  type CoordinatorServiceOptions,
+} from "../coordinator/service/coordinator_service.ts";
 import { Hosting } from "./hosting.ts";
 import { JobIds } from "./job_ids.ts";
 import { newValidationMutex } from "./large_batches.ts";
@@ -116,6 +119,7 @@ import { fetchRanges } from "./range_fetching.ts";
 import { raiseLevel, requireLevel } from "./feature_level.ts";
 import type { StoreHosting } from "./store_hosting.ts";
 import type { ServerLimits } from "../../base/server_limits.ts";
+import type { Marks } from "../../base/marks.ts";
 
 /** The class `ServedReplica` or one of its subclasses. */
 type ReplicaClass<Served> = abstract new (...parameters: never[]) => Served;
@@ -220,7 +224,7 @@ export class Broker {
     this.managerLink = this.newManagerLink();
     this.fetching = new FetchService(clock);
     this.metrics = new BrokerMetrics(calendar);
-    this.retention = new Retention({ clock: settledClock, logger, random });
+    this.retention = new Retention({ clock: settledClock, logger, random, marks: options.marks });
     const finishedOffsets = new FinishedOffsets(this.coordinatorLink);
     this.finishedMessages = new FinishedMessages(finishedOffsets, clock, logger);
     this.offsetCleaner = new OffsetCleaner(queue, this.coordinators, logger);
@@ -236,6 +240,8 @@ export class Broker {
       access,
       queue,
       limits: this.hosting.limits,
+      marks: this.options.marks,
+      afterRound: this.options.afterRound,
       clusterLevel: () => this.knownLevel(),
       coordinatorPartitions: () => this.coordinatorPartitions(),
       coordinatorPartition: (raftGroupId, epoch) =>
@@ -245,9 +251,10 @@ export class Broker {
   }
 
   private newDiskSpace(): DiskSpace {
-    const { disk, clock, logger } = this.options;
+    const { disk, clock, logger, marks } = this.options;
     return new DiskSpace({
       disk,
+      marks,
       clock,
       logger,
       replicas: () => this.process.host.replicas(),
@@ -283,6 +290,7 @@ export class Broker {
       caller: this.process.caller,
       clock,
       logger: options.logger,
+      marks: options.marks,
       electionTimeoutMs: options.electionTimeoutMs,
       isFull: (id) => this.process.peers.diskOf(id).isFull,
       onUrgentChange: () => this.managerLink.reportNow(),
@@ -866,6 +874,10 @@ export interface BrokerOptions extends Omit<ProcessOptions, "addressesOf" | "onM
   readonly journalBytes?: number;
   /** The default is the limits of real servers. */
   readonly limits?: ServerLimits | undefined;
+  /** Counts the rare branches that are reached. Only simulations set it. */
+  readonly marks?: Marks | undefined;
+  /** Called after each dispatch round. Simulations use it to check the coordinator's invariants. */
+  readonly afterRound?: CoordinatorServiceOptions["afterRound"];
   /** The interval between retention checks. The default is five seconds. */
   readonly retentionEveryMs?: number;
   /**

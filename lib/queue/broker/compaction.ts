@@ -50,6 +50,7 @@ import {
   roomForCopies,
 } from "./round_boundaries.ts";
 import type { ServedPartition } from "./served_partition.ts";
+import type { Marks } from "../../base/marks.ts";
 
 /** The maximum delay before a partition is checked again after a round could not run yet. */
 const BACKOFF_MS = 10_000;
@@ -59,6 +60,7 @@ const MEASURED_BYTES_PER_MS = 16 * 1024;
 export interface CompactionOptions {
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly marks?: Marks | undefined;
   readonly random: Random;
 }
 
@@ -177,6 +179,7 @@ export class Compaction {
     const pass = new CompactionPass(partition, context, clock, random);
     const dropped = await pass.run(plan);
     if (dropped === null) {
+      this.options.marks?.reach("compaction_abandoned");
       const measuringMs = pass.measuredBytes / MEASURED_BYTES_PER_MS;
       return void backOff(Math.min(context.settings.lagMs, BACKOFF_MS) + measuringMs);
     }

@@ -12,6 +12,7 @@ import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { DiskReport } from "../../consensus/net/disk_report.ts";
 import type { Disk } from "../../consensus/storage/disk.ts";
 import { SpareDisk } from "../../consensus/storage/spare_disk.ts";
+import type { Marks } from "../../base/marks.ts";
 
 const MIB = 1024 * 1024;
 /** A broker that stores less has too little to free, and needs no spare file. */
@@ -34,6 +35,7 @@ export interface DiskSpaceOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly marks?: Marks | undefined;
   readonly replicas: () => Iterable<Replica>;
   /** Called when {@link DiskSpace.isFull} has changed. */
   readonly onChange: () => void;
@@ -192,6 +194,7 @@ export class DiskSpace {
     this.isFull = isFull;
     const { logger, onChange } = this.options;
     if (isFull) {
+      this.options.marks?.reach("disk_full");
       logger.warn("the disk is full; new messages and keys are refused until space is freed");
     } else logger.info("the disk has space for new messages and keys again");
     onChange();

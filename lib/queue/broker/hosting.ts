@@ -580,6 +580,7 @@ export class Hosting {
       this.open(hosted);
     } catch (thrown) {
       if (!isDiskFull(thrown)) throw thrown;
+      this.options.marks?.reach("replica_unopened");
       this.options.logger.warn("cannot open a replica yet: the disk is full", {
         partition: partitionLabel(hosted.manifest),
         directory: hosted.directory,
@@ -609,6 +610,7 @@ export class Hosting {
    * identity file lists the new replica.
    */
   async replaceQuarantined(quarantined: HostedReplica, initial: InitialState): Promise<void> {
+    this.options.marks?.reach("replica_rebuilt");
     this.create(initial, quarantined);
     await this.startPending();
   }

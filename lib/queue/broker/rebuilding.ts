@@ -32,6 +32,7 @@ import type { HostedReplica } from "./served_partition.ts";
 import type { Hosting } from "./hosting.ts";
 import type { LatestAssignments } from "./latest_assignments.ts";
 import type { ServedReplica } from "../replica/served_replica.ts";
+import type { Marks } from "../../base/marks.ts";
 
 /** The parts of a broker that are needed to create, rebuild or recover a replica. */
 export interface BrokerContext {
@@ -44,6 +45,7 @@ export interface BrokerContext {
   /** The RPC client for requests to other brokers. */
   readonly caller: Calls;
   readonly clock: Clock;
+  readonly marks?: Marks | undefined;
 }
 
 /**

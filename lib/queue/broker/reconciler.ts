@@ -413,6 +413,7 @@ export class Reconciler {
       this.execute(action);
     } catch (thrown) {
       const error = toTrilogError(thrown);
+      this.options.marks?.reach("assignment_failed");
       this.options.logger.warn("cannot apply an assignment", {
         action: action.kind,
         group: action.raftGroupId,

@@ -29,6 +29,7 @@ import {
 } from "./replica_manifest.ts";
 import type { HostedReplica } from "./served_partition.ts";
 import { partitionLabel } from "../protocol/partition_label.ts";
+import type { Marks } from "../../base/marks.ts";
 
 export interface ReplicaFilesOptions {
   readonly disk: Disk;
@@ -39,6 +40,7 @@ export interface ReplicaFilesOptions {
   >;
   readonly segmentBytes: number;
   readonly logger: Logger;
+  readonly marks?: Marks | undefined;
 }
 
 type ReplicaDirectory = Pick<HostedReplica, "directory" | "manifest">;
@@ -143,6 +145,7 @@ export class ReplicaFiles {
     disk.rename(directory, joinPath(aside, directory));
     disk.syncDirectory(joinPath(aside, GROUPS_DIRECTORY));
     disk.syncDirectory(GROUPS_DIRECTORY);
+    this.options.marks?.reach("replica_set_aside");
     logger.warn("the files of a replica that is no longer in use were set aside", {
       partition: partitionLabel(manifest),
       directory: aside,

@@ -87,6 +87,7 @@ export class Retention {
       : checkClock(previous, now, referenceTimeMs(partition, term, clock.wallMs()));
     this.clockChecks.set(partition, { term, clockCheck });
     if (clockCheck.distrustUntilMs !== null && (previous?.distrustUntilMs ?? null) === null) {
+      this.options.marks?.reach("retention_suspended");
       logger.warn("retention by age is suspended: the clock is far ahead of the log's last entry", {
         partition: partition.label,
       });
@@ -188,6 +189,7 @@ export class Retention {
     );
     // A trim that was applied earlier is skipped if the disk has no room for its record.
     if (!dropBefore(replica, Math.max(index, machine.trimmedTo))) return;
+    this.options.marks?.reach("retention_on_full_disk");
     this.options.logger.warn(
       "the disk is full: deleting messages beyond the retention limits immediately",
       {

@@ -45,7 +45,9 @@ const SKIPPED_TERMS = 1_000;
  * salvaged, because a recovery that the managers have recorded cannot be withdrawn.
  */
 export async function continueInNewEpoch(
-  { self, hosting, clock, node, assignments, logger }: BrokerContext & { readonly logger: Logger },
+  { self, hosting, clock, node, assignments, logger, marks }: BrokerContext & {
+    readonly logger: Logger;
+  },
   hosted: HostedReplica,
   assigned: AssignedReplica,
 ): Promise<void> {
@@ -81,6 +83,7 @@ export async function continueInNewEpoch(
       yieldNow,
       hosting.limits,
     );
+    marks?.reach("log_salvaged");
     logger.warn("salvaging the intact part of a corrupt log", {
       partition: partitionLabel(assigned),
       ...outcome,

@@ -10,10 +10,12 @@ import type { Packable } from "../../base/msgpack.ts";
 import type { ClusterTime } from "../../consensus/multiraft/cluster_time.ts";
 import { type CoordinatorCommand, encodeCommand } from "./commands.ts";
 import type { GroupMachine } from "./machine.ts";
+import type { Marks } from "../../base/marks.ts";
 
 export interface CoordinatorLeadership {
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly marks?: Marks | undefined;
   readonly machine: GroupMachine;
   /** The number of the coordinator partition. */
   readonly coordinatorPartition: number;

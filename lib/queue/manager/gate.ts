@@ -61,6 +61,7 @@ export class PermissionGate {
     } catch (thrown) {
       const { code } = toTrilogError(thrown);
       if (code !== "unavailable") {
+        this.options.marks?.reach("manager_denied_request");
         const { principal, from, method } = call;
         const action = `${method} (${permission} ${topic})`;
         this.recordDenial({ who: principalName(principal), from, act: action, outcome: code });
@@ -123,6 +124,7 @@ export class PermissionGate {
     this.isFlushScheduled = false;
     if (denials.length === 0) return;
     leadership.run(recordAuditEntries, { acts: denials }).catch((thrown) => {
+      this.options.marks?.reach("denials_unrecorded");
       for (const denial of denials) logUnrecorded(logger, denial, thrown);
     });
   }

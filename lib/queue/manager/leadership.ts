@@ -31,6 +31,7 @@ import { accountChecksum, recordAuditEntries } from "../metadata/users.ts";
 import type { CommandMethod, Consistency, UserRecord } from "../protocol/mod.ts";
 import type { WithRequestId } from "../protocol/method.ts";
 import { type Handlers, serve } from "../protocol/calls.ts";
+import type { Marks } from "../../base/marks.ts";
 
 /** The part of a Raft node that a manager uses. `lib/consensus/node/node.ts` implements it. */
 export interface ManagerNode {
@@ -67,6 +68,7 @@ export interface ServiceContext {
   readonly machine: MetadataMachine;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly marks?: Marks | undefined;
   readonly leadership: Leadership;
 }
 

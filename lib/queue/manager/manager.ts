@@ -58,6 +58,7 @@ import { serveRestores } from "./restore_service.ts";
 import { ReplicaMover, type ReplicaMoveSettings } from "./replica_mover.ts";
 import { UserService, type UserServiceOptions } from "./user_service.ts";
 import { TopicDeletionGuard } from "./topic_deletion.ts";
+import type { Marks } from "../../base/marks.ts";
 
 export interface ManagerOptions {
   readonly node: ManagerNode;
@@ -66,6 +67,7 @@ export interface ManagerOptions {
   readonly rpc: Pick<RpcServer, "handle" | "handler">;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly marks?: Marks | undefined;
   readonly liveness: LivenessSettings;
   /**
    * The access control, which authenticates clients on this manager's port. The manager updates it
@@ -127,7 +129,7 @@ export class Manager {
     this.liveness = new Liveness(options.liveness);
     this.leadership = new Leadership(options.node, clock, logger);
     this.leadership.onChange(() => this.liveness.reset());
-    const context = { machine, clock, logger, leadership: this.leadership };
+    const context = { machine, clock, logger, marks: options.marks, leadership: this.leadership };
     const access = options.access ?? new Access(true);
     const { maxPartitions = limits.defaultPartitions, groupRetentionMs = 0 } = options;
     const gate = this.gate = new PermissionGate({ ...context, access, maxPartitions });
@@ -491,6 +493,7 @@ export class Manager {
       );
     }
     if (declarations.dead.length + declarations.alive.length > 0) {
+      if (declarations.dead.length > 0) this.options.marks?.reach("broker_declared_dead");
       this.options.logger.info("declaring brokers dead or alive", {
         dead: declarations.dead.join(","),
         alive: declarations.alive.join(","),

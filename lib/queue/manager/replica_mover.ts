@@ -94,6 +94,7 @@ export class ReplicaMover {
     this.lastMoveMs = nowMs;
     const { logger, leadership } = this.options;
     this.chargeCopyBudget(moves);
+    this.options.marks?.reach("replicas_moved");
     logger.info("moving replicas", {
       groups: moves.map(({ raftGroupId }) => raftGroupId).join(","),
     });

@@ -27,7 +27,7 @@ export abstract class World<Machine extends SimMachine> implements MachineWorld<
   readonly events = new Counts();
   private readonly machinesToCheck = new Set<Machine>();
   /** The first failure that occurred inside an event. It ends the run after that step. */
-  private failure: NodeCrash | null = null;
+  protected failure: Error | null = null;
 
   constructor(readonly scheduler: Scheduler, protected readonly random: Prng) {
     scheduler.afterEachStep(() => {

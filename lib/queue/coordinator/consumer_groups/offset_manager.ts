@@ -78,6 +78,7 @@ export class OffsetManager {
     const inFlight = this.importsInFlight.get(raftGroupId);
     // Permissions are checked by topic name, so this request's name must be compared afterwards.
     if (inFlight !== undefined) {
+      this.options.marks?.reach("offset_import_joined");
       return await inFlight.then(() => this.ensureImported(topicPartition));
     }
     const started = this.importOffsets(topicPartition).finally(() =>

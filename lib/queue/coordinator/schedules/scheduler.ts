@@ -166,6 +166,7 @@ export class Scheduler {
     const waitMs = scheduleClock.check(schedules.clock);
     this.waitMs = time.isConfirmed ? 0 : waitMs;
     if (wasTrusted && this.waitMs > 0) {
+      this.options.marks?.reach("schedules_suspended");
       logger.warn("schedules are suspended: the clock is far ahead of the last recorded time", {
         coordinatorPartition,
         resumesIn: roundedDuration(this.waitMs),

@@ -20,7 +20,10 @@ import type { Access } from "../../access/access.ts";
 import { effectiveCall } from "../../access/delegation.ts";
 import type { PartitionRequest } from "../../client/access.ts";
 import type { Client } from "../../client/client.ts";
-import { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
+import {
+  WorkGroupCoordinator,
+  type WorkGroupCoordinatorOptions,
+} from "../work_groups/coordinator.ts";
 import type { GroupMachine } from "../machine.ts";
 import { MembershipService } from "../consumer_groups/membership_service.ts";
 import { OffsetManager } from "../consumer_groups/offset_manager.ts";
@@ -100,14 +103,17 @@ import { bytesOfCompletions, withSpace } from "./step_space.ts";
 import { GroupChangeLock, WorkPermissions } from "./work_permissions.ts";
 import { partitionLabel } from "../../protocol/partition_label.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
+import type { Marks } from "../../../base/marks.ts";
 
 export interface CoordinatorServiceOptions {
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly marks?: Marks | undefined;
   readonly access: Access;
   readonly queue: Client;
   readonly rpc: Handlers<Call>;
   readonly limits: ServerLimits;
+  readonly afterRound?: WorkGroupCoordinatorOptions["afterRound"];
   /** Returns the cluster's feature level, or null if it is not known yet. */
   readonly clusterLevel: () => number | null;
   /** Returns the coordinator partitions that have a replica on this broker. */
@@ -691,6 +697,7 @@ export class CoordinatorService {
     return {
       clock: this.options.clock,
       logger: this.options.logger,
+      marks: this.options.marks,
       machine: coordinatorPartition.machine,
       coordinatorPartition: coordinatorPartition.partition,
       term,
@@ -764,6 +771,7 @@ export class CoordinatorService {
       messages: new QueueMessages(this.options.queue, this.options.limits.scanBytes),
       transport: outboxTransport(this.options.queue, coordinatorPartition),
       scanBudget: this.scanBudget,
+      afterRound: this.options.afterRound,
       level: () => replica.level,
       clusterLevel: () => this.options.clusterLevel() ?? replica.level,
       barrier: () => replica.mayReadLocally ? Promise.resolve() : replica.readBarrier(),

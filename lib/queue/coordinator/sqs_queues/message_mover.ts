@@ -117,6 +117,7 @@ export class MessageMover {
     const left = task.toMove - task.moved;
     if (left <= 0) {
       const state = await this.stateOfEarlierMessages(source, task);
+      if (state !== "gone") this.context.marks?.reach("move_outlasted_its_count");
       if (state !== "visible") return state === "gone" ? { ...task, status: "completed" } : task;
     }
     const maxMessages = Math.min(

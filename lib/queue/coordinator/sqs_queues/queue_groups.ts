@@ -19,9 +19,11 @@ import {
   isSameRedrive,
   withLongerRetention,
 } from "./confirmed_settings.ts";
+import type { Marks } from "../../../base/marks.ts";
 
 /** The leader of one coordinator partition during one term. */
 export interface QueueContext {
+  readonly marks?: Marks | undefined;
   readonly clock: Clock;
   readonly queue: Client;
   readonly partition: CoordinatorPartition;

@@ -80,6 +80,7 @@ export class ReceiveAttempts {
     }
     const messages = await this.read(known);
     if (messages === null) return null;
+    this.context.marks?.reach("sqs_receive_repeated");
     this.supersede(known.requestId);
     return this.responseOf(
       known,
@@ -123,6 +124,7 @@ export class ReceiveAttempts {
     const attempt = { requestId, ...times, picked };
     const messages = await this.read(attempt);
     if (messages === null || this.superseded.has(requestId)) return null;
+    this.context.marks?.reach("sqs_lost_receive_resumed");
     return { attempt, messages: await this.hideAgain(group, attempt, messages, visibilityMs) };
   }
 

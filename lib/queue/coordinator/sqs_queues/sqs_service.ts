@@ -32,10 +32,12 @@ import { MessageMover } from "./message_mover.ts";
 import { countMessages, countReceivable, purgeMessages } from "./queue_contents.ts";
 import { type QueueContext, QueueGroups } from "./queue_groups.ts";
 import { ReceiveAttempts } from "./receive_attempts.ts";
+import type { Marks } from "../../../base/marks.ts";
 
 export interface SqsServiceOptions {
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly marks?: Marks | undefined;
   readonly queue: Client;
   /** Returns the cluster's feature level, or null if it is not known yet. */
   readonly clusterLevel: () => number | null;
@@ -143,8 +145,8 @@ export class SqsService {
   private queuesOf(partition: CoordinatorPartition, coordinator: WorkGroupCoordinator): Queues {
     let queues = this.queues.get(coordinator);
     if (queues !== undefined) return queues;
-    const { clock, logger, queue } = this.options;
-    const context = { clock, queue, partition, coordinator };
+    const { clock, logger, marks, queue } = this.options;
+    const context = { clock, marks, queue, partition, coordinator };
     const attempts = new ReceiveAttempts(context);
     queues = {
       ...context,

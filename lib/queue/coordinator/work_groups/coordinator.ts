@@ -56,6 +56,8 @@ import { RestoreWatcher } from "./outbox/restore_watcher.ts";
 import { ChildChecks } from "./steps/child_checks.ts";
 import { StepTracker } from "./steps/step_tracker.ts";
 import { DEFAULT_WORK_SETTINGS } from "./work_rules.ts";
+import { checkTables } from "./invariants/tables.ts";
+import { WithheldGroupsCheck } from "./invariants/withheld_groups.ts";
 
 export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
@@ -74,6 +76,8 @@ export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
   readonly barrier: () => Promise<unknown>;
   /** Returns how many bytes of the values of results the disks can take. */
   readonly valueRoomBytes?: () => number;
+  /** Called after each round that has been committed, while no other is running. */
+  readonly afterRound?: ((coordinator: WorkGroupCoordinator) => void) | undefined;
 }
 
 /** Changes that the coordinator or an administrator makes, rather than a worker. */
@@ -134,6 +138,7 @@ export class WorkGroupCoordinator {
   private readonly thirdLevelSupply: JobSupply;
   /** Reads messages and finds the jobs that can be delivered. It changes only between rounds. */
   private supply: JobSource;
+  private withheldGroups: WithheldGroupsCheck | null = null;
   private isRaisingLevel = false;
   /** The requests that no round has processed yet. */
   private readonly newRequests: PendingRequest[] = [];
@@ -249,6 +254,19 @@ export class WorkGroupCoordinator {
     for (const queue of [this.newRequests, this.waitingRequests, this.queuedChanges]) {
       for (const { reject } of queue.splice(0)) reject(notLeaderError());
     }
+  }
+
+  /**
+   * Throws an `AssertionError` if the tables or the leader's state are inconsistent. It must be
+   * called between two rounds. Returns the number of items that it has examined.
+   */
+  checkInvariants(): number {
+    const { workers, thirdLevelSupply: supply, steps: { limits }, options: { machine } } = this;
+    const partitions = supply.currentPartitions();
+    workers.checkInvariants();
+    for (const { order } of partitions) order?.checkInvariants();
+    (this.withheldGroups ??= new WithheldGroupsCheck(machine, limits)).check(partitions);
+    return checkTables(machine);
   }
 
   /** Throws `not_leader` if this coordinator has stopped. */
@@ -377,6 +395,7 @@ export class WorkGroupCoordinator {
     if (obstacle) throw unsentLettersError(`${operation} work group ${group}`, obstacle, timeoutMs);
     this.requireIdle(operation, group);
     for (const { count, reason } of unsent) {
+      this.options.marks?.reach("unsent_letters_discarded");
       this.options.logger.warn("Discarding dead jobs that have no dead letter", {
         group,
         count,
@@ -445,6 +464,7 @@ export class WorkGroupCoordinator {
       () => new Worker(id, group, client, host, request.acceptsEarly),
     );
     if (sequence > 0 && worker.lastResponse?.sequence === sequence) {
+      this.options.marks?.reach("work_request_repeated");
       // The cached response may contain a lease length that a renewal has shortened since.
       return { ...await worker.lastResponse.response, leaseMs: this.announceLease(worker) };
     }
@@ -467,6 +487,7 @@ export class WorkGroupCoordinator {
     const count = countFittingResults(request.results);
     if (count < request.results.length) {
       // The errors and values do not fit into one entry, so the first outcomes are reported separately.
+      this.options.marks?.reach("outcomes_split");
       const first = {
         results: request.results.slice(0, count),
         sequence: 0,
@@ -513,6 +534,7 @@ export class WorkGroupCoordinator {
     const adopted = await this.early.adopt(worker.group, deliveries);
     const sinceMs = this.options.clock.monotonicMs();
     const leaseMs = this.leaseMsOf(worker.group);
+    if (adopted.length > 0) this.options.marks?.reach("early_delivery_adopted");
     this.workers.assign(worker, adopted, { sinceMs, sequence: 0, leaseMs });
   }
 
@@ -548,8 +570,8 @@ export class WorkGroupCoordinator {
     const queuedChanges = this.queuedChanges.splice(0);
     this.followLevel();
     const changes = new JobChanges();
-    const { time, machine: { limits } } = this.options;
-    const round = { changes, nowMs: this.options.logTimeMs(), time, limits };
+    const { time, marks, machine: { limits } } = this.options;
+    const round = { changes, nowMs: this.options.logTimeMs(), time, limits, marks };
     if (writeBytes > 0) writes.collect(round);
     this.isRequested = this.newRequests.length > 0 || !writes.isEmpty;
     for (const { record } of queuedChanges) record(changes);
@@ -591,6 +613,8 @@ export class WorkGroupCoordinator {
       this.supply.onCommitted(changes);
       this.results.waiters.onCommitted(changes);
       this.outbox.check();
+      // The tables of a deposed leader may already show the entries of its successor.
+      if (this.options.afterRound && !this.options.isOver()) this.options.afterRound(this);
     } catch (thrown) {
       for (const { reject } of queuedChanges) reject(thrown);
       writes.onFailed(thrown);
@@ -655,6 +679,7 @@ export class WorkGroupCoordinator {
     for (const { sharePartition, offset, delivery, sequence: deliverySequence } of worker.jobs) {
       const key = `${sharePartition}/${offset}`;
       if (deliverySequence >= sequence || reported.has(key)) continue;
+      this.options.marks?.reach("undelivered_job_released");
       changes.add(sharePartition, "release", offset, offset + 1, { delivery });
     }
   }
@@ -697,6 +722,7 @@ export class WorkGroupCoordinator {
     const wanted = mayPrefetch(group.settings) ? maxJobs : Math.min(maxJobs, immediate ?? maxJobs);
     if (wanted === 0 || (group.settings.steps && !pending.request.knowsSteps)) return true;
     const stepAllowance = this.steps.limits.allowance(group, round);
+    if (stepAllowance === 0) this.options.marks?.reach("deliveries_held_back");
     const allowed = Math.min(wanted, this.limits.allowance(group), stepAllowance);
     const isJobWithheld = allowed > 0 && this.supply.assign(group, pending, allowed, round);
     this.limits.recordDeliveries(group, pending.jobs.length);
@@ -823,6 +849,7 @@ export class WorkGroupCoordinator {
       const mayHold = isCurrentDelivery && request.topics.includes(sharePartition!.topic);
       if (mayHold && !this.workers.isLeased(reportedJob)) {
         const leaseMs = longestLeaseMs(this.options.machine.group(group)!);
+        this.options.marks?.reach("running_job_reclaimed");
         this.workers.assign(worker, [reportedJob], { sinceMs: nowMs, sequence: 0, leaseMs });
       }
       return !isCurrentDelivery;
@@ -873,6 +900,7 @@ export class WorkGroupCoordinator {
    */
   private onReplicationFailed(requests: readonly PendingRequest[], thrown: unknown): void {
     this.supply.clear();
+    this.options.marks?.reach("round_failed");
     this.leaseExpiry.recordFailedProposal();
     this.sqs.onFailed(thrown);
     this.results.waiters.wakeAll();

@@ -19,15 +19,21 @@ import { BrokerMachine, ManagerMachine, ServerMachine } from "./servers.ts";
 import { Oracles } from "./watched_host.ts";
 import { BrokenInvariant } from "../oracle.ts";
 import { Reference } from "./reference.ts";
+import { Marks } from "../../../base/marks.ts";
+import type { WorkGroupCoordinator } from "../../../queue/coordinator/work_groups/coordinator.ts";
 
 /** The servers of a new deployment start within this time. */
 const FIRST_START_MS = 300;
 const PORT = 7000;
+/** A coordinator with more spans and records than this is not checked after every round. */
+const CHECKED_ITEMS_PER_ROUND = 500;
 
 export class Deployment extends World<Machine> implements DeploymentContext {
   readonly links: Links;
   readonly streams: SimStreams;
   readonly oracles = new Oracles();
+  /** The rare branches that the servers have reached. */
+  readonly marks = new Marks();
   /** The record of the clients' requests and the responses that they received. */
   readonly reference = new Reference();
   /** The initial managers. */
@@ -42,6 +48,7 @@ export class Deployment extends World<Machine> implements DeploymentContext {
   readonly damagedGroups = new Set<string>();
   /** The Raft groups that have had at least three voters. */
   private readonly groupsWithThreeVoters = new Set<string>();
+  private readonly roundsUntilCheck = new WeakMap<WorkGroupCoordinator, number>();
 
   constructor(scheduler: Scheduler, readonly options: DeploymentOptions, random: Prng) {
     super(scheduler, random);
@@ -185,6 +192,20 @@ export class Deployment extends World<Machine> implements DeploymentContext {
         broker?.hosting.get(raftGroupId)?.partition?.offsetRange.startOffset ?? 0
       );
     return Math.max(0, ...starts);
+  }
+
+  checkCoordinator(machine: Machine, coordinator: WorkGroupCoordinator): void {
+    const { roundsUntilCheck, options: { hasOracles, checksInvariants = hasOracles } } = this;
+    if (!checksInvariants) return;
+    const rounds = roundsUntilCheck.get(coordinator) ?? 0;
+    if (rounds > 0) return void roundsUntilCheck.set(coordinator, rounds - 1);
+    try {
+      const items = coordinator.checkInvariants();
+      roundsUntilCheck.set(coordinator, Math.floor(items / CHECKED_ITEMS_PER_ROUND));
+    } catch (thrown) {
+      const message = `a coordinator on ${machine.name} has broken an invariant: ${thrown}`;
+      this.failure ??= new BrokenInvariant(message, { cause: thrown });
+    }
   }
 
   protected override check(machines: Iterable<Machine>): void {

@@ -24,6 +24,8 @@ import type { SimStreams } from "../streams.ts";
 import { subDisk } from "../sub_disk.ts";
 import type { DeploymentOptions } from "./options.ts";
 import { type Oracles, WatchedHost } from "./watched_host.ts";
+import type { Marks } from "../../../base/marks.ts";
+import type { WorkGroupCoordinator } from "../../../queue/coordinator/work_groups/coordinator.ts";
 
 /** The name of the managers' Raft group. */
 export const METADATA_GROUP = "metadata";
@@ -34,6 +36,9 @@ export interface DeploymentContext extends MachineWorld<Machine> {
   readonly links: Links;
   readonly options: DeploymentOptions;
   readonly oracles: Oracles;
+  readonly marks: Marks;
+  /** Called after each dispatch round of a machine. */
+  checkCoordinator(machine: Machine, coordinator: WorkGroupCoordinator): void;
   /** The current managers, as an operator would list them on a command line. */
   readonly peers: readonly NodeInfo[];
   /**

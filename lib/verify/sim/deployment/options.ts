@@ -115,6 +115,8 @@ export interface DeploymentOptions extends WorldOptions {
   readonly hasOtherClients: boolean;
   /** Whether oracles check the Raft groups. They keep every command, so their memory grows. */
   readonly hasOracles: boolean;
+  /** Whether coordinators check their invariants after dispatch rounds. The default is `hasOracles`. */
+  readonly checksInvariants?: boolean;
   /** The kinds of faults that may occur. */
   readonly kinds: readonly DeploymentFaultKind[];
 }

@@ -17,9 +17,9 @@ import { type ManagerSettings, startManager } from "../../../server/manager.ts";
 import { startServer } from "../../../server/server.ts";
 import { subDisk } from "../sub_disk.ts";
 import { SimHttpAdapter } from "./http.ts";
-import { identityFrom, Machine, type Program } from "./machine.ts";
-import type { DeploymentOptions } from "./options.ts";
+import { type DeploymentContext, identityFrom, Machine, type Program } from "./machine.ts";
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
+import type { WorkGroupCoordinator } from "../../../queue/coordinator/work_groups/coordinator.ts";
 
 export class ManagerMachine extends Machine {
   node: Node | null = null;
@@ -27,7 +27,7 @@ export class ManagerMachine extends Machine {
 
   protected override launch(options: ProcessOptions): Program {
     const { peers, options: { managerSegmentBytes: segmentBytes } } = this.world;
-    const settings = managerSettings(this.world.options);
+    const settings = managerSettings(this.world);
     const access = new Access(true);
     const started = startManager({ ...options, peers }, settings, access, { segmentBytes });
     this.node = started.node;
@@ -69,6 +69,9 @@ export class BrokerMachine extends Machine {
       journalBytes,
       retentionEveryMs,
       limits: { ...DEFAULT_LIMITS, ...this.world.options.limits },
+      marks: this.world.marks,
+      afterRound: (coordinator: WorkGroupCoordinator) =>
+        this.world.checkCoordinator(this, coordinator),
       rack: this.rack,
       publicAddress: this.publicAddress,
       logDirectory: this.name,
@@ -97,7 +100,7 @@ export class ServerMachine extends BrokerMachine {
       ...options,
       disks: { manager, broker },
       join: this.joinAddresses(),
-      manager: { ...managerSettings(this.world.options), recordsHistory: true },
+      manager: { ...managerSettings(this.world), recordsHistory: true },
       managerSizes: { segmentBytes: this.world.options.managerSegmentBytes },
       broker: this.brokerSettings(),
       openHttp: (host) => {
@@ -119,8 +122,15 @@ export class ServerMachine extends BrokerMachine {
   }
 }
 
-function managerSettings({ liveness, maintenance }: DeploymentOptions): ManagerSettings {
-  return { liveness, maintenance, maxPartitions: limits.defaultPartitions, groupRetentionMs: 0 };
+function managerSettings({ options, marks }: DeploymentContext): ManagerSettings {
+  const { liveness, maintenance } = options;
+  return {
+    liveness,
+    maintenance,
+    marks,
+    maxPartitions: limits.defaultPartitions,
+    groupRetentionMs: 0,
+  };
 }
 
 /** Serves the HTTP API on the port of a process. */

@@ -209,6 +209,10 @@ export class JobSupply implements JobSource {
     this.reviewedMs = this.options.clock.monotonicMs();
   }
 
+  currentPartitions(): PartitionJobs[] {
+    return [...this.partitions.values()].filter((partition) => this.isCurrent(partition));
+  }
+
   /** Returns the end offset of a partition as far as the scan knows it. */
   endOffsetOf({ number }: SharePartition): number {
     return this.partitions.get(number)?.scan.endOffset ?? 0;

@@ -6,6 +6,7 @@
  */
 
 import { hexOf } from "../../../../base/bytes.ts";
+import { assert } from "../../../../base/assert.ts";
 
 interface KeyLock {
   readonly name: string;
@@ -136,7 +137,9 @@ export class KeyLocks {
   release(offset: number, isBlocked: (offset: number) => boolean): number | null {
     const lock = this.holders.get(offset) ?? null;
     this.holders.delete(offset);
-    if (lock === null || (lock.holders -= 1) > 0) return null;
+    if (lock === null) return null;
+    assert(lock.holders > 0, "the lock of a holder counts that holder");
+    if ((lock.holders -= 1) > 0) return null;
     while (lock.at < lock.blocked.length) {
       const next = lock.blocked[lock.at++];
       this.forgetReturning(lock, next);
@@ -150,6 +153,20 @@ export class KeyLocks {
     }
     this.locks.delete(lock.name);
     return null;
+  }
+
+  /** Returns the holders and the waiters of each key. The jobs without a key hold one each. */
+  list(): { readonly holders: readonly number[]; readonly waiters: readonly number[] }[] {
+    const byLock = Map.groupBy(this.holders.keys(), (offset) => this.holders.get(offset));
+    const keyless = byLock.get(null) ?? [];
+    return [
+      ...keyless.map((offset) => ({ holders: [offset], waiters: [] })),
+      ...this.locks.values().map((lock) => {
+        const holders = byLock.get(lock) ?? [];
+        assert(holders.length === lock.holders, "a lock counts its holders");
+        return { holders, waiters: lock.blocked.slice(lock.at) };
+      }),
+    ];
   }
 
   private forgetReturning(lock: KeyLock, offset: number): void {

@@ -20,6 +20,7 @@ import { KeyLocks } from "./key_locks.ts";
 import { KeyRecovery, type RecoveryPass } from "./key_recovery.ts";
 import type { MessageCache, MissingMessage } from "./message_cache.ts";
 import { isFull, type Round } from "./round.ts";
+import { checkKeyLocks } from "../invariants/keys.ts";
 
 export interface OrderedJobsOptions {
   readonly level: () => number;
@@ -103,6 +104,7 @@ export class OrderedJobs {
     if (this.mustMarkReleased) this.markReleased(round);
     if (this.locks.hasReturning && this.options.startsOnlyChildren()) this.preferRevived();
     for (const offset of this.yielded.splice(0)) {
+      round.marks?.reach("key_yielded");
       if (!this.locks.holds(offset)) round.changes.add(number, "block", offset, offset + 1);
     }
     this.queueRevived(round);
@@ -146,6 +148,7 @@ export class OrderedJobs {
         room -= 1;
       }
     }
+    if (room <= 0) round.marks?.reach("blocked_jobs_at_limit");
     queue.replace(holders, round);
   }
 
@@ -171,6 +174,19 @@ export class OrderedJobs {
         if (!this.locks.holds(offset)) yield { from: offset, to: offset + 1 };
       }
     }
+  }
+
+  /** Returns the jobs that wait for the lock of a holder that has never been delivered. */
+  waitersOfFreshJobs(): number[] {
+    const isFresh = (offset: number) => !this.sharePartition.table.at(offset)?.wasDelivered;
+    return this.locks.list().flatMap(({ holders, waiters }) =>
+      holders.every(isFresh) ? waiters : []
+    );
+  }
+
+  checkInvariants(): void {
+    if (!this.recovery?.isComplete) return;
+    checkKeyLocks(this.sharePartition, this.locks.list(), this.revived);
   }
 
   recordInvisibleFollower(offset: number): void {
@@ -228,6 +244,7 @@ export class OrderedJobs {
   /** Returns the message of a job, or null if the round is full or the message must be read. */
   private messageAt(offset: number, round: Round): BatchRecord | MissingMessage | null {
     if (isFull(round)) {
+      round.marks?.reach("round_full_during_key_check");
       this.hasUncheckedKeys = true;
       return null;
     }
@@ -260,9 +277,11 @@ export class OrderedJobs {
     }
     if (pass === "running") {
       this.locks.acquireForRunning(offset, keyOf(message));
+      if (isMissing) round.marks?.reach("running_key_unknown");
       if (isMissing) this.unknownKeys.add(offset);
     } else if (pass === "waiting") this.locks.acquireIfFree(offset, keyOf(message));
     else if (this.acquireInRecovery(offset, keyOf(message), jobs, pass)) {
+      if (jobs.state === "blocked") round.marks?.reach("blocked_job_had_free_key");
       if (jobs.state === "blocked") this.unblocked.push(offset);
     } else {
       if (pass !== "undelivered") this.followers.add(offset);
@@ -314,6 +333,7 @@ export class OrderedJobs {
           this.want({ offset, jobs: () => revived, queue: null }, round);
           break queueing;
         }
+        round.marks?.reach("revived_job_queued");
         if (this.locks.acquireAgain(offset, keyOf(message))) this.unblocked.push(offset);
       }
       done += 1;

@@ -66,6 +66,8 @@ export class PartitionJobs {
   readonly order: OrderedJobs | null;
   /** Whether the fresh queue holds only children and the jobs that they wait for in this round. */
   listsOnlyChildren = false;
+  /** The number of rounds that have listed the due jobs of this partition. */
+  listingCount = 0;
   private readonly childKeys: ChildKeys;
   private areChildrenMarked = false;
   private preparedIn: Round | null = null;
@@ -177,6 +179,7 @@ export class PartitionJobs {
       const expiry = typeof found === "string" ? null : expiryOf(found, round);
       if (typeof found !== "string" && (expiry === "future" || this.hasBegun(offset))) return found;
       const kind = typeof found === "string" ? found : "expire";
+      round.marks?.reach("job_ended_before_delivery");
       if (expiry === "skipped") postpone(this.sharePartition, offset, round);
       else round.changes.add(this.sharePartition.number, kind, offset, offset + 1);
       queue.due.shift();
@@ -224,6 +227,7 @@ export class PartitionJobs {
     this.preparedIn = round;
     const { order, queues, scan, sharePartition: { number, table } } = this;
     if (order === null && table.count("blocked") > 0) {
+      round.marks?.reach("order_ended_with_blocked_jobs");
       round.changes.add(number, "unblock", table.first, table.next);
     }
     scan.recordLosses(round);
@@ -240,6 +244,7 @@ export class PartitionJobs {
     });
     this.listsOnlyChildren = false;
     if (!isListing) return;
+    this.listingCount += 1;
     if (order === null) return this.markChildren(round);
     this.listChildren(round);
     for (const { due } of queues) order.checkKeys(due, round);
@@ -262,6 +267,7 @@ export class PartitionJobs {
       const job = table.at(offset);
       if (job?.wasDelivered !== false) continue;
       if (isFull(round)) return;
+      round.marks?.reach("keyed_child_exempted");
       round.changes.add(number, "mark_delivered", offset, offset + 1);
     }
     this.areChildrenMarked = true;
@@ -274,6 +280,7 @@ export class PartitionJobs {
     if (!children?.size) return this.childKeys.clear();
     this.listsOnlyChildren = startsOnlyChildren();
     if (!this.listsOnlyChildren) return;
+    round.marks?.reach("only_children_listed");
     const needed = this.childKeys.neededFor(children, round.nowMs);
     this.queueOf("fresh", "normal").due.replace(needed, round);
   }

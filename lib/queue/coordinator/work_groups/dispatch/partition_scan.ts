@@ -152,6 +152,7 @@ export class PartitionScan {
     let lost = table.find(UNDELIVERED, 0, this.startOffset);
     for (; lost !== null; lost = table.find(UNDELIVERED, lost.to, this.startOffset)) {
       round.changes.add(number, "lose", lost.from, Math.min(lost.to, lost.from + room));
+      round.marks?.reach("scanned_job_lost");
       room -= lost.to - lost.from;
       if (room <= 0 || isFull(round)) return;
     }
@@ -163,10 +164,12 @@ export class PartitionScan {
     const { changes, nowMs } = round;
     const { page } = this;
     this.admittedTo = this.next;
+    if (table.isFull) round.marks?.reach("job_table_full");
     if (page === null || table.isFull) return this.skipTo(this.startOffset, round);
     const leadMs = nowMs - round.time.toDate(nowMs, nowMs);
     const results = this.options.resultTable();
     const recordsIds = results.of(group) && results.hasRoomForScannedIds(round.limits);
+    if (recordsIds === false) round.marks?.reach("scan_omitted_ids");
     const hasSteps = this.options.settings()?.steps;
     for (const { records } = page.fetched; page.at < records.length; page.at += 1) {
       if (isFull(round)) return;
@@ -226,11 +229,12 @@ export class PartitionScan {
    * and offsets without a message as `pass`. The jump of an unclean recovery holds no messages, even
    * if it lies before the start offset.
    */
-  private skipTo(offset: number, { changes }: Round): void {
+  private skipTo(offset: number, { changes, marks }: Round): void {
     const { admittedTo, options: { sharePartition: { number } } } = this;
     if (offset <= admittedTo) return;
     const firstRetained = Math.min(offset, Math.max(admittedTo, this.startOffset));
     const firstLost = firstRetained - offsetsWithoutJumps(admittedTo, firstRetained);
+    if (firstLost > admittedTo) marks?.reach("scan_passed_recovery_gap");
     if (firstLost > admittedTo) changes.add(number, "pass", admittedTo, firstLost);
     if (firstRetained > firstLost) changes.add(number, "lose", firstLost, firstRetained);
     if (offset > firstRetained) changes.add(number, "pass", firstRetained, offset);

@@ -10,6 +10,7 @@ import type { JobChanges } from "../table/changes.ts";
 import { contentBytesOf } from "./message_cache.ts";
 import type { AssignedJob, Worker } from "./workers.ts";
 import type { ServerLimits } from "../../../../base/server_limits.ts";
+import type { Marks } from "../../../../base/marks.ts";
 
 export interface Round {
   /** The changes so far. The tables do not reflect them until the entry is committed. */
@@ -18,6 +19,7 @@ export interface Round {
   readonly nowMs: number;
   readonly time: Dates;
   readonly limits: ServerLimits;
+  readonly marks?: Marks | undefined;
 }
 
 export interface JobRequest {

@@ -12,6 +12,7 @@ import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import type { Delivery, WorkJob, WorkResponse } from "../../../protocol/work.ts";
 import type { SharePartition } from "../../machine.ts";
 import type { Receiver } from "../../../protocol/mod.ts";
+import { assert } from "../../../../base/assert.ts";
 
 export interface LeasedJob extends Delivery {
   readonly worker: Worker;
@@ -235,6 +236,19 @@ export class Workers {
 
   isLeased({ sharePartition, offset }: Pick<Delivery, "sharePartition" | "offset">): boolean {
     return this.leases.get(sharePartition)?.has(offset) ?? false;
+  }
+
+  checkInvariants(): void {
+    for (const leases of this.leases.values()) {
+      assert(leases.size > 0, "no share partition has an empty map of leases");
+      for (const job of leases.values()) {
+        assert(job.worker.jobs.has(job), "a leased job is listed by its worker");
+        assert(this.workers.get(job.worker.key) === job.worker, "the lease of a job can expire");
+      }
+    }
+    for (const job of this.workers.values().flatMap(({ jobs }) => jobs)) {
+      assert(this.leaseOf(job) === job, "a job is leased to one worker");
+    }
   }
 
   markLeft(worker: Worker): void {

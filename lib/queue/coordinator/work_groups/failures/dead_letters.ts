@@ -175,6 +175,7 @@ export class DeadLetters {
     if (clock.monotonicMs() < (this.nextWarningsMs.get(sharePartition) ?? 0)) return;
     this.nextWarningsMs.set(sharePartition, clock.monotonicMs() + RETRY_DELAY_MS);
     const { group } = sharePartition;
+    this.options.marks?.reach("dead_letter_delayed");
     logger.warn("Cannot copy dead jobs to the dead-letter topic yet", { group, reason });
   }
 

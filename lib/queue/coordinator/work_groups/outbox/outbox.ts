@@ -20,6 +20,7 @@ import { childHeader } from "../../../protocol/parent_link.ts";
 import { bytesOfEnding, bytesOfLink } from "../steps/job_record.ts";
 import { detached, WithheldPages } from "./withheld_pages.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../../base/server_limits.ts";
+import { assert } from "../../../../base/assert.ts";
 
 const FRAME_BYTES = 64 * 1024;
 /** A message or a notice counts as this many bytes, in addition to its content. */
@@ -75,7 +76,6 @@ export function bytesOfNotice({ link, child, ending }: Notice): number {
     bytesOfEnding(ending);
 }
 
-/** None of the lists in the maps of this class is empty. */
 export class Outbox {
   /** The messages that have no partition yet, by topic. */
   readonly unrouted = new Map<string, OutboxMessage[]>();
@@ -271,6 +271,7 @@ export class Outbox {
 
   private count(group: string, addedBytes: number): void {
     const bytes = (this.groupBytes.get(group) ?? 0) + addedBytes;
+    assert(bytes >= 0, "the outbox removes only what it has counted");
     if (bytes === 0) this.groupBytes.delete(group);
     else this.groupBytes.set(group, bytes);
     this.bytes += addedBytes;

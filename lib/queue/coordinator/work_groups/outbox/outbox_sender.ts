@@ -156,6 +156,7 @@ export class OutboxSender {
     const count = machine.outbox.unrouted.get(topic)!.length;
     const raftGroupIds = await partitionIdsOf(transport, topic);
     if (raftGroupIds === null) {
+      this.options.marks?.reach("outbox_messages_dropped");
       await this.write("dropped", { topic, count });
       return logger.warn("Dropped messages of jobs, because their topic was deleted", {
         topic,
@@ -186,6 +187,7 @@ export class OutboxSender {
       await transport.refresh();
       // The refusal may stem from cached metadata that is older than the partition.
       if ((await partitionIdsOf(transport, target.topic))?.includes(raftGroupId)) throw thrown;
+      this.options.marks?.reach("outbox_messages_rerouted");
       return await this.write("unrouted", raftGroupId);
     }
     await this.write("appended", { raftGroupId, number, baseOffset });
@@ -197,6 +199,7 @@ export class OutboxSender {
     const [batch] = batched(waiting, ({ notice }) => bytesOfNotice(notice), NOTICE_BYTES);
     await transport.deliver(group, batch.map(({ notice }) => notice));
     // The receiver's view for a backup may lack these notices, so they stay in this one.
+    if (pauses.isPaused) this.options.marks?.reach("notices_kept_for_backup");
     if (pauses.isPaused) return;
     await this.write("delivered", { group, lastNumber: batch.at(-1)!.number });
   }

@@ -9,6 +9,7 @@ import * as t from "../../../../base/codec.ts";
 import { RESULT_OUTCOMES, resultFields } from "../../../protocol/job_results.ts";
 import { type IdentifiedJob, JobIndex, newestOf, RangeIndex } from "./job_index.ts";
 import type { OpenId } from "./result_batch.ts";
+import { assert } from "../../../../base/assert.ts";
 
 export const storedResult = t.record({
   sequence: t.whole,
@@ -127,6 +128,7 @@ export class GroupResults {
   removeId(openId: OpenId): void {
     this.ids.remove(openId);
     this.idBytes -= bytesOfId(openId);
+    assert(this.idBytes >= 0, "only stored ids are removed");
   }
 
   /** Returns the offsets of the unfinished jobs of a share partition that have ids. */

@@ -6,6 +6,7 @@ import { mixOf } from "../../../../base/mix.ts";
 import type { Packable } from "../../../../base/msgpack.ts";
 import type { StateReader } from "../../../../consensus/multiraft/state_stream.ts";
 import { isOpen, type JobRecord, jobRecord } from "./job_record.ts";
+import { assert } from "../../../../base/assert.ts";
 
 const FRAME_BYTES = 64 * 1024;
 /** The table remembers this many of the requests that have stored signals for finished jobs. */
@@ -90,7 +91,9 @@ export class RecordTable {
     partition.records.delete(offset);
     partition.count(record, -1);
     this.bytes -= record.bytes;
-    if (partition.records.size === 0) this.partitions.delete(sharePartition);
+    if (partition.records.size > 0) return;
+    assert(partition.begunCount === 0, "a share partition without records has no begun jobs");
+    this.partitions.delete(sharePartition);
   }
 
   /** Deletes the record of a finished job. The senders of its signals may still repeat them. */

@@ -135,6 +135,7 @@ export class StepTracker {
       const wake = wakeRequestOf(this.options.machine.records.get(sharePartition, offset), request);
       // The signal stays stored, so a job that it made dead would die again after every retry.
       const wakes = wake !== null && this.exceededLimitOf(wake, round) === null;
+      if (wake !== null && !wakes) round.marks?.reach("wake_without_room");
       // A write that seems to be fenced is made too, because only its entry proves the leadership.
       for (const one of wakes ? [wake, { ...request, forMs: 0 }] : [request]) {
         round.changes.steps.add("writes", writeOf(one, origin, round));
@@ -150,6 +151,7 @@ export class StepTracker {
     const isStored = () => machine.records.hasSignalRequest(sharePartition, offset, requestId);
     const outcome = await this.writes.submit(WRITE_BYTES + bytesOfSignal(signal), (round) => {
       const wasStored = isStored();
+      if (wasStored) round.marks?.reach("signal_repeated");
       const problem = wasStored ? null : this.problemOfSignal(signal, round);
       if (problem === null) round.changes.steps.add("signals", signal);
       const wakes = problem === null && !wasStored &&
@@ -202,6 +204,7 @@ export class StepTracker {
     }
     if (problem === null) return null;
     const message = `${actionOf(request)}: ${problem}`;
+    round.marks?.reach("step_limit_exceeded");
     const worker = this.options.workers.leaseOf(request)?.worker ?? null;
     round.changes.add(sharePartition, "reject", offset, offset + 1, { delivery });
     round.changes.failures.add(request, worker, { message, stack: null });
@@ -249,6 +252,7 @@ export class StepTracker {
       return null;
     }
     if (records.bytes >= this.limits.maxRecordsBytes) {
+      round.marks?.reach("early_signal_refused");
       return `${action}: the records of jobs have reached their limit. See trilog explain`;
     }
     const { signalsPerJob, signalBytesPerJob } = round.limits;
