@@ -57,6 +57,7 @@ import { transactionMutants } from "./transactions.ts";
 import { upgradeMutants } from "./upgrades.ts";
 import { workerMutants } from "./workers.ts";
 import { writeBufferMutants } from "./write_buffers.ts";
+import { betweenFeatureMutants } from "./between_features.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...raftMutants,
@@ -114,5 +115,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...lockMutants,
   ...stepBackupMutants,
   ...storeBackupMutants,
+  ...betweenFeatureMutants,
   ...queueMutants,
 ];

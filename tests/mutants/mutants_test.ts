@@ -7,6 +7,7 @@ import { assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { MUTANTS } from "./mutants.ts";
+import { KNOWN_FAULTS } from "../verify/sim/mix/acceptance.ts";
 
 const ROOT = join(import.meta.dirname!, "../..");
 
@@ -33,4 +34,10 @@ Deno.test("no mutant uses a member that its file lacks, which would kill it with
     return read.filter((member) => !isThere(member)).map((member) => `${name}: ${member}`);
   });
   assertEquals(unknown, []);
+});
+
+Deno.test("every fault by which the mix is measured has a mutant of its own", () => {
+  const names = new Set(KNOWN_FAULTS.map(({ mutant }) => mutant));
+  assertEquals(names.size, KNOWN_FAULTS.length);
+  assertEquals([...names.difference(new Set(MUTANTS.map(({ name }) => name)))], []);
 });

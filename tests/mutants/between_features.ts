@@ -1,0 +1,133 @@
+/**
+ * These mutants bring back faults that appeared where two features meet. The simulation `mix` is
+ * measured by them (`tests/verify/sim/mix/acceptance.ts`).
+ */
+
+import type { Mutant } from "./mutant.ts";
+
+const COORDINATOR = "lib/queue/coordinator";
+const STEP_TRACKER = `${COORDINATOR}/work_groups/steps/step_tracker.ts`;
+const PYTHON_STEPS = "python/src/trilog/_steps.py";
+const STEP_LIMITS_TEST = "tests/queue/steps/step_limits_test.ts";
+const CHANGES_TEST = "tests/queue/steps/changes_test.ts";
+const pytest = { killers: ["tests/clients/python_test.ts"], filter: "passes pytest" };
+
+export const betweenFeatureMutants: readonly Mutant[] = [
+  {
+    name: "awaited-signal-refused-at-limit",
+    file: STEP_TRACKER,
+    find: "awaited.includes(signal.name) && !stored",
+    put: "false && !stored",
+    breaks: "Jobs that fill the records while they wait for signals can never get them.",
+    killers: [STEP_LIMITS_TEST],
+    filter: "early signals are refused",
+  },
+  {
+    name: "wake-signal-exceeds-step-limit",
+    file: STEP_TRACKER,
+    find: "this.exceededLimitOf(wake, round) === null;",
+    put: "true;\n      const death = wake && this.refusalOf(wake, round);\n" +
+      "      if (death !== null) return () => death;",
+    breaks: "The wake signal makes a job dead that has no room for another step.",
+    killers: ["tests/queue/steps/wake_test.ts"],
+    filter: "without room for another step",
+  },
+  {
+    name: "wake-signal-refused-at-limit",
+    file: STEP_TRACKER,
+    find: "signal.name === WAKE_SIGNAL &&",
+    put: "false &&",
+    breaks: "Sleeping jobs that fill the records cannot be woken.",
+    killers: [STEP_LIMITS_TEST],
+    filter: "the wake signal still ends a sleep",
+  },
+  {
+    name: "joined-import-skips-name-check",
+    file: `${COORDINATOR}/consumer_groups/offset_manager.ts`,
+    find: "inFlight.then(() => this.ensureImported(topicPartition))",
+    put: "inFlight",
+    breaks: "During an import, a user changes the offsets of a topic that it may not consume.",
+    killers: ["tests/queue/consumer_groups/coordinator_offsets_test.ts"],
+    filter: "refused during an import too",
+  },
+  {
+    name: "compaction-unknown-without-quorum",
+    file: `${COORDINATOR}/service/compacted_topics.ts`,
+    find: "if (isLatest) return;",
+    put: "return;",
+    breaks:
+      "While the managers have no quorum, a job sends a keyless message to a compacted topic.",
+    killers: [CHANGES_TEST],
+    filter: "a compacted topic gets no message without a key",
+  },
+  {
+    name: "deleted-child-queue-not-created",
+    file: "lib/queue/client/job_steps.ts",
+    find: "for (const { reset } of sources) reset();",
+    put: "throw thrown;",
+    breaks: "A worker fails every parent after the queue of its children has been deleted.",
+    killers: [CHANGES_TEST],
+    filter: "creates the queue of its children again",
+  },
+  {
+    name: "python-deleted-child-queue-not-created",
+    file: PYTHON_STEPS,
+    find: "child._queue.is_created = False",
+    put: "pass",
+    breaks: "A Python worker fails every parent after the queue of its children has been deleted.",
+    ...pytest,
+  },
+  {
+    name: "wait-follows-recreated-address",
+    file: "lib/queue/client/job_status_reader.ts",
+    find: "!address?.raftGroupId && wait.timeoutMs > 0",
+    put: "address === null && wait.timeoutMs > 0",
+    breaks: "A wait turns to the job at the same address in a queue that was created again.",
+    killers: [CHANGES_TEST],
+    filter: "waits for ever for a queue",
+  },
+  {
+    name: "python-lost-wait-raises-fenced",
+    file: PYTHON_STEPS,
+    find: 'route == "wait" and error._follows_lost_response:',
+    put: "False:",
+    breaks: "A wait whose response was lost raises an error in a handler that was suspended.",
+    ...pytest,
+  },
+  {
+    name: "sqs-move-count-used-up-by-arrivals",
+    file: `${COORDINATOR}/sqs_queues/message_mover.ts`,
+    find: "const state = await this.stateOfEarlierMessages(source, task);",
+    put: 'const state = "gone";',
+    breaks: "A move task completes with later arrivals, and leaves earlier messages behind.",
+    killers: ["tests/queue/sqs/dead_letters_test.ts"],
+    filter: "later arrivals",
+  },
+  {
+    name: "reader-fails-before-first-message",
+    file: "lib/queue/client/partition_reader.ts",
+    find: "await this.passLostRange(requestedOffset)",
+    put: "false",
+    breaks: "After a salvage has lost the oldest messages, readers fail instead of continuing.",
+    killers: ["tests/queue/broker/salvage_test.ts"],
+    filter: "pass a cut at offset 0",
+  },
+  {
+    name: "recovery-gap-counted-as-unscanned",
+    file: `${COORDINATOR}/work_groups/job_counts.ts`,
+    find: "Math.max(1, offsetsWithoutJumps(next, endOffset))",
+    put: "endOffset - next",
+    breaks: "After an unclean recovery, a group reports a trillion unscanned jobs.",
+    killers: ["tests/queue/work_groups/third_level_table_test.ts"],
+    filter: "not counted as unscanned",
+  },
+  {
+    name: "open-batch-compacted-after-deletion",
+    file: "lib/queue/broker/compaction.ts",
+    find: "if (endOffsetOf(batch) > this.end) break;",
+    put: "",
+    breaks: "After a deletion into its batch, compaction copies an open transaction as committed.",
+    killers: ["tests/queue/broker/compaction_test.ts"],
+    filter: "not compacted after a deletion",
+  },
+];

@@ -1,0 +1,234 @@
+/**
+ * This module lists the faults by which the simulation `mix` is measured. A review found each of
+ * them, and a mutant of `tests/mutants` brings it back.
+ */
+
+export const FAULT_CLASSES = {
+  limit: "a limit meets a feature",
+  permission: "a permission check is overtaken",
+  stale: "a stale cache or a reused name",
+  retry: "a retry or a partial outcome",
+  gap: "a gap in the offsets",
+} as const;
+
+export interface KnownFault {
+  /** The commit that fixed the fault. */
+  readonly commit: string;
+  readonly mutant: string;
+  readonly class: keyof typeof FAULT_CLASSES;
+  /** What a seed must draw for the fault to appear. */
+  readonly features: readonly string[];
+}
+
+export const KNOWN_FAULTS: readonly KnownFault[] = [
+  {
+    commit: "4f66f064",
+    mutant: "awaited-signal-refused-at-limit",
+    class: "limit",
+    features: ["steps", "signals", "small limit of records"],
+  },
+  {
+    commit: "c51a7a6c",
+    mutant: "early-signals-withhold-their-jobs",
+    class: "limit",
+    features: ["steps", "early signals", "small limit of records"],
+  },
+  {
+    commit: "20f7e245",
+    mutant: "wake-signal-exceeds-step-limit",
+    class: "limit",
+    features: ["steps", "sleeps", "wake signals", "small limit of steps"],
+  },
+  {
+    commit: "df15f707",
+    mutant: "signals-of-finished-jobs-forgotten",
+    class: "limit",
+    features: ["steps", "signals", "lost responses"],
+  },
+  {
+    commit: "ca0a4f7f",
+    mutant: "delayed-save-overwrites-cursor",
+    class: "limit",
+    features: ["steps", "cursors", "held requests", "failing jobs"],
+  },
+  {
+    commit: "6514b3e5",
+    mutant: "revived-jobs-wait-for-withheld-ones",
+    class: "limit",
+    features: [
+      "steps",
+      "ordered groups",
+      "dead jobs",
+      "retries by the operator",
+      "small limit of records",
+    ],
+  },
+  {
+    commit: "45c51f3e",
+    mutant: "wake-signal-refused-at-limit",
+    class: "limit",
+    features: ["steps", "sleeps", "wake signals", "small limit of records"],
+  },
+  {
+    commit: "1f75e812",
+    mutant: "steps-use-up-the-spare-file",
+    class: "limit",
+    features: ["steps", "large values", "a disk that stays full"],
+  },
+  {
+    commit: "22eb832a",
+    mutant: "group-checked-before-its-creation",
+    class: "permission",
+    features: ["users", "shared names of groups", "dead letters"],
+  },
+  {
+    commit: "d4fa2fe6",
+    mutant: "worker-adopts-job-of-other-topic",
+    class: "permission",
+    features: ["users", "shared names of groups", "workers that name foreign jobs", "failovers"],
+  },
+  {
+    commit: "a12f478c",
+    mutant: "revoked-poll-keeps-waiting",
+    class: "permission",
+    features: ["users", "SQS", "long polls", "revocations"],
+  },
+  {
+    commit: "3cc1f633",
+    mutant: "manager-trusts-ended-login",
+    class: "permission",
+    features: ["users", "administration by users", "new passwords", "network partitions"],
+  },
+  {
+    commit: "0ddf32e0",
+    mutant: "command-outlasts-account",
+    class: "permission",
+    features: ["users", "administration by users", "revocations"],
+  },
+  {
+    commit: "7404a05d",
+    mutant: "joined-import-skips-name-check",
+    class: "permission",
+    features: ["users", "consumer groups", "requests with a foreign partition id", "held requests"],
+  },
+  {
+    commit: "80f881b9",
+    mutant: "sqs-outdated-settings-return",
+    class: "stale",
+    features: ["SQS", "several gateways", "redrive policies", "changes of attributes"],
+  },
+  {
+    commit: "23e02515",
+    mutant: "sqs-unconfirmed-retention-applies",
+    class: "stale",
+    features: [
+      "SQS",
+      "several gateways",
+      "changes of attributes",
+      "managers without a quorum",
+      "long idle times",
+    ],
+  },
+  {
+    commit: "8b1a795e",
+    mutant: "sqs-retried-receive-revealed",
+    class: "stale",
+    features: ["SQS", "FIFO queues", "ids of receive attempts", "lost responses"],
+  },
+  {
+    commit: "edea3a32",
+    mutant: "compaction-unknown-without-quorum",
+    class: "stale",
+    features: ["steps", "messages of jobs", "compacted topics", "managers without a quorum"],
+  },
+  {
+    commit: "8da8d321",
+    mutant: "deleted-child-queue-not-created",
+    class: "stale",
+    features: ["steps", "children", "deletions of queues"],
+  },
+  {
+    commit: "71a5f47a",
+    mutant: "python-deleted-child-queue-not-created",
+    class: "stale",
+    features: ["Python", "children", "deletions of queues"],
+  },
+  {
+    commit: "2172dce9",
+    mutant: "wait-follows-recreated-address",
+    class: "stale",
+    features: ["results", "waits by address", "queues that are created again"],
+  },
+  {
+    commit: "fc7d6e3b",
+    mutant: "refusal-hides-a-lost-response",
+    class: "retry",
+    features: ["jobs", "lost responses", "users", "revocations"],
+  },
+  {
+    commit: "6386e32c",
+    mutant: "add-many-hides-an-unknown-outcome",
+    class: "retry",
+    features: ["jobs", "batches", "job ids", "small limit of ids", "lost responses"],
+  },
+  {
+    commit: "7c5cd8b0",
+    mutant: "python-lost-wait-raises-fenced",
+    class: "retry",
+    features: ["Python", "steps", "lost responses"],
+  },
+  {
+    commit: "9267cd2d",
+    mutant: "sqs-failover-forgets-a-retried-receive",
+    class: "retry",
+    features: ["SQS", "FIFO queues", "ids of receive attempts", "lost responses", "failovers"],
+  },
+  {
+    commit: "3c107f74",
+    mutant: "sqs-move-count-used-up-by-arrivals",
+    class: "retry",
+    features: ["SQS", "redrive policies", "move tasks"],
+  },
+  {
+    commit: "dd3db916",
+    mutant: "cancellation-outlasts-its-request",
+    class: "retry",
+    features: ["jobs", "early delivery", "job ids", "cancellations", "failovers"],
+  },
+  {
+    commit: "a8016458",
+    mutant: "relay-sends-an-old-read",
+    class: "retry",
+    features: ["the relay", "job ids", "long pauses"],
+  },
+  {
+    commit: "fa534972",
+    mutant: "reader-fails-before-first-message",
+    class: "gap",
+    features: ["readers", "salvages"],
+  },
+  {
+    commit: "787167ea",
+    mutant: "recovery-gap-counted-as-unscanned",
+    class: "gap",
+    features: ["jobs", "counts", "unclean recoveries"],
+  },
+  {
+    commit: "5d04ff34",
+    mutant: "open-transaction-read-behind-gap",
+    class: "gap",
+    features: ["transactions", "readers", "unclean recoveries"],
+  },
+  {
+    commit: "e245d45b",
+    mutant: "salvage-leaves-transactions-open",
+    class: "gap",
+    features: ["transactions", "readers", "salvages"],
+  },
+  {
+    commit: "a93ca562",
+    mutant: "open-batch-compacted-after-deletion",
+    class: "gap",
+    features: ["transactions", "compacted topics", "deletions of records"],
+  },
+];
