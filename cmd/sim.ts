@@ -70,15 +70,19 @@ const FAULT_DESCRIPTIONS: Readonly<Record<AnyFaultKind, string>> = {
 };
 
 const flags = {
-  seed: { type: "integer", min: 0, required: true, help: "seed that determines the entire run" },
+  seed: { type: "integer", min: 0, help: "seed that determines the entire run" },
   runs: {
     type: "integer",
     min: 1,
-    default: "1",
-    help: "number of runs, with consecutive seeds starting at --seed",
+    help: "number of runs, with consecutive seeds starting at --seed (default: 1)",
   },
+  for: { type: "duration", help: "run consecutive seeds until this time has passed" },
   faults: { type: "list", help: "inject only these kinds of faults" },
   system: { type: "choice", choices: SYSTEMS, default: "atm", help: "the system to simulate" },
+  with: { type: "list", help: "skip the seeds of the mix that lack one of these features" },
+  keepGoing: { type: "boolean", help: "print only the failures, and continue after them" },
+  plan: { type: "path", help: "run this stored plan of the mix instead of a seed" },
+  savePlan: { type: "path", help: "write the shrunk plan of a failed run of the mix to this file" },
   trace: { type: "path", help: "write every event of the run to this file (one run only)" },
   tla: {
     type: "path",

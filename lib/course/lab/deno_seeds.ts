@@ -7,7 +7,11 @@ import { TrilogError } from "../../base/errors.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printError } from "../../terminal/terminal.ts";
-import { counted, groupedNumber, roundedDuration } from "../../base/units.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import { ACTIONS } from "../../verify/sim/mix/catalog.ts";
+import { PRESETS } from "../../verify/sim/mix/presets.ts";
+import { explainPlan, nextSeedWith, readPlan } from "./deno_mix.ts";
+import { Series } from "./series.ts";
 import { linkText } from "./engine/link.ts";
 import { DEFAULT_PLAN, type LabSystem, type RunPlan } from "./engine/run_plan.ts";
 import { Session } from "./engine/session.ts";
@@ -24,7 +28,7 @@ import { CLOCK_FAULT_KINDS } from "../../verify/sim/clocks/options.ts";
 import { PRODUCER_FAULT_KINDS } from "../../verify/sim/producers/options.ts";
 import { shrink } from "../../verify/sim/shrink.ts";
 import {
-  type AnyFaultKind,
+  mixPlanOf,
   type SimOverrides,
   type SimResult,
   simulate,
@@ -44,10 +48,15 @@ const statusOf: Readonly<Record<SimResult["outcome"], number>> = {
 };
 
 interface SimFlags {
-  readonly seed: number;
-  readonly runs: number;
+  readonly seed: number | undefined;
+  readonly runs: number | undefined;
+  readonly for: number | undefined;
   readonly faults: readonly string[] | undefined;
   readonly system: SystemName;
+  readonly with: readonly string[] | undefined;
+  readonly keepGoing: boolean;
+  readonly plan: string | undefined;
+  readonly savePlan: string | undefined;
   readonly trace: string | undefined;
   readonly tla: string | undefined;
   readonly html: string | undefined;
@@ -56,42 +65,59 @@ interface SimFlags {
 type SimContext = Invocation<SimFlags>;
 
 export async function runSeeds(context: SimContext): Promise<number> {
-  const { seed, runs, trace, tla, html } = context.flags;
-  if ((trace !== undefined || tla !== undefined) && runs > 1) {
-    throw new TrilogError("usage", "Cannot write a trace: --trace and --tla require a single run");
-  }
-  const overrides = overridesOf(context);
-  let [steps, virtualMs] = [0, 0];
-  for (let at = seed; at < seed + runs; at += 1) {
-    if (!context.json) await context.terminal.print(`seed ${at}`);
-    const result = await simulateWithTraces(at, overrides, context.flags);
-    await print(context, result);
-    steps += result.steps;
-    virtualMs += result.virtualMs;
-    if (!context.json) {
-      if (result.outcome !== "ok") await explain(context, result, overrides);
-      await context.terminal.print(`seed ${at}`);
+  const { flags, terminal, json } = context;
+  const { runs = flags.for === undefined ? 1 : Infinity, keepGoing, html } = flags;
+  const overrides = overridesOf(flags, runs);
+  const series = new Series();
+  const startMs = systemClock.monotonicMs();
+  const elapsedMs = () => systemClock.monotonicMs() - startMs;
+  for (let seed = overrides.plan?.seed ?? flags.seed!;; seed += 1) {
+    if (flags.with !== undefined) seed = nextSeedWith(seed, flags.with, overrides);
+    if (!json && !keepGoing) await terminal.print(`seed ${seed}`);
+    const result = await simulateWithTraces(seed, overrides, flags);
+    series.add(result);
+    await report(context, result, overrides);
+    const isLast = (result.outcome !== "ok" && !keepGoing) || series.runs === runs ||
+      elapsedMs() >= (flags.for ?? Infinity);
+    if (!isLast) continue;
+    if (html !== undefined) await writePage(flags, html, result);
+    if (!json && runs > 1) {
+      for (const line of series.summary(runs, elapsedMs())) await terminal.print(line);
     }
-    const isLast = result.outcome !== "ok" || at === seed + runs - 1;
-    if (html !== undefined && isLast) await writePage(context.flags, html, result);
-    if (result.outcome !== "ok" || (isLast && runs > 1)) {
-      const passed = at - seed + (result.outcome === "ok" ? 1 : 0);
-      const total = `${groupedNumber(passed)} of ${counted(runs, "seed")} passed`;
-      const statistics = `${groupedNumber(steps)} steps, ${
-        roundedDuration(virtualMs)
-      } of virtual time`;
-      if (!context.json && runs > 1) await context.terminal.print(`${total}: ${statistics}`);
-      return statusOf[result.outcome];
-    }
+    return statusOf[series.firstFailure?.outcome ?? "ok"];
   }
-  return exitStatus.done;
+}
+
+/** With `--keep-going`, only failures are printed, and they are not shrunk. */
+async function report(
+  context: SimContext,
+  result: SimResult,
+  overrides: SimOverrides,
+): Promise<void> {
+  const { terminal, flags, json } = context;
+  if (json) return await terminal.print(JSON.stringify(result));
+  const isOk = result.outcome === "ok";
+  if (flags.keepGoing) {
+    if (!isOk) await terminal.print(`${commandOf(flags, result)}\n  ${result.detail}`);
+    return;
+  }
+  await print(context, result);
+  if (!isOk) await explain(context, result, overrides);
+  await terminal.print(`seed ${result.seed}`);
+}
+
+/** Returns the command that repeats a run. */
+function commandOf({ system, faults, plan }: SimFlags, { seed }: SimResult): string {
+  if (plan !== undefined) return `trilog sim --plan ${plan}`;
+  const selection = faults === undefined ? "" : ` --faults ${faults.join()}`;
+  return `trilog sim --system ${system} --seed ${seed}${selection}`;
 }
 
 /**
  * The faults that never cause a membership change. `--tla` allows only these, because the published
  * TLA+ specification of Raft does not cover membership changes.
  */
-const FIXED_MEMBERSHIP_FAULTS: readonly AnyFaultKind[] = [
+const FIXED_MEMBERSHIP_FAULTS: readonly string[] = [
   ...MACHINE_FAULTS,
   "slow_disk",
   "disk_full",
@@ -132,8 +158,30 @@ async function describeFailure({ flags }: SimContext, { seed }: SimResult): Prom
   return session.ending?.failure?.sentence ?? null;
 }
 
-function overridesOf({ flags }: SimContext): SimOverrides {
-  const { system, faults, tla, html } = flags;
+/** Throws `usage` for flags that exclude each other. */
+function requireCompatible(flags: SimFlags, runs: number): void {
+  const refuse = (message: string) => {
+    throw new TrilogError("usage", message);
+  };
+  const { seed, plan, system, trace, tla } = flags;
+  if (seed === undefined && plan === undefined) {
+    refuse("Cannot run a simulation: --seed is required, unless --plan names a stored plan");
+  }
+  if ((trace !== undefined || tla !== undefined) && runs > 1) {
+    refuse("Cannot write a trace: --trace and --tla require a single run");
+  }
+  if (plan !== undefined && (runs > 1 || (seed ?? flags.faults ?? flags.with) !== undefined)) {
+    refuse("Cannot use --plan with --seed, --runs, --for, --faults or --with: a plan is one run");
+  }
+  if (plan === undefined && !(system in PRESETS) && (flags.with ?? flags.savePlan) !== undefined) {
+    refuse(`Cannot use --with or --save-plan: the system ${system} has no plans. Choose mix`);
+  }
+}
+
+function overridesOf(flags: SimFlags, runs: number): SimOverrides {
+  requireCompatible(flags, runs);
+  const { faults, tla, html, plan } = flags;
+  const system = plan === undefined ? flags.system : "mix";
   if (html !== undefined && isDeployment(system)) {
     const reason =
       "the page can show only single Raft groups, not whole deployments. Choose atm, kv or " +
@@ -144,6 +192,7 @@ function overridesOf({ flags }: SimContext): SimOverrides {
     const reason = "that system changes Raft memberships, which the TLA+ specification omits";
     throw new TrilogError("usage", `Cannot use --tla with system ${system}: ${reason}`);
   }
+  if (plan !== undefined) return { plan: readPlan(plan) };
   if (faults === undefined && tla === undefined) return { options: { system } };
   const kinds = faults === undefined ? FIXED_MEMBERSHIP_FAULTS : faults.map(kindOf);
   const membershipFault = kinds.find((kind) => !FIXED_MEMBERSHIP_FAULTS.includes(kind));
@@ -156,7 +205,7 @@ function overridesOf({ flags }: SimContext): SimOverrides {
   return { options: { system, kinds } };
 }
 
-function kindOf(name: string): AnyFaultKind {
+function kindOf(name: string): string {
   const kind = [
     ...FAULT_KINDS,
     ...DEPLOYMENT_FAULT_KINDS,
@@ -164,6 +213,7 @@ function kindOf(name: string): AnyFaultKind {
     ...LOCK_FAULT_KINDS,
     ...PRODUCER_FAULT_KINDS,
     ...CLOCK_FAULT_KINDS,
+    ...ACTIONS.keys(),
   ]
     .find((kind) => kind === name);
   if (kind !== undefined) return kind;
@@ -191,8 +241,7 @@ async function simulateWithTraces(
   return result;
 }
 
-async function print({ terminal, json }: SimContext, result: SimResult): Promise<void> {
-  if (json) return await terminal.print(JSON.stringify(result));
+async function print({ terminal }: SimContext, result: SimResult): Promise<void> {
   const { outcome, steps, virtualMs, kinds, operations, faultsFired, traceHash, detail } = result;
   const faults = Object.entries(faultsFired).map(([name, count]) => `${name} ${count}`);
   await terminal.print(
@@ -211,7 +260,10 @@ async function explain(
   result: SimResult,
   overrides: SimOverrides,
 ): Promise<void> {
-  const { terminal } = context;
+  const { terminal, flags } = context;
+  await terminal.print(`repeat this run with: ${commandOf(flags, result)}`);
+  const plan = mixPlanOf(result.seed, overrides);
+  if (plan !== null) return await explainPlan(terminal, plan, result, flags.savePlan);
   const sentence = await describeFailure(context, result);
   if (sentence !== null) await terminal.print(sentence);
   printError(terminal, "shrinking the failure");

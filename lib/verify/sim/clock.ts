@@ -8,7 +8,7 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import type { SimProcess } from "./process.ts";
 
 /** The date at which wall clocks start, 2024-01-01T00:00:00Z. */
-const WALL_START_MS = 1_704_067_200_000;
+export const WALL_START_MS = 1_704_067_200_000;
 
 /** The longest turn of a machine that simulates `Clock.afterMicrotasks`. */
 const SHORT_TURN_MS = 0.01;

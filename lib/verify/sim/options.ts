@@ -26,6 +26,7 @@ export const SYSTEMS = [
   "clocks",
   "disks",
   "steps",
+  "mix",
 ] as const;
 export type SystemName = typeof SYSTEMS[number];
 

@@ -90,6 +90,14 @@ export class Scheduler {
     return event;
   }
 
+  /**
+   * Advances the time without running an event, as if all machines were suspended while their clocks
+   * kept running. The events that have become due then run at once, in their order.
+   */
+  skip(forMs: number): void {
+    this.currentMs += forMs;
+  }
+
   /** Calls `hook` after every step and its microtasks. If the hook throws, the run ends. */
   afterEachStep(hook: () => void): void {
     this.hooks.push(hook);

@@ -56,6 +56,10 @@ export class SimSocket implements Socket {
   private retransmitMs = 0;
   /** Whether this side's output is held back. See {@link hold}. */
   private isHeld = false;
+  /** Whether this side has opened the connection. */
+  hasDialed = false;
+  /** Called once, after the next write. */
+  onNextWrite: (() => void) | null = null;
 
   constructor(
     readonly process: SimProcess,
@@ -96,6 +100,12 @@ export class SimSocket implements Socket {
         this.sendSegment(segment);
       }
     };
+  }
+
+  /** Breaks the connection at both ends and drops its data in flight, as a load balancer may. */
+  reset(): void {
+    this.fail();
+    this.other!.fail();
   }
 
   read(into: Uint8Array): Promise<number | null> {
@@ -165,6 +175,9 @@ export class SimSocket implements Socket {
     const part = bytes.subarray(0, this.windowBytes());
     this.transmit(part, false);
     this.onWritten(part);
+    const { onNextWrite } = this;
+    this.onNextWrite = null;
+    onNextWrite?.();
     return part.length;
   }
 
@@ -256,10 +269,15 @@ export class SimSocket implements Socket {
     const other = this.other!;
     process.scheduler.after(links.delayMs(...link), `reset ${linkOf(...link)}`, () => {
       if (other.state !== "open" || other.failure !== null || !links.isPassable(...link)) return;
-      other.failure = socketError("reset");
-      other.drop();
-      other.process.deliver("reset", () => other.rejectWaiting(other.failure!));
+      other.fail();
     });
+  }
+
+  private fail(): void {
+    this.drop();
+    if (this.state !== "open" || this.failure !== null) return;
+    const failure = this.failure = socketError("reset");
+    this.process.deliver("reset", () => this.rejectWaiting(failure));
   }
 
   private resumeRead(): void {

@@ -27,6 +27,11 @@ import { GroupSimulation } from "./group_simulation.ts";
 import { type LockFault, lockScheduleOf } from "./locks/faults.ts";
 import { LOCK_FAULT_KINDS, type LockFaultKind, lockOptionsOf } from "./locks/options.ts";
 import { LockSimulation } from "./locks/simulation.ts";
+import type { Reach } from "./mix/coverage.ts";
+import { drawPlan } from "./mix/generator.ts";
+import type { Plan as MixPlan } from "./mix/plan.ts";
+import { PRESETS } from "./mix/presets.ts";
+import { MixSimulation } from "./mix/simulation.ts";
 import {
   FAULT_KINDS,
   type FaultKind,
@@ -76,6 +81,10 @@ export interface SimResult {
   /** The number of times that each kind of fault occurred. */
   readonly faultsFired: Readonly<Record<string, number>>;
   readonly operations: Operations;
+  /** What the run has reached. Only the mix and its presets report it. */
+  readonly reach?: Reach;
+  /** What each event of the plan did. Only a failed run of the mix or a preset reports it. */
+  readonly effects?: readonly string[];
 }
 
 export type AnyFault =
@@ -96,12 +105,14 @@ export type AnyFaultKind =
 export interface SimOverrides {
   readonly options?: Partial<Omit<SimOptions, "system" | "kinds">> & {
     readonly system?: SystemName;
-    readonly kinds?: readonly AnyFaultKind[];
+    readonly kinds?: readonly string[];
     /** The feature level at which the systems `transactions`, `locks` and `producers` run. */
     readonly level?: number;
   };
   /** A schedule that replaces the one that the seed would generate. */
   readonly faults?: readonly AnyFault[];
+  /** A plan of the mix, which replaces the seed and all other options. */
+  readonly plan?: MixPlan;
   /** Called for every event, with its virtual time and its description. */
   readonly onEvent?: (atMs: number, label: string) => void;
   /**
@@ -182,6 +193,7 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
     const start = () => new DiskSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
     return { ...options, faults: schedule, start };
   }
+  if (system === "mix") throw new Error("mixPlanOf returns the plans of the mix");
   if (isDeployment(system)) {
     const { derive, supported, Run } = DEPLOYMENTS[system];
     const options = derive(seed, { ...timing, ...selectKinds<DeploymentFaultKind>(supported) });
@@ -195,10 +207,31 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
   return { ...options, faults: schedule, start };
 }
 
+/** Returns the plan of a seed, or null if its system is neither the mix nor one of its presets. */
+export function mixPlanOf(seed: number, { options = {}, plan }: SimOverrides): MixPlan | null {
+  const { system = "atm", kinds, level, faultsMs } = options;
+  if (plan !== undefined || !(system in PRESETS)) return plan ?? null;
+  return drawPlan(seed, {
+    ...PRESETS[system],
+    ...kinds !== undefined && { kinds },
+    ...level !== undefined && { level },
+    ...faultsMs !== undefined && { loadMs: faultsMs },
+  });
+}
+
+function start(seed: number, overrides: SimOverrides) {
+  const mixPlan = mixPlanOf(seed, overrides);
+  if (mixPlan === null) {
+    const plan = planOf(seed, overrides);
+    return { simulation: plan.start(), kinds: plan.kinds };
+  }
+  const simulation = new MixSimulation(mixPlan, new Scheduler(MICROTASK_TURNS));
+  return { simulation, kinds: simulation.kinds };
+}
+
 /** Runs the simulation of a seed. It never rejects, because every failure becomes an outcome. */
 export async function simulate(seed: number, overrides: SimOverrides = {}): Promise<SimResult> {
-  const plan = planOf(seed, overrides);
-  const simulation = plan.start();
+  const { simulation, kinds } = start(seed, overrides);
   const { scheduler } = simulation;
   scheduler.onEvent = overrides.onEvent ?? null;
   if (overrides.onTla !== undefined) simulation.writeTla?.(overrides.onTla);
@@ -209,9 +242,13 @@ export async function simulate(seed: number, overrides: SimOverrides = {}): Prom
     traceHash: scheduler.trace.digest(),
     steps: scheduler.steps,
     virtualMs: Math.round(scheduler.nowMs),
-    kinds: plan.kinds,
+    kinds,
     faultsFired: simulation.injector.report(),
     operations: simulation.operations,
+    ...simulation instanceof MixSimulation && {
+      reach: simulation.reach,
+      ...outcome !== "ok" && { effects: simulation.effects },
+    },
   });
   const rejections = new Rejections();
   // A thrown `undefined` must not be mistaken for a successful run.

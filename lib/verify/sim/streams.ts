@@ -134,6 +134,7 @@ export class SimStreams {
         return;
       }
       const [local, remote] = [this.newSocket(process), this.newSocket(listener.process)];
+      local.hasDialed = true;
       local.join(remote);
       remote.join(local);
       listener.push(remote);

@@ -9,7 +9,7 @@ import { toTrilogError } from "../../../base/errors.ts";
 import type { Prng } from "../../../base/prng.ts";
 import type { Sockets } from "../../../consensus/net/socket.ts";
 import type { BatchRecord } from "../../../queue/batch/batch_reader.ts";
-import { Client } from "../../../queue/client/client.ts";
+import { Client, type ClientOptions } from "../../../queue/client/client.ts";
 import type { Consumer } from "../../../queue/client/consumer.ts";
 import { SimClock } from "../clock.ts";
 import { SimProcess } from "../process.ts";
@@ -24,7 +24,12 @@ export class ClientProcess {
   readonly sockets: Sockets;
   readonly client: Client;
 
-  constructor(readonly deployment: Deployment, readonly name: string, readonly random: Prng) {
+  constructor(
+    readonly deployment: Deployment,
+    readonly name: string,
+    readonly random: Prng,
+    login: Pick<ClientOptions, "user" | "password" | "token"> = {},
+  ) {
     const { scheduler, streams, options: { turnMs } } = deployment;
     this.process = new SimProcess(scheduler, name);
     deployment.clientProcesses.push(this.process);
@@ -37,6 +42,7 @@ export class ClientProcess {
       random: random.fork(),
       newRequestId: () => identityFrom(random),
       sockets: this.sockets,
+      ...login,
     });
   }
 }

@@ -53,7 +53,7 @@ export async function post(
 
 /** Sends a request such as `GET /topics`, and resolves with the status and body of the response. */
 export async function request(
-  sockets: Sockets,
+  sockets: Pick<Sockets, "connect">,
   address: string,
   route: string,
   json: string,

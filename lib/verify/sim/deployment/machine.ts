@@ -186,7 +186,8 @@ export abstract class Machine extends SimMachine {
         electionTimeoutMs,
         name: this.name,
         listen: this.address,
-        token: "",
+        token: this.world.options.token ?? "",
+        openToClients: true,
         maxLevel: this.maxLevel,
         disk: processDisk(
           this.disk,

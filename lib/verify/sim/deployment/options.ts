@@ -79,6 +79,8 @@ export interface DeploymentOptions extends WorldOptions {
   readonly managers: number;
   /** The number of brokers. It is between 3 and 5, because each partition has three replicas. */
   readonly brokers: number;
+  /** The cluster's token. Clients need none. */
+  readonly token?: string;
   /** The number of brokers that may join later. */
   readonly spares: number;
   /** The number of racks over which the brokers are spread, or 0 for no racks. */

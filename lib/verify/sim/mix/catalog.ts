@@ -1,0 +1,54 @@
+/** This module lists the workloads of the mix, and the actions that belong to no workload. */
+
+import { HOLDS } from "./faults/holds.ts";
+import { LASTING_FAULTS } from "./faults/lasting.ts";
+import { MACHINE_FAULTS } from "./faults/machines.ts";
+import { PROGRAM_FAULTS } from "./faults/programs.ts";
+import { TIME_FAULTS } from "./faults/time.ts";
+import { SERVER_COMMANDS } from "./operator/servers.ts";
+import { TOPIC_COMMANDS } from "./operator/topics.ts";
+import type { AnyAction, AnyWorkload } from "./workload.ts";
+import { messages } from "./workloads/streams/messages.ts";
+
+/** A workload that can use the topics of others comes after them, because they plan in this order. */
+export const WORKLOADS: readonly AnyWorkload[] = [
+  messages,
+];
+
+export const SHARED_ACTIONS: Readonly<Record<string, AnyAction>> = {
+  ...MACHINE_FAULTS,
+  ...TIME_FAULTS,
+  ...HOLDS,
+  ...PROGRAM_FAULTS,
+  ...LASTING_FAULTS,
+  ...TOPIC_COMMANDS,
+  ...SERVER_COMMANDS,
+};
+
+export interface CatalogEntry {
+  readonly kind: string;
+  readonly action: AnyAction;
+  /** The workload that declares the action, or null if it is shared. */
+  readonly workload: AnyWorkload | null;
+}
+
+function entriesOf(
+  actions: Readonly<Record<string, AnyAction>>,
+  workload: AnyWorkload | null,
+): CatalogEntry[] {
+  return Object.entries(actions).map(([kind, action]) => ({ kind, action, workload }));
+}
+
+export const ALL_ACTIONS: readonly CatalogEntry[] = [
+  ...entriesOf(SHARED_ACTIONS, null),
+  ...WORKLOADS.flatMap((workload) => entriesOf(workload.actions, workload)),
+];
+
+/** The actions by kind. A test checks that no two have the same one. */
+export const ACTIONS: ReadonlyMap<string, CatalogEntry> = new Map(
+  ALL_ACTIONS.map((entry) => [entry.kind, entry]),
+);
+
+export function workloadNamed(name: string): AnyWorkload | undefined {
+  return WORKLOADS.find((workload) => workload.name === name);
+}

@@ -1,0 +1,44 @@
+/**
+ * This module keeps the wall clocks of the servers at the true time, as NTP does, except for the
+ * errors that faults have set. The clocks of clients always show the true time.
+ */
+
+import { WALL_START_MS } from "../clock.ts";
+import type { Deployment } from "../deployment/deployment.ts";
+import type { Machine } from "../deployment/machine.ts";
+
+export class Clocks {
+  private readonly errorsMs = new Map<Machine, number>();
+
+  constructor(private readonly deployment: Deployment) {
+    this.synchronize();
+  }
+
+  /** Returns the true date at a time of the scheduler. */
+  dateAt(atMs: number): number {
+    return WALL_START_MS + Math.floor(atMs);
+  }
+
+  /** The machines whose clocks a fault has made wrong. */
+  get wrong(): Machine[] {
+    return [...this.errorsMs.keys()];
+  }
+
+  /** Sets a machine's clock to the true time plus an error. */
+  setError(machine: Machine, errorMs: number): void {
+    if (errorMs === 0) this.errorsMs.delete(machine);
+    else this.errorsMs.set(machine, errorMs);
+    this.adjust(machine);
+  }
+
+  /** Removes the drift of all clocks. */
+  synchronize(): void {
+    for (const machine of this.deployment.machines) this.adjust(machine);
+  }
+
+  private adjust(machine: Machine): void {
+    const targetMs = this.dateAt(machine.process.nowMs) + (this.errorsMs.get(machine) ?? 0);
+    const stepMs = targetMs - machine.clock.wallMs();
+    if (stepMs !== 0) machine.jumpClock(stepMs);
+  }
+}

@@ -1,0 +1,133 @@
+/**
+ * This module declares the faults that hold or lose one request or its response, in any protocol.
+ * A hold only delays one direction of one connection, as TCP may, and a loss resets the connection.
+ */
+
+import type { Prng } from "../../../../base/prng.ts";
+import { formatDuration } from "../../../../base/units.ts";
+import type { DrawingSetting } from "../plan.ts";
+import { type Action, sharedAction } from "../workload.ts";
+import type { MixWorld } from "../world.ts";
+import type { SeenRequest } from "./requests.ts";
+
+/** The choice of a request among those that follow the fault's time. */
+export interface Aim {
+  /** Its name, or null for any. */
+  readonly request: string | null;
+  /** The most requests with its name that may have been sent recently. Low values skip polls. */
+  readonly maxRecent: number;
+  /** The number of matching requests that pass first. */
+  readonly skip: number;
+  readonly forMs: number;
+}
+
+type Sender = "client" | "server" | "any";
+
+/** Many holds outlast the three or five seconds after which a caller repeats its request. */
+const DURATIONS_MS: readonly (readonly [number, number])[] = [[5, 200], [200, 3_000], [
+  3_000,
+  9_000,
+]];
+
+export function drawAim(random: Prng, { requests }: DrawingSetting): Aim {
+  const request = requests.length > 0 && random.chance(0.5) ? random.pick(requests) : null;
+  return {
+    request,
+    maxRecent: request === null ? random.pick([0, 1, 3, 10, 1_000]) : 1_000,
+    skip: random.below(random.pick([1, 1, 4])),
+    forMs: random.between(...random.pick(DURATIONS_MS)),
+  };
+}
+
+/** Declares a fault that acts on the request at which it aims. */
+export function aimed(
+  sender: Sender,
+  summary: string,
+  describe: (request: string, duration: string) => string,
+  act: (request: SeenRequest, aim: Aim, world: MixWorld) => void,
+): Action<Aim> {
+  const whose = { client: "of a client", server: "between servers", any: "" }[sender];
+  return sharedAction<Aim>({
+    role: "fault",
+    summary,
+    precedesEvent: true,
+    draw: drawAim,
+    describe: ({ request, forMs }) =>
+      describe(`a request ${request ?? whose}`.trim(), formatDuration(forMs)),
+    run: (aim, world) =>
+      new Promise((resolve) => {
+        let skipped = 0;
+        world.atHealing(() => resolve(false));
+        world.requests.arm((seen) => {
+          const { name, socket, isFromServer, recent } = seen;
+          if (sender !== "any" && isFromServer !== (sender === "server")) return false;
+          if ((aim.request ?? name) !== name || recent > aim.maxRecent) return false;
+          if (skipped++ < aim.skip) return false;
+          const text = `${name} from ${socket.process.name} to ${socket.peer.process.name}`;
+          world.scheduler.addTraceLine(`fault hits ${text}`);
+          act(seen, aim, world);
+          resolve(text);
+          return true;
+        });
+      }),
+  });
+}
+
+function holdRequest({ socket }: SeenRequest, { forMs }: Aim, world: MixWorld): void {
+  world.during("hold", socket.process.name, forMs, socket.hold());
+}
+
+/** The time after which a lost response has normally been written. */
+function responseMs({ forMs }: Aim): number {
+  return Math.min(forMs, 1_000);
+}
+
+export const HOLDS = {
+  hold_request: aimed(
+    "client",
+    "a client's request is delayed",
+    (request, duration) => `${request} is delayed by ${duration}`,
+    holdRequest,
+  ),
+  hold_forwarded: aimed(
+    "server",
+    "a request from one server to another is delayed",
+    (request, duration) => `${request} is delayed by ${duration}`,
+    holdRequest,
+  ),
+  hold_answer: aimed(
+    "any",
+    "the response to a request is delayed",
+    (request, duration) => `the response to ${request} is delayed by ${duration}`,
+    ({ socket }, { forMs }, world) =>
+      void world.during("hold", socket.process.name, forMs, socket.peer.hold()),
+  ),
+  lose_answer: aimed(
+    "any",
+    "a request arrives, but its connection is reset before the response does",
+    (request) => `the response to ${request} is lost`,
+    ({ socket }, aim, world) => {
+      socket.peer.hold();
+      world.during("reset", socket.process.name, responseMs(aim), () => socket.reset());
+    },
+  ),
+  crash_on_answer: aimed(
+    "any",
+    "a server is killed as it responds to a request",
+    (request) => `a server is killed as it responds to ${request}`,
+    ({ socket: { peer } }, { forMs }, world) => {
+      const { deployment, scheduler } = world;
+      const machine = deployment.machines.find(({ process }) => process === peer.process);
+      peer.onNextWrite = () => {
+        if (world.isHealed || machine === undefined) return;
+        peer.hold();
+        scheduler.after(0, "crash on answer", () => {
+          peer.reset();
+          if (machine.process !== peer.process || !machine.running) return;
+          world.during("crash", machine.name, forMs);
+          deployment.crash(machine, "kill", forMs);
+        });
+      };
+    },
+  ),
+};

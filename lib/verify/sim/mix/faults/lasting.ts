@@ -1,0 +1,96 @@
+/**
+ * This module declares the faults that stay when the others heal. A plan has at most one. Work must
+ * continue under it, and `explain` must name it.
+ */
+
+import type { Prng } from "../../../../base/prng.ts";
+import type { Machine } from "../../deployment/machine.ts";
+import { machineNamesOf, type Setting } from "../plan.ts";
+import { type Action, sharedAction } from "../workload.ts";
+import type { LastingFault, MixWorld } from "../world.ts";
+import { CLOCK_ERRORS_MS, clockErrorText, hasThreeMachines, mayBeWrong } from "./time.ts";
+
+const SLOW_SYNC_MS = 2_000;
+
+/** Returns the brokers in a random order. The failure of a single manager stops more than its work. */
+function drawBrokers(random: Prng, { cluster }: Setting): string[] {
+  const { managers, brokers } = cluster;
+  return random.shuffled(machineNamesOf(cluster).slice(managers, managers + brokers));
+}
+
+function lasting<Fields extends { readonly servers: readonly string[] }>(
+  declaration: Pick<Action<Fields>, "summary" | "draw" | "describe">,
+  create: (machines: Machine[], fields: Fields, world: MixWorld) =>
+    | Omit<LastingFault, "servers">
+    | null,
+): Action<Fields> {
+  return sharedAction<Fields>({
+    ...declaration,
+    role: "fault",
+    appliesTo: hasThreeMachines,
+    run(fields, world) {
+      const machines = world.members.filter(({ name }) => fields.servers.includes(name));
+      const fault = machines.length < fields.servers.length
+        ? null
+        : create(machines, fields, world);
+      if (fault === null) return false;
+      const subject = fields.servers.join();
+      const period = { kind: "lasting", subject, fromMs: world.nowMs, toMs: Infinity };
+      world.history.periods.push(period);
+      const end = () => {
+        period.toMs = world.nowMs;
+        fault.end();
+      };
+      world.lastingFault = { ...fault, end, servers: fields.servers };
+      fault.apply();
+      return true;
+    },
+  });
+}
+
+const oneBroker = (random: Prng, setting: Setting) => ({
+  servers: drawBrokers(random, setting).slice(0, 1),
+});
+
+export const LASTING_FAULTS = {
+  lasting_link: lasting({
+    summary: "the link between two servers stays broken",
+    draw: (random, setting) => ({ servers: drawBrokers(random, setting).slice(0, 2) }),
+    describe: ({ servers }) => `the link between ${servers.join(" and ")} breaks, and stays broken`,
+  }, ([first, second], _, { deployment: { links } }) => ({
+    apply: () => void links.isolate(first.name, [second.name]),
+    end: () => links.heal(),
+    codes: ["link_down"],
+  })),
+  lasting_full_disk: lasting({
+    summary: "one disk stays full",
+    draw: oneBroker,
+    describe: ({ servers }) => `the disk of ${servers[0]} becomes full, and stays full`,
+  }, ([{ disk }]) => ({
+    apply: () => disk.fill(0),
+    end: () => disk.setCapacity(null),
+    codes: ["disk_full", "disk_nearly_full", "disk_refuses_data"],
+  })),
+  lasting_slow_disk: lasting({
+    summary: "one disk stays slow",
+    draw: oneBroker,
+    describe: ({ servers }) => `each sync of ${servers[0]} takes two seconds from now on`,
+  }, ([{ disk }]) => ({
+    apply: () => disk.setSlow(SLOW_SYNC_MS),
+    end: () => disk.setSlow(0),
+    codes: ["server_slow", "server_unresponsive", "server_down"],
+  })),
+  lasting_clock: lasting({
+    summary: "one wall clock stays wrong",
+    draw: (random, setting) => ({
+      ...oneBroker(random, setting),
+      byMs: random.pick(CLOCK_ERRORS_MS),
+    }),
+    describe: ({ servers, byMs }) => `the clock of ${servers[0]} stays ${clockErrorText(byMs)}`,
+  }, ([machine], { byMs }, world) =>
+    !mayBeWrong(world, machine) ? null : {
+      apply: () => world.clocks.setError(machine, byMs),
+      end: () => world.clocks.setError(machine, 0),
+      codes: ["clock_disagrees"],
+    }),
+};

@@ -1,0 +1,46 @@
+/** This module names what a plan uses, so that a search can select seeds and report its reach. */
+
+import { ACTIONS, workloadNamed, WORKLOADS } from "./catalog.ts";
+import { FRONT_ENDS, type Plan } from "./plan.ts";
+
+/** The features that a plan has or lacks as a whole. */
+const CLUSTER_FEATURES: Readonly<Record<string, (plan: Plan) => boolean>> = {
+  users: ({ users }) => users.length > 0,
+  upgrade: ({ cluster }) => cluster.isUpgraded,
+  one_server: ({ cluster }) => cluster.brokers === 1,
+  three_servers: ({ cluster }) => cluster.growth !== null && cluster.brokers > 1,
+  separate_managers: ({ cluster }) => cluster.growth === null,
+};
+
+/** The columns of the table of pairs. */
+export const MAIN_FEATURES: readonly string[] = [
+  ...WORKLOADS.map(({ name }) => name),
+  "users",
+  "upgrade",
+];
+
+/** Returns the workloads of a plan, their traits, its front ends and its kind of cluster. */
+export function featuresOf(plan: Plan): string[] {
+  return [
+    ...plan.workloads.flatMap(({ name, settings }) => [
+      name,
+      ...(workloadNamed(name)!.traits?.(settings) ?? []).map((trait) => `${name}.${trait}`),
+    ]),
+    ...plan.frontEnds.map((frontEnd) => `via.${frontEnd}`),
+    ...Object.keys(CLUSTER_FEATURES).filter((name) => CLUSTER_FEATURES[name](plan)),
+  ];
+}
+
+/** Returns whether a plan can have a feature or an event of this name. Traits are not checked. */
+export function isFeature(name: string): boolean {
+  const [prefix, rest] = name.split(".");
+  if (prefix === "via") return FRONT_ENDS.some((frontEnd) => frontEnd === rest);
+  return Object.hasOwn(CLUSTER_FEATURES, name) || ACTIONS.has(name) ||
+    workloadNamed(prefix) !== undefined;
+}
+
+/** Returns whether a plan has every requirement, which is a feature, a kind of event, or `a|b`. */
+export function hasFeatures(plan: Plan, requirements: readonly string[]): boolean {
+  const present = new Set([...featuresOf(plan), ...plan.events.map(({ kind }) => kind)]);
+  return requirements.every((either) => either.split("|").some((name) => present.has(name)));
+}

@@ -1,0 +1,180 @@
+/**
+ * This module draws the plan of a seed. As in swarm testing, each seed leaves out most workloads,
+ * commands and faults, because a feature that is always present hides the states that only its
+ * absence reaches.
+ */
+
+import { Prng } from "../../../base/prng.ts";
+import { ALL_ACTIONS, type CatalogEntry, workloadNamed, WORKLOADS } from "./catalog.ts";
+import { drawCluster, type Shape } from "./cluster_plan.ts";
+import { Draft } from "./draft.ts";
+import { LASTING_FAULTS } from "./faults/lasting.ts";
+import {
+  type ClusterPlan,
+  type DrawingSetting,
+  FRONT_ENDS,
+  type Plan,
+  type PlannedEvent,
+  type Setting,
+} from "./plan.ts";
+import { drawUsers, userOfWorkload } from "./users.ts";
+import { weightedPick } from "./weights.ts";
+import type { AnyWorkload } from "./workload.ts";
+
+/** Choices that replace those of the seed. */
+export interface Selection {
+  /** Returns the names of the workloads. */
+  readonly workloads?: (random: Prng) => readonly string[];
+  readonly shape?: (random: Prng) => Shape;
+  readonly cluster?: Partial<ClusterPlan>;
+  /** The faults and commands among which the seed chooses. By default it chooses among all. */
+  readonly candidates?: readonly string[];
+  /** Exactly the faults and commands that may occur. */
+  readonly kinds?: readonly string[];
+  /** The feature level, which then stays the same throughout the run. */
+  readonly level?: number;
+  readonly loadMs?: number;
+}
+
+/** An action that a seed has enabled. */
+interface Choice extends CatalogEntry {
+  readonly weight: number;
+  readonly settings: unknown;
+}
+
+/** The share of the commands and of the faults that a seed enables. */
+const SHARES = { operator: [0, 0.15, 0.3, 0.6], fault: [0, 0.08, 0.15, 0.15, 0.3] } as const;
+/** A workload's own commands are enabled more often, because they need that workload too. */
+const OWN_SHARES = [0.2, 0.5, 0.8];
+const LASTING_FAULT_PROBABILITY = 0.15;
+
+export function drawPlan(seed: number, selection: Selection = {}): Plan {
+  const random = new Prng(seed ^ 0x6d1c5);
+  const setting = drawSetting(seed, random.fork(), selection);
+  const declared = setting.workloads.map(({ name }) => workloadNamed(name)!);
+  const drawing = {
+    ...setting,
+    requests: declared.flatMap(({ requests = [] }) => requests),
+    programs: declared.flatMap(({ programs = [] }) => programs),
+  };
+  const choices = chooseActions(random.fork(), drawing, selection);
+  const events = drawEvents(random.fork(), drawing, choices);
+  const damages = choices.some(({ kind, action }) =>
+    action.damages && events.some((event) => event.kind === kind)
+  );
+  const cluster = damages ? { ...setting.cluster, hasOracles: true } : setting.cluster;
+  return { ...setting, cluster, events };
+}
+
+function drawSetting(seed: number, random: Prng, selection: Selection): Setting {
+  const names = selection.workloads?.(random) ?? drawWorkloads(random, selection.level);
+  const chosen = WORKLOADS.filter(({ name }) => names.includes(name));
+  const minLevel = Math.max(1, ...chosen.map(({ minLevel }) => minLevel));
+  const { level } = selection;
+  const cluster = {
+    ...drawCluster(random.fork(), minLevel, selection.shape?.(random)),
+    ...level !== undefined && { isUpgraded: false, oldLevel: level, newLevel: level },
+    ...selection.cluster,
+  };
+  const frontEnds = FRONT_ENDS.filter(() => random.chance(0.6));
+  const draft = new Draft(cluster, drawUsers(random.fork(), cluster, names), frontEnds, names);
+  const workloads = chosen.map((workload) => ({
+    name: workload.name,
+    user: userOfWorkload(random, draft.users),
+    settings: workload.plan(random.fork(), draft),
+  }));
+  const loadMs = selection.loadMs ?? random.pick([3_000, 6_000, 6_000, 12_000, 12_000, 30_000]);
+  const { users, topics } = draft;
+  // The servers' gateways can act for users only if the cluster has a token.
+  const secured = users.length === 0 ? draft.cluster : { ...draft.cluster, token: "secret" };
+  return { seed, cluster: secured, users, frontEnds, topics, workloads, loadMs };
+}
+
+function drawWorkloads(random: Prng, level = Infinity): string[] {
+  const possible = WORKLOADS.filter(({ minLevel }) => minLevel <= level);
+  const draw = () => weightedPick(random, possible, ({ weight = 1 }) => weight).name;
+  return [...new Set(Array.from({ length: random.pick([1, 1, 2, 2, 3, 4]) }, draw))];
+}
+
+function chooseActions(random: Prng, setting: DrawingSetting, selection: Selection): Choice[] {
+  const shares = { operator: random.pick(SHARES.operator), fault: random.pick(SHARES.fault) };
+  const ownShare = random.pick(OWN_SHARES);
+  const { kinds, candidates } = selection;
+  const possible = possibleActions(random, setting)
+    .filter(({ kind, action }) =>
+      action.role === "client" || (kinds ?? candidates ?? [kind]).includes(kind)
+    );
+  const isEnabled = ({ action: { role }, workload }: Choice) => {
+    if (role === "client") return random.chance(0.85);
+    if (kinds !== undefined) return true;
+    return random.chance(workload !== null || candidates ? ownShare : shares[role]);
+  };
+  const lasting = possible.filter(({ kind }) => kind in LASTING_FAULTS);
+  const passing = possible.filter((choice) => !lasting.includes(choice) && isEnabled(choice));
+  const hasLasting = lasting.length > 0 &&
+    random.chance(kinds === undefined ? LASTING_FAULT_PROBABILITY : 0.8);
+  if (!hasLasting) return passing;
+  // A lasting fault and a damaged replica together are more than a cluster tolerates.
+  return [...passing.filter(({ action }) => !action.damages), random.pick(lasting)];
+}
+
+function possibleActions(random: Prng, setting: DrawingSetting): Choice[] {
+  const excluded = setting.workloads.flatMap(({ name }) => workloadNamed(name)!.excludes ?? []);
+  return ALL_ACTIONS.flatMap((entry) => {
+    const owner = setting.workloads.find(({ name }) => name === entry.workload?.name);
+    if ((entry.workload !== null && !owner) || excluded.includes(entry.kind)) return [];
+    if (entry.action.appliesTo?.(setting, owner?.settings) === false) return [];
+    const weight = (entry.action.weight ?? 1) * random.pick([1, 1, 3]);
+    return [{ ...entry, weight, settings: owner?.settings }];
+  });
+}
+
+function drawEvents(
+  random: Prng,
+  setting: DrawingSetting,
+  choices: readonly Choice[],
+): PlannedEvent[] {
+  const events: PlannedEvent[] = [];
+  const add = (among: readonly Choice[], counts: readonly number[]) => {
+    for (let count = random.pick(counts); count > 0; count -= 1) {
+      const open = among.filter(({ kind, action: { atMost = Infinity } }) =>
+        atMost === Infinity || events.filter((event) => event.kind === kind).length < atMost
+      );
+      if (open.length === 0) return;
+      const choice = weightedPick(random, open, ({ weight }) => weight);
+      const fields = choice.action.draw(random, setting, choice.settings);
+      events.push({ kind: choice.kind, ...drawTime(random, setting, choice, events), ...fields });
+    }
+  };
+  const withRole = (role: string, workload?: AnyWorkload) =>
+    choices.filter((choice) =>
+      choice.action.role === role && !(choice.kind in LASTING_FAULTS) &&
+      (workload === undefined || choice.workload === workload)
+    );
+  for (const { name } of setting.workloads) {
+    add(withRole("client", workloadNamed(name)), [10, 30, 60]);
+  }
+  add(withRole("operator"), [3, 8, 20]);
+  add(withRole("fault").filter(({ action }) => !action.precedesEvent), [1, 3, 8]);
+  add(withRole("fault").filter(({ action }) => action.precedesEvent), [2, 6, 15]);
+  add(choices.filter(({ kind }) => kind in LASTING_FAULTS), [1]);
+  return events.sort((left, right) =>
+    Number(right.isEarly ?? 0) - Number(left.isEarly ?? 0) || left.atMs - right.atMs
+  );
+}
+
+/** Many events closely follow another one, because most races last only milliseconds. */
+function drawTime(
+  random: Prng,
+  { loadMs }: Setting,
+  { action }: Choice,
+  events: readonly PlannedEvent[],
+): Pick<PlannedEvent, "atMs" | "isEarly"> {
+  if (action.mayBeEarly && random.chance(0.05)) return { atMs: random.below(2_000), isEarly: true };
+  const other = events.length === 0 ? null : random.pick(events);
+  if (other === null || other.isEarly || (!action.precedesEvent && random.chance(0.55))) {
+    return { atMs: random.below(loadMs) };
+  }
+  const offsetMs = action.precedesEvent ? -1 : random.below(random.pick([1, 4, 30, 600]));
+  return { atMs: Math.max(0, Math.min(loadMs - 1, other.atMs + offsetMs)) };
+}

@@ -1,0 +1,187 @@
+/**
+ * This module keeps the ledger of the messages and jobs that clients send, whatever their workload
+ * and front end. Workloads can share a topic because each can identify any message by its body. The
+ * audit checks that every topic holds each acknowledged message once, and no refused one.
+ */
+
+import { displayText } from "../../../base/bytes.ts";
+import { readAll } from "../deployment/clients.ts";
+import type { ExcuseName } from "./excuses.ts";
+import type { Call, History } from "./history.ts";
+import type { Judge } from "./judge.ts";
+import type { TopicPlan } from "./plan.ts";
+import type { Session } from "./session.ts";
+
+/** The allowance for the drift of clocks when an age is compared with a retention time. */
+const AGE_TOLERANCE_MS = 2_000;
+
+export interface Message {
+  /** A name that is unique in the run, such as `m17`. */
+  readonly id: string;
+  readonly topic: string;
+  readonly key: string | null;
+  /** The JSON of an object with the fields `id` and `data`, padded to the requested size. */
+  readonly body: string;
+  /** What the sender wants the receiver to do with it. */
+  readonly data: unknown;
+  /** The producer whose acknowledged messages stay in order, or null if there is no such promise. */
+  readonly sender: string | null;
+  /** The call that sent it. A part of a batch may have an outcome of its own. */
+  readonly call: Pick<Call, "startMs" | "effectUntilMs" | "outcome">;
+  /** The address in the acknowledgement, if the front end reports one. */
+  address: { readonly partition: number; readonly offset: number } | null;
+  /** The reason why it may be stored twice, such as a retry without an id. */
+  mayRepeat: ExcuseName | null;
+  /** The reason why it may be missing although it was acknowledged, such as a duplicate job id. */
+  mayBeMissing: ExcuseName | null;
+}
+
+export type MessageOptions = Partial<Pick<Message, "key" | "data" | "sender">> & {
+  readonly bytes?: number;
+};
+
+/** The settings under which a topic deletes messages. */
+export type Cleanup = Pick<TopicPlan, "retentionBytes" | "retentionMs" | "untilDone" | "compact">;
+
+/** What a partition holds at the end of a run. */
+interface StoredPartition {
+  readonly startOffset: number;
+  readonly messages: ReadonlyMap<number, Message | null>;
+}
+
+export class MessageLedger {
+  private readonly messages = new Map<string, Message>();
+  /** Every cleanup policy that each topic may have had. */
+  private readonly cleanups = new Map<string, Cleanup[]>();
+
+  constructor(
+    private readonly world: { readonly history: History; readonly judge: Judge; nowMs: number },
+    private readonly topics: readonly TopicPlan[],
+  ) {
+    for (const topic of topics) this.addCleanup(topic.name, topic);
+  }
+
+  /** Records a message that `call` is about to send. */
+  create(topic: string, call: Message["call"], options: MessageOptions = {}): Message {
+    const { key = null, data = null, sender = null, bytes = 0 } = options;
+    const id = `m${this.messages.size + 1}`;
+    const unpadded = JSON.stringify({ id, data });
+    const padding = "x".repeat(Math.max(0, bytes - unpadded.length));
+    const body = padding === "" ? unpadded : JSON.stringify({ id, data, padding });
+    const open = { address: null, mayRepeat: null, mayBeMissing: null };
+    const message = { id, topic, key, body, data, sender, call, ...open };
+    this.messages.set(id, message);
+    return message;
+  }
+
+  /** Returns the message with this body, or null if the ledger has not created it. */
+  identify(body: string | Uint8Array | null): Message | null {
+    const text = body instanceof Uint8Array ? displayText(body.subarray(0, 20)) : body ?? "";
+    return this.messages.get(/^\{"id":"(m\d+)"/.exec(text)?.[1] ?? "") ?? null;
+  }
+
+  sentTo(topic: string): Message[] {
+    return [...this.messages.values()].filter((message) => message.topic === topic);
+  }
+
+  /** Records that a topic may delete messages under these settings from now on. */
+  addCleanup(topic: string, cleanup: Cleanup): void {
+    this.cleanups.getOrInsert(topic, []).push(cleanup);
+  }
+
+  /**
+   * Returns the reason why a message may be gone by now without any group having finished it, or
+   * null if it must still exist.
+   */
+  excuseForLoss(message: Message): ExcuseName | null {
+    const { topic, address, call: { startMs, effectUntilMs } } = message;
+    const { history, nowMs } = this.world;
+    const loss = history.lossOf(topic, address?.partition ?? null, [startMs, effectUntilMs]);
+    if (message.mayBeMissing !== null || loss !== null) return message.mayBeMissing ?? loss!.excuse;
+    const mayDelete = ({ retentionBytes = 0, retentionMs = 0, compact }: Cleanup) =>
+      retentionBytes > 0 || (retentionMs > 0 && nowMs - startMs > retentionMs - AGE_TOLERANCE_MS) ||
+      (compact === true && this.maySucceed(message));
+    return this.cleanups.get(topic)?.some(mayDelete) ? "retention" : null;
+  }
+
+  /** Reads every topic of the plan, and compares it with the outcomes of the calls. */
+  async audit(session: Session): Promise<void> {
+    const existing = await session.retried(() => session.client.listTopics());
+    for (const { name } of this.topics) {
+      const sent = this.sentTo(name);
+      if (sent.length === 0) continue;
+      await session.retried(() => session.client.latestMetadata());
+      const partitions: StoredPartition[] = [];
+      const count = existing.find((topic) => topic.name === name)?.partitions ?? 0;
+      for (let partition = 0; partition < count; partition += 1) {
+        const text = ({ value }: { value: Uint8Array | null }) => this.identify(value)?.id ?? "";
+        const { startOffset, values } = await readAll(session, name, partition, text);
+        const found = [...values].map(([at, id]) => [at, this.messages.get(id) ?? null] as const);
+        partitions.push({ startOffset, messages: new Map(found) });
+      }
+      this.auditTopic(name, sent, partitions);
+    }
+  }
+
+  private auditTopic(
+    topic: string,
+    sent: readonly Message[],
+    partitions: readonly StoredPartition[],
+  ): void {
+    const { judge } = this.world;
+    const stored = new Map<Message, string[]>();
+    for (const [partition, { messages }] of partitions.entries()) {
+      for (const [offset, message] of messages) {
+        // A dead letter has the body of a message of another topic.
+        if (message?.topic !== topic) continue;
+        stored.getOrInsert(message, []).push(`${partition}/${offset}`);
+      }
+      this.auditOrder(topic, messages);
+    }
+    const deletesFinished = this.cleanups.get(topic)?.some(({ untilDone }) => untilDone);
+    for (const message of sent) {
+      const { id, call: { outcome }, address } = message;
+      const places = stored.get(message) ?? [];
+      const place = address === null ? places[0] : `${address.partition}/${address.offset}`;
+      const where = () => `${id} is stored in ${topic} at ${places.join(" and ") || "no offset"}`;
+      if (outcome === "refused" && places.length > 0) {
+        judge.fail("A refused call has no effect", where());
+      }
+      if (places.length > 1) {
+        judge.requireExcuse(message.mayRepeat, "A message is stored once", where);
+      }
+      // The workload of a topic that deletes finished jobs checks that each job has run.
+      if (outcome !== "done" || places.includes(place) || deletesFinished) continue;
+      judge.requireExcuse(
+        this.excuseForLoss(message),
+        "An acknowledged message is durable",
+        () => `${where()}, but was acknowledged${address === null ? "" : ` at ${place}`}`,
+      );
+    }
+  }
+
+  private auditOrder(topic: string, messages: StoredPartition["messages"]): void {
+    const latest = new Map<string, Message>();
+    const numberOf = ({ id }: Message) => Number(id.slice(1));
+    for (const message of messages.values()) {
+      if (message?.topic !== topic || message.sender === null) continue;
+      if (message.call.outcome !== "done" || message.mayRepeat !== null) continue;
+      const earlier = latest.get(message.sender) ?? message;
+      this.world.judge.require(
+        numberOf(earlier) <= numberOf(message),
+        "A producer's messages stay in order",
+        () => `${earlier.id} of ${message.sender} overtook ${message.id} in ${topic}`,
+      );
+      latest.set(message.sender, message);
+    }
+  }
+
+  /** Returns whether a later message with the same key may have replaced a message. */
+  private maySucceed(message: Message): boolean {
+    return message.key === null ||
+      this.sentTo(message.topic).some((other) =>
+        other !== message && other.key === message.key && other.call.outcome !== "refused" &&
+        other.call.effectUntilMs >= message.call.startMs
+      );
+  }
+}

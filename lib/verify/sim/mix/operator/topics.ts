@@ -1,0 +1,92 @@
+/** This module declares the operator's commands on the topics of any workload. */
+
+import type { Prng } from "../../../../base/prng.ts";
+import { formatDuration, formatSize } from "../../../../base/units.ts";
+import type { Call } from "../history.ts";
+import type { Setting, TopicPlan } from "../plan.ts";
+import { sharedAction } from "../workload.ts";
+import type { MixWorld } from "../world.ts";
+
+const MAX_PARTITIONS = 5;
+
+export function hasTopics({ topics }: Setting): boolean {
+  return topics.length > 0;
+}
+
+export function drawTopic(random: Prng, { topics }: Setting): string {
+  return random.pick(topics).name;
+}
+
+/** Creates a topic of the plan unless it exists, and retries until that has succeeded. */
+export async function createTopic({ operator }: MixWorld, topic: TopicPlan): Promise<void> {
+  const { name, isCreatedByWorkload: _, isShared: __, ...options } = topic;
+  await operator.retried(() =>
+    operator.client.createTopic(name, { ...options, ifNotExists: true })
+  );
+}
+
+/** Records that a call may delete all messages of a topic. */
+export function recordDeletion({ history }: MixWorld, topic: string, cause: Call): void {
+  history.losses.push({ excuse: "deleted_topic", topic, partition: null, fromMs: 0, cause });
+}
+
+const grow = sharedAction({
+  role: "operator",
+  summary: "a partition is added to a topic",
+  appliesTo: hasTopics,
+  draw: (random, setting) => ({ topic: drawTopic(random, setting) }),
+  describe: ({ topic }) => `the operator adds a partition to ${topic}`,
+  run({ topic }, { deployment, operator }) {
+    const count = deployment.metadata?.topics.get(topic)?.partitions.length ?? MAX_PARTITIONS;
+    if (count >= MAX_PARTITIONS) return false;
+    const alter = () => operator.client.alterTopic(topic, { partitions: count + 1 });
+    return operator.call({ kind: "add_partition", subject: topic }, alter);
+  },
+});
+
+const alter = sharedAction({
+  role: "operator",
+  summary: "the retention of a topic is changed",
+  appliesTo: hasTopics,
+  draw: (random, setting) => ({
+    topic: drawTopic(random, setting),
+    retention: random.chance(0.3)
+      ? { retentionBytes: random.pick([0, 5_000, 50_000]) }
+      : { retentionMs: random.pick([0, 60_000, 600_000, 6 * 3_600_000, 4 * 86_400_000]) },
+  }),
+  describe: ({ topic, retention: { retentionBytes, retentionMs } }) =>
+    `the operator sets the retention of ${topic} to ` +
+    (retentionBytes === undefined ? formatDuration(retentionMs) : formatSize(retentionBytes)),
+  run({ topic, retention }, { operator, messages }) {
+    messages.addCleanup(topic, retention);
+    const description = { kind: "set_retention", subject: topic, details: retention };
+    return operator.call(description, () => operator.client.alterTopic(topic, retention));
+  },
+});
+
+const recreate = sharedAction({
+  role: "operator",
+  summary: "a topic is deleted, and created again",
+  weight: 0.5,
+  atMost: 3,
+  appliesTo: hasTopics,
+  draw: (random, setting) => ({
+    topic: drawTopic(random, setting),
+    forMs: random.below(random.pick([1, 100, 3_000])),
+  }),
+  describe: ({ topic, forMs }) =>
+    `the operator deletes ${topic}, and creates it again after ${formatDuration(forMs)}`,
+  async run({ topic, forMs }, world) {
+    const { operator } = world;
+    const deletion = await operator.call({ kind: "delete_topic", subject: topic }, (call) => {
+      recordDeletion(world, topic, call);
+      return operator.client.deleteTopic(topic);
+    });
+    await operator.sleep(forMs);
+    const plan = world.plan.topics.find(({ name }) => name === topic)!;
+    if (!plan.isCreatedByWorkload) await createTopic(world, plan);
+    return deletion;
+  },
+});
+
+export const TOPIC_COMMANDS = { grow, alter, recreate };

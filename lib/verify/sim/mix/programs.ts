@@ -1,0 +1,63 @@
+/**
+ * This module supervises the long-running programs of workloads, such as workers and consumers.
+ * When a program's process dies or stops, a new process replaces it.
+ */
+
+import type { Scheduler } from "../scheduler.ts";
+import type { Session } from "./session.ts";
+
+/** Each role has a fault of the same name, which kills, stops or pauses such a program. */
+export const PROGRAM_ROLES = ["worker", "consumer", "holder", "producer"] as const;
+export type ProgramRole = typeof PROGRAM_ROLES[number];
+
+export interface ProgramDefinition {
+  /** The name of its machine, which is unique in the run. */
+  readonly name: string;
+  readonly user: string;
+  readonly role: ProgramRole;
+  /** Runs in each new process. The process exits when the result of `stop` settles. */
+  launch(session: Session): { stop(): Promise<unknown> };
+}
+
+export class Program {
+  /** The current process, or null while there is none. */
+  session: Session | null = null;
+  private running: { stop(): Promise<unknown> } | null = null;
+  private isRetired = false;
+
+  constructor(
+    readonly definition: ProgramDefinition,
+    private readonly scheduler: Scheduler,
+    /** Returns null while no program may run. The world starts the program when that has ended. */
+    private readonly newSession: () => Session | null,
+  ) {}
+
+  start(): void {
+    if (this.session !== null || this.isRetired) return;
+    this.session = this.newSession();
+    if (this.session !== null) this.running = this.definition.launch(this.session);
+  }
+
+  /** Kills the process, and starts another one after `forMs`. */
+  kill(forMs: number): void {
+    this.session?.process.kill();
+    this.session = this.running = null;
+    this.scheduler.after(forMs, `start ${this.definition.name}`, () => this.start());
+  }
+
+  /** Stops the process as on SIGTERM, and starts another one `forMs` after it has exited. */
+  async stop(forMs: number): Promise<void> {
+    const { session, running } = this;
+    if (session === null || running === null) return;
+    this.running = null;
+    const killed = new Promise<void>((resolve) => session.process.onKill(resolve));
+    await Promise.race([running.stop().catch(() => {}), killed]);
+    if (this.session === session) this.kill(forMs);
+  }
+
+  /** Stops the process, and starts no other. */
+  retire(): Promise<void> {
+    this.isRetired = true;
+    return this.stop(0);
+  }
+}

@@ -1,0 +1,191 @@
+/**
+ * This module defines a session, which is a client process that is logged in as one user. It can
+ * use every front end, and records its calls in the history.
+ */
+
+import { sleep } from "../../../base/clock.ts";
+import { type ErrorCode, isErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
+import type { Prng } from "../../../base/prng.ts";
+import { withTimeout } from "../../../base/retry.ts";
+import type { RemoteUser } from "../../../queue/kafka/remote/login.ts";
+import { ClientProcess } from "../deployment/clients.ts";
+import type { Deployment } from "../deployment/deployment.ts";
+import { request } from "../deployment/http.ts";
+import type { Call, CallDescription, History } from "./history.ts";
+import type { Judge } from "./judge.ts";
+
+const RETRY_DELAY_MS = 100;
+const HTTP_TIMEOUT_MS = 20_000;
+
+export interface SessionContext {
+  readonly deployment: Deployment;
+  readonly history: History;
+  readonly judge: Judge;
+}
+
+/** A user and its password, or the cluster's token. A session without either does not log in. */
+export interface Login {
+  readonly user?: string;
+  readonly password?: string;
+  readonly token?: string;
+}
+
+export interface HttpOptions {
+  /** The server to ask. By default it is a random one, as behind a load balancer. */
+  readonly address?: string;
+  readonly timeoutMs?: number;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+/** The failure that the HTTP API has reported, with all fields of its body. */
+export class HttpFailure extends TrilogError {
+  constructor(readonly status: number, readonly fields: Readonly<Record<string, unknown>>) {
+    super(isErrorCode(fields.code) ? fields.code : "internal", String(fields.message), {
+      answered: true,
+      retryable: status === 503,
+    });
+  }
+}
+
+export class Session extends ClientProcess {
+  readonly user: string;
+  private readonly running = new Set<Call>();
+
+  constructor(
+    private readonly context: SessionContext,
+    name: string,
+    random: Prng,
+    readonly login: Login,
+  ) {
+    super(context.deployment, name, random, login);
+    this.user = login.user ?? "";
+  }
+
+  /** The login for a `RemoteCluster`, which speaks Kafka's protocol. */
+  get kafkaUser(): RemoteUser | null {
+    const { user: name, password = "" } = this.login;
+    return name === undefined ? null : { name, password };
+  }
+
+  /** The addresses of the servers that belong to the cluster and have a broker. */
+  get addresses(): string[] {
+    return this.deployment.brokers
+      .filter(({ lifecycle }) => lifecycle === "member" || lifecycle === "leaving")
+      .map(({ address }) => address);
+  }
+
+  isRunning(call: Call): boolean {
+    return this.process.alive && this.running.has(call);
+  }
+
+  sleep(forMs: number): Promise<void> {
+    return sleep(this.clock, forMs);
+  }
+
+  /**
+   * Records a call, and resolves with the record when it has ended. The code of its error decides
+   * whether it was refused. `perform` gets the record, because a judge may need it while the call
+   * runs. Like all code of a process, this never continues if the process is killed.
+   */
+  async call<Value>(
+    description: CallDescription,
+    perform: (call: Call<unknown>) => Promise<Value>,
+  ): Promise<Call<Value>> {
+    const { history, judge, deployment: { scheduler } } = this.context;
+    const call: Call<Value> = {
+      ...description,
+      user: this.user,
+      password: this.login.password ?? "",
+      startMs: scheduler.nowMs,
+      endMs: Infinity,
+      effectUntilMs: Infinity,
+      outcome: "unknown",
+    };
+    const label = `${this.name} ${call.kind} ${call.subject}`;
+    history.calls.push(call);
+    this.running.add(call);
+    scheduler.addTraceLine(`call ${label}`);
+    try {
+      call.value = await perform(call);
+      call.outcome = "done";
+    } catch (thrown) {
+      call.error = toTrilogError(thrown);
+      if (!call.error.outcomeUnknown) call.outcome = "refused";
+      if (call.error.code === "internal") {
+        const { cause } = call.error;
+        const reason = cause instanceof Error ? cause.stack : call.error.message;
+        judge.fail("No call fails with an internal error", `${label}: ${reason}`);
+      }
+    }
+    this.running.delete(call);
+    call.endMs = scheduler.nowMs;
+    if (call.outcome !== "unknown") call.effectUntilMs = call.endMs;
+    scheduler.addTraceLine(`${call.outcome} ${label} ${call.error?.message ?? ""}`);
+    return call;
+  }
+
+  /** Repeats an idempotent request while it fails with a temporary error or one of `alsoCodes`. */
+  async retried<Value>(
+    perform: () => Promise<Value>,
+    alsoCodes: readonly string[] = [],
+  ): Promise<Value> {
+    for (let delayMs = RETRY_DELAY_MS;; delayMs = Math.min(1_000, 1.5 * delayMs)) {
+      try {
+        return await perform();
+      } catch (thrown) {
+        const { retryable, code, outcomeUnknown } = toTrilogError(thrown);
+        const isTemporary = retryable || outcomeUnknown || alsoCodes.includes(code);
+        if (!isTemporary || code === "internal") throw thrown;
+      }
+      await this.sleep(delayMs);
+    }
+  }
+
+  /**
+   * Sends one request to the HTTP API, such as `GET /topics`, and resolves with the JSON of its
+   * response. Rejects with an `HttpFailure`, or as {@link rawHttp} does.
+   */
+  async http<Fields = Record<string, unknown>>(
+    route: string,
+    fields?: unknown,
+    options: HttpOptions = {},
+  ): Promise<Fields> {
+    const { user, password } = this.login;
+    const login = user === undefined
+      ? {}
+      : { authorization: `Basic ${btoa(`${user}:${password}`)}` };
+    const body = fields === undefined ? "" : JSON.stringify(fields);
+    const headers = { ...login, ...options.headers };
+    const { status, text } = await this.rawHttp(route, body, { ...options, headers });
+    if (status >= 400) throw new HttpFailure(status, JSON.parse(text));
+    return JSON.parse(text || "{}");
+  }
+
+  /**
+   * Sends one HTTP request without a login. Rejects with `unavailable` if no connection was made, and
+   * with an unknown outcome if no response arrived. Like curl, it then closes the connection.
+   */
+  async rawHttp(
+    route: string,
+    body: string,
+    { address = this.random.pick(this.addresses), timeoutMs = HTTP_TIMEOUT_MS, headers }:
+      HttpOptions = {},
+  ): Promise<{ readonly status: number; readonly text: string }> {
+    const deadlineMs = this.clock.monotonicMs() + timeoutMs;
+    const inTime = <Value>(code: ErrorCode, work: Promise<Value>) => {
+      const timeout = () => new TrilogError(code, "the request timed out");
+      return withTimeout(this.clock, deadlineMs - this.clock.monotonicMs(), work, timeout)
+        .catch(({ message }: Error) => {
+          throw new TrilogError(code, `Cannot send ${route} to ${address}: ${message}`);
+        });
+    };
+    const connecting = this.sockets.connect(address);
+    try {
+      await inTime("unavailable", connecting);
+      const response = request({ connect: () => connecting }, address, route, body, headers);
+      return await inTime("connection_closed", response);
+    } finally {
+      connecting.then((socket) => socket.close(), () => {});
+    }
+  }
+}

@@ -1,0 +1,254 @@
+/**
+ * This module runs a plan of the mix. The workloads are set up, the events happen, and the faults
+ * heal. Work must then progress, first under the lasting fault if there is one, and the audits must
+ * pass.
+ */
+
+import { Counts } from "../counts.ts";
+import { describe, healthProblems } from "../deployment/health.ts";
+import type { Scheduler } from "../scheduler.ts";
+import { NoProgress, PROGRESS_MS, Simulation } from "../simulation.ts";
+import type { Operations } from "../system.ts";
+import { ACTIONS, workloadNamed } from "./catalog.ts";
+import type { Reach } from "./coverage.ts";
+import { featuresOf } from "./features.ts";
+import { readFindings } from "./findings.ts";
+import { completeUpgrade } from "./operator/servers.ts";
+import { createTopic } from "./operator/topics.ts";
+import type { Plan, PlannedEvent } from "./plan.ts";
+import type { Effect, RunningWorkload } from "./workload.ts";
+import { type LastingFault, MixWorld } from "./world.ts";
+
+/** The time within which work must continue under a lasting fault, and `explain` must name it. */
+const LASTING_FAULT_MS = 30_000;
+/** Conditions are polled, because a check after every step would take longer than the steps. */
+const POLL_MS = 100;
+/** The time within which the requests that were held until the faults healed arrive. */
+const SETTLE_MS = 500;
+
+export class MixSimulation extends Simulation<Plan, PlannedEvent> {
+  readonly world: MixWorld;
+  readonly injector = { report: () => this.report() };
+  /** What each event has done, for those that say so. */
+  private readonly effectTexts = new Map<PlannedEvent, string>();
+  /** The number of events of each kind that found something to act on. */
+  private readonly performed = new Counts();
+  private readonly workloads: ReadonlyMap<string, RunningWorkload>;
+  /**
+   * The events whose actions have not ended, each with the world's `sessionRestarts` at its start.
+   * An action never ends if its session is killed.
+   */
+  private readonly unfinished = new Map<PlannedEvent, number>();
+
+  constructor(plan: Plan, scheduler: Scheduler) {
+    super(plan, plan.events, scheduler);
+    const world = this.world = new MixWorld(plan, scheduler);
+    this.workloads = new Map(
+      plan.workloads.map((one) => [one.name, workloadNamed(one.name)!.start(world, one)]),
+    );
+    scheduler.afterEachStep(() => {
+      if (world.judge.failure !== null) throw world.judge.failure;
+    });
+  }
+
+  override async run(): Promise<void> {
+    const { world, options: { events, loadMs } } = this;
+    world.deployment.start();
+    for (const event of events.filter(({ isEarly }) => isEarly)) {
+      this.scheduler.at(event.atMs, `event ${event.kind}`, () => this.perform(event));
+    }
+    await this.finish("The cluster can be set up", this.setUp());
+    await this.play(events.filter(({ isEarly }) => !isEarly), loadMs);
+    world.heal();
+    await this.poll("Every call ends", () => this.unfinishedEvents(), 3 * PROGRESS_MS);
+    if (world.lastingFault !== null) await this.outlast(world.lastingFault);
+    await this.finish("An upgrade completes", completeUpgrade(world));
+    await this.pass(SETTLE_MS);
+    await this.poll("The cluster recovers", () => healthProblems(world.deployment));
+    world.settle();
+    await this.finish("A deleted topic can be created again", this.createTopics());
+    await this.requireProgress("after the faults have healed", PROGRESS_MS);
+    for (const [name, workload] of this.workloads) {
+      await this.finish(`The audit of ${name} ends`, workload.audit());
+    }
+    await this.finish("Every topic can be read", world.messages.audit(world.operator));
+  }
+
+  override get operations(): Operations {
+    return { acknowledged: 0, reads: 0, ...Object.fromEntries(this.world.operations) };
+  }
+
+  /** The kinds of the plan's faults and commands. */
+  get kinds(): string[] {
+    return [...new Set(this.faults.map(({ kind }) => kind))].filter(isFaultOrCommand).sort();
+  }
+
+  get reach(): Reach {
+    return {
+      features: featuresOf(this.options),
+      actions: [...this.performed.keys()].sort(),
+      excuses: Object.fromEntries(this.world.judge.excuses),
+    };
+  }
+
+  /** What each event has done, in the order of the plan. */
+  get effects(): string[] {
+    return this.faults.map((event) => this.effectTexts.get(event) ?? "");
+  }
+
+  protected override describe(): string {
+    return describe(this.world.deployment);
+  }
+
+  private report(): Record<string, number> {
+    const fired = [...this.performed].filter(([kind]) => isFaultOrCommand(kind));
+    const all = Object.entries({ ...this.world.injector.report(), ...Object.fromEntries(fired) });
+    return Object.fromEntries(all.sort(([left], [right]) => left < right ? -1 : 1));
+  }
+
+  private async setUp(): Promise<void> {
+    const { world, options: { cluster: { token }, users } } = this;
+    const members = world.deployment.brokers.filter(({ lifecycle }) => lifecycle === "member");
+    while ((world.deployment.metadata?.brokers.size ?? 0) < members.length) await world.sleep(20);
+    if (users.length > 0) {
+      const installer = world.newSession("", "installer", { token: token! });
+      await world.users.create(installer);
+      installer.process.kill();
+      const knowsUsers = ({ running, broker }: typeof members[number]) =>
+        running && users.every(({ name }) => broker!.access.find(name) !== null);
+      while (!members.every(knowsUsers)) await world.sleep(20);
+    }
+    await this.createTopics();
+    await Promise.all(this.workloads.values().map((workload) => workload.setUp()));
+  }
+
+  private async createTopics(): Promise<void> {
+    const topics = this.options.topics.filter(({ isCreatedByWorkload }) => !isCreatedByWorkload);
+    await Promise.all(topics.map((topic) => createTopic(this.world, topic)));
+  }
+
+  /** Each event is timed from the one before it, so that a sleep postpones all later events. */
+  private async play(events: readonly PlannedEvent[], loadMs: number): Promise<void> {
+    let playedMs = 0;
+    for (const event of events) {
+      await this.step(event.atMs - playedMs, `event ${event.kind}`, () => this.perform(event));
+      playedMs = event.atMs;
+    }
+    await this.pass(loadMs - playedMs);
+  }
+
+  private async step(afterMs: number, label: string, run: () => void): Promise<void> {
+    let hasRun = false;
+    this.scheduler.after(afterMs, label, () => {
+      hasRun = true;
+      run();
+    });
+    await this.scheduler.runUntil(Infinity, () => hasRun);
+  }
+
+  private pass(forMs: number): Promise<void> {
+    return this.step(forMs, "time passes", () => {});
+  }
+
+  private perform(event: PlannedEvent): void {
+    const { world } = this;
+    if (!world.isApplicationRunning) return;
+    const { action, workload } = ACTIONS.get(event.kind)!;
+    const target = workload === null ? world : this.workloads.get(workload.name);
+    const effect = action.run(event, target);
+    if (!(effect instanceof Promise)) return this.record(event, effect);
+    this.unfinished.set(event, action.outlivesSessions ? Infinity : world.sessionRestarts);
+    world.judge.watch(effect.then((result) => {
+      this.unfinished.delete(event);
+      this.record(event, result);
+    }));
+  }
+
+  private record(event: PlannedEvent, effect: Effect): void {
+    if (effect === false) return void this.effectTexts.set(event, "no effect");
+    this.performed.add(event.kind);
+    if (typeof effect === "string") this.effectTexts.set(event, effect);
+    if (typeof effect === "object") {
+      const { outcome, error } = effect;
+      this.effectTexts.set(event, error === undefined ? outcome : `${outcome}, ${error.code}`);
+    }
+  }
+
+  private unfinishedEvents(): string[] {
+    return [...this.unfinished].filter(([, restarts]) => restarts >= this.world.sessionRestarts)
+      .map(([{ kind, atMs }]) => `the event ${kind} at ${atMs} ms has not ended`);
+  }
+
+  private async outlast(fault: LastingFault): Promise<void> {
+    await this.finish("Topics can be created under one lasting fault", this.createTopics());
+    await this.requireProgress("under one lasting fault", LASTING_FAULT_MS);
+    await this.finish(
+      "`explain` names a lasting fault",
+      this.awaitFinding(fault),
+      LASTING_FAULT_MS,
+    );
+    this.world.lastingFault = null;
+    fault.end();
+  }
+
+  private async awaitFinding({ codes, servers }: LastingFault): Promise<void> {
+    const { operator } = this.world;
+    for (;; await operator.sleep(2_000)) {
+      const findings = await operator.retried(() => readFindings(operator));
+      const isNamed = findings.some(({ code, subject, text }) =>
+        codes.includes(code) && servers.every((name) => `${subject} ${text}`.includes(name))
+      );
+      if (isNamed) return;
+    }
+  }
+
+  private async requireProgress(when: string, withinMs: number): Promise<void> {
+    const probes = new Set(this.workloads.keys());
+    for (const [name, workload] of this.workloads) {
+      this.world.judge.watch(workload.probe().then(() => probes.delete(name)));
+    }
+    const unfinished = () => [...probes].map((name) => `the probe of ${name} has not ended`);
+    await this.poll(`New work progresses ${when}`, unfinished, withinMs);
+    const pending = () => [...this.workloads.values()].flatMap((workload) => workload.pending());
+    await this.poll(`All work ends ${when}`, pending, 2 * PROGRESS_MS);
+  }
+
+  private async finish(
+    promise: string,
+    task: Promise<void>,
+    withinMs = PROGRESS_MS,
+  ): Promise<void> {
+    let hasEnded = false;
+    const end = () => hasEnded = true;
+    task.then(end, end);
+    if (await this.scheduler.runUntil(this.scheduler.nowMs + withinMs, () => hasEnded)) {
+      await task;
+      if (this.world.judge.failure !== null) throw this.world.judge.failure;
+    } else throw this.stalled(promise, withinMs, ["it had not happened"]);
+  }
+
+  private async poll(
+    promise: string,
+    missing: () => readonly string[],
+    withinMs = PROGRESS_MS,
+  ): Promise<void> {
+    for (let waitedMs = 0;; waitedMs += POLL_MS) {
+      const reasons = missing();
+      if (reasons.length === 0) return;
+      if (waitedMs >= withinMs) throw this.stalled(promise, withinMs, reasons);
+      await this.pass(POLL_MS);
+    }
+  }
+
+  /** The state of all replicas goes to the trace, because it would hide the reasons. */
+  private stalled(promise: string, afterMs: number, reasons: readonly string[]): NoProgress {
+    if (this.scheduler.isTraced) this.scheduler.addTraceLine(this.describe());
+    const more = reasons.length > 5 ? `, and ${reasons.length - 5} more` : "";
+    const shown = reasons.slice(0, 5).join("; ");
+    return new NoProgress(`${promise}: after ${afterMs / 1_000} s, ${shown}${more}`);
+  }
+}
+
+function isFaultOrCommand(kind: string): boolean {
+  return ACTIONS.get(kind)!.action.role !== "client";
+}

@@ -1,0 +1,13 @@
+/** This module makes a weighted random choice. */
+
+import type { Prng } from "../../../base/prng.ts";
+
+/** Returns an element of a non-empty list, with a probability in proportion to its weight. */
+export function weightedPick<T>(
+  random: Prng,
+  items: readonly T[],
+  weightOf: (item: T) => number,
+): T {
+  let rest = random.next() * items.reduce((sum, item) => sum + weightOf(item), 0);
+  return items.find((item) => (rest -= weightOf(item)) < 0) ?? items[0];
+}

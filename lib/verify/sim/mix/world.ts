@@ -1,0 +1,201 @@
+/** This module defines what the workloads and actions of one run of the mix share. */
+
+import { levelOf } from "../../../base/levels.ts";
+import { Prng } from "../../../base/prng.ts";
+import { Counts } from "../counts.ts";
+import { Deployment } from "../deployment/deployment.ts";
+import { type Machine, METADATA_GROUP } from "../deployment/machine.ts";
+import type { Scheduler } from "../scheduler.ts";
+import { TraceHash } from "../trace.ts";
+import { Clocks } from "./clocks.ts";
+import { Injector } from "./faults/injector.ts";
+import { RequestWatch } from "./faults/requests.ts";
+import { History, type Period } from "./history.ts";
+import { Judge } from "./judge.ts";
+import { MessageLedger } from "./messages.ts";
+import type { Plan } from "./plan.ts";
+import { Program, type ProgramDefinition } from "./programs.ts";
+import { type Login, Session } from "./session.ts";
+import { Users } from "./users.ts";
+
+/** A fault that does not heal with the others. */
+export interface LastingFault {
+  /** Applies the fault. It is called again after the other faults have healed. */
+  apply(): void;
+  end(): void;
+  /** The codes of the findings with which `explain` may report it. */
+  readonly codes: readonly string[];
+  /** The servers that the finding must name. */
+  readonly servers: readonly string[];
+}
+
+export class MixWorld {
+  readonly deployment: Deployment;
+  readonly history = new History();
+  readonly judge = new Judge();
+  readonly users: Users;
+  readonly messages: MessageLedger;
+  readonly injector: Injector;
+  readonly requests: RequestWatch;
+  readonly clocks: Clocks;
+  readonly programs: Program[] = [];
+  /** The counts of the result's `operations`. Every workload counts `acknowledged` and `reads`. */
+  readonly operations = new Counts();
+  /** Whether the faults have healed. From then on, programs no longer misbehave on purpose. */
+  isHealed = false;
+  lastingFault: LastingFault | null = null;
+  /** The number of calls of {@link restartSessions}. */
+  sessionRestarts = 0;
+  /** The processes that may still be alive. */
+  private sessions: Session[] = [];
+  private readonly sharedSessions = new Map<string, Session>();
+  private readonly generators = new Counts();
+  private readonly healers: (() => void)[] = [];
+  private isApplicationStopped = false;
+
+  constructor(readonly plan: Plan, readonly scheduler: Scheduler) {
+    this.deployment = new Deployment(scheduler, plan.cluster, this.newRandom("deployment"));
+    this.users = new Users(plan.users);
+    this.messages = new MessageLedger(this, plan.topics);
+    this.clocks = new Clocks(this.deployment);
+    this.injector = new Injector(this.deployment, () => this.clientNames());
+    this.requests = new RequestWatch(this.deployment);
+  }
+
+  get nowMs(): number {
+    return this.scheduler.nowMs;
+  }
+
+  /** The highest feature level that a running manager has seen. */
+  get level(): number {
+    const levels = this.deployment.currentManagers
+      .map((manager) => levelOf(manager.replica(METADATA_GROUP) ?? {}));
+    return Math.max(...levels);
+  }
+
+  /** The machines that belong to the cluster. */
+  get members(): Machine[] {
+    return this.deployment.machines.filter(({ lifecycle }) => lifecycle === "member");
+  }
+
+  /** The session of the administrator, whose permissions and password never change. */
+  get operator(): Session {
+    return this.session(this.users.administrator, "operator");
+  }
+
+  /** Whether the sessions and programs of the workloads may run. */
+  get isApplicationRunning(): boolean {
+    return !this.isApplicationStopped;
+  }
+
+  /**
+   * Returns a generator that depends only on the seed, the name and the number of earlier calls with
+   * that name. A shrunk plan therefore makes the same choices in the parts that it has kept.
+   */
+  newRandom(name: string): Prng {
+    this.generators.add(name);
+    const hash = new TraceHash();
+    hash.text(`${this.plan.seed} ${name} ${this.generators.get(name)}`);
+    return new Prng(parseInt(hash.digest().slice(0, 12), 16));
+  }
+
+  /** Returns the long-lived session with this name, and starts it if it is not running. */
+  session(user: string, name = user || "application"): Session {
+    const existing = this.sharedSessions.get(name);
+    if (existing?.process.alive) return existing;
+    const session = this.newSession(user, name);
+    this.sharedSessions.set(name, session);
+    return session;
+  }
+
+  /** Starts a process on the machine `name`. By default it logs in with the user's password. */
+  newSession(user: string, name: string, login: Login = this.loginOf(user)): Session {
+    const session = new Session(this, name, this.newRandom(name), login);
+    this.sessions = [...this.sessions.filter(({ process }) => process.alive), session];
+    return session;
+  }
+
+  startProgram(definition: ProgramDefinition): Program {
+    const { user, name } = definition;
+    const newSession = () => this.isApplicationStopped ? null : this.newSession(user, name);
+    const program = new Program(definition, this.scheduler, newSession);
+    this.programs.push(program);
+    program.start();
+    return program;
+  }
+
+  /** Kills the processes of a user, or of all users. Its programs start again at once. */
+  restartSessions(user?: string): void {
+    this.sessionRestarts += 1;
+    const isChosen = (one: { readonly user: string }) => one.user === (user ?? one.user);
+    for (const program of this.programs) if (isChosen(program.definition)) program.kill(0);
+    for (const session of this.sessions) if (isChosen(session)) session.process.kill();
+  }
+
+  /**
+   * Kills all client processes, and skips all events until the returned function is called, which
+   * starts the programs again.
+   */
+  stopApplication(): () => void {
+    this.isApplicationStopped = true;
+    this.restartSessions();
+    return () => {
+      this.isApplicationStopped = false;
+      for (const program of this.programs) program.start();
+    };
+  }
+
+  /**
+   * Records a period of the history, and calls `end` after `forMs` or when the faults heal, whichever
+   * is first.
+   */
+  during(kind: string, subject: string, forMs: number, end: () => void = () => {}): Period {
+    const period = { kind, subject, fromMs: this.nowMs, toMs: Infinity };
+    this.history.periods.push(period);
+    const finish = () => {
+      if (period.toMs < Infinity) return;
+      this.endPeriod(period);
+      end();
+    };
+    if (forMs < Infinity) this.scheduler.after(forMs, `${kind} ends`, finish);
+    this.atHealing(finish);
+    return period;
+  }
+
+  endPeriod(period: Period): void {
+    period.toMs = Math.min(period.toMs, this.nowMs);
+  }
+
+  /** Calls a function when the faults heal, or at once if they have. */
+  atHealing(run: () => void): void {
+    if (this.isHealed) run();
+    else this.healers.push(run);
+  }
+
+  /** Resolves after a virtual time. Unlike the sleep of a session, it outlasts every process. */
+  sleep(forMs: number): Promise<void> {
+    return new Promise((resolve) => this.scheduler.after(forMs, "wait", resolve));
+  }
+
+  /** Ends all faults except the lasting one. */
+  heal(): void {
+    this.isHealed = true;
+    this.requests.disarm();
+    for (const run of this.healers.splice(0)) run();
+    this.injector.heal();
+    this.lastingFault?.apply();
+  }
+
+  /** Records that no request of a call that has ended can still be in flight. */
+  settle(): void {
+    this.history.settle(this.nowMs, (call) => this.sessions.some((one) => one.isRunning(call)));
+  }
+
+  private loginOf(user: string): Login {
+    return user === "" ? {} : { user, password: this.users.passwordOf(user) };
+  }
+
+  private clientNames(): string[] {
+    return this.sessions.filter(({ process }) => process.alive).map(({ name }) => name);
+  }
+}

@@ -1,0 +1,49 @@
+/** These tests check the declarations of the mix and the plans that its seeds draw. */
+
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { join } from "@std/path";
+import { ACTIONS, ALL_ACTIONS, WORKLOADS } from "../../../../lib/verify/sim/mix/catalog.ts";
+import { EXCUSES } from "../../../../lib/verify/sim/mix/excuses.ts";
+import { drawPlan } from "../../../../lib/verify/sim/mix/generator.ts";
+import { describePlan, parsePlan, planJson } from "../../../../lib/verify/sim/mix/plan_text.ts";
+
+const DOCS = join(import.meta.dirname!, "../../../../docs");
+const PLANS = Array.from({ length: 300 }, (_, seed) => drawPlan(seed));
+
+Deno.test("mix: the manual has the sentence that allows each excuse", () => {
+  const flat = (text: string) => text.replaceAll(/\s+/g, " ");
+  for (const [name, { page, sentence }] of Object.entries(EXCUSES)) {
+    const text = flat(Deno.readTextFileSync(join(DOCS, page)));
+    assert(text.includes(flat(sentence)), `${page} lacks the sentence of ${name}`);
+  }
+});
+
+Deno.test("mix: no two actions have the same kind, and workloads exclude only known ones", () => {
+  assertEquals([...ACTIONS.keys()], ALL_ACTIONS.map(({ kind }) => kind));
+  const excluded = WORKLOADS.flatMap(({ excludes = [] }) => excludes);
+  assertEquals(excluded.filter((kind) => !ACTIONS.has(kind)), []);
+});
+
+Deno.test("mix: a plan is equal after it was stored, and each event has a sentence", () => {
+  for (const plan of PLANS) {
+    assertEquals(parsePlan(planJson(plan), "plan"), plan);
+    for (const line of describePlan(plan)) assert(!/undefined|NaN|\[object/.test(line), line);
+  }
+});
+
+Deno.test("mix: a file that is no plan is refused with the reason", () => {
+  const [plan] = PLANS;
+  const refusals = {
+    "it is not JSON": "{",
+    'it has no list "users"': "null",
+    "there is no event dance": planJson({ ...plan, events: [{ kind: "dance", atMs: 0 }] }),
+    "needs the workload messages": planJson({
+      ...plan,
+      workloads: [],
+      events: [{ kind: "send", atMs: 0 }],
+    }),
+  };
+  for (const [reason, json] of Object.entries(refusals)) {
+    assertThrows(() => parsePlan(json, "plan"), Error, reason);
+  }
+});

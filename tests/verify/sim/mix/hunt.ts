@@ -1,0 +1,81 @@
+/**
+ * This module searches for a seed of the mix that fails with a mutant and passes without it. As a
+ * script, it takes the name of a mutant and these flags:
+ *
+ *     --with A,B|C    runs only the seeds with these features, as `trilog sim --with` does
+ *     --seconds N     limits the processor time (default: 60)
+ *     --from N        sets the first seed (default: 1)
+ *     --system NAME   selects a preset
+ *     --save          shrinks the plan, and stores it in plans/ under the mutant's name
+ */
+
+import { parseArgs } from "@std/cli/parse-args";
+import { join } from "@std/path";
+import type { Plan } from "../../../../lib/verify/sim/mix/plan.ts";
+import { describePlan, planJson } from "../../../../lib/verify/sim/mix/plan_text.ts";
+import type { SystemName } from "../../../../lib/verify/sim/options.ts";
+import { simulate } from "../../../../lib/verify/sim/simulate.ts";
+import { mutantNamed, runMutated } from "./mutated_run.ts";
+
+const SHRINKING_RUNS = 25;
+
+export interface Hunt {
+  readonly mutant: string;
+  readonly features: readonly string[];
+  readonly seconds: number;
+  readonly from: number;
+  readonly system: SystemName;
+}
+
+export interface HuntResult {
+  /** The last seed that ran. */
+  readonly seed: number;
+  readonly runs: number;
+  readonly seconds: number;
+  /** The broken promise, or null if no seed failed. */
+  readonly failure: string | null;
+}
+
+export async function hunt({ mutant, features, seconds, from, system }: Hunt): Promise<HuntResult> {
+  let total: HuntResult = { seed: from - 1, runs: 0, seconds: 0, failure: null };
+  while (total.seconds < seconds) {
+    const words = [system, `${total.seed + 1}`, `${seconds - total.seconds}`, ...features];
+    const part = await runMutated<HuntResult>(mutantNamed(mutant), "first_failure.ts", words);
+    const sums = { runs: total.runs + part.runs, seconds: total.seconds + part.seconds };
+    total = { ...part, ...sums, failure: null };
+    if (part.failure === null) break;
+    const { outcome, detail } = await simulate(part.seed, { options: { system } });
+    if (outcome === "ok") return { ...total, failure: part.failure };
+    console.error(`Seed ${part.seed} also fails without the mutant: ${detail.split("\n")[0]}`);
+  }
+  return total;
+}
+
+/** Stores the shrunk plan of a seed that a mutant fails, and returns it. */
+export async function savePlan(mutant: string, system: SystemName, seed: number): Promise<Plan> {
+  const words = [system, `${seed}`, `${SHRINKING_RUNS}`];
+  const plan = await runMutated<Plan>(mutantNamed(mutant), "shrunk_plan.ts", words);
+  const { outcome, detail } = await simulate(seed, { plan });
+  if (outcome !== "ok") throw new Error(`The shrunk plan also fails without ${mutant}: ${detail}`);
+  Deno.mkdirSync(join(import.meta.dirname!, "plans"), { recursive: true });
+  Deno.writeTextFileSync(join(import.meta.dirname!, "plans", `${mutant}.json`), planJson(plan));
+  return plan;
+}
+
+if (import.meta.main) {
+  const flags = parseArgs(Deno.args, {
+    string: ["with", "seconds", "from", "system"],
+    boolean: ["save"],
+  });
+  const [mutant, system] = [String(flags._[0]), (flags.system ?? "mix") as SystemName];
+  const features = (flags.with as string | undefined)?.split(",") ?? [];
+  const limits = { seconds: Number(flags.seconds ?? 60), from: Number(flags.from ?? 1) };
+  const { seed, runs, seconds, failure } = await hunt({ mutant, features, system, ...limits });
+  const effort = `${runs} runs and ${seconds.toFixed(0)} s`;
+  if (failure === null) console.log(`No seed up to ${seed} found ${mutant}, in ${effort}.`);
+  else console.log(`Seed ${seed} found ${mutant} after ${effort}: ${failure}`);
+  if (failure !== null && flags.save) {
+    console.log(describePlan(await savePlan(mutant, system, seed)).join("\n"));
+  }
+  Deno.exitCode = failure === null ? 1 : 0;
+}
