@@ -24,7 +24,10 @@ export const LEVEL_2_RELEASE = "e70965e8";
 /** Release 0.4.0, whose servers support the feature levels up to 3. */
 export const LEVEL_3_RELEASE = "20b7281e";
 
-/** Release 0.5.0, whose servers support the feature levels up to 4. */
+/**
+ * Release 0.5.0, whose servers support the feature levels up to 4. The commit 23b64d3a has the same
+ * program, and differs only in its tests.
+ */
 export const LEVEL_4_RELEASE = "149a7e12";
 
 /** All releases, oldest first. Each has a folder with its name in this directory. */

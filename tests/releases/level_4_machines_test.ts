@@ -8,7 +8,7 @@ import { FOURTH_LEVEL } from "../../lib/base/levels.ts";
 import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
 import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
 import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
-import { runQueueSeed, runResultSeed } from "../queue/job_model/random_run.ts";
+import { runQueueSeed, runResultSeed, runSeed } from "../queue/job_model/random_run.ts";
 import { cleanRuns } from "../verify/sim/clean_run.ts";
 import { LEVEL_4_RELEASE } from "./builds.ts";
 import { declareComparisons, simulateCluster } from "./twins.ts";
@@ -22,8 +22,14 @@ declareComparisons(level, LEVEL_4_RELEASE, [
     () => simulateCluster(1, { isUpgraded: false, newLevel: level, copiers: 2 }),
   ],
   ["transactions", PartitionMachine, () => cleanRuns([1], { system: "transactions", level })],
-  ["jobs with results", GroupMachine, () => runResultSeed(1)],
+  ["jobs", GroupMachine, () => runSeed(2, [level, level])],
+  ["jobs with results", GroupMachine, () => runResultSeed(1, level)],
   ["steps, waits and children", GroupMachine, () => cleanRuns([1], { system: "steps", level })],
   ["a FIFO queue of SQS", GroupMachine, () => runQueueSeed(1, [level, level])],
   ["keys and locks", StorePartitionMachine, () => cleanRuns([1, 2], { system: "locks", level })],
+  ["idempotent producers", PartitionMachine, () => cleanRuns([2], { system: "producers", level })],
 ]);
+
+Deno.test("a simulated cluster upgrades from feature level 4 under faults, transactions and jobs", async () => {
+  await simulateCluster(2, { isUpgraded: true, oldLevel: level, copiers: 2 });
+});

@@ -19,6 +19,7 @@ import {
   hasSources,
   LEVEL_2_RELEASE,
   LEVEL_3_RELEASE,
+  LEVEL_4_RELEASE,
   sourcesOf,
 } from "./builds.ts";
 import { replace } from "./upgrading.ts";
@@ -171,7 +172,7 @@ async function upgrade(
   });
 }
 
-const releases = [LEVEL_2_RELEASE, LEVEL_3_RELEASE];
+const releases = [LEVEL_2_RELEASE, LEVEL_3_RELEASE, LEVEL_4_RELEASE];
 
 for (const release of sweepCases(releases, (release) => release === releases.at(-1))) {
   Deno.test(`servers of ${release} are upgraded under transactions and jobs`, {

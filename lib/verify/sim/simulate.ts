@@ -106,7 +106,7 @@ export interface SimOverrides {
   readonly options?: Partial<Omit<SimOptions, "system" | "kinds">> & {
     readonly system?: SystemName;
     readonly kinds?: readonly string[];
-    /** The feature level at which the systems `transactions`, `locks` and `producers` run. */
+    /** The highest feature level of the deployments, `transactions`, `locks` and `producers`. */
     readonly level?: number;
   };
   /** A schedule that replaces the one that the seed would generate. */
@@ -196,7 +196,9 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
   if (system === "mix") throw new Error("mixPlanOf returns the plans of the mix");
   if (isDeployment(system)) {
     const { derive, supported, Run } = DEPLOYMENTS[system];
-    const options = derive(seed, { ...timing, ...selectKinds<DeploymentFaultKind>(supported) });
+    const drawn = derive(seed, { ...timing, ...selectKinds<DeploymentFaultKind>(supported) });
+    const newLevel = level ?? drawn.newLevel;
+    const options = { ...drawn, oldLevel: Math.min(drawn.oldLevel, newLevel), newLevel };
     const schedule = faults as DeploymentFault[] ?? deploymentScheduleOf(seed, options);
     const start = () => new Run(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
     return { ...options, faults: schedule, start };

@@ -1,6 +1,11 @@
 /** This module derives a run of the model test from a seed. */
 
-import { HIGHEST_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import {
+  FOURTH_LEVEL,
+  HIGHEST_LEVEL,
+  SECOND_LEVEL,
+  THIRD_LEVEL,
+} from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { SettingsChange } from "./drivers/driver.ts";
 import { DRIVER_NAMES, type DriverName } from "./drivers/drivers.ts";
@@ -42,10 +47,11 @@ export type Feature = typeof FEATURES[number];
 /** The feature levels at which a run starts and ends. */
 type Levels = readonly [start: number, end: number];
 
-/** Most seeds run at the highest level. The others stay at level 3, or rise from it. */
+/** Most seeds run at the highest level. The others stay at a released level, or rise from it. */
 function levelsOf(seed: number): Levels {
-  if (seed % 4 === 3) return [THIRD_LEVEL, HIGHEST_LEVEL];
-  return seed % 8 === 4 ? [THIRD_LEVEL, THIRD_LEVEL] : [HIGHEST_LEVEL, HIGHEST_LEVEL];
+  if (seed % 4 === 3) return [seed % 8 === 3 ? THIRD_LEVEL : FOURTH_LEVEL, HIGHEST_LEVEL];
+  if (seed % 8 !== 4) return [HIGHEST_LEVEL, HIGHEST_LEVEL];
+  return seed % 16 === 4 ? [THIRD_LEVEL, THIRD_LEVEL] : [FOURTH_LEVEL, FOURTH_LEVEL];
 }
 
 /** Runs a work group. One seed in five starts at level 2, whatever `levels` says. */
@@ -106,16 +112,17 @@ const FOR_RESULTS: readonly Feature[] = ["server faults", "crashes", "commands",
 
 /**
  * Runs a group that keeps results, and restores it from a backup at the end. Of four seeds, one
- * rises from level 3, one keeps results only briefly, and one is an SQS queue.
+ * rises from level 3 or 4, one keeps results only briefly, and one is an SQS queue.
  */
-export function runResultSeed(seed: number): Promise<Verdict> {
+export function runResultSeed(seed: number, endLevel = HIGHEST_LEVEL): Promise<Verdict> {
   const random = new Prng(seed);
+  const oldLevel = seed % 8 === 2 ? THIRD_LEVEL : FOURTH_LEVEL;
   const isQueue = seed % 4 === 0;
   const excluded = ["extremes", "schedule", ...isQueue ? NOT_FOR_QUEUES : []];
   const chosen = FEATURES.filter((one) => !excluded.includes(one) && random.chance(0.5));
   const options = {
     seed,
-    level: seed % 4 === 2 ? THIRD_LEVEL : HIGHEST_LEVEL,
+    level: seed % 4 === 2 ? oldLevel : endLevel,
     keepResultsMs: seed % 4 === 3 ? 8_000 : DAY_MS,
     partitions: random.pick([1, 3]),
     isUntilDone: true,
@@ -128,7 +135,7 @@ export function runResultSeed(seed: number): Promise<Verdict> {
   };
   return runModel(options, async (run) => {
     const director = new RandomDirector(run, random, new Set([...chosen, ...FOR_RESULTS]));
-    await director.direct(options.level, HIGHEST_LEVEL);
+    await director.direct(options.level, endLevel);
     await run.audit();
     await run.moveByBackup();
   });
