@@ -183,7 +183,7 @@ export class JobCluster {
   }
 
   /** Backs up the cluster, destroys it, and restores the backup into new servers. */
-  async moveByBackup(): Promise<void> {
+  async moveByBackup(newLevel = this.deployment.options.newLevel): Promise<void> {
     const { scheduler, random } = this.virtual;
     const file = temporaryFile("cluster.backup");
     const progress = { add() {} };
@@ -196,7 +196,8 @@ export class JobCluster {
     });
     this.client.close();
     for (const machine of this.deployment.machines) machine.stop("kill");
-    const deployment = new Deployment(scheduler, this.deployment.options, random.fork());
+    const options = { ...this.deployment.options, newLevel };
+    const deployment = new Deployment(scheduler, options, random.fork());
     this.deployment = deployment;
     this.program = this.newProgram("program");
     synchronize({ deployment, program: this.program });

@@ -377,8 +377,8 @@ export class ModelRun {
   }
 
   /** Continues in a new cluster. Call it after an audit, while no worker runs. */
-  async moveByBackup(): Promise<void> {
-    await this.disturb("backup and restore", 0, () => this.cluster.moveByBackup());
+  async moveByBackup(level = HIGHEST_LEVEL): Promise<void> {
+    await this.disturb("backup and restore", 0, () => this.cluster.moveByBackup(level));
     this.history.idResetsMs.push(this.cluster.nowMs);
     this.drivers = this.newDrivers();
   }

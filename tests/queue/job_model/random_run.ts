@@ -137,7 +137,7 @@ export function runResultSeed(seed: number, endLevel = HIGHEST_LEVEL): Promise<V
     const director = new RandomDirector(run, random, new Set([...chosen, ...FOR_RESULTS]));
     await director.direct(options.level, endLevel);
     await run.audit();
-    await run.moveByBackup();
+    await run.moveByBackup(endLevel);
   });
 }
 
@@ -160,7 +160,9 @@ export class RandomDirector {
     await this.round();
     const isUpgraded = startLevel < endLevel;
     if (!isUpgraded && features.has("new topic") && random.chance(0.4)) await run.recreateTopic();
-    else if (!isUpgraded && features.has("backup") && random.chance(0.6)) await run.moveByBackup();
+    else if (!isUpgraded && features.has("backup") && random.chance(0.6)) {
+      await run.moveByBackup(endLevel);
+    }
     // The upgrade lies within the round, because setting and deleting a schedule expect no fault.
     const secondRound = () => {
       if (isUpgraded) this.fail(() => run.upgrade(endLevel));
