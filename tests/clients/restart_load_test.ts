@@ -5,7 +5,7 @@
 
 import { join } from "@std/path";
 import { sweepSize } from "../sweeps.ts";
-import { processes, ROOT } from "./harness.ts";
+import { processes, ROOT } from "../e2e/harness.ts";
 import { checkRestartsUnderLoad } from "./restart_load.ts";
 
 const PROGRAM = join(import.meta.dirname!, "restart_load_program.ts");

@@ -6,8 +6,8 @@
 
 import { assertEquals } from "@std/assert";
 import { Client } from "../../lib/queue/client/mod.ts";
-import { eventually, type Harness, type RunningProcess, sleep } from "./harness.ts";
-import { Servers } from "./servers.ts";
+import { eventually, type Harness, type RunningProcess, sleep } from "../e2e/harness.ts";
+import { Servers } from "../e2e/servers.ts";
 
 /** What a worker program must do. It prints the input of each job, a number, on a line of its own. */
 export interface WorkerPlan {
