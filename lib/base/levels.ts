@@ -141,6 +141,9 @@ export const SALVAGE_LEVEL = FOURTH_LEVEL;
 /** The fifth level is not released, so its state machines may still change. */
 export const FIFTH_LEVEL = 5;
 
+/** An HTTP worker may keep one identity across its requests, which every server must respect. */
+export const WORKER_IDENTITY_LEVEL = FIFTH_LEVEL;
+
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 5;
 

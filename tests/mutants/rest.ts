@@ -3,6 +3,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const LONG_POLL = "tests/queue/http/long_poll_test.ts";
+const IDENTIFIED = "tests/queue/http/identified_workers_test.ts";
 const SENDING = "tests/queue/http/sending_test.ts";
 const ROUTES = "tests/queue/http/job_routes_test.ts";
 
@@ -22,6 +23,46 @@ export const restMutants: readonly Mutant[] = [
     put: "jobs = response.jobs; if (jobs.length > 0) return response;",
     breaks: "A job that is on its way to a disconnected client waits for its lease to expire.",
     killers: [LONG_POLL],
+  },
+  {
+    name: "lost-take-keeps-its-jobs",
+    file: "lib/queue/http/work_routes.ts",
+    find: "{ worker, sequence: sequence!, held }",
+    put: "{ worker, sequence: sequence!, held: undefined }",
+    breaks: "The jobs of a lost response stay leased to an HTTP worker that never received them.",
+    killers: [IDENTIFIED],
+  },
+  {
+    name: "outcome-makes-identified-worker-leave",
+    file: "lib/queue/http/work_requests.ts",
+    find: "leased: isIdentified ? null : [],",
+    put: "leased: [],",
+    breaks: "An outcome starves the worker's poll, and an ended poll releases its running jobs.",
+    killers: [IDENTIFIED],
+  },
+  {
+    name: "superseded-request-gets-jobs",
+    file: "lib/queue/coordinator/work_groups/dispatch/workers.ts",
+    find: "return sequence > 0 && sequence < this.highestSequence;",
+    put: "return sequence < 0;",
+    breaks: "A poll that its worker has given up receives jobs, which then never run.",
+    killers: [IDENTIFIED],
+  },
+  {
+    name: "long-wait-forgets-the-sequence",
+    file: "lib/queue/coordinator/work_groups/coordinator.ts",
+    find: "this.waitingWorker(key) ?? ",
+    put: "",
+    breaks: "A poll that has waited for longer than a lease cannot be ended by a later one.",
+    killers: [IDENTIFIED],
+  },
+  {
+    name: "earlier-delivery-hides-a-lost-one",
+    file: "lib/queue/coordinator/work_groups/coordinator.ts",
+    find: "${job.offset}/${job.delivery}`",
+    put: "${job.offset}`",
+    breaks: "A job of a lost response stays leased if the worker still lists its earlier delivery.",
+    killers: [IDENTIFIED],
   },
   {
     name: "shared-port-breaks-keep-alive",

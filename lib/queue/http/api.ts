@@ -55,7 +55,7 @@ const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
   "POST /topics/{topic}/messages": BATCH,
   "PUT /topics/{topic}/schedules/{name}": BATCH,
   "PUT /kv/{key}": BATCH,
-  "POST /topics/{topic}/groups/{group}/take": LONG_POLL,
+  "POST /topics/{topic}/groups/{group}/take": { ...LONG_POLL, ...BATCH },
   "GET /groups/{group}/job": LONG_POLL,
   "POST /topics/{topic}/groups/{group}/renew": BATCH,
   "POST /topics/{topic}/groups/{group}/done": BATCH,

@@ -1,12 +1,12 @@
 /**
- * This module leases jobs for one HTTP request, which the coordinator treats as a separate worker.
- * The poll ends when its connection closes, and jobs that the client cannot receive are released
- * without costing an attempt.
+ * This module leases jobs for an HTTP request without an identity, which the coordinator treats as a
+ * separate worker. The poll ends when its connection closes, and jobs that the client cannot receive
+ * are released without costing an attempt.
  */
 
 import { toTrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { WorkJob, WorkResponse } from "../protocol/mod.ts";
+import type { WorkJob, WorkRequest, WorkResponse } from "../protocol/mod.ts";
 import type { Exchange, Queue } from "./exchange.ts";
 import { requestError } from "./message.ts";
 import { newWorkerId, sendWorkRequest } from "./work_requests.ts";
@@ -18,7 +18,7 @@ import { newWorkerId, sendWorkRequest } from "./work_requests.ts";
  */
 const ROUND_MS = 1_500;
 /** The minimum wait, which lets the coordinator read jobs that already exist. */
-const MIN_WAIT_MS = 500;
+export const MIN_WAIT_MS = 500;
 
 export class LongPoll {
   readonly worker: string;
@@ -38,7 +38,7 @@ export class LongPoll {
   async take(maxJobs: number, waitMs: number): Promise<WorkResponse> {
     const { signal } = this.exchange;
     const endMs = this.queue.clock.monotonicMs() + Math.max(MIN_WAIT_MS, waitMs);
-    this.requireReceiver();
+    requireReceiver(this.exchange);
     // If the client disconnects, the worker leaves its group. The request to the coordinator is not
     // cancelled, because its response may hold jobs that must be released.
     const leave = () => void this.leave([]);
@@ -48,7 +48,7 @@ export class LongPoll {
       for (;;) {
         const response = await this.request(maxJobs, endMs - this.queue.clock.monotonicMs());
         jobs = response.jobs;
-        this.requireReceiver();
+        requireReceiver(this.exchange);
         if (jobs.length > 0) return response;
         const isOver = this.queue.clock.monotonicMs() >= endMs || this.exchange.isServerStopping();
         const mayGetJobs = maxJobs > 0 && (this.immediate !== 0 || response.mayPrefetch);
@@ -77,37 +77,45 @@ export class LongPoll {
     return sendWorkRequest(queue, { ...exchange, remainingMs }, work);
   }
 
-  /** Throws unless the client is still connected and still allowed to receive jobs. */
-  private requireReceiver(): void {
-    if (this.exchange.signal.aborted) {
-      throw requestError("cancelled", "the client has disconnected");
-    }
-    this.exchange.reauthorize();
-  }
-
   /**
    * Releases jobs and leaves the group. The request has a new sequence number, which makes the
-   * coordinator also release any jobs that it sent in a lost response. If the request fails, the
-   * jobs return when their lease expires.
+   * coordinator also release any jobs that it sent in a lost response.
    */
-  private async leave(
-    jobs: readonly WorkJob[],
-    deadlineMs: number = limits.responseMs,
-  ): Promise<void> {
-    const results = jobs.map(({ sharePartition, offset, delivery }) => {
-      const release = { outcome: "release", delayMs: null, error: null } as const;
-      return { sharePartition, offset, delivery, ...release };
-    });
-    const exchange: Exchange = {
-      ...this.exchange,
-      // Jobs are released with the permissions of the client token, because the caller may have
-      // lost its own since it received them. A request without jobs uses the caller's permissions,
-      // so that a refused caller cannot create the group.
-      principal: jobs.length > 0 ? { kind: "client" } : this.exchange.principal,
-      signal: new AbortController().signal,
-      remainingMs: () => Math.min(deadlineMs, limits.responseMs),
-    };
-    const work = { worker: this.worker, sequence: ++this.sequence, results };
-    await sendWorkRequest(this.queue, exchange, work).catch(() => {});
+  private leave(jobs: readonly WorkJob[], deadlineMs?: number): Promise<void> {
+    const work = { worker: this.worker, sequence: ++this.sequence };
+    return abandonPoll(this.queue, this.exchange, work, jobs, deadlineMs);
   }
+}
+
+/** Throws unless the client is still connected and still allowed to receive jobs. */
+export function requireReceiver(exchange: Exchange): void {
+  if (exchange.signal.aborted) throw requestError("cancelled", "the client has disconnected");
+  exchange.reauthorize();
+}
+
+/**
+ * Ends a poll with a request of a higher sequence number, and releases the jobs that its client will
+ * not receive. It never rejects. If the request fails, the jobs return when their lease expires.
+ */
+export async function abandonPoll(
+  queue: Queue,
+  pollExchange: Exchange,
+  work: Pick<WorkRequest, "worker" | "sequence">,
+  jobs: readonly WorkJob[],
+  deadlineMs: number = limits.responseMs,
+): Promise<void> {
+  const results = jobs.map(({ sharePartition, offset, delivery }) => {
+    const release = { outcome: "release", delayMs: null, error: null } as const;
+    return { sharePartition, offset, delivery, ...release };
+  });
+  const exchange: Exchange = {
+    ...pollExchange,
+    // Jobs are released with the permissions of the client token, because the caller may have
+    // lost its own since it received them. A request without jobs uses the caller's permissions,
+    // so that a refused caller cannot create the group.
+    principal: jobs.length > 0 ? { kind: "client" } : pollExchange.principal,
+    signal: new AbortController().signal,
+    remainingMs: () => Math.min(deadlineMs, limits.responseMs),
+  };
+  await sendWorkRequest(queue, exchange, { ...work, results }).catch(() => {});
 }

@@ -8,6 +8,7 @@ import { delegatedPartitions } from "../access/delegation.ts";
 import { callCoordinatorPartition, coordinatorPartitionOf } from "../client/coordinators.ts";
 import {
   type Delivery,
+  identifiedWorkMethod,
   UNCHANGED_SETTINGS,
   workMethod,
   type WorkRequest,
@@ -17,6 +18,8 @@ import { JOB_NAME } from "./declarations/workers.ts";
 import { type Exchange, type Queue, topicOf } from "./exchange.ts";
 
 const MAX_RESPONSE_BYTES = 1024 * 1024;
+/** Marks the ids that clients have chosen. The others start with a hexadecimal number. */
+const IDENTIFIED_PREFIX = "id-";
 
 type WorkFields =
   & Pick<WorkRequest, "worker">
@@ -28,8 +31,9 @@ type WorkFields =
   >;
 
 /**
- * Sends a request on behalf of the exchange's caller. By default it asks for no jobs and lists no
- * running ones. The coordinator then removes the worker from the group once it holds no jobs.
+ * Sends a request on behalf of the exchange's caller. By default it asks for no jobs. For a worker
+ * without an identity it also lists no running ones, so that the coordinator removes the worker from
+ * the group once it holds no jobs. An identified worker stays, because it may be waiting for jobs.
  */
 export function sendWorkRequest(
   queue: Queue,
@@ -38,12 +42,13 @@ export function sendWorkRequest(
 ): Promise<WorkResponse> {
   const group = exchange.parameters.text("group");
   const topics = [topicOf(exchange)];
+  const isIdentified = work.worker.startsWith(IDENTIFIED_PREFIX);
   const request = {
     results: [],
     sequence: 0,
     maxJobs: 0,
     immediate: null,
-    leased: [],
+    leased: isIdentified ? null : [],
     maxWaitMs: 0,
     progress: null,
     knowsSteps: true,
@@ -61,12 +66,23 @@ export function sendWorkRequest(
   const partitions = delegatedPartitions(queue, exchange.principal, exchange.from);
   const access = { ...partitions, managers: queue.managers };
   const coordinator = coordinatorPartitionOf(group);
-  return callCoordinatorPartition(access, coordinator, workMethod, request, bounds, topics);
+  const needsLevel = isIdentified || request.results.some(({ isAbandoned }) => isAbandoned);
+  const method = needsLevel ? identifiedWorkMethod : workMethod;
+  return callCoordinatorPartition(access, coordinator, method, request, bounds, topics);
+}
+
+/** Returns the id of a worker that exists for only one poll. */
+export function newWorkerId(queue: Queue, name: string | undefined): string {
+  return withName(queue.newRequestId(), name);
+}
+
+export function identifiedWorkerId(identity: string, name: string | undefined): string {
+  return withName(IDENTIFIED_PREFIX + identity, name);
 }
 
 /** The id includes the worker's name, so that every request about its jobs carries that name. */
-export function newWorkerId(queue: Queue, name: string | undefined): string {
-  return name === undefined ? queue.newRequestId() : `${queue.newRequestId()}~${name}`;
+function withName(id: string, name: string | undefined): string {
+  return name === undefined ? id : `${id}~${name}`;
 }
 
 function nameOfWorker(id: string): string {

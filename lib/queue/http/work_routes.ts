@@ -26,6 +26,7 @@ import { callCoordinatorOf } from "../client/coordinators.ts";
 import { MAX_BATCH } from "./declaration.ts";
 import { MAX_WAIT_SECONDS, type WORKER_ROUTES } from "./declarations/workers.ts";
 import type { Exchange, Handlers, Queue } from "./exchange.ts";
+import { IdentifiedPoll } from "./identified_poll.ts";
 import { embedded } from "./job_fields.ts";
 import { LongPoll } from "./long_poll.ts";
 import { type HttpResponse, type JsonFields, success } from "./message.ts";
@@ -37,6 +38,7 @@ import { formatJobName, parseJobName, sendWorkRequest } from "./work_requests.ts
 interface OutcomeDetails {
   readonly pause_seconds?: number;
   readonly run_seconds?: number;
+  readonly abandoned?: boolean;
   readonly error?: string | { readonly message: string; readonly stack?: string | null };
   /** These two are JSON texts. */
   readonly result?: string;
@@ -62,7 +64,11 @@ export function workHandlers(queue: Queue): Handlers<typeof WORKER_ROUTES> {
   return {
     async "POST /topics/{topic}/groups/{group}/take"(exchange, input) {
       const { group, max, wait_seconds, immediate = null, worker_name } = input;
-      const poll = new LongPoll(queue, exchange, immediate, worker_name);
+      const { worker, sequence, held } = input;
+      const identity = worker === undefined ? null : { worker, sequence: sequence!, held };
+      const poll = identity === null
+        ? new LongPoll(queue, exchange, immediate, worker_name)
+        : new IdentifiedPoll(queue, exchange, identity, immediate, worker_name);
       const response = await poll.take(Math.min(MAX_BATCH, max), longPollMs(wait_seconds));
       const retries = response.retries ?? await retriesOf(queue, group, response.jobs);
       return success({
@@ -123,7 +129,7 @@ async function reportOutcomes(
           outcome,
           delayMs,
           error: errorOf(error),
-          isAbandoned: false,
+          isAbandoned: item.abandoned ?? false,
           completion,
         };
       });
@@ -201,11 +207,13 @@ async function renew(queue: Queue, exchange: Exchange, input: JobsInput): Promis
 }
 
 function itemsOf(
-  { job, jobs, pause_seconds, run_seconds, error, result, progress, messages }: JobsInput,
+  { job, jobs, pause_seconds, run_seconds, abandoned, error, result, progress, messages }:
+    JobsInput,
 ): Item[] {
   const defaults = {
     pause_seconds,
     run_seconds,
+    abandoned,
     error,
     result,
     progress,

@@ -16,6 +16,7 @@ import {
   JOB_SCAN_LEVEL,
   JOB_STEPS_LEVEL,
   SUSPECT_JOBS_LEVEL,
+  WORKER_IDENTITY_LEVEL,
 } from "../../base/levels.ts";
 import { type SentMessage, sentMessage } from "./job_messages.ts";
 import {
@@ -303,8 +304,9 @@ export const workMethod = omittingLaterFields(method("groups.work", {
   results: t.list(workResult),
   /**
    * The sequence number among the worker's requests for jobs, or 0 if it requests none. A retry
-   * with the same number gets the same jobs. A worker that leaves sends the next number if a request
-   * is still pending, which releases the jobs of that request.
+   * with the same number gets the same jobs, and a request below the worker's highest number ends
+   * without jobs. A worker that leaves sends the next number if a request is still pending, which
+   * releases the jobs of that request.
    */
   sequence: t.whole,
   /** The maximum number of jobs to return. The next field limits their size in bytes. */
@@ -368,6 +370,16 @@ export const workMethod = omittingLaterFields(method("groups.work", {
 }, WORK));
 export type WorkRequest = RequestOf<typeof workMethod>;
 export type WorkResponse = ResponseOf<typeof workMethod>;
+
+/**
+ * The same request for an HTTP worker with an identity. It is refused until the cluster has the
+ * feature level, because a server of an earlier release would make such a worker leave its group.
+ */
+export const identifiedWorkMethod: typeof workMethod = {
+  ...workMethod,
+  name: "groups.identified_work",
+  later: { since: WORKER_IDENTITY_LEVEL, act: "identify an HTTP worker" },
+};
 
 /** A partition in which a group is reset. */
 export const resetPartition = t.record({

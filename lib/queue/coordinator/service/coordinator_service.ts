@@ -56,6 +56,7 @@ import {
   flushDeadLettersMethod,
   groupOffsetsMethod,
   groupRequestMethod,
+  identifiedWorkMethod,
   jobCountsMethod,
   listJobCountsMethod,
   listWorkMethod,
@@ -76,6 +77,7 @@ import {
 } from "../../protocol/mod.ts";
 import { type AllowedCallers, type Handlers, hasLoginEnded, serve } from "../../protocol/calls.ts";
 import { encodeCommand, groupResponse, type OffsetCommand } from "../../partition/commands.ts";
+import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import { type GroupOffsets, offsetMethods } from "./offset_service.ts";
 import { verifyPartition } from "./transaction_status.ts";
 import type { StoredOffsetTables } from "./offset_cleaning.ts";
@@ -264,6 +266,11 @@ export class CoordinatorService {
       workMethod,
       (coordinatorPartition, request, call) => this.work(coordinatorPartition, request, call),
     );
+    this.handle(identifiedWorkMethod, (partition, request, call) => {
+      const { since, act } = identifiedWorkMethod.later!;
+      requireClusterLevel(partition, this.options.clusterLevel(), since, act);
+      return this.work(partition, request, call);
+    });
     this.handleGroup(describeWorkMethod, (partition, coordinator, { group }, call) => {
       const showsIds = this.permissions(partition, group, call).mayConsumeAll();
       return describeWorkGroup(this.options.clock, partition, coordinator, group, showsIds);

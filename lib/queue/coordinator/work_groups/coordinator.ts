@@ -461,15 +461,22 @@ export class WorkGroupCoordinator {
     const worker = this.workers.recordContact(
       key,
       nowMs,
-      () => new Worker(id, group, client, host, request.acceptsEarly),
+      () => this.waitingWorker(key) ?? new Worker(id, group, client, host, request.acceptsEarly),
     );
     if (sequence > 0 && worker.lastResponse?.sequence === sequence) {
       this.options.marks?.reach("work_request_repeated");
-      // The cached response may contain a lease length that a renewal has shortened since.
-      return { ...await worker.lastResponse.response, leaseMs: this.announceLease(worker) };
+      const cached = await worker.lastResponse.response;
+      // Since that response, its jobs may have been released, and the lease may have been shortened.
+      const jobs = cached.jobs.filter((job) =>
+        this.workers.leaseOf(job)?.delivery === job.delivery
+      );
+      return { ...cached, jobs, leaseMs: this.announceLease(worker) };
     }
+    worker.recordSequence(request);
     const response = this.enqueueRequest(this.results.validated(request), worker, isCancelled);
-    if (sequence > 0) worker.lastResponse = { sequence, response };
+    if (sequence > 0 && request.maxJobs > 0 && !worker.hasSuperseded(request)) {
+      worker.lastResponse = { sequence, response };
+    }
     try {
       return await response;
     } catch (thrown) {
@@ -477,6 +484,11 @@ export class WorkGroupCoordinator {
       if (worker.lastResponse?.response === response) worker.lastResponse = null;
       throw thrown;
     }
+  }
+
+  /** Finds a worker that was removed because its request has waited for longer than a lease. */
+  private waitingWorker(key: string): Worker | undefined {
+    return this.waitingRequests.find(({ worker }) => worker.key === key && !worker.hasLeft)?.worker;
   }
 
   private async enqueueRequest(
@@ -672,14 +684,15 @@ export class WorkGroupCoordinator {
     const { leased, results, sequence } = request;
     if (leased === null || sequence === 0) return;
     // The waiting request of a worker that is leaving must not get a job in this round either.
-    if (request.maxJobs === 0 && leased.length === 0) worker.hasLeft = true;
-    const reported = new Set(
-      [...leased, ...results].map(({ sharePartition, offset }) => `${sharePartition}/${offset}`),
-    );
-    for (const { sharePartition, offset, delivery, sequence: deliverySequence } of worker.jobs) {
-      const key = `${sharePartition}/${offset}`;
-      if (deliverySequence >= sequence || reported.has(key)) continue;
+    if (worker.leavesWith(request)) worker.hasLeft = true;
+    const keyOf = (job: Delivery) => `${job.sharePartition}/${job.offset}/${job.delivery}`;
+    const reported = new Set([...leased, ...results].map(keyOf));
+    for (const job of worker.jobs) {
+      // An earlier coordinator may have delivered a job in response to any request up to the latest.
+      const isEarlier = job.sequence > 0 ? job.sequence < sequence : !worker.hasSuperseded(request);
+      if (!isEarlier || reported.has(keyOf(job))) continue;
       this.options.marks?.reach("undelivered_job_released");
+      const { sharePartition, offset, delivery } = job;
       changes.add(sharePartition, "release", offset, offset + 1, { delivery });
     }
   }
@@ -690,9 +703,7 @@ export class WorkGroupCoordinator {
    */
   private dismissRequestsOf({ key }: Worker): void {
     for (const pending of this.waitingRequests) {
-      if (pending.worker.key !== key) continue;
-      pending.isDismissed = true;
-      pending.deadlineMs = 0;
+      if (pending.worker.key === key) dismiss(pending);
     }
   }
 
@@ -703,6 +714,7 @@ export class WorkGroupCoordinator {
     this.limits.beginRound();
     for (const pending of this.waitingRequests) {
       const { matchKey, worker, request, jobs } = pending;
+      if (worker.hasSuperseded(request)) dismiss(pending);
       if (exhaustedMatchKeys.has(matchKey) || pending.isCancelled() || worker.hasLeft) continue;
       if (pending.isDismissed) continue;
       pending.earlyId = earlyId > 0 && this.early.accepts(request) ? earlyId : 0;
@@ -837,7 +849,7 @@ export class WorkGroupCoordinator {
 
   private finish(pending: PendingRequest, nowMs: number, isEarly = false): void {
     const { request, worker, jobs, resolve } = pending;
-    const { group, leased, maxJobs, sequence } = request;
+    const { group, leased, sequence } = request;
     const sharePartitions = this.options.machine.sharePartitionsOf(group);
     const lost = (leased ?? []).filter((reportedJob) => {
       const sharePartition = sharePartitions.find(({ number }) =>
@@ -856,9 +868,7 @@ export class WorkGroupCoordinator {
     });
     this.limits.recordEnded(group, lost);
     this.results.recordProgress(worker, request);
-    if (maxJobs === 0 && leased?.length === 0 && worker.jobs.size === 0) {
-      this.workers.markLeft(worker);
-    }
+    if (worker.leavesWith(request) && worker.jobs.size === 0) this.workers.markLeft(worker);
     // Only a request with sequence number 0 renews the jobs in `leased`. A request for new jobs
     // lists them only so that lost responses can be detected.
     const leaseMs = this.announceLease(worker, sequence === 0 ? leased ?? [] : []);
@@ -941,6 +951,11 @@ export class WorkGroupCoordinator {
       if (pending.deadlineMs <= nowMs + LONGEST_REST_MS) pending.deadlineMs = nowMs;
     }
   }
+}
+
+function dismiss(pending: PendingRequest): void {
+  pending.isDismissed = true;
+  pending.deadlineMs = 0;
 }
 
 function mentionsJobs({ request: { leased, results } }: PendingRequest): boolean {

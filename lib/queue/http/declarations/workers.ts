@@ -13,6 +13,7 @@ import { type Fields, object, optional, record, required, withDefault } from "..
 import type { Json } from "../message.ts";
 import {
   flag,
+  integer,
   json,
   jsonWithDoubles,
   list,
@@ -35,6 +36,11 @@ export const MAX_WAIT_SECONDS = 20;
 
 /** Matches the name of a leased job: its worker, share partition, offset and delivery. */
 export const JOB_NAME = /^([!-~]{1,200})\.([0-9]{1,15})\.([0-9]{1,15})\.([0-9]{1,15})$/;
+
+/** The most jobs that a worker can list. So many of the longest names fit into a request. */
+const MAX_HELD_JOBS = 10_000;
+/** The coordinator gets twice the number, which must be a safe integer too. */
+const MAX_SEQUENCE = 2 ** 52 - 1;
 
 const path = { topic: topicField, group: groupField };
 const jobName = matching(JOB_NAME, "the job field of a response from take");
@@ -87,6 +93,27 @@ const error = {
   error: optional(textOr(rawText, jobError), "Why the attempt failed. Long texts are shortened."),
 };
 
+const identity = {
+  worker: optional(
+    matching(/^[A-Za-z0-9_-]{16,40}$/, "a random id of 16 to 40 letters, digits, `_` or `-`"),
+    "A random id that the worker chooses at each start, for each topic. It needs feature level 5.",
+  ),
+  sequence: optional(
+    integer(1, MAX_SEQUENCE),
+    "A number that is higher in each request of the worker, also in a repetition. It ends the earlier requests.",
+  ),
+  held: optional(
+    list(jobName, MAX_HELD_JOBS, 0),
+    "All jobs that the worker has. Its other jobs, such as those of a lost response, are released and lose no attempt.",
+  ),
+};
+const abandoned = {
+  abandoned: optional(
+    flag,
+    "Whether the job's process died while it ran, which makes it a suspect. It needs feature level 5.",
+  ),
+};
+
 const death = {
   dead_after_attempt: optional(whole, "If the job is dead, the number of its last attempt."),
 };
@@ -137,7 +164,9 @@ export const WORKER_ROUTES = {
         matching(/^[!-~]{1,100}$/, "1 to 100 printable ASCII characters without spaces"),
         "The name of the worker in stored errors and in the group's list. The default is `http`.",
       ),
+      ...identity,
     },
+    rules: { needs: { worker: "sequence", sequence: "worker", held: "worker" } },
     answers: {
       jobs: required(list(leasedJob), "The leased jobs. It is empty if none became ready."),
       lease_seconds: leaseSeconds,
@@ -185,7 +214,7 @@ export const WORKER_ROUTES = {
     does: "mark a job as done, and store its result",
   },
   "POST /topics/{topic}/groups/{group}/retry": {
-    ...withDetails("FailedJob", { ...pause, ...error }),
+    ...withDetails("FailedJob", { ...pause, ...error, ...abandoned }),
     operation: "failJobs",
     does: "retry a job later; after the last retry it becomes a dead job",
   },

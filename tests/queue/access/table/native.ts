@@ -263,6 +263,7 @@ const workGroupRows: readonly Row[] = [
   row("consume *", protocol.workMethod, { ...worker, group: "unused", topics: [] }, {
     note: "settings of a group without topics",
   }),
+  row(CONSUME, protocol.identifiedWorkMethod, { ...worker, group: "mail", topics: [topic] }),
   row(INSPECT, protocol.describeWorkMethod, workGroup, { note: OWN_TOPICS }),
   row("inspect any", protocol.describeWorkMethod, settingsOnly, { note: "a group without topics" }),
   row(CONSUME, protocol.traceJobMethod, workGroup, { note: OWN_TOPICS }),

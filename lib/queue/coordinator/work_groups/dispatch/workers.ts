@@ -9,7 +9,7 @@
  */
 
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
-import type { Delivery, WorkJob, WorkResponse } from "../../../protocol/work.ts";
+import type { Delivery, WorkJob, WorkRequest, WorkResponse } from "../../../protocol/work.ts";
 import type { SharePartition } from "../../machine.ts";
 import type { Receiver } from "../../../protocol/mod.ts";
 import { assert } from "../../../../base/assert.ts";
@@ -46,6 +46,7 @@ export class Worker {
   /** The response to the worker's last request for jobs. A retry gets the same response. */
   lastResponse: { readonly sequence: number; readonly response: Promise<WorkResponse> } | null =
     null;
+  private highestSequence = 0;
 
   constructor(
     readonly id: string,
@@ -56,6 +57,26 @@ export class Worker {
     readonly isLibrary: boolean = false,
   ) {
     this.key = workerKeyOf(group, id);
+  }
+
+  /** Records a request's sequence number. A worker that has left may return with a higher one. */
+  recordSequence({ sequence, maxJobs }: WorkRequest): void {
+    if (sequence <= this.highestSequence) return;
+    this.highestSequence = sequence;
+    if (maxJobs > 0) this.hasLeft = false;
+  }
+
+  /**
+   * Returns whether the worker has sent a later request. It then no longer reads the response to
+   * this one, which must therefore end without jobs.
+   */
+  hasSuperseded({ sequence }: WorkRequest): boolean {
+    return sequence > 0 && sequence < this.highestSequence;
+  }
+
+  /** Returns whether a request says that the worker neither holds nor wants jobs. */
+  leavesWith(request: WorkRequest): boolean {
+    return request.maxJobs === 0 && request.leased?.length === 0 && !this.hasSuperseded(request);
   }
 }
 
