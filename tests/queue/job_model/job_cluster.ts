@@ -49,13 +49,21 @@ export class JobCluster {
   /** Observes the library's workers, once the group has early delivery. */
   early: EarlyDeliveries | null = null;
 
-  private constructor(readonly virtual: VirtualCluster, readonly names: Names) {
+  private constructor(
+    readonly virtual: VirtualCluster,
+    readonly names: Names,
+    readonly seed: number,
+  ) {
     ({ deployment: this.deployment, program: this.program } = virtual);
   }
 
   static async start(seed: number, level: number, names: Names): Promise<JobCluster> {
     const options = { ...serversOptions(3), retentionEveryMs: 1_000, segmentBytes: 16_384 };
-    return new JobCluster(await VirtualCluster.start(seed, options, level, synchronize), names);
+    return new JobCluster(
+      await VirtualCluster.start(seed, options, level, synchronize),
+      names,
+      seed,
+    );
   }
 
   get nowMs(): number {

@@ -52,7 +52,15 @@ export class SimulatedWorker {
     const { cluster, history, hasThirdLevel } = context;
     const program = this.program = cluster.newProgram(driver);
     const { addresses, names, partitionOf } = cluster;
-    this.driver = new DRIVERS[driver]({ program, addresses, names, partitionOf, hasThirdLevel });
+    const usesIdentity = cluster.seed % 2 === 0;
+    this.driver = new DRIVERS[driver]({
+      program,
+      addresses,
+      names,
+      partitionOf,
+      hasThirdLevel,
+      usesIdentity,
+    });
     const { concurrency, idleMs = null } = options;
     this.record = {
       ...{ name: program.name, driver, concurrency, idleMs, mayPrefetch: this.driver.mayPrefetch },

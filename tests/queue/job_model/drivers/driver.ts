@@ -44,6 +44,8 @@ export interface DriverContext {
   readonly partitionOf: (raftGroupId: string) => number;
   /** Whether the cluster is at feature level 3. Otherwise drivers use only the released calls. */
   readonly hasThirdLevel: () => boolean;
+  /** Whether an HTTP worker offers an identity, which the cluster accepts from feature level 5 on. */
+  readonly usesIdentity?: boolean;
 }
 
 /** A job as a worker receives it. */

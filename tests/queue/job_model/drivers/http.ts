@@ -27,6 +27,8 @@ type Fields = Record<string, any>;
 
 const MAX_TRIES = 40;
 const ABANDONED_MS = 4_000;
+/** The share of the responses with jobs that a worker with an identity discards. */
+const LOST_TAKES = 0.1;
 
 class Refusal extends Error {}
 
@@ -34,6 +36,7 @@ export class HttpDriver implements Driver {
   readonly mayPrefetch = false;
   private readonly groupPath: string;
   private readonly workPath: string;
+  private sequence = 0;
 
   constructor(private readonly context: DriverContext) {
     this.groupPath = `/groups/${context.names.group}`;
@@ -128,14 +131,11 @@ export class HttpDriver implements Driver {
     return stored(this.context.names, partition, offset);
   }
 
-  work(options: WorkerOptions, handle: Handler): Promise<void> {
+  async work(options: WorkerOptions, handle: Handler): Promise<void> {
     const { clock } = this.context.program;
-    return poll(clock, options, handle, async (max) => {
+    await poll(clock, options, handle, async (max) => {
       try {
-        const response = await this.call(`POST ${this.workPath}/take`, {
-          max,
-          wait_seconds: POLL_MS / 1_000,
-        });
+        const response = await this.take(max);
         return response.jobs.map((job: Fields) =>
           this.leasedJobOf(job, response.lease_seconds * 1_000)
         );
@@ -145,6 +145,26 @@ export class HttpDriver implements Driver {
         return [];
       }
     });
+    if (this.context.usesIdentity) await this.take(0).catch(() => {});
+  }
+
+  /** The worker takes jobs only after it has ended all earlier ones, so it holds none. */
+  private async take(max: number): Promise<Fields> {
+    const { usesIdentity, program: { random, name } } = this.context;
+    const route = `POST ${this.workPath}/take`;
+    const demand = { max, wait_seconds: POLL_MS / 1_000 };
+    if (!usesIdentity) return await this.call(route, demand);
+    const worker = name.replaceAll(/\W/g, "-").padStart(16, "_");
+    try {
+      const identity = { worker, sequence: ++this.sequence, held: [] };
+      const response = await this.call(route, { ...demand, ...identity });
+      // The history does not record this loss, so the model allows it to cost no attempt.
+      const isLost = response.jobs.length > 0 && random.chance(LOST_TAKES);
+      return isLost ? await this.take(max) : response;
+    } catch (thrown) {
+      if (max === 0 || !String(thrown).includes("unsupported_version")) throw thrown;
+      return await this.call(route, demand);
+    }
   }
 
   private leasedJobOf({ job, partition, offset, attempt, message }: Fields, leaseMs: number) {
