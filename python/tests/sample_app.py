@@ -2,14 +2,17 @@
 
 import asyncio
 import ctypes
+import json
 import multiprocessing
 import os
+import signal
 import time
 from pathlib import Path
 
 import trilog
 
 settings = {"lease": float(os.environ.get("LEASE", 30)), "retries": 2, "backoff": 0}
+settings |= json.loads(os.environ.get("SETTINGS", "{}"))
 blocking = trilog.Client().queue(os.environ["QUEUE"], **settings)
 asynchronous = trilog.AsyncClient().queue(os.environ["QUEUE"], **settings)
 without_handler = trilog.Client().queue("idle")
@@ -23,6 +26,10 @@ def run(job):
     if "hold_lock" in job.data:
         # Functions of a PyDLL do not release the interpreter's lock.
         ctypes.PyDLL(None).sleep(job.data["hold_lock"])
+    if "crash_after" in job.data:
+        while not Path(job.data["crash_after"]).exists():
+            time.sleep(0.02)
+        os.kill(os.getpid(), signal.SIGKILL)
     if "fork" in job.data:
         return terminate_a_fork()
     while "file" in job.data and not Path(job.data["file"]).exists():
@@ -52,6 +59,8 @@ def other(depth):
 @asynchronous.handler
 async def run_async(job):
     job.progress("started")
+    if "hold_loop" in job.data:
+        time.sleep(job.data["hold_loop"])  # noqa: ASYNC251
     while "file" in job.data and not await asyncio.to_thread(os.path.exists, job.data["file"]):  # noqa: ASYNC110
         await asyncio.sleep(0.02)
     return job.attempt

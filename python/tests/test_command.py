@@ -1,5 +1,6 @@
 """These tests run `python -m trilog worker` as a process."""
 
+import json
 import os
 import signal
 import time
@@ -83,6 +84,69 @@ def test_the_job_of_a_killed_worker_runs_again(client, name, command):
     # The lease process must notice this by itself.
     worker.process.kill()
     eventually(lambda: job.status().state == "ready")
+
+
+def test_a_job_that_crashes_workers_dies_without_its_neighbours(client, name, command, tmp_path):
+    queue = client.queue(name)
+    worker = command("sample_app:blocking", "--concurrency", "4")
+    worker.await_output("is ready")
+    poison, *others = queue.add_many([{"crash_after": "crash"}, *[{"file": "go"}] * 3])
+    for job in (poison, *others):
+        started(job)
+    (tmp_path / "crash").touch()
+    worker.status()
+    (tmp_path / "go").touch()
+
+    def restart_until_all_have_ended():
+        nonlocal worker
+        if all(job.status().ended for job in (poison, *others)):
+            return True
+        if worker.process.poll() is not None:
+            worker = command("sample_app:blocking", "--concurrency", "4")
+
+    eventually(restart_until_all_have_ended)
+    assert [job.result(0) for job in others] == [2, 2, 2]
+    status = poison.status()
+    assert (status.state, status.attempts) == ("dead", 3)
+    assert status.error.message == "The process of the worker has died"
+
+
+@pytest.mark.parametrize(
+    ("form", "blocker", "concurrency"),
+    [("blocking", "hold_lock", "1"), ("asynchronous", "hold_loop", "10")],
+)
+def test_jobs_behind_a_blocked_handler_go_to_another_worker_without_a_charge(
+    client, name, command, form, blocker, concurrency
+):
+    settings = {"SETTINGS": json.dumps({"retries": 0, "timeout": 4})}
+    queue = client.queue(name, retries=0)
+    jobs = queue.add_many([{}] * 50 + [{blocker: 600}] + [{}] * 49)
+    command(f"sample_app:{form}", "--concurrency", concurrency, **settings)
+    blocked = started(jobs.pop(50))
+    eventually(lambda: blocked.status().state != "running")
+    assert (queue.counts().running, queue.counts().failed_attempts) in [(0, 0), (0, 1)]
+    queue.cancel(address=blocked.address)
+    command(f"sample_app:{form}", **settings)
+    assert [job.result(PATIENCE) for job in jobs] == [1] * 99
+
+
+def test_a_worker_that_holds_the_lock_returns_its_jobs_and_takes_no_more(client, name, command):
+    queue = client.queue(name)
+    command("sample_app:blocking", "--concurrency", "4")
+    started(queue.add({"hold_lock": 600}))
+    jobs = queue.add_many([{}] * 20)
+    eventually(lambda: queue.counts().running > 1)
+    eventually(lambda: queue.counts().ready == 20)
+    command("sample_app:blocking")
+    assert [job.result(PATIENCE) for job in jobs] == [1] * 20
+
+
+@pytest.mark.parametrize(("host", "seconds"), [("", 30), ("127.0.0.1", 25)])
+def test_the_default_grace_period_ends_before_that_of_kubernetes(monkeypatch, host, seconds):
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", host)
+    queue = trilog.Client("127.0.0.1:1").queue("q")
+    queue.handler(print)
+    assert (trilog.Worker(queue)._grace, trilog.Worker(queue, grace=40)._grace) == (seconds, 40)
 
 
 def test_a_module_stands_for_its_queues_that_have_a_handler(client, name, command, tmp_path):

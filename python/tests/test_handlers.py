@@ -196,7 +196,7 @@ def test_a_job_whose_task_is_cancelled_before_it_starts_goes_back(client, name):
     async def run(job):
         # `asyncio.run` does this at its end, and so do the shutdown routines of applications.
         for task in asyncio.all_tasks() - {asyncio.current_task()}:
-            if task.get_coro().__name__ == "_run" and not cancelled:
+            if task.get_coro().__name__ == "_begin" and not cancelled:
                 cancelled.append(task.cancel())
         return job.attempt
 

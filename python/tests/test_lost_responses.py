@@ -14,6 +14,7 @@ from processes import PATIENCE, eventually, fails_with
 import trilog
 from trilog import _handle
 from trilog._requests import Pause
+from trilog._worker import identity
 from trilog.testing import run_job
 
 
@@ -52,7 +53,7 @@ def proxy(server):
 
             def work(queue):
                 listener.workers.append(trilog.Worker(queue))
-                threads.submit(listener.workers[-1].run)
+                return threads.submit(listener.workers[-1].run)
 
             listener.work = work
             yield listener
@@ -89,6 +90,106 @@ def test_a_wait_whose_response_is_lost_still_suspends_its_handler(proxy, client,
     proxy.work(queue)
     eventually(lambda: raised)
     assert (raised, jobs[0].aborted.is_set()) == ([trilog.Suspended], False)
+
+
+@pytest.mark.parametrize("loss", [None, (502, "Bad Gateway")])
+@pytest.mark.parametrize("route", ["take", "renew", "step", "done"])
+def test_a_lost_response_costs_no_attempt_and_repeats_no_job(proxy, name, route, loss):
+    queue = trilog.Client(proxy.address).queue(name, retries=0, steps=True)
+    runs, lost, release = [], [], threading.Event()
+
+    @queue.handler(concurrency=2)
+    def run(job):
+        runs.append(job.data)
+        if job.data == "running":
+            release.wait(PATIENCE)
+        job.progress("started")
+        job.step("one", lambda step: 1)
+        if route == "renew":
+            eventually(lambda: lost)
+        return job.attempt
+
+    def lose(body, forward):
+        response = forward()
+        if lost or response[1].get("jobs") == []:
+            return response
+        lost.append(body)
+        return loss
+
+    running = queue.add("running")
+    proxy.work(queue)
+    eventually(lambda: runs)
+    # The poll that is waiting has passed the proxy already.
+    proxy.rules[f"POST {route}"] = lose
+    later = [queue.add(number).result(PATIENCE) for number in range(2)]
+    release.set()
+    assert (later, running.result(PATIENCE)) == ([1, 1], 1)
+    assert (runs, len(lost)) == (["running", 0, 1], 1)
+
+
+def test_a_stop_ends_a_long_poll_and_releases_the_jobs_of_its_lost_response(proxy, client, name):
+    queue, polls = trilog.Client(proxy.address).queue(name, retries=0), []
+    queue.handler(lambda job: None)
+
+    def lose_while_stopping(body, forward):
+        polls.append(body)
+        response = forward()
+        if not response[1]["jobs"]:
+            return response
+        proxy.workers[0].stop()
+        eventually(lambda: polls[-1]["max"] == 0)
+
+    proxy.rules["POST take"] = lose_while_stopping
+    working = proxy.work(queue)
+    eventually(lambda: polls and polls[-1]["wait_seconds"] == 10)
+    job = queue.add(1)
+    working.result(PATIENCE)
+    assert (job.status().state, job.status().attempts) == ("ready", 0)
+    assert client.queue(name).describe()["workers"] == []
+    assert len({poll["sequence"] for poll in polls}) == len(polls)
+
+
+@pytest.mark.parametrize("code", ["invalid_argument", "unsupported_version"])
+def test_a_worker_polls_without_its_identity_if_the_cluster_refuses_it(proxy, name, code):
+    queue, polls = trilog.Client(proxy.address).queue(name), []
+    refusal = 400, {"status": "failure", "code": code, "message": "Cannot: it is too new"}
+
+    def refuse(body, forward):
+        polls.append(("worker" in body, body["wait_seconds"]))
+        return refusal if "worker" in body else forward()
+
+    proxy.rules["POST take"] = refuse
+    queue.handler(lambda job: job.attempt)
+    proxy.work(queue)
+    assert [queue.add(None).result(PATIENCE) for _ in range(2)] == [1, 1]
+    assert polls[0][0] and set(polls[1:]) == {(False, 1)}
+
+
+def test_a_refused_identity_is_offered_again_after_a_minute(monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: 0)
+    monkeypatch.setattr(identity, "time", clock)
+    own = identity.Identity()
+    own.record_refusal()
+    assert "worker" not in own.next_request({"max": 1}, [])
+    clock.monotonic = lambda: 60
+    assert "worker" in own.next_request({"max": 1}, [])
+
+
+def test_a_job_whose_release_cannot_be_reported_does_not_stay_leased(proxy, name):
+    queue, runs = trilog.Client(proxy.address).queue(name, retries=0), []
+    failure = 500, {"status": "failure", "code": "internal", "message": "Cannot: it broke"}
+    proxy.rules["POST release"] = lambda body, forward: failure
+
+    @queue.handler
+    def run(job):
+        runs.append(job.attempt)
+        if len(runs) == 1:
+            raise trilog.Release
+
+    job = queue.add(None)
+    proxy.work(queue)
+    job.result(PATIENCE)
+    assert runs == [1, 1]
 
 
 def test_concurrent_saves_are_stored_in_the_order_of_their_calls(proxy, name):

@@ -34,7 +34,8 @@ def _parser() -> argparse.ArgumentParser:
     )
     add("--concurrency", type=int, metavar="N", help="jobs of each queue that run at a time")
     add("--prefetch", type=int, default=1_000, metavar="N", help="short jobs to fetch ahead (1000)")
-    add("--grace", type=float, default=30, metavar="SECONDS", help="time to finish at a stop (30)")
+    grace = "time to finish at a stop (30, or 25 in Kubernetes)"
+    add("--grace", type=float, metavar="SECONDS", help=grace)
     add("--name", help="the name of the worker in stored errors (HOST-PID)")
     return parser
 

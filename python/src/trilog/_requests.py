@@ -46,6 +46,8 @@ class Request:
     is_obsolete: Callable[[], bool] | None = None
     #: The request fails once trilog's servers have responded this often with an internal error.
     max_internal_errors: int | None = None
+    #: Returns the body of each repetition, for a request that must not be repeated unchanged.
+    next_fields: Callable[[], Fields] | None = None
 
 
 @dataclass(frozen=True)
@@ -163,6 +165,8 @@ class Attempts:
             self._servers.current = (self._server + 1) % count
         remaining = self._deadline - time.monotonic()
         if remaining > 0 and not (request.is_obsolete and request.is_obsolete()):
+            if request.next_fields is not None:
+                self.body = dumps(request.next_fields(), "send the request").encode()
             backoff = min(1.0, 0.025 * 2 ** min(6, self._failures // count))
             return Pause(min(remaining, backoff * random.uniform(0.5, 1)))
         message = f"Cannot get a response from the cluster: {self._url}: {reason}"

@@ -16,8 +16,6 @@ from .outcomes import ended_error, log_failure
 
 log = logging.getLogger("trilog")
 
-#: A prefetched job that has not started after this time goes back, so another worker can run it.
-_MAX_PREFETCH_SECONDS = 1
 #: After this time, a handler that ignores an abort no longer counts towards the concurrency.
 _ABORT_SECONDS = 1
 
@@ -36,7 +34,7 @@ class Dispatcher:
         self._concurrency = concurrency
         self._tell = tell
         self._lock = threading.Lock()
-        self._waiting: deque[tuple[float, Attempt]] = deque()
+        self._waiting: deque[Attempt] = deque()
         self._running: dict[str, Attempt] = {}
         self.is_stopping = is_stopping
 
@@ -50,32 +48,44 @@ class Dispatcher:
         self._tell("set_progress", attempt.name, value)
 
     def add(self, jobs: list[Fields], terms: Fields) -> None:
-        now = time.monotonic()
         with self._lock:
-            self._waiting.extend((now, Attempt(self, self.queue, job, terms)) for job in jobs)
+            self._waiting.extend(Attempt(self, self.queue, job, terms) for job in jobs)
 
     def next(self, finished: Attempt | None = None) -> Attempt | None:
-        """Returns the attempt that may start now, if there is one."""
+        """Gives a free slot to an attempt, if there are both. Its runner must call `begin`."""
         with self._lock:
             if finished is not None:
                 self._running.pop(finished.name, None)
             while self._waiting and len(self._running) < self._concurrency:
-                now = time.monotonic()
-                received_at, attempt = self._waiting[0]
-                if self.is_stopping() or self._is_stale(received_at, now):
+                if self.is_stopping():
                     break
-                self._waiting.popleft()
+                attempt = self._waiting.popleft()
                 if attempt.end_reason is None:
-                    attempt.started_at = now
                     self._running[attempt.name] = attempt
                     return attempt
         return None
+
+    def begin(self, attempt: Attempt) -> bool:
+        """Returns whether the handler may be called. Nothing may block between this and the call.
+
+        The lease process releases a job whose start was not announced by its deadline, so the
+        clock is read again after the announcement.
+        """
+        deadline = attempt.terms["start_deadline"]
+        if time.monotonic() <= deadline:
+            self._tell("start", attempt.name)
+        if (now := time.monotonic()) > deadline:
+            attempt.end("release", {"pause_seconds": 0}, ended_error())
+        if attempt.end_reason is not None:
+            return False
+        attempt.started_at = now
+        return True
 
     def lose(self, names: set[str]) -> None:
         """Ends the attempts whose leases the cluster has refused to renew."""
         reason = "it was cancelled or has timed out, or its lease has expired"
         with self._lock:
-            attempts = [*self._running.values(), *(attempt for _, attempt in self._waiting)]
+            attempts = [*self._running.values(), *self._waiting]
         for attempt in attempts:
             if attempt.name not in names:
                 continue
@@ -91,10 +101,8 @@ class Dispatcher:
         """Applies the limits on time. The worker calls it several times a second."""
         now, unstarted = time.monotonic(), []
         with self._lock:
-            while self._waiting and (
-                self.is_stopping() or self._is_stale(self._waiting[0][0], now)
-            ):
-                unstarted.append(self._waiting.popleft()[1])
+            while self._waiting and self.is_stopping():
+                unstarted.append(self._waiting.popleft())
             running = list(self._running.values())
             for attempt in running:
                 if attempt.aborted_at is not None and now - attempt.aborted_at > _ABORT_SECONDS:
@@ -103,7 +111,7 @@ class Dispatcher:
             attempt.end("release", {"pause_seconds": 0}, ended_error())
         for attempt in running:
             timeout = attempt.terms["timeout_seconds"]
-            if timeout and now - attempt.started_at > timeout:
+            if timeout and attempt.started_at and now - attempt.started_at > timeout:
                 message = f"The job has run for longer than its timeout of {timeout:g} seconds"
                 error = TrilogError("deadline_exceeded", message)
                 if attempt.abort("retry", {"error": message}, error, now):
@@ -126,7 +134,3 @@ class Dispatcher:
     @property
     def is_idle(self) -> bool:
         return not self._running and not self._waiting
-
-    @staticmethod
-    def _is_stale(received_at: float, now: float) -> bool:
-        return now - received_at > _MAX_PREFETCH_SECONDS

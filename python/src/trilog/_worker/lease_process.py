@@ -37,14 +37,15 @@ def main() -> None:
             getattr(queues[number], method)(*arguments)
         ended.set()
 
-    for run in (listen, *(run for queue in queues for run in (queue.take, queue.renew))):
-        start(run)
+    start(listen)
+    for queue in queues:
+        for run in (queue.take, queue.renew, queue.release_overdue):
+            start(run)
     reporters = [start(queue.report) for queue in queues]
     # A process that C code in a handler has forked keeps the pipe open after the worker has died.
     while not ended.wait(0.5) and (os.name == "nt" or os.getppid() == parent):
         pass
     for queue in queues:
-        queue.stop_taking()
         queue.finish()
     deadline = time.monotonic() + FLUSH_SECONDS
     for reporter in reporters:

@@ -1,5 +1,6 @@
 """Takes the jobs of one queue, renews their leases and reports their outcomes."""
 
+import contextlib
 import logging
 import math
 import threading
@@ -15,9 +16,16 @@ from .._json import dumps
 from .._options import Fields
 from .._requests import RESPONSE_TIMEOUT, Request, is_outage
 from .._transport import Transport
+from .identity import MAX_HELD, REFUSALS, Identity
 
-#: A stop lets the running poll end, because jobs in an unread response would lose an attempt.
-_POLL_SECONDS = 1
+#: The coordinator of an idle queue rests while all polls last this long.
+_LONG_POLL_SECONDS = 10
+#: A stop must wait for a poll without an identity, and one that only prefetches is soon outdated.
+_SHORT_POLL_SECONDS = 1
+#: A job that has not started after this time goes back, so that another worker can run it.
+_START_SECONDS = 1
+#: The time in which this process reads what the worker has written to the pipe.
+_PIPE_SECONDS = 0.25
 _PROGRESS_INTERVAL = 0.25
 #: The worker prefetches as many jobs as it runs in this time.
 _PREFETCH_SECONDS = 0.1
@@ -31,6 +39,8 @@ _MAX_UNREPORTED = 1_000
 _MAX_INTERNAL_ERRORS = 6
 #: The codes with which a server refuses a whole request because of one item.
 _INVALID_ITEM = ("invalid_argument", "malformed", "message_too_large", "value_too_large")
+_NO_JOBS = {"max": 0, "immediate": 0}
+_CRASH = {"error": "The process of the worker has died", "abandoned": True}
 
 
 def may_fail(route: str | None, fields: Fields) -> bool:
@@ -58,33 +68,69 @@ class Leases:
         self._lock = threading.Lock()
         self._has_room = threading.Condition(self._lock)
         self._has_outcomes = threading.Condition(self._lock)
+        self._has_unstarted = threading.Condition(self._lock)
         self._must_renew = threading.Event()
+        self._is_drained = threading.Event()
+        self._identity = Identity()
         #: The jobs that the worker has not ended, and those whose leases must be renewed.
         self._open: set[str] = set()
         self._leased: set[str] = set()
+        #: The open jobs that have not started, with their deadlines in ascending order.
+        self._unstarted: dict[str, float] = {}
+        #: The jobs that were released at their deadlines, until the worker has dropped them too.
+        self._overdue: set[str] = set()
         self._progress: dict[str, Any] = {}
         self._outcomes: list[tuple[str, Fields]] = []
         self._lease_seconds = 1.0
         self._mean_run_seconds = math.inf
         self._may_prefetch = True
         self._is_stopping = False
-        self._is_taking = True
+        self._failed_polls = 0
+        self._is_polling = False
         self._is_ending = False
+
+    def start(self, name: str) -> None:
+        with self._lock:
+            self._unstarted.pop(name, None)
 
     def end(self, name: str, route: str | None, fields: Fields, run_seconds: float) -> None:
         with self._lock:
-            self._open.discard(name)
-            self._progress.pop(name, None)
             mean = self._mean_run_seconds
             self._mean_run_seconds = (
                 run_seconds if mean == math.inf else mean + (run_seconds - mean) / 10
             )
-            if route is None:
-                self._leased.discard(name)
-            else:
-                self._outcomes.append((route, {"job": name, **fields}))
-                self._has_outcomes.notify()
+            if name not in self._overdue or route not in (None, "release"):
+                self._close(name, route, fields)
+            self._overdue.discard(name)
             self._has_room.notify()
+
+    def _close(self, name: str, route: str | None, fields: Fields) -> None:
+        self._open.discard(name)
+        self._unstarted.pop(name, None)
+        self._progress.pop(name, None)
+        if route is None:
+            self._leased.discard(name)
+        else:
+            self._outcomes.append((route, {"job": name, **fields}))
+            self._has_outcomes.notify()
+
+    def release_overdue(self) -> None:
+        """Returns the jobs that miss their deadline, which a blocked worker cannot do itself.
+
+        The worker announces a start before it checks the deadline. A job without an announcement
+        at its deadline therefore never starts.
+        """
+        while True:
+            with self._lock:
+                self._has_unstarted.wait_for(lambda: self._unstarted)
+                earliest = next(iter(self._unstarted.values()))
+            time.sleep(max(0, earliest - time.monotonic()))
+            now = time.monotonic()
+            time.sleep(_PIPE_SECONDS)
+            with self._lock:
+                for name in [name for name, deadline in self._unstarted.items() if deadline < now]:
+                    self._overdue.add(name)
+                    self._close(name, "release", {"pause_seconds": 0})
 
     def set_progress(self, name: str, value: object) -> None:
         with self._lock:
@@ -94,21 +140,45 @@ class Leases:
 
     def stop_taking(self) -> None:
         with self._lock:
+            if self._is_polling and not self._is_stopping:
+                threading.Thread(target=self._end_poll, daemon=True).start()
             self._is_stopping = True
             self._has_room.notify()
 
+    def _end_poll(self) -> None:
+        """The request is repeated, because it may overtake the poll."""
+        while not self._is_drained.is_set():
+            self._list_jobs()
+            self._is_drained.wait(_SHORT_POLL_SECONDS)
+
     def finish(self) -> None:
-        """Makes `report` return once it has sent all outcomes."""
+        """Makes `report` return once it has sent all outcomes. The worker has ended or died."""
+        self.stop_taking()
         with self._lock:
             self._is_ending = True
+            self._close_all()
             self._has_outcomes.notify()
+
+    def _close_all(self) -> None:
+        for name in list(self._open):
+            if name in self._unstarted:
+                self._close(name, "release", {"pause_seconds": 0})
+            elif self._identity.is_accepted:
+                # In an older cluster, only the expiry of its lease makes the job a suspect.
+                self._close(name, "retry", _CRASH)
 
     def take(self) -> None:
         try:
             self._prepare()
             while (demand := self._await_demand()) is not None:
                 self._take(demand)
+            if self._identity.must_list:
+                self._list_jobs()
         finally:
+            with self._lock:
+                self._is_polling = False
+                self._is_drained.set()
+                self._has_outcomes.notify()
             self._tell("drained")
 
     def _prepare(self) -> None:
@@ -134,43 +204,97 @@ class Leases:
 
     def _await_demand(self) -> Fields | None:
         with self._lock:
+            self._is_polling = False
             while not self._is_stopping:
-                immediate = max(0, self._concurrency - len(self._open))
-                ahead = self._concurrency * _PREFETCH_SECONDS / max(self._mean_run_seconds, 1e-6)
-                ahead = min(self._prefetch, int(ahead)) if self._may_prefetch else 0
-                room = min(MAX_BATCH, self._concurrency + ahead - len(self._open))
-                is_worthwhile = immediate > 0 or room >= max(1, min(MAX_BATCH, ahead // 2))
-                if is_worthwhile and len(self._leased) - len(self._open) < _MAX_UNREPORTED:
-                    return {"max": room, "immediate": min(room, immediate)}
+                if demand := self._demand() or (_NO_JOBS if self._identity.must_list else None):
+                    self._is_polling = True
+                    return demand
                 self._has_room.wait()
         return None
 
+    def _demand(self) -> Fields | None:
+        if self._overdue or len(self._leased) - len(self._open) >= _MAX_UNREPORTED:
+            return None
+        immediate = max(0, self._concurrency - len(self._open))
+        ahead = self._concurrency * _PREFETCH_SECONDS / max(self._mean_run_seconds, 1e-6)
+        ahead = min(self._prefetch, int(ahead)) if self._may_prefetch else 0
+        room = self._concurrency + ahead - len(self._open)
+        room = min(room, MAX_BATCH, MAX_HELD - len(self._leased))
+        if room < (1 if immediate > 0 else max(1, min(MAX_BATCH, ahead // 2))):
+            return None
+        return {"max": room, "immediate": min(room, immediate)}
+
     def _take(self, demand: Fields) -> None:
-        fields = {**demand, "wait_seconds": _POLL_SECONDS, "worker_name": self._name}
-        limit = RESPONSE_TIMEOUT + _POLL_SECONDS
-        path = self._queue.work_path("take")
-        request = Request("POST", path, fields, limit, _OUTAGE_SECONDS, lambda: self._is_stopping)
         try:
-            response = self._transport.send(request)
+            response = self._send_take(demand, lambda: self._is_stopping)
         except TrilogError as error:
             if not is_outage(error):
                 raise
-            if self._is_taking and not self._is_stopping:
+            self._failed_polls += 1
+            if self._failed_polls == 2 and not self._is_stopping:
                 self._warn(f"The worker of queue {self._queue.name} waits for the cluster. {error}")
-            self._is_taking = False
             return
-        jobs = response.pop("jobs")
+        self._failed_polls = 0
+        if response is None:
+            return
+        jobs, deadline = response.pop("jobs"), time.monotonic() + _START_SECONDS
         names = [job["job"] for job in jobs]
         with self._lock:
-            self._is_taking = True
             self._may_prefetch = response["may_prefetch"]
             self._open.update(names)
             self._leased.update(names)
+            self._unstarted.update(dict.fromkeys(names, deadline))
+            self._has_unstarted.notify()
             if response["lease_seconds"] < self._lease_seconds:
                 self._must_renew.set()
             self._lease_seconds = response["lease_seconds"]
+            if self._is_ending:
+                return self._close_all()
         if jobs:
-            self._tell("jobs", jobs, response)
+            self._tell("jobs", jobs, {**response, "start_deadline": deadline})
+
+    def _list_jobs(self) -> None:
+        """Ends a waiting poll, and releases the jobs that this process does not know of."""
+        with contextlib.suppress(TrilogError):
+            if self._identity.is_offered:
+                self._send_take(_NO_JOBS, None)
+
+    def _send_take(self, demand: Fields, is_obsolete: Callable[[], bool] | None) -> Fields | None:
+        """Returns None if the cluster has refused the identity."""
+        wait_seconds = self._poll_seconds(demand)
+        demand = {**demand, "wait_seconds": wait_seconds, "worker_name": self._name}
+        with self._lock:
+            fields = self._identity.next_request(demand, self._leased)
+
+        def after_failure() -> Fields:
+            nonlocal fields
+            with self._lock:
+                self._identity.record_forgotten_jobs()
+                fields = self._identity.next_request(demand, self._leased)
+            return fields
+
+        path, limit = self._queue.work_path("take"), RESPONSE_TIMEOUT + wait_seconds
+        request = Request(
+            "POST", path, fields, limit, _OUTAGE_SECONDS / 2, is_obsolete, next_fields=after_failure
+        )
+        try:
+            response = self._transport.send(request)
+        except TrilogError as error:
+            with self._lock:
+                if error.code in REFUSALS and "worker" in fields:
+                    self._identity.record_refusal()
+                    return None
+                self._identity.record_forgotten_jobs()
+            raise
+        with self._lock:
+            self._identity.record_success(fields)
+        return response
+
+    def _poll_seconds(self, demand: Fields) -> int:
+        if demand["immediate"] == 0 or not self._identity.is_offered:
+            return _SHORT_POLL_SECONDS
+        # A poll that a server never answers must be repeated before the lease of its jobs expires.
+        return max(_SHORT_POLL_SECONDS, min(_LONG_POLL_SECONDS, int(self._lease_seconds / 3)))
 
     def renew(self) -> None:
         while True:
@@ -229,10 +353,12 @@ class Leases:
     def report(self) -> None:
         while True:
             with self._lock:
-                self._has_outcomes.wait_for(lambda: self._outcomes or self._is_ending)
+                self._has_outcomes.wait_for(
+                    lambda: self._outcomes or (self._is_ending and self._is_drained.is_set())
+                )
                 outcomes, self._outcomes = self._outcomes, []
             if not outcomes:
-                return
+                return self._leave()
             by_route = defaultdict(list)
             for route, item in outcomes:
                 by_route[route].append(item)
@@ -242,6 +368,14 @@ class Leases:
                     with self._lock:
                         self._leased.difference_update(item["job"] for item in batch)
                         self._has_room.notify()
+
+    def _leave(self) -> None:
+        """The group would otherwise list the worker until its lease expires."""
+        if self._identity.is_accepted and not self._identity.has_left:
+            # The worker must not fail because of a server that hangs.
+            leaving = threading.Thread(target=self._list_jobs, daemon=True)
+            leaving.start()
+            leaving.join(_SHORT_POLL_SECONDS)
 
     def _report(self, route: str, items: list[Fields]) -> None:
         try:
@@ -259,24 +393,26 @@ class Leases:
                 for item in items:
                     self._report(route, [item])
             elif error.code == "internal":
-                self._drop(items[0]["job"], error)
+                self._drop(route, items[0]["job"], error)
             elif route == "reject":
                 raise
             else:
                 self._warn(f"A job of queue {self._queue.name} is dead: {error}")
-                self._reject(items[0]["job"], error)
+                self._report_instead("reject", items[0]["job"], error)
         if self._has_hooks and "results" in response:
             results = zip(items, response["results"], strict=True)
             if failures := [result for item, result in results if may_fail(route, item)]:
                 self._tell("reported", failures)
 
-    def _reject(self, name: str, error: TrilogError) -> None:
+    def _report_instead(self, route: str, name: str, error: TrilogError) -> None:
+        """Reports the error with which the cluster has refused the outcome of a job."""
         try:
-            response = self._send_outcomes("reject", {"job": name, "error": str(error)})
+            response = self._send_outcomes(route, {"job": name, "error": str(error)})
         except TrilogError as failure:
             if failure.code != "internal":
                 raise
-            return self._drop(name, failure)
+            self._forget(name)
+            response = {}
         self._tell_refusal(name, error, response)
 
     def _send_outcomes(self, route: str, fields: Fields) -> Fields:
@@ -284,10 +420,18 @@ class Leases:
         request = Request("POST", path, fields, timeout=math.inf, max_internal_errors=limit)
         return self._transport.send(request)
 
-    def _drop(self, name: str, error: TrilogError) -> None:
-        action = f"Cannot report the outcome of a job of queue {self._queue.name}"
-        self._warn(f"{action}: {error}. Its attempt fails when its lease expires")
-        self._tell_refusal(name, error, {})
+    def _drop(self, route: str, name: str, error: TrilogError) -> None:
+        """The attempt fails, or a job whose result breaks every report would run for ever."""
+        self._warn(f"Cannot report the outcome of a job of queue {self._queue.name}: {error}")
+        if route == "release":
+            self._forget(name)
+        else:
+            self._report_instead("retry", name, error)
+
+    def _forget(self, name: str) -> None:
+        with self._lock:
+            self._leased.discard(name)
+            self._identity.record_forgotten_jobs()
 
     def _tell_refusal(self, name: str, error: TrilogError, response: Fields) -> None:
         refusal = {"job": name, "status": "failure", "code": error.code, "message": str(error)}

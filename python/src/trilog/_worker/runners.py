@@ -52,8 +52,9 @@ class ThreadRunner:
     def _serve(self) -> None:
         while attempt := self._assigned.get():
             while attempt is not None:
-                # A job must not see the context variables of the previous one.
-                contextvars.Context().run(self._run, attempt)
+                if self._dispatcher.begin(attempt):
+                    # A job must not see the context variables of the previous one.
+                    contextvars.Context().run(self._run, attempt)
                 attempt = self._dispatcher.next(attempt)
             self._idle_threads.release()
 
@@ -104,7 +105,7 @@ class TaskRunner:
             self._start(attempt)
 
     def _start(self, attempt: Attempt) -> None:
-        task = self._loop.create_task(self._run(attempt))
+        task = self._loop.create_task(self._begin(attempt))
         self._keep(task)
         attempt.on_abort = lambda: self._call_in_loop(task.cancel)
         task.add_done_callback(lambda _: self._after_task(attempt))
@@ -114,6 +115,11 @@ class TaskRunner:
         if attempt.end_reason is None:
             fail(attempt, Release(delay=0))
         self._start_jobs(attempt)
+
+    async def _begin(self, attempt: Attempt) -> None:
+        # The handler of an earlier task may have blocked the event loop since this one was created.
+        if self._dispatcher.begin(attempt):
+            await self._run(attempt)
 
     async def _run(self, attempt: Attempt) -> None:
         try:

@@ -29,6 +29,9 @@ from .runners import Handler, TaskRunner, ThreadRunner, is_async
 log = logging.getLogger("trilog")
 
 _TICK_SECONDS = 0.05
+_GRACE_SECONDS = 30
+#: Kubernetes kills a container 30 seconds after SIGTERM, and the jobs must be released before that.
+_KUBERNETES_GRACE_SECONDS = 25
 #: The hooks get this long for the last failures, even if the time to stop is over.
 _LAST_HOOK_SECONDS = 1
 #: The client's timeout in the lease process, after which it says that it waits for the cluster.
@@ -49,8 +52,9 @@ class Worker:
     """Runs the handlers of queues, and applies their settings when it starts. It runs only once.
 
     `concurrency` replaces that of each handler. While jobs are short, up to `prefetch` of each
-    queue are fetched ahead. A stop lets running jobs continue for `grace`. `name` appears in
-    stored errors, and defaults to the host's name and the process id.
+    queue are fetched ahead. A stop lets running jobs continue for `grace`, which defaults to 30
+    seconds, or to 25 in Kubernetes. `name` appears in stored errors, and defaults to the host's
+    name and the process id.
     """
 
     def __init__(
@@ -58,7 +62,7 @@ class Worker:
         *queues: BaseQueue[Any, Any],
         concurrency: int | None = None,
         prefetch: int = 1_000,
-        grace: Duration = 30,
+        grace: Duration | None = None,
         name: str | None = None,
     ) -> None:
         if not queues:
@@ -81,6 +85,9 @@ class Worker:
             for queue in self._queues
         ]
         self._prefetch = prefetch
+        if grace is None:
+            is_in_pod = bool(os.environ.get("KUBERNETES_SERVICE_HOST"))
+            grace = _KUBERNETES_GRACE_SECONDS if is_in_pod else _GRACE_SECONDS
         self._grace = seconds_of("grace", grace)
         self._abort_at = math.inf
         self._failure: TrilogError | None = None
