@@ -50,8 +50,8 @@ export const unreportedMutants: readonly Mutant[] = [
   {
     name: "silent-worker-gets-its-jobs-again",
     file: `${CODE}/coordinator.ts`,
-    find: "if (pending.worker.key !== key) continue;",
-    put: "continue;",
+    find: "if (pending.worker.key === key) dismiss(pending);",
+    put: "",
     breaks: "The long poll of a dead worker receives a suspect, which then loses an attempt.",
     killers: [TEST],
   },
