@@ -58,6 +58,7 @@ function coverageLines(coverage: Coverage): string[] {
   return [
     ...tableLines(columns, rows),
     ...gaps.length === 0 ? ["every pair was reached"] : ["pairs that were not reached:", ...gaps],
+    `rare branches that were not reached: ${coverage.unreachedMarks.join(", ") || "none"}`,
     `runs that needed each excuse: ${excuses.join(", ") || "none"}`,
   ];
 }

@@ -2,8 +2,10 @@
 
 import { HIGHEST_LEVEL } from "../../../base/levels.ts";
 import type { Prng } from "../../../base/prng.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
 import { deploymentOptionsOf } from "../deployment/options.ts";
 import { goodLinks } from "../links.ts";
+import { drawLimits } from "./limits.ts";
 import type { ClusterPlan } from "./plan.ts";
 import { weightedPick } from "./weights.ts";
 
@@ -62,7 +64,17 @@ export function drawCluster(random: Prng, minLevel: number, given?: Shape): Clus
     retentionEveryMs: random.pick([500, 2_000]),
     hasOtherClients: true,
     hasOracles: random.chance(0.2),
+    checksInvariants: true,
+    limits: random.chance(0.55) ? lowered(drawLimits(random)) : {},
   };
+}
+
+function lowered(limits: ServerLimits): Partial<ServerLimits> {
+  return Object.fromEntries(
+    Object.entries(limits).filter(([name, value]) =>
+      value !== DEFAULT_LIMITS[name as keyof ServerLimits]
+    ),
+  );
 }
 
 /** Most clusters have the highest level. The others stay at an earlier one, or are upgraded. */

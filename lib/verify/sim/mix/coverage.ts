@@ -3,6 +3,7 @@
  * run has reached is a gap in the search.
  */
 
+import { MARKS } from "../../../base/marks.ts";
 import { Counts } from "../counts.ts";
 import { ALL_ACTIONS, type CatalogEntry } from "./catalog.ts";
 import { MAIN_FEATURES } from "./features.ts";
@@ -12,6 +13,8 @@ export interface Reach {
   readonly features: readonly string[];
   /** The kinds of the events that found something to act on. */
   readonly actions: readonly string[];
+  /** The rare branches of the servers (`lib/base/marks.ts`). */
+  readonly marks: readonly string[];
   /** The number of times that each excuse of `excuses.ts` was needed. */
   readonly excuses: Readonly<Record<string, number>>;
 }
@@ -21,11 +24,18 @@ export class Coverage {
   /** The number of runs that needed each excuse. */
   readonly excuses = new Counts();
 
-  add({ features, actions, excuses }: Reach): void {
+  private readonly marks = new Set<string>();
+
+  add({ features, actions, marks, excuses }: Reach): void {
+    for (const mark of marks) this.marks.add(mark);
     for (const feature of features) {
       for (const kind of actions) this.pairs.add(`${feature} ${kind}`);
     }
     for (const name of Object.keys(excuses)) this.excuses.add(name);
+  }
+
+  get unreachedMarks(): string[] {
+    return Object.keys(MARKS).filter((mark) => !this.marks.has(mark));
   }
 
   /** Returns a row for each fault and command, with the number of runs for each main feature. */

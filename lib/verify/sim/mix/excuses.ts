@@ -19,6 +19,17 @@ export const EXCUSES = {
     page: "guarantees.md",
     sentence: "Messages for a deleted topic are dropped",
   },
+  sqs_repeated_send: {
+    page: "sqs.md",
+    sentence: "a repeated `SendMessage` can store a message twice unless the queue is a FIFO queue",
+  },
+  sqs_deduplication_ids: { page: "sqs.md", sentence: "Further messages get `OverLimit`." },
+  sqs_purge: { page: "sqs.md", sentence: "It takes effect at once, and may be repeated" },
+  sqs_move: { page: "sqs.md", sentence: "moves dead letters back to their queues" },
+  sqs_returned_letter: {
+    page: "sqs.md",
+    sentence: "the message returns to its own queue with a receive count of zero",
+  },
 } as const satisfies Readonly<Record<string, Excuse>>;
 
 export type ExcuseName = keyof typeof EXCUSES;

@@ -1,11 +1,13 @@
 /** This module names what a plan uses, so that a search can select seeds and report its reach. */
 
+import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
 import { ACTIONS, workloadNamed, WORKLOADS } from "./catalog.ts";
 import { FRONT_ENDS, type Plan } from "./plan.ts";
 
 /** The features that a plan has or lacks as a whole. */
 const CLUSTER_FEATURES: Readonly<Record<string, (plan: Plan) => boolean>> = {
   users: ({ users }) => users.length > 0,
+  limits: ({ cluster }) => Object.keys(cluster.limits ?? {}).length > 0,
   upgrade: ({ cluster }) => cluster.isUpgraded,
   one_server: ({ cluster }) => cluster.brokers === 1,
   three_servers: ({ cluster }) => cluster.growth !== null && cluster.brokers > 1,
@@ -16,10 +18,11 @@ const CLUSTER_FEATURES: Readonly<Record<string, (plan: Plan) => boolean>> = {
 export const MAIN_FEATURES: readonly string[] = [
   ...WORKLOADS.map(({ name }) => name),
   "users",
+  "limits",
   "upgrade",
 ];
 
-/** Returns the workloads of a plan, their traits, its front ends and its kind of cluster. */
+/** Returns the workloads of a plan, their traits, its front ends, its lowered limits and its kind of cluster. */
 export function featuresOf(plan: Plan): string[] {
   return [
     ...plan.workloads.flatMap(({ name, settings }) => [
@@ -27,6 +30,7 @@ export function featuresOf(plan: Plan): string[] {
       ...(workloadNamed(name)!.traits?.(settings) ?? []).map((trait) => `${name}.${trait}`),
     ]),
     ...plan.frontEnds.map((frontEnd) => `via.${frontEnd}`),
+    ...Object.keys(plan.cluster.limits ?? {}).map((name) => `limits.${name}`),
     ...Object.keys(CLUSTER_FEATURES).filter((name) => CLUSTER_FEATURES[name](plan)),
   ];
 }
@@ -35,6 +39,7 @@ export function featuresOf(plan: Plan): string[] {
 export function isFeature(name: string): boolean {
   const [prefix, rest] = name.split(".");
   if (prefix === "via") return FRONT_ENDS.some((frontEnd) => frontEnd === rest);
+  if (prefix === "limits" && rest !== undefined) return Object.hasOwn(DEFAULT_LIMITS, rest);
   return Object.hasOwn(CLUSTER_FEATURES, name) || ACTIONS.has(name) ||
     workloadNamed(prefix) !== undefined;
 }

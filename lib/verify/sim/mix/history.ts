@@ -107,6 +107,14 @@ export class History {
     ) ?? null;
   }
 
+  /** Returns the time at which the machines have run for `forMs` since `fromMs`, apart from sleeps. */
+  afterRunning(fromMs: number, forMs: number): number {
+    return this.periodsBetween(["sleep"], fromMs, Infinity).reduce(
+      (endMs, sleep) => sleep.fromMs <= endMs ? endMs + sleep.toMs - sleep.fromMs : endMs,
+      fromMs + forMs,
+    );
+  }
+
   /** Records that no request is held any longer, so that no earlier call can still take effect. */
   settle(nowMs: number, isRunning: (call: Call) => boolean): void {
     for (const call of this.calls) {

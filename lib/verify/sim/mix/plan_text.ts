@@ -8,6 +8,7 @@ import type { ClusterPlan, Plan, TopicPlan } from "./plan.ts";
 /** `effects` holds what each event did in a run, or "" if that is not known. */
 export function describePlan(plan: Plan, effects: readonly string[] = []): string[] {
   const { cluster, users, topics, workloads, events, loadMs } = plan;
+  const limits = Object.entries(cluster.limits ?? {}).map(([name, value]) => `${name} ${value}`);
   const eventLines = events.map((event, at) => {
     const when = `${secondsText(event.atMs)}${event.isEarly ? " after the servers' start" : ""}`;
     const text = ACTIONS.get(event.kind)!.action.describe(event, plan);
@@ -16,6 +17,7 @@ export function describePlan(plan: Plan, effects: readonly string[] = []): strin
   return [
     `The cluster has ${clusterText(cluster)}.`,
     ...users.length > 0 ? [`Its users are ${users.map(({ name }) => name).join(", ")}.`] : [],
+    ...limits.length > 0 ? [`Its limits are lowered: ${limits.join(", ")}.`] : [],
     ...topics.map(topicText),
     ...workloads.map(({ name, user, settings }) =>
       `In the workload ${name}${user && ` of ${user}`}, ${workloadNamed(name)!.describe(settings)}.`

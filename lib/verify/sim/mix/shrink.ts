@@ -80,5 +80,6 @@ const SIMPLIFICATIONS: readonly ((plan: Plan) => Plan)[] = [
     users: [],
     workloads: plan.workloads.map((one) => ({ ...one, user: "" })),
   }),
+  (plan) => ({ ...plan, cluster: { ...plan.cluster, limits: {} } }),
   (plan) => ({ ...plan, cluster: { ...plan.cluster, links: goodLinks } }),
 ];

@@ -87,6 +87,7 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     return {
       features: featuresOf(this.options),
       actions: [...this.performed.keys()].sort(),
+      marks: [...this.world.deployment.marks.counts.keys()].sort(),
       excuses: Object.fromEntries(this.world.judge.excuses),
     };
   }

@@ -1,0 +1,47 @@
+/** This module works out which values an attribute of a queue may have had at a given time. */
+
+import type { History } from "../../history.ts";
+import type { Attributes } from "./records.ts";
+
+/**
+ * The time within which every server follows a change. The manual says about two seconds, and a few
+ * seconds for a change through another protocol.
+ */
+const PROPAGATION_MS = { set_queue_attributes: 3_000, set_retention: 8_000 } as const;
+const WRITERS = ["create_queue", "set_queue_attributes", "set_retention"];
+
+export interface AttributeValue {
+  readonly value: number;
+  readonly fromMs: number;
+  /** The time from which a later change has certainly replaced it. */
+  readonly toMs: number;
+}
+
+export function valuesOf(
+  history: History,
+  queue: string,
+  attribute: keyof Attributes,
+): AttributeValue[] {
+  const writes = history.possibleCalls(WRITERS, queue)
+    .filter(({ details }) => details?.[attribute] !== undefined);
+  // A restore or a recovery may bring back any earlier value.
+  const isRewound = history.losses.some(({ excuse }) => excuse !== "deleted_topic");
+  return writes.map((write) => {
+    const endsMs = writes
+      .filter(({ outcome, startMs }) => outcome === "done" && startMs > write.effectUntilMs)
+      .map(({ kind, endMs }) => {
+        const delayMs = PROPAGATION_MS[kind as keyof typeof PROPAGATION_MS] ?? Infinity;
+        return history.afterRunning(endMs, delayMs);
+      });
+    const toMs = isRewound ? Infinity : Math.min(...endsMs);
+    return { value: write.details![attribute] as number, fromMs: write.startMs, toMs };
+  });
+}
+
+export function valuesBetween(
+  values: readonly AttributeValue[],
+  fromMs: number,
+  toMs: number,
+): number[] {
+  return values.filter((one) => one.fromMs <= toMs && one.toMs >= fromMs).map(({ value }) => value);
+}

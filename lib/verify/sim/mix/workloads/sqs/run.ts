@@ -1,0 +1,120 @@
+/** This module runs the workload `sqs`: its consumers, its probe and its audit. */
+
+import type { Call } from "../../history.ts";
+import type { Message } from "../../messages.ts";
+import type { WorkloadPlan } from "../../plan.ts";
+import type { Session } from "../../session.ts";
+import type { RunningWorkload } from "../../workload.ts";
+import type { MixWorld } from "../../world.ts";
+import { SqsJudge } from "./judge.ts";
+import { Queues } from "./queues.ts";
+import { type Receive, Records, type Settings } from "./records.ts";
+
+const RETRY_DELAY_MS = 500;
+/** The receives that empty both queues after healing. */
+const DRAINING = { max: 10, waitSeconds: 5, visibilitySeconds: 10, patienceMs: 4_000, failing: 0 };
+
+export class SqsRun implements RunningWorkload {
+  readonly queues: Queues;
+  readonly settings: Settings;
+  private readonly records = new Records();
+  private readonly judge: SqsJudge;
+  private probes = 0;
+
+  constructor(private readonly world: MixWorld, private readonly plan: WorkloadPlan<Settings>) {
+    this.settings = plan.settings;
+    this.queues = new Queues(world, plan.settings, this.records);
+    this.judge = new SqsJudge(world, plan.settings, this.records);
+  }
+
+  get session(): Session {
+    return this.world.session(this.plan.user);
+  }
+
+  async setUp(): Promise<void> {
+    const { queue, deadLetters, consumers } = this.settings;
+    for (const name of [deadLetters, queue]) {
+      while ((await this.queues.create(this.session, name)).outcome !== "done") {
+        await this.world.sleep(RETRY_DELAY_MS);
+      }
+    }
+    for (const [at, consumer] of consumers.entries()) this.consume(`sqs${at + 1}`, queue, consumer);
+  }
+
+  async probe(): Promise<void> {
+    const { world, queues, records, settings: { queue, deadLetters } } = this;
+    if (this.probes === 0) {
+      for (const name of [queue, deadLetters]) this.consume(`drain-${name}`, name, DRAINING);
+    }
+    const send = { count: 1, group: `probe${this.probes += 1}`, delaySeconds: 0 };
+    const sent: Message[] = [];
+    while (!sent.some((message) => records.of(message).length > 0)) {
+      const [call, [{ message }]] = await queues.send(this.session, queue, send);
+      if (call.error?.code === "storage_full") return world.judge.excuse("sqs_deduplication_ids");
+      sent.push(message);
+      await this.createIfMissing(this.session, call);
+      await world.sleep(RETRY_DELAY_MS);
+    }
+  }
+
+  pending(): string[] {
+    return this.judge.undelivered().map(({ id, topic }) => `${id} of ${topic} is not delivered`);
+  }
+
+  /** Copies that no client knows of may still be hidden, so the counts get time to reach zero. */
+  async audit(): Promise<void> {
+    const { world, queues, settings: { queue, deadLetters } } = this;
+    const hasForeign = world.messages.sentTo(queue)
+      .some((message) => !this.records.sent.some((sent) => sent.message === message));
+    for (const name of hasForeign ? [] : [queue, deadLetters]) {
+      while ((await queues.counts(this.session, name))?.some((count) => count !== 0) ?? true) {
+        await world.sleep(2 * RETRY_DELAY_MS);
+      }
+    }
+    this.judge.audit();
+  }
+
+  /** Counts the messages of a queue. Each message may have one copy for each attempt to send it. */
+  async count(queue: string): Promise<number[] | null> {
+    const { history, judge, messages } = this.world;
+    const counts = await this.queues.counts(this.session, queue);
+    const { queue: source, deadLetters } = this.settings;
+    const limit = 3 * (messages.sentTo(source).length + messages.sentTo(deadLetters).length) +
+      10 * history.possibleCalls(["move"], deadLetters).length;
+    judge.require(
+      counts?.every((count) => count >= 0 && count <= limit) ?? true,
+      "A queue counts only messages that were sent",
+      () => `${queue} has ${counts!.join(", ")} visible, hidden and delayed messages`,
+    );
+    return counts;
+  }
+
+  private consume(name: string, queue: string, consumer: Receive & { failing: number }): void {
+    const { world, queues, plan: { user } } = this;
+    const launch = (session: Session) => {
+      let isStopping = false;
+      const loop = async () => {
+        while (!isStopping) {
+          const [call, deliveries] = await queues.receive(session, queue, consumer);
+          await this.createIfMissing(session, call);
+          await session.sleep(call.outcome === "done" ? session.random.below(150) : RETRY_DELAY_MS);
+          for (const delivery of deliveries) {
+            // As in frameworks, a failure ends the batch, which keeps the order of a FIFO queue.
+            if (!world.isHealed && session.random.chance(consumer.failing)) break;
+            await queues.deleteMessage(session, delivery);
+          }
+        }
+      };
+      const done = loop();
+      world.judge.watch(done);
+      return { stop: () => (isStopping = true, done) };
+    };
+    world.startProgram({ name, user, role: "consumer", launch });
+  }
+
+  private async createIfMissing(session: Session, { error }: Call): Promise<void> {
+    if (error?.code !== "no_such_topic") return;
+    const { queue, deadLetters } = this.settings;
+    for (const name of [deadLetters, queue]) await this.queues.create(session, name);
+  }
+}
