@@ -12,6 +12,7 @@ import { jobIdMutants } from "./job_ids.ts";
 import { sqsQueueMutants } from "./sqs_queues.ts";
 import { jobSupplyMutants } from "./job_supply.ts";
 import { dashboardMutants } from "./dashboard.ts";
+import { foundByMixMutants } from "./found_by_mix.ts";
 import { fullDiskMutants } from "./full_disks.ts";
 import { gradingMutants } from "./grading.ts";
 import { joinMutants } from "./joins.ts";
@@ -116,5 +117,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...stepBackupMutants,
   ...storeBackupMutants,
   ...betweenFeatureMutants,
+  ...foundByMixMutants,
   ...queueMutants,
 ];

@@ -52,8 +52,9 @@ export const sendMessageBatch: Action<"SendMessageBatch"> = async (input, contex
 
 /**
  * Stores messages in their order. The whole request fails if no message could be stored. In a FIFO
- * queue, it fails if even one message could not be stored. These cases fail the request because
- * SDKs retry a failed request, but not a failed entry of a batch.
+ * queue, it also fails if even one message failed for a temporary reason. These cases fail the
+ * request because SDKs retry a failed request, but not a failed entry of a batch. A final refusal
+ * of the whole request means that nothing was stored.
  */
 async function send(
   context: ActionContext,
@@ -61,9 +62,11 @@ async function send(
   messages: readonly OutgoingMessage[],
 ): Promise<(Output<"SendMessage"> | SqsError)[]> {
   const positions = await (queue.isFifo ? appendUnique : append)(context, queue, messages);
-  const errors = positions.filter((position) => position instanceof Error);
+  const errors = positions.filter((position) => position instanceof Error).map(toSqsError);
+  const temporary = errors.find(({ senderFault }) => !senderFault);
+  if (errors.length === positions.length) throw temporary ?? errors[0];
   // A retry of a FIFO batch is harmless, and keeps later messages from overtaking the failed ones.
-  if (errors.length >= (queue.isFifo ? 1 : positions.length)) throw errors[0];
+  if (queue.isFifo && temporary !== undefined) throw temporary;
   // The cached queue may have been deleted and created again. The client's metadata describes the
   // topic that actually stored the messages.
   const { partitions } = await context.client.topic(queue.name);

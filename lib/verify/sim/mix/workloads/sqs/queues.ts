@@ -75,7 +75,7 @@ export class Queues {
     const { world, records, settings: { isFifo } } = this;
     const DelaySeconds = isFifo ? 0 : send.delaySeconds;
     const sent: SentMessage[] = [];
-    const failed = new Set<SentMessage>();
+    const failures = new Map<SentMessage, Call["outcome"]>();
     const entryOf = (whole: Call): Entry => {
       const call = {
         startMs: whole.startMs,
@@ -83,7 +83,7 @@ export class Queues {
           return whole.effectUntilMs;
         },
         get outcome() {
-          return failed.has(one) ? "unknown" : whole.outcome;
+          return failures.get(one) ?? whole.outcome;
         },
       };
       const message = world.messages.create(queue, call, { key: isFifo ? send.group : null });
@@ -107,7 +107,9 @@ export class Queues {
     for (const one of sent) {
       one.id = call.value?.Successful?.find(({ Id }) => Id === one.message.id)?.MessageId ?? null;
       if (one.id !== null) world.operations.add("acknowledged");
-      else if (call.outcome === "done") failed.add(one);
+      const failure = call.value?.Failed?.find(({ Id }) => Id === one.message.id);
+      const isRefused = failure?.SenderFault && call.attempts.length === 1;
+      if (failure !== undefined) failures.set(one, isRefused ? "refused" : "unknown");
       if (call.attempts.length === 1 || this.isDeduplicated(queue, call)) {
         one.message.mayRepeat = null;
       }

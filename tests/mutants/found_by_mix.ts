@@ -1,0 +1,22 @@
+/**
+ * These mutants bring back the faults that the simulation `mix` has found. Each is killed by the
+ * stored plan of the same name.
+ */
+
+import type { Mutant } from "./mutant.ts";
+
+const PLANS = "tests/verify/sim/mix/plans_slow_test.ts";
+
+const FAULTS: readonly Omit<Mutant, "killers" | "filter">[] = [
+  {
+    name: "sqs-partly-stored-batch-refused",
+    file: "lib/queue/sqs/actions/sending.ts",
+    find: "if (queue.isFifo && temporary !== undefined) throw temporary;",
+    put: "if (queue.isFifo && errors.length > 0) throw errors[0];",
+    breaks: "A FIFO batch is refused as a whole, although its first messages were stored.",
+  },
+];
+
+export const foundByMixMutants: readonly Mutant[] = FAULTS.map((fault) => (
+  { ...fault, killers: [PLANS], filter: fault.name }
+));
