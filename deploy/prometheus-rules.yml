@@ -48,6 +48,19 @@ groups:
             More than 1 % of a server's writes take over 1 s. Check its disk
             (`trilog_disk_sync_seconds`), its processor and the network.
 
+      - alert: TrilogLinkIsBroken
+        expr: |
+          max by (job, server, peer) (trilog_link_broken) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The link between {{ $labels.server }} and {{ $labels.peer }} is broken"
+          description: >-
+            Two running servers cannot reach each other, so other servers do their work as leaders.
+            The cluster may not survive a second failure. Check the routes and firewalls between
+            the two, in both directions.
+
       - alert: TrilogManagersHaveNoLeader
         expr: |
           max by (job) (trilog_manager_has_leader) == 0
@@ -122,6 +135,18 @@ groups:
           description: >-
             A broker refuses new messages and keys because its disk is full. Free some space, lower
             the retention limits of large topics, or delete a topic.
+
+      - alert: TrilogDiskIsSlow
+        expr: |
+          max by (job, server) (trilog_disk_slow) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk of {{ $labels.server }} is slow"
+          description: >-
+            Every sync of a server's disk takes over 250 ms, so other servers do its work as a
+            leader. Check the disk, its throughput limit, and what else writes to it.
 
       - alert: TrilogCompactionLacksSpace
         expr: |
@@ -425,9 +450,9 @@ groups:
         annotations:
           summary: "Results of {{ $labels.group }} are evicted early"
           description: >-
-            A result was deleted early in the last 60 minutes, because the table of results was
-            full. Return smaller results, or keep them for a shorter time with `trilog group set
-            GROUP --keep-results`.
+            A result was deleted early in the last 60 minutes, because the table of results or most
+            disks were full. Free some disk space, return smaller results, or keep them for a
+            shorter time with `trilog group set GROUP --keep-results`.
 
       - alert: TrilogJobsAreHeldBack
         expr: |

@@ -64,6 +64,15 @@ const SERVER_METRICS = {
       "negative if the clock is behind, and 0 within a second.",
   ),
   trilog_disk_sync_seconds: histogram("Duration of one file sync."),
+  trilog_disk_slow: gauge("1 while every sync of the server's disk is very slow, otherwise 0."),
+  trilog_link_broken: gauge(
+    "Always 1. The server has no working link to this peer, although the peer is running.",
+    "peer",
+  ),
+  trilog_avoids_leadership: gauge(
+    "1 while the server gives its leaderships to healthier ones, because it has or has just had " +
+      "a broken link, a full disk or a slow disk. Otherwise 0.",
+  ),
   trilog_connections: gauge("Open connections."),
   trilog_running_calls: gauge("Requests of trilog's own protocol that are in progress."),
   trilog_received_bytes_total: counter("Bytes received from the network."),

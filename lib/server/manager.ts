@@ -3,8 +3,10 @@
 import { labelledMetric, metric } from "../base/metric_catalog.ts";
 import type { MetricFamily } from "../base/metrics.ts";
 import { processMetricFamilies } from "../consensus/multiraft/process_metrics.ts";
+import type { DiskReport } from "../consensus/net/disk_report.ts";
 import { Node, type NodeOptions } from "../consensus/node/node.ts";
 import { serveRaftView } from "../consensus/node/raft_view.ts";
+import type { Disk } from "../consensus/storage/disk.ts";
 import { type Access, CLUSTER } from "../queue/access/access.ts";
 import { copySigningKey } from "../queue/manager/stored_signing_key.ts";
 import { Client } from "../queue/client/client.ts";
@@ -13,7 +15,7 @@ import { managerFamilies } from "../queue/manager/manager_metrics.ts";
 import { recordHistorySample } from "../queue/metadata/history.ts";
 import { MetadataMachine } from "../queue/metadata/machine.ts";
 import { serve } from "../queue/protocol/calls.ts";
-import { metricsMethod, signingKeyMethod } from "../queue/protocol/mod.ts";
+import { checkLinksMethod, metricsMethod, signingKeyMethod } from "../queue/protocol/mod.ts";
 import { Recorder } from "../monitor/dashboard/recorder.ts";
 import { BARRIER_QUERY } from "../queue/manager/leadership.ts";
 import { describeEntry, MANAGERS_GROUP } from "./stored_commands.ts";
@@ -65,7 +67,7 @@ export function startManager(
   // assigned twice.
   let machine!: MetadataMachine;
   const { takeoverMs } = settings.liveness;
-  const node = Node.start({
+  const node = startNode({
     ...options,
     ...sizes,
     users: access,
@@ -124,6 +126,34 @@ export function startManager(
       await node.stop();
     },
   };
+}
+
+/** Starts a node that gives up its leadership while it cannot do a leader's work. */
+function startNode(options: NodeOptions): Node {
+  // Both callbacks first run after `start` has returned, in a ping or a periodic check.
+  const node: Node = Node.start({
+    ...options,
+    diskReport: () => diskReportOf(options.disk, node),
+    fitness: { nameOf: (id) => node.replica?.raft.membership.nodes[id]?.name ?? id },
+  });
+  serveLinkChecks(node);
+  return node;
+}
+
+/** A manager gives up its leadership before it has to use its reserve. */
+function diskReportOf(disk: Disk, node: Node): DiskReport {
+  // Under a quota, the file system reports space that the log could not get.
+  const roomBytes = node.replica?.diskFull ? 0 : disk.freeBytes() ?? Infinity;
+  return { isFull: roomBytes < SIZES.spareBytes, roomBytes };
+}
+
+/** Serves the probes of `queue/broker/manager_probes.ts`. */
+function serveLinkChecks({ process: { rpc, peers, fitness } }: Node): void {
+  serve(rpc, checkLinksMethod, ({ broken }) => {
+    for (const manager of broken) fitness!.recordLinkEnd(manager);
+    const working = peers.linkStates().filter(({ isWorking }) => isWorking);
+    return { reached: working.map(({ peer }) => peer) };
+  }, "peers");
 }
 
 /** Records samples of the cluster's state while this manager leads. */

@@ -6,7 +6,7 @@
 
 import type { Timer } from "../base/clock.ts";
 import { toTrilogError, TrilogError } from "../base/errors.ts";
-import { type Histogram, sumFamilies } from "../base/metrics.ts";
+import { type MetricFamily, sumFamilies } from "../base/metrics.ts";
 import { every } from "../base/periodic.ts";
 import type { ProcessOptions } from "../consensus/multiraft/process.ts";
 import { isWildcard } from "../consensus/net/address.ts";
@@ -17,6 +17,7 @@ import { raftViewMethod } from "../consensus/node/raft_view.ts";
 import { errorInDirectory, inDirectory } from "../consensus/storage/corrupt_file.ts";
 import type { Disk } from "../consensus/storage/disk.ts";
 import { readIdentity } from "../consensus/storage/identity.ts";
+import type { SyncTimes } from "../consensus/storage/timed_disk.ts";
 import { Access } from "../queue/access/access.ts";
 import type { Broker, BrokerOptions } from "../queue/broker/broker.ts";
 import type { MetadataMachine } from "../queue/metadata/machine.ts";
@@ -29,7 +30,7 @@ import { refuseOtherServers, requireAlone } from "./wildcard_server.ts";
 
 interface ServedDisk {
   readonly disk: Disk;
-  readonly syncTimes: Histogram;
+  readonly syncTimes: SyncTimes;
 }
 
 /** The parts of a server that the HTTP API uses. */
@@ -144,6 +145,15 @@ const SHARED_METRICS = [
   "trilog_disk_free_bytes",
 ];
 
+/** The metrics that are 1 for a server if they are 1 for its manager or its broker. */
+const FLAG_METRICS = ["trilog_link_broken", "trilog_disk_slow", "trilog_avoids_leadership"];
+
+function withFlagsCapped(family: MetricFamily): MetricFamily {
+  if (!FLAG_METRICS.includes(family.name)) return family;
+  const samples = family.samples.map((sample) => ({ ...sample, value: Math.min(1, sample.value) }));
+  return { ...family, samples };
+}
+
 /** Combines the methods that both the manager and the broker serve. */
 function mergeSharedMethods(managerSide: RpcServer, broker: Broker): void {
   const principal = { kind: "peer" } as const;
@@ -159,7 +169,7 @@ function mergeSharedMethods(managerSide: RpcServer, broker: Broker): void {
     const { families } = metricsMethod.answer.decode(packed, metricsMethod.name);
     const brokerFamilies = (await broker.metricFamilies(call))
       .filter(({ name }) => !SHARED_METRICS.includes(name));
-    return { families: sumFamilies([...families, ...brokerFamilies]) };
+    return { families: sumFamilies([...families, ...brokerFamilies]).map(withFlagsCapped) };
   });
 }
 

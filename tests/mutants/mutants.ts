@@ -8,6 +8,7 @@ import { deadLetterMutants } from "./dead_letters.ts";
 import { jobFailureMutants } from "./job_failures.ts";
 import { jobModelMutants } from "./job_model.ts";
 import { jobOperationMutants } from "./job_operations.ts";
+import { leaderFitnessMutants } from "./leader_fitness.ts";
 import { jobIdMutants } from "./job_ids.ts";
 import { sqsQueueMutants } from "./sqs_queues.ts";
 import { jobSupplyMutants } from "./job_supply.ts";
@@ -63,6 +64,7 @@ import { betweenFeatureMutants } from "./between_features.ts";
 export const MUTANTS: readonly Mutant[] = [
   ...raftMutants,
   ...storageMutants,
+  ...leaderFitnessMutants,
   ...backupMutants,
   ...journalMutants,
   ...writeBufferMutants,

@@ -178,6 +178,8 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
   TrilogDiskIsLow: lasting("trilog_disk_free_bytes", 2 ** 29, 2 ** 30, SERVER),
   TrilogDiskIsNearlyFull: lasting("trilog_disk_used_ratio", 0.85, 0.84, SERVER),
   TrilogDiskIsFull: lasting("trilog_disk_full", 1, 0, SERVER),
+  TrilogDiskIsSlow: lasting("trilog_disk_slow", 1, 0, SERVER),
+  TrilogLinkIsBroken: lasting('trilog_link_broken{peer="s2"}', 1, 0, `${SERVER},peer="s2"`),
   TrilogCompactionLacksSpace: lasting(
     "trilog_partition_compaction_missing_bytes",
     1,

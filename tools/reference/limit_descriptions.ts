@@ -676,5 +676,6 @@ export const INTERNAL_LIMITS: readonly (keyof typeof limits)[] = [
   "responseMs",
   "callMs",
   "takeoverMs",
+  "slowSyncMs",
   "levelMs",
 ];

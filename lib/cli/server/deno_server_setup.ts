@@ -5,7 +5,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
-import { Histogram, type MetricFamily } from "../../base/metrics.ts";
+import { type MetricFamily } from "../../base/metrics.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { queueStderr } from "../../terminal/deno_stderr.ts";
@@ -16,7 +16,7 @@ import type { ProcessOptions } from "../../consensus/multiraft/process.ts";
 import type { Disk } from "../../consensus/storage/disk.ts";
 import { DenoDisk } from "../../consensus/storage/deno_disk.ts";
 import { PooledDisk } from "../../consensus/storage/pooled_disk.ts";
-import { TimedDisk } from "../../consensus/storage/timed_disk.ts";
+import { SyncTimes, TimedDisk } from "../../consensus/storage/timed_disk.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import { tcpSockets } from "../../consensus/net/tcp.ts";
@@ -46,7 +46,7 @@ type PeerFlags = Pick<ServerFlags, "id" | "listen" | "advertise"> & {
 
 /** The options with which a server process starts. */
 export interface ServerOptions extends Omit<ProcessOptions, "onFatal"> {
-  readonly syncTimes: Histogram;
+  readonly syncTimes: SyncTimes;
   readonly sockets: Sockets;
   /** The TLS configuration, or null if the server uses plain TCP. */
   readonly tls: ServerTls | null;
@@ -109,8 +109,8 @@ export function serverDisk(
   data: string,
   { files: atOnce }: Pick<DescriptorShares, "files">,
   logger: Logger,
-): { readonly disk: Disk; readonly syncTimes: Histogram } {
-  const syncTimes = new Histogram();
+): { readonly disk: Disk; readonly syncTimes: SyncTimes } {
+  const syncTimes = new SyncTimes();
   const warnOfDirectories = (reason: string) => {
     const advice = "keep --data on a local disk: a power failure may lose files here";
     logger.warn("the file system cannot sync directories", { data, reason, advice });

@@ -15,6 +15,7 @@ import {
 } from "../../monitor/explain/cluster_state.ts";
 import { type Evidence, evidenceOf, type StoreUsage } from "../../monitor/explain/evidence.ts";
 import { faultToleranceOf } from "../../monitor/explain/fault_tolerance.ts";
+import { brokenLinksOf, impairmentsOf } from "../../monitor/explain/fitness_findings.ts";
 import { growthOf } from "../../monitor/explain/growth.ts";
 import { storeUsageOf, usageText } from "../../monitor/explain/store_findings.ts";
 import { right, tableLines } from "../../terminal/table.ts";
@@ -38,10 +39,11 @@ export function statusLines(
   contacts: Evidence["contacts"] = new Map(),
 ): string[] {
   const { clusterId, version, term } = status;
-  const parts = summary(status, stale);
+  const impairments = impairmentsOf({ contacts });
+  const parts = [...impairments.map(({ text }) => text), summary(status, stale)].join("; ");
   return [
     ...(outage === null
-      ? [`${HEADLINES[clusterState(status, stale)]}: ${parts}`]
+      ? [`${HEADLINES[clusterState(status, stale, impairments)]}: ${parts}`]
       : [`${HEADLINES.trouble}: ${outage}.`, parts]),
     `cluster ${clusterId}, metadata version ${version}, managers' term ${term}`,
     "",
@@ -121,9 +123,10 @@ export function statusObject(
   const { brokers, partitions: _, ...otherFields } = status;
   const rows = partitionRows(status, null, stale);
   return {
-    state: outage === null ? clusterState(status, stale) : "trouble",
+    state: outage === null ? clusterState(status, stale, impairmentsOf({ contacts })) : "trouble",
     stale,
     outage,
+    brokenLinks: brokenLinksOf({ contacts }).map(({ ends }) => ends),
     faultTolerance: faultToleranceOf(evidenceOf(status, { stale, contacts })),
     ...otherFields,
     brokers: brokers.map((broker) => ({ ...broker, state: brokerState(broker, status, stale) })),

@@ -10,10 +10,10 @@ import { type Clock, sleep, type Timer, withWallTime } from "../../base/clock.ts
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import type { Histogram, MetricFamily } from "../../base/metrics.ts";
+import type { MetricFamily } from "../../base/metrics.ts";
 import { type NetCounters, newCounters } from "../net/counters.ts";
 import { noUsers, type UserDirectory } from "../net/credentials.ts";
-import type { DiskReport } from "../net/disk_report.ts";
+import { type DiskReport, NO_DISK_REPORT } from "../net/disk_report.ts";
 import { checkPeerRecord, type HandshakePolicy, type RemoteIdentity } from "../net/handshake.ts";
 import type { Isolation } from "../net/isolation.ts";
 import { type ClusterKeys, clusterKeys } from "../net/keys.ts";
@@ -34,6 +34,8 @@ import {
 } from "../storage/identity.ts";
 import { readClockJump, writeClockJump } from "../storage/clock_jump.ts";
 import type { RequireKnownState } from "../storage/known_versions.ts";
+import type { SyncTimes } from "../storage/timed_disk.ts";
+import { type FitnessHooks, LeaderFitness } from "./leader_fitness.ts";
 import { type LeadershipTransfer, transferLeaderships } from "./leadership_transfer.ts";
 import { ClusterTime, type JumpStore } from "./cluster_time.ts";
 import { Host, type HostOptions } from "./host.ts";
@@ -76,6 +78,8 @@ export interface ProcessOptions extends Pick<HostOptions, EnvironmentKeys | Hook
   readonly disk: Disk;
   /** Returns the state of the disk, which the peers receive with each ping. */
   readonly diskReport?: () => DiskReport;
+  /** Makes the process give up its leaderships while it cannot do a leader's work. */
+  readonly fitness?: FitnessHooks;
   /** The maximum number of inbound connections. The default is `limits.connections`. */
   readonly maxConnections?: number;
   readonly newIdentity: () => string;
@@ -93,7 +97,7 @@ export interface ProcessOptions extends Pick<HostOptions, EnvironmentKeys | Hook
   /** Creates the host of the Raft groups. The simulator supplies one that it can observe. */
   readonly newHost?: (options: HostOptions) => Host;
   /** The histogram of disk sync durations, if they are measured. */
-  readonly syncTimes?: Histogram;
+  readonly syncTimes?: SyncTimes;
   /** Returns the metrics of the program around this process, such as those of its log and TLS. */
   readonly programMetrics?: () => MetricFamily[];
   /**
@@ -146,6 +150,8 @@ export class ServerProcess {
   readonly settledClock: Clock;
   readonly mux: Mux;
   readonly host: Host;
+  /** It is null for the nodes of a bank or a separate key-value store. */
+  readonly fitness: LeaderFitness | null;
   readonly counters: NetCounters = newCounters();
   /** The highest feature level that this process supports. */
   readonly maxLevel: number;
@@ -187,6 +193,7 @@ export class ServerProcess {
     this.settledClock = withWallTime(clock, () => time.settledMs());
     this.peers = new TcpPeers({
       diskReport: options.diskReport,
+      fitnessReport: () => this.fitness?.report(),
       time,
       self: this.directory.replicaId,
       policy,
@@ -217,6 +224,22 @@ export class ServerProcess {
       gateways: options.gateways,
     });
     this.host = this.newHost();
+    this.fitness = options.fitness === undefined ? null : this.newFitness(options.fitness);
+  }
+
+  private newFitness(hooks: FitnessHooks): LeaderFitness {
+    const { clock, logger, syncTimes, diskReport, neighbour } = this.options;
+    const fitness = new LeaderFitness({
+      ...hooks,
+      peers: this.peers,
+      replicas: () => this.host.replicas(),
+      diskReport: diskReport ?? (() => NO_DISK_REPORT),
+      syncTimes,
+      clock,
+      logger,
+    });
+    if (neighbour?.fitness) neighbour.fitness.sibling = fitness;
+    return fitness;
   }
 
   private newHost(): Host {
@@ -236,6 +259,7 @@ export class ServerProcess {
       onAddress: (peer, address) => this.peers.addReportedAddress(peer, address),
       onLevel: (level) => this.directory.raiseLevel(level),
       targetLevel: options.targetLevel,
+      declinesTransferFrom: (leader) => this.fitness?.declinesTransferFrom(leader) ?? false,
       addressesOf: options.addressesOf,
       onCorrupt: options.onCorrupt,
       onMembership: (...change) => options.onMembership?.(...change),
@@ -265,6 +289,7 @@ export class ServerProcess {
       this.bound = neighbour.bound;
     }
     this.address = advertise ?? this.bound;
+    this.fitness?.start();
     return this.bound;
   }
 
@@ -298,6 +323,7 @@ export class ServerProcess {
   /** Closes groups, connections and the data directory, in that order. */
   async stop(): Promise<void> {
     this.rpc.isStopping = true;
+    this.fitness?.stop();
     this.host.stop();
     this.storeTimer?.cancel();
     if (this.options.neighbour === undefined) await this.mux.close(STOP_GRACE_MS);

@@ -38,6 +38,7 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
     metric("trilog_clock_offset_seconds", process.time.errorMs / 1_000),
     labelledMetric("trilog_replica_behind_entries", lags),
     ...syncTimes === undefined ? [] : [metric("trilog_disk_sync_seconds", syncTimes)],
+    ...process.fitness?.metricFamilies() ?? [],
     metric("trilog_groups", totals.groups),
     metric("trilog_groups_led", totals.led),
     metric("trilog_uncommitted_entries", totals.uncommitted),

@@ -7,10 +7,11 @@
  *     [2, id, error|null, result]          a response; responses may arrive in any order
  *     [3, id]                              cancels a request, which then gets no response
  *     [4, error]                           the last frame before a side closes the connection
- *     [5, reading, disk] and [6, reading]  a ping from the peer that dialled, and its pong
+ *     [5, reading, disk, fitness]          a ping from the peer that dialled
+ *     [6, reading, isOneWay]               its pong; the flag is absent unless the reverse dial fails
  *
- * Only brokers report their disk. Releases up to feature level 3 send neither that report nor a clock
- * reading, and ignore every field after the channel.
+ * Only managers and brokers send the two reports. Releases up to feature level 3 send neither those
+ * nor a clock reading, release 0.5.0 sends only a broker's disk, and all ignore further fields.
  */
 
 import { errorToWire, TrilogError } from "../../base/errors.ts";

@@ -1,4 +1,4 @@
-/** This module defines the state of its disk that a broker reports in its pings. */
+/** This module defines the state of its disk that a manager or a broker reports in its pings. */
 
 import type { Packable } from "../../base/msgpack.ts";
 
@@ -11,6 +11,12 @@ export interface DiskReport {
 
 /** The state that is assumed of a peer that reports nothing, such as one of an earlier release. */
 export const NO_DISK_REPORT: DiskReport = { isFull: false, roomBytes: Infinity };
+
+/**
+ * A peer is a better leader than a full process only if it has this much more room. Disks that fill
+ * up together count as full in turns, and their leaders would all move to one of them.
+ */
+export const SIGNIFICANT_ROOM_BYTES = 1024 * 1024;
 
 export function encodeDiskReport({ isFull, roomBytes }: DiskReport): Packable {
   return [isFull, Number.isSafeInteger(roomBytes) ? roomBytes : null];

@@ -27,6 +27,7 @@ import {
   encodeDiskReport,
   NO_DISK_REPORT,
 } from "./disk_report.ts";
+import { decodeFitnessReport, encodeFitnessReport, type FitnessReport } from "./fitness_report.ts";
 import { Link, type LinkOptions, type RefusalSource } from "./link.ts";
 import type { PeerHandler, PeerTransport } from "./transport.ts";
 
@@ -37,8 +38,21 @@ export interface PeersOptions extends LinkOptions {
   readonly time: ClockExchange;
   /** Returns the state of the disk for a ping. By default, none is reported. */
   readonly diskReport?: (() => DiskReport) | undefined;
+  /** Returns this process's ability to lead, for a ping. It is sent only with a disk report. */
+  readonly fitnessReport?: (() => FitnessReport | undefined) | undefined;
   /** Called when a peer refuses this process, for example with `superseded` or `rolled_back`. */
   readonly onRefused: (error: TrilogError) => void;
+}
+
+/** What a process knows about its link to one peer. */
+export interface LinkState {
+  readonly peer: ReplicaId;
+  /** Whether each side has a connection on which it can send to the other. */
+  readonly isWorking: boolean;
+  /** Whether a ping or a pong of the peer has just arrived, which shows that it is running. */
+  readonly isHeard: boolean;
+  /** The report in the peer's last ping, or null if it had none, as in releases up to 0.5.0. */
+  readonly report: FitnessReport | null;
 }
 
 /**
@@ -52,6 +66,8 @@ const STABLE_MS = 1_000;
 export const PROBE_INTERVAL_MS = 1_000;
 /** The number of consecutive unanswered pings after which the connection is closed. */
 const MAX_UNANSWERED = 3;
+/** A peer counts as heard for this long, which allows for one late ping. */
+const HEARD_MS = 1.5 * PROBE_INTERVAL_MS;
 
 export class TcpPeers implements PeerTransport {
   readonly self: ReplicaId;
@@ -133,14 +149,24 @@ export class TcpPeers implements PeerTransport {
     this.handler?.frame(from, group, body);
   }
 
-  /** Records the clock reading and the disk report in a peer's ping, and returns the pong. */
-  onPing(from: ReplicaId, [, reading, disk]: readonly Packable[]): Packable {
+  /** Records the clock reading and the reports in a peer's ping, and returns the pong. */
+  onPing(from: ReplicaId, [, reading, disk, fitness]: readonly Packable[]): Packable {
     const link = this.links.get(from);
-    if (link !== undefined) link.disk = decodeDiskReport(disk);
+    link?.recordPing(decodeDiskReport(disk), decodeFitnessReport(fitness));
     const { time } = this.options;
     if (reading === undefined) return [Channel.pong];
     time.record(from, readingFromWire(reading));
-    return [Channel.pong, readingToWire(time.reading())];
+    const isOneWay = fitness !== undefined && link?.isConfigured && link.connection === null;
+    return [Channel.pong, readingToWire(time.reading()), ...isOneWay ? [true] : []];
+  }
+
+  linkState(peer: ReplicaId): LinkState | undefined {
+    return this.links.get(peer)?.state();
+  }
+
+  /** Returns the states of the links to all peers that have a configured address. */
+  linkStates(): LinkState[] {
+    return [...this.links.values()].filter((link) => link.isConfigured).map((link) => link.state());
   }
 
   /** Returns the state of a peer's disk as of its last ping. */
@@ -148,7 +174,7 @@ export class TcpPeers implements PeerTransport {
     return this.links.get(peer)?.disk ?? NO_DISK_REPORT;
   }
 
-  /** Reports a change of the disk's state without waiting for the next regular pings. */
+  /** Reports a change of this process's state without waiting for the next regular pings. */
   pingAll(): void {
     for (const link of this.links.values()) {
       if (link.connection !== null) link.ping(link.connection);
@@ -186,6 +212,11 @@ class PeerLink extends Link<PeersOptions> {
    */
   inboundCount = 0;
   disk = NO_DISK_REPORT;
+  private report: FitnessReport | null = null;
+  /** The time of the last ping or pong since this side's connection last ended. */
+  private heardAtMs = -Infinity;
+  /** Whether the peer's last pong said that it has no connection to this process. */
+  private isOneWay = false;
   /** The peer's candidate addresses, most likely first. */
   private addresses: readonly string[] = [];
   /** The address that the peer reported. It is tried if the configured addresses fail. */
@@ -246,6 +277,19 @@ class PeerLink extends Link<PeersOptions> {
     this.setAddresses([...this.addresses, address]);
   }
 
+  recordPing(disk: DiskReport, report: FitnessReport | null): void {
+    this.disk = disk;
+    this.report = report;
+    this.heardAtMs = this.options.clock.monotonicMs();
+    this.isOneWay = false;
+  }
+
+  state(): LinkState {
+    const { peer, report, connection, isOneWay } = this;
+    const isHeard = this.options.clock.monotonicMs() - this.heardAtMs < HEARD_MS;
+    return { peer, isWorking: connection !== null && !isOneWay, isHeard, report };
+  }
+
   inboundChanged(): void {
     if (this.inboundCount > 0) this.wasConnected = true;
     else if (this.isDown) this.dialNow();
@@ -286,9 +330,11 @@ class PeerLink extends Link<PeersOptions> {
    * Handles a frame from the peer. Only pongs and a close frame are valid on an outgoing
    * connection.
    */
-  protected onFrame([channel, reading]: readonly Packable[]): void {
+  protected onFrame([channel, reading, isOneWay]: readonly Packable[]): void {
     if (channel === Channel.pong) {
       this.unansweredPings = 0;
+      this.heardAtMs = this.options.clock.monotonicMs();
+      this.isOneWay = isOneWay === true;
       if (reading !== undefined) this.options.time.record(this.peer, readingFromWire(reading));
     } else if (channel !== Channel.farewell) {
       throw malformedFrame("a peer must respond on its own connection");
@@ -296,6 +342,7 @@ class PeerLink extends Link<PeersOptions> {
   }
 
   protected onDisconnected(): void {
+    this.heardAtMs = -Infinity;
     this.pingTimer?.cancel();
     if (this.options.clock.monotonicMs() - this.connectedAt < STABLE_MS) return this.redialLater();
     this.backoff.reset();
@@ -329,9 +376,12 @@ class PeerLink extends Link<PeersOptions> {
   }
 
   ping(connection: Connection): void {
-    const { time, diskReport } = this.options;
-    const disk = diskReport === undefined ? [] : [encodeDiskReport(diskReport())];
-    connection.send([Channel.ping, readingToWire(time.reading()), ...disk]);
+    const { time, diskReport, fitnessReport } = this.options;
+    const fitness = fitnessReport?.();
+    const reports = diskReport === undefined
+      ? []
+      : [encodeDiskReport(diskReport()), ...fitness ? [encodeFitnessReport(fitness)] : []];
+    connection.send([Channel.ping, readingToWire(time.reading()), ...reports]);
   }
 
   drop(reason: string): void {

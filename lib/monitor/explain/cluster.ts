@@ -33,6 +33,7 @@ import {
 } from "./commands.ts";
 import { explainServerMetrics, explainTopicMetrics } from "./diagnoses.ts";
 import { bySeverity, type Evidence, type Finding, orHealthy } from "./evidence.ts";
+import { brokenLinksOf } from "./fitness_findings.ts";
 import { growthOf, isPartOfServer } from "./growth.ts";
 import { absenceOf, hasEnded, type Outage, outageOf, partitionsAtRisk } from "./outage.ts";
 import { mergeServerFindings, remainingManagers } from "./server_findings.ts";
@@ -270,7 +271,10 @@ export function explainServers(
   };
   const impactOf = (absent: readonly BrokerStatus[]) =>
     describeImpact(absent, evidence.status, consequences);
-  return mergeServerFindings(parts, evidence, impactOf);
+  // The dashboard at one end of a broken link gets no answer from the other, which needs no restart.
+  const linkEnds = brokenLinksOf(evidence).flatMap(({ ends }) => ends);
+  return mergeServerFindings(parts, evidence, impactOf)
+    .filter(({ code, subject }) => code !== "server_unresponsive" || !linkEnds.includes(subject));
 }
 
 export function explainManager(manager: ManagerStatus, evidence: Evidence): Finding[] {

@@ -15,6 +15,7 @@ import {
 } from "../../queue/protocol/mod.ts";
 import { counted } from "../../base/units.ts";
 import { FINDINGS } from "./catalog/mod.ts";
+import type { Impairment } from "./fitness_findings.ts";
 import { growthOf } from "./growth.ts";
 
 /** The cluster states as scripts see them, each with the exit status of `cluster status`. */
@@ -26,11 +27,11 @@ export const CLUSTER_STATES = {
    * not finished.
    */
   busy: 0,
-  /** A broker is late or slow, which may indicate a problem. */
+  /** A broker is late or slow, or a disk is slow, which may indicate a problem. */
   suspect: 1,
   /**
-   * A broker is dead, a manager is unreachable, a partition is degraded or stalled, or there are
-   * too few brokers.
+   * A broker is dead, a manager is unreachable, a partition is degraded or stalled, a link is
+   * broken, a disk is full, or there are too few brokers.
    */
   trouble: 1,
   /** A majority of the managers is unreachable. */
@@ -130,7 +131,11 @@ export function brokerState(
 }
 
 /** Returns the one-word state that begins the output of `cluster status`. */
-export function clusterState(status: ClusterStatus, stale: boolean): ClusterState {
+export function clusterState(
+  status: ClusterStatus,
+  stale: boolean,
+  impairments: readonly Impairment[] = [],
+): ClusterState {
   if (stale) return "no_quorum";
   const brokers = status.brokers.map((broker) => brokerState(broker, status, stale));
   const partitions = status.partitions.map((partition) =>
@@ -139,8 +144,8 @@ export function clusterState(status: ClusterStatus, stale: boolean): ClusterStat
   const hasTrouble = brokers.includes("dead") || brokers.length < neededBrokers(status) ||
     status.managers.some(isOutOfContact) || partitions.includes("stalled") ||
     partitions.includes("degraded");
-  if (hasTrouble) return "trouble";
-  if (brokers.some((state) => state !== "alive")) return "suspect";
+  if (hasTrouble || impairments.some(({ level }) => level === "trouble")) return "trouble";
+  if (brokers.some((state) => state !== "alive") || impairments.length > 0) return "suspect";
   const isBusy = partitions.some((state) => state !== "ok") || growthOf(status) !== null ||
     status.closedTopics > 0;
   return isBusy ? "busy" : "healthy";

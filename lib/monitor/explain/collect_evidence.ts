@@ -16,6 +16,7 @@ import {
 } from "../../queue/protocol/mod.ts";
 import { diskUsageIn } from "./disk_reports.ts";
 import type { Contact, Finding, ReplicaLag } from "./evidence.ts";
+import { fitnessReportsIn } from "./fitness_findings.ts";
 import { explainGroup, type NodeState } from "./group.ts";
 import { jobReportsIn } from "./job_reports.ts";
 import { lagsIn } from "./lagging.ts";
@@ -135,6 +136,7 @@ export function reportsIn(
     tls: tlsReportIn(families),
     droppedLines: droppedLinesIn(families),
     ...timeReportsIn(families),
+    ...fitnessReportsIn(families),
   };
 }
 

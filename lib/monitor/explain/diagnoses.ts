@@ -5,6 +5,7 @@
 
 import { explainBlockedCompactions, explainDisks } from "./disk_findings.ts";
 import type { Evidence, Finding } from "./evidence.ts";
+import { explainLinks, explainSlowDisks } from "./fitness_findings.ts";
 import { explainJobs } from "./job_findings.ts";
 import { explainBacklogs, explainLags } from "./lagging.ts";
 import { explainLogs } from "./log_findings.ts";
@@ -15,6 +16,7 @@ import { explainTls } from "./tls_findings.ts";
 /** Each returns findings whose subject is the name of a server. */
 const SERVER_DIAGNOSES: readonly ((evidence: Evidence) => Finding[])[] = [
   explainDisks,
+  explainSlowDisks,
   explainClocks,
   explainTls,
   explainLogs,
@@ -31,8 +33,9 @@ const TOPIC_DIAGNOSES: readonly ((evidence: Evidence, topic?: string) => Finding
 ];
 
 export function explainServerMetrics(evidence: Evidence, server?: string): Finding[] {
-  return SERVER_DIAGNOSES.flatMap((diagnose) => diagnose(evidence))
+  const findings = SERVER_DIAGNOSES.flatMap((diagnose) => diagnose(evidence))
     .filter(({ subject }) => subject === (server ?? subject));
+  return [...explainLinks(evidence, server), ...findings];
 }
 
 export function explainTopicMetrics(evidence: Evidence, topic?: string): Finding[] {

@@ -19,6 +19,9 @@ export interface Contact {
   /** The free space on the server's data disk, or null if the server did not report it. */
   readonly freeBytes: number | null;
   readonly disk?: DiskUsage;
+  readonly hasSlowDisk?: boolean;
+  /** The names of the running servers to which this server has no working link. */
+  readonly brokenLinks?: readonly string[];
   /** The server's data directory and a manager's HTTP address, if the server reported them. */
   readonly directory?: string | null;
   readonly http?: string | null;

@@ -10,6 +10,7 @@ import type { BrokerStatus, ClusterStatus, ManagerStatus } from "../../queue/pro
 import { counted } from "../../base/units.ts";
 import { brokerState, isOutOfContact } from "./cluster_state.ts";
 import type { Evidence } from "./evidence.ts";
+import { brokenLinksOf } from "./fitness_findings.ts";
 import {
   currentVoters,
   growthOf,
@@ -48,8 +49,14 @@ export function faultToleranceOf(evidence: Evidence, contactWithinMs = Infinity)
   const reason = evidence.stale
     ? "no majority of the managers answers"
     : tooFewServers(evidence.status) ?? unavailableVoters(evidence, contactWithinMs) ??
-      withoutLeaders(evidence.status);
+      withoutLeaders(evidence.status) ?? brokenLink(evidence);
   return { anyServerMayFail: reason === null, reason };
+}
+
+/** The two ends of a broken link cannot form a majority without a third server. */
+function brokenLink(evidence: Evidence): string | null {
+  const [link] = brokenLinksOf(evidence);
+  return link === undefined ? null : `the link between ${listNames(link.ends)} is broken`;
 }
 
 function tooFewServers(status: ClusterStatus): string | null {

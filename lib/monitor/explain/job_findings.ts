@@ -10,6 +10,7 @@ import type { FindingDefinition } from "./catalog/definition.ts";
 import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import { clientCommand } from "./commands.ts";
 import type { Evidence, Finding } from "./evidence.ts";
+import { listNames } from "./growth.ts";
 import type {
   EvictionReport,
   QueueReport,
@@ -326,15 +327,27 @@ function evictedResults(
   const rest = oldestResultMs === null
     ? "no result is left"
     : `the oldest remaining result is ${roundedDuration(oldestResultMs)} old`;
+  const full = [...evidence.contacts.keys()].filter((id) =>
+    evidence.contacts.get(id)!.disk?.isFull
+  );
+  // A coordinator omits results for lack of space only if a majority of its replicas has none.
+  const lacksSpace = full.length > 1 || full.includes(server);
+  const cause = !lacksSpace
+    ? "the table of results was full"
+    : full.length === 1
+    ? `the disk of ${full[0]} is full`
+    : `the disks of ${listNames(full)} are full`;
   return {
     ...codeAndLevel("results_evicted"),
     subject: group,
     queue: { group, label: FINDINGS.results_evicted.label },
     text: `Results of group ${group} were evicted early, most recently ` +
-      `${roundedDuration(sinceEvictionMs)} ago: the table of results was full`,
+      `${roundedDuration(sinceEvictionMs)} ago: ${cause}`,
     fact: `its coordinator, ${server}, has evicted ${counted(evicted, "result")}, and ${rest}`,
     ageMs: ageOf(server, evidence),
-    advice: "Return smaller results, or keep them for a shorter time",
-    command: command(`group set ${group} --keep-results DURATION`),
+    advice: lacksSpace
+      ? "Free some disk space"
+      : "Return smaller results, or keep them for a shorter time",
+    command: lacksSpace ? null : command(`group set ${group} --keep-results DURATION`),
   };
 }

@@ -91,6 +91,8 @@ import { JobIds } from "./job_ids.ts";
 import { newValidationMutex } from "./large_batches.ts";
 import { LatestAssignments } from "./latest_assignments.ts";
 import { type Heartbeat, ManagerLink } from "./manager_link.ts";
+import { ManagerProbes } from "./manager_probes.ts";
+import { LinkWitnesses } from "../compat/broker/link_witnesses.ts";
 import { OffsetCleaner } from "../coordinator/service/offset_cleaning.ts";
 import { committedOffset, lastCompaction, listOffsets, lostOffsets } from "./offsets.ts";
 import { verifyPartition } from "../coordinator/service/transaction_status.ts";
@@ -144,6 +146,8 @@ export class Broker {
   private readonly reconciler: Reconciler;
   private readonly reports: ReplicaReports;
   private readonly managerLink: ManagerLink;
+  private readonly managerProbes: ManagerProbes;
+  private readonly witnesses: LinkWitnesses;
   private readonly fetching: FetchService;
   readonly metrics: BrokerMetrics;
   private readonly retention: Retention;
@@ -175,18 +179,7 @@ export class Broker {
     const syncs = new DeferredSyncs(space.disk);
     const { journalBytes = limits.journalBytes } = options;
     const disk = this.journaledDisk = new JournaledDisk(syncs, journalBytes, clock);
-    this.process = new ServerProcess({
-      ...options,
-      users: this.access,
-      disk,
-      addressesOf: (id, node) => [this.dialAddress(id, node), node.address],
-      supersededReason: (name) => this.assignments.supersededReason(name),
-      onCorrupt: (group, error) => this.quarantine(group, error),
-      onFatal: (error) => this.fatal(error),
-      requireKnownState: (state) => requireKnownState(state, options.keyValueStore),
-      targetLevel: (group) => this.targetLevel(group),
-      diskReport: () => space.report(),
-    }, "broker");
+    this.process = this.newProcess();
     const { directory, host, caller, peers, calendar, settledClock } = this.process;
     disk.begin(directory);
     this.hosting = new Hosting({
@@ -230,6 +223,29 @@ export class Broker {
     this.offsetCleaner = new OffsetCleaner(queue, this.coordinators, logger);
     this.jobIds = new JobIds(this.coordinatorLink, () => this.knownLevel(), this.metrics, logger);
     this.logStarts = new LogStarts(caller, logger);
+    this.witnesses = new LinkWitnesses(peers, caller, this.assignments);
+    this.managerProbes = new ManagerProbes(caller, clock, logger);
+    this.process.fitness!.otherLinks = this.managerProbes.links;
+  }
+
+  private newProcess(): ServerProcess {
+    const { options, assignments } = this;
+    return new ServerProcess({
+      ...options,
+      users: this.access,
+      disk: this.journaledDisk,
+      addressesOf: (id, node) => [this.dialAddress(id, node), node.address],
+      supersededReason: (name) => assignments.supersededReason(name),
+      onCorrupt: (group, error) => this.quarantine(group, error),
+      onFatal: (error) => this.fatal(error),
+      requireKnownState: (state) => requireKnownState(state, options.keyValueStore),
+      targetLevel: (group) => this.targetLevel(group),
+      diskReport: () => this.space.report(),
+      fitness: {
+        nameOf: (id) => assignments.nodeOf(id).name,
+        runningAmong: (missing) => this.witnesses.runningAmong(missing),
+      },
+    }, "broker");
   }
 
   private newCoordinators(): CoordinatorService {
@@ -292,7 +308,7 @@ export class Broker {
       logger: options.logger,
       marks: options.marks,
       electionTimeoutMs: options.electionTimeoutMs,
-      isFull: (id) => this.process.peers.diskOf(id).isFull,
+      mayTransferTo: (id) => this.process.fitness!.mayTransferTo(id),
       onUrgentChange: () => this.managerLink.reportNow(),
       onFailed: (error) => this.fatal(error),
     });
@@ -317,6 +333,7 @@ export class Broker {
       heartbeat: () => this.heartbeat(),
       onRegistered: ({ clusterId }) => directory.becomeMember(clusterId),
       onAssignments: (assignments) => this.applyAssignments(assignments),
+      onManagers: (managers) => this.managerProbes.managers = managers,
       onLevel: (level) => {
         this.level = Math.max(this.level, level);
         this.registration?.resolve();
@@ -592,6 +609,8 @@ export class Broker {
     this.process.listen();
     this.reconciler.start();
     void this.managerLink.run();
+    // The links of a server that has a manager are checked by that manager's pings.
+    if (this.options.neighbour === undefined && !this.options.server) this.managerProbes.start();
     void this.users?.run();
     this.startMaintenance();
   }
@@ -823,6 +842,8 @@ export class Broker {
     this.stopping = true;
     this.space.stop();
     this.managerLink.stop();
+    this.managerProbes.stop();
+    this.process.fitness!.stop();
     this.users?.stop();
     this.reconciler.stop();
     this.coordinators.stop();

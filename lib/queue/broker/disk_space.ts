@@ -183,7 +183,8 @@ export class DiskSpace {
     });
   }
 
-  private recordShortage(bytes: number): void {
+  /** Makes the disk count as full until `bytes` fit, or for a few seconds. */
+  recordShortage(bytes: number): void {
     this.shortage = { bytes, untilMs: this.options.clock.monotonicMs() + SHORTAGE_MS };
     if (this.state !== "starting") this.updateIsFull();
   }

@@ -5,6 +5,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
+import { SIGNIFICANT_ROOM_BYTES } from "../../consensus/net/disk_report.ts";
 import type { TcpPeers } from "../../consensus/net/peers.ts";
 import { quorumValue } from "../../consensus/raft/quorum.ts";
 import { type Entry, EntryKind, type ReplicaId } from "../../consensus/raft/types.ts";
@@ -59,6 +60,20 @@ export class GroupSpace implements ReplicaSpace {
     // A peer that is briefly disconnected has no room for cleanup, but its disk is not full.
     const roomBytes = this.isFull() ? this.cleanupRoomBytes() : local.recentRoomBytes();
     return roomBytes - local.disk.targetBytes / 2;
+  }
+
+  othersRoomBytes(): number {
+    const { local, peers } = this.broker;
+    const roomOf = (id: ReplicaId) => this.peerHasSpace(id) ? peers.diskOf(id).roomBytes : 0;
+    const roomBytes = quorumValue(this.replica.raft.membership, roomOf);
+    const hasMoreRoom = roomBytes >= local.recentRoomBytes() + SIGNIFICANT_ROOM_BYTES;
+    return hasMoreRoom ? roomBytes - local.disk.targetBytes / 2 : -Infinity;
+  }
+
+  requireBestLeader(action: string, bytes: number): void {
+    if (bytes <= this.optionalRoomBytes() || this.othersRoomBytes() <= 0) return;
+    this.broker.local.recordShortage(bytes);
+    this.served.requireSpace(action, bytes);
   }
 
   refusal(action: string, bytes: number): TrilogError | null {

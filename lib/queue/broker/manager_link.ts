@@ -21,6 +21,7 @@ import {
   type Assignments,
   heartbeatBrokerMethod,
   type HeartbeatBrokerRequest,
+  type ManagerMetadata,
   metadataMethod,
   registerBrokerMethod,
   type RegisterBrokerRequest,
@@ -38,6 +39,7 @@ export interface ManagerLinkOptions {
   readonly heartbeat: () => Heartbeat;
   readonly onRegistered: (response: RegisterBrokerResponse) => void;
   readonly onAssignments: (assignments: Assignments) => void;
+  readonly onManagers?: (managers: readonly ManagerMetadata[]) => void;
   /** Receives the cluster's feature level after every heartbeat response. */
   readonly onLevel: (level: number) => void;
   /** Is called if the managers reject this broker's identity. The broker must then stop. */
@@ -196,6 +198,7 @@ export class ManagerLink {
       const request = { topics: [], consistency: "stale" } as const;
       const metadata = await managers.request(metadataMethod, request, REQUEST_MS);
       managers.update(leaderFirst(metadata.managers));
+      this.options.onManagers?.(metadata.managers);
     } catch (thrown) {
       logger.debug("cannot refresh the list of managers", {
         reason: toTrilogError(thrown).message,

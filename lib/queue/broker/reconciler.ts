@@ -25,8 +25,8 @@ import type { ServedReplica } from "../replica/served_replica.ts";
 export interface ReconcilerOptions extends BrokerContext {
   readonly logger: Logger;
   readonly electionTimeoutMs: number;
-  /** Returns whether a peer has reported that its disk is full. */
-  readonly isFull: (id: ReplicaId) => boolean;
+  /** Returns whether a peer is at least as fit to lead as this broker. */
+  readonly mayTransferTo: (id: ReplicaId) => boolean;
   /** Is called when the managers should receive a report before the next regular heartbeat. */
   readonly onUrgentChange: () => void;
   /** Is called if the disk failed while a replica was being closed. */
@@ -545,7 +545,7 @@ export class Reconciler {
     const nowMs = this.options.clock.monotonicMs();
     const isTooSoon = history.ledTerm === 0 || nowMs - history.ledSinceMs < MIN_LEADERSHIP_MS ||
       nowMs - history.transferredMs < MIN_TRANSFER_INTERVAL_MS;
-    if (isTooSoon || this.transfersLeft === 0 || this.options.isFull(to)) {
+    if (isTooSoon || this.transfersLeft === 0 || !this.options.mayTransferTo(to)) {
       this.changed.add(partition);
       return;
     }

@@ -18,6 +18,7 @@ import {
 import {
   method,
   partitionFields,
+  readMethod,
   type RequestOf,
   type ResponseOf,
   serverFields,
@@ -209,6 +210,18 @@ export const heartbeatBrokerMethod = method("manager.heartbeat_broker", {
 });
 export type HeartbeatBrokerRequest = RequestOf<typeof heartbeatBrokerMethod>;
 export type HeartbeatBrokerResponse = ResponseOf<typeof heartbeatBrokerMethod>;
+
+/**
+ * Tests the link from a broker to one manager. The method stores nothing, and so needs no feature
+ * level.
+ */
+export const checkLinksMethod = readMethod("manager.check_links", {
+  /** The replica ids of the running managers that the broker cannot reach. */
+  broken: t.list(t.token),
+}, {
+  /** The replica ids of the other managers that this manager reaches. */
+  reached: t.list(t.token),
+});
 
 export const nodeNumber = t.record({
   /** The name of the broker. */

@@ -13,6 +13,16 @@ export interface ReplicaSpace {
    */
   optionalRoomBytes(): number;
   /**
+   * Returns the same room on a majority of the voters without this broker. It is negative unless they
+   * have much more room than this broker.
+   */
+  othersRoomBytes(): number;
+  /**
+   * Throws `disk_full` and transfers the leadership if `bytes` of optional data do not fit here, and
+   * the other voters have more room.
+   */
+  requireBestLeader(action: string, bytes: number): void;
+  /**
    * Returns the `disk_full` error with which a leader must refuse `bytes` of new messages or keys, or
    * null. It is called before the proposal, because an entry that waits for space would block all
    * later ones, including those that free space.
@@ -24,5 +34,7 @@ export const UNLIMITED_SPACE: ReplicaSpace = {
   isFull: () => false,
   cleanupRoomBytes: () => Infinity,
   optionalRoomBytes: () => Infinity,
+  othersRoomBytes: () => Infinity,
+  requireBestLeader: () => {},
   refusal: () => null,
 };

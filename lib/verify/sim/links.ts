@@ -66,6 +66,7 @@ export const goodLinks: LinkQuality = { loss: 0, delayMs: [0.1, 0.3], shortReadP
 
 export class Links extends LinkFaults {
   private readonly down = new Set<string>();
+  private readonly refusals = new Set<string>();
 
   constructor(private readonly random: Prng, public quality: LinkQuality = goodLinks) {
     super();
@@ -75,6 +76,20 @@ export class Links extends LinkFaults {
   setPowered(machine: string, up: boolean): void {
     if (up) this.down.delete(machine);
     else this.down.add(machine);
+  }
+
+  /** Refuses new connections from one machine to another, as a firewall does, until `heal`. */
+  refuse(from: string, to: string): void {
+    this.refusals.add(linkOf(from, to));
+  }
+
+  isRefused(from: string, to: string): boolean {
+    return this.refusals.has(linkOf(from, to));
+  }
+
+  override heal(): void {
+    super.heal();
+    this.refusals.clear();
   }
 
   isUp(machine: string): boolean {

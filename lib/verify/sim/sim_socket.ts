@@ -264,7 +264,7 @@ export class SimSocket implements Socket {
     if (this.pendingRead !== null) this.process.deliver("read", () => this.resumeRead());
   }
 
-  private sendReset(): void {
+  sendReset(): void {
     const { process, links, link } = this;
     const other = this.other!;
     process.scheduler.after(links.delayMs(...link), `reset ${linkOf(...link)}`, () => {

@@ -84,6 +84,14 @@ export class SimStreams {
     };
   }
 
+  /** Resets all connections between two machines, whose processes keep running. */
+  reset(left: string, right: string): void {
+    for (const [{ name }, sockets] of this.sockets) {
+      const other = name === left ? right : name === right ? left : null;
+      for (const socket of sockets) if (socket.peer.process.name === other) socket.sendReset();
+    }
+  }
+
   private listen(process: SimProcess, address: string): Listener {
     if (this.listening.has(address)) {
       throw new TrilogError("invalid_argument", `Cannot listen on ${address}: it is in use`);
@@ -127,7 +135,7 @@ export class SimStreams {
       }
       const listener = this.listening.get(address);
       const backMs = links.delayMs(host, process.name);
-      if (listener === undefined) {
+      if (listener === undefined || links.isRefused(process.name, host)) {
         const refused = () =>
           process.deliver("refused", () => result.reject(socketError("refused")));
         scheduler.after(backMs, `refuse ${process.name}`, refused);

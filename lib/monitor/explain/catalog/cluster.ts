@@ -48,6 +48,20 @@ export const CLUSTER_FINDINGS = {
         "its disk (`trilog_disk_sync_seconds`), its processor and the network.",
     },
   },
+  link_broken: {
+    level: "trouble",
+    meaning: "Two running servers cannot reach each other, in one direction or in both.",
+    alert: {
+      name: "TrilogLinkIsBroken",
+      expression: ["max by (job, server, peer) (trilog_link_broken) == 1"],
+      duration: "1m",
+      severity: "warning",
+      summary: "The link between {{ $labels.server }} and {{ $labels.peer }} is broken",
+      description: "Two running servers cannot reach each other, so other servers do their work " +
+        "as leaders. The cluster may not survive a second failure. Check the routes and " +
+        "firewalls between the two, in both directions.",
+    },
+  },
   no_majority: {
     level: "trouble",
     meaning: "The managers, or the nodes of a bank or a key-value store, have no majority.",

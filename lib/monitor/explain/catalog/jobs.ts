@@ -230,7 +230,7 @@ export const JOB_FINDINGS = {
   results_evicted: {
     level: "warning",
     meaning: "A result was deleted before its group's `--keep-results` time in the last " +
-      `${RECENT_SECONDS / 60} minutes, because the table of results was full.`,
+      `${RECENT_SECONDS / 60} minutes, because the table of results or most disks were full.`,
     threshold: RECENT_SECONDS,
     label: "results evicted",
     alert: {
@@ -240,8 +240,8 @@ export const JOB_FINDINGS = {
       severity: "warning",
       summary: "Results of {{ $labels.group }} are evicted early",
       description: `A result was deleted early in the last ${RECENT_SECONDS / 60} minutes, ` +
-        "because the table of results was full. Return smaller results, or keep them for a " +
-        "shorter time with `trilog group set GROUP --keep-results`.",
+        "because the table of results or most disks were full. Free some disk space, return " +
+        "smaller results, or keep them for a shorter time with `trilog group set GROUP --keep-results`.",
     },
   },
 } as const satisfies FindingDefinitions;

@@ -1,5 +1,6 @@
 /** PURE. This module defines the findings about resources that run out, such as disk space. */
 
+import { limits } from "../../../base/limits.ts";
 import type { AlertRule, FindingDefinitions } from "./definition.ts";
 
 const LOW_DISK_GIB = 1;
@@ -70,6 +71,20 @@ export const RESOURCE_FINDINGS = {
       summary: "Server {{ $labels.server }} has no space for new messages",
       description: "A broker refuses new messages and keys because its disk is full. Free some " +
         "space, lower the retention limits of large topics, or delete a topic.",
+    },
+  },
+  disk_slow: {
+    level: "suspect",
+    meaning: `For several seconds, every sync of a disk has taken over ${limits.slowSyncMs} ms.`,
+    alert: {
+      name: "TrilogDiskIsSlow",
+      expression: ["max by (job, server) (trilog_disk_slow) == 1"],
+      duration: "5m",
+      severity: "warning",
+      summary: "The disk of {{ $labels.server }} is slow",
+      description: `Every sync of a server's disk takes over ${limits.slowSyncMs} ms, so other ` +
+        "servers do its work as a leader. Check the disk, its throughput limit, and what else " +
+        "writes to it.",
     },
   },
   compaction_lacks_space: {

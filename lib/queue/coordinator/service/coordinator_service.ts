@@ -101,7 +101,7 @@ import { countJobs, listJobCounts } from "./job_count_service.ts";
 import { QueueMessages } from "./queue_messages.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import { QueueGroupGuard } from "../sqs_queues/queue_group_guard.ts";
-import { bytesOfCompletions, withSpace } from "./step_space.ts";
+import { roomForResults, withSpaceForReports } from "./step_space.ts";
 import { GroupChangeLock, WorkPermissions } from "./work_permissions.ts";
 import { partitionLabel } from "../../protocol/partition_label.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
@@ -660,8 +660,7 @@ export class CoordinatorService {
       : null;
     const accepted = checked?.request ?? request;
     const serve = () => coordinator.work(accepted, call.from, isCancelled);
-    const bytes = bytesOfCompletions(coordinatorPartition, accepted);
-    const response = await (bytes === 0 ? serve() : withSpace(coordinatorPartition, bytes, serve));
+    const response = await withSpaceForReports(coordinatorPartition, accepted, serve);
     // The topics of the returned jobs are authorized too. A retry gets the original response, so a
     // caller that sends the id of another user's worker could otherwise read that worker's jobs.
     const otherTopics = response.jobs.map(({ topic }) => topic).filter((topic) =>
@@ -782,7 +781,7 @@ export class CoordinatorService {
       level: () => replica.level,
       clusterLevel: () => this.options.clusterLevel() ?? replica.level,
       barrier: () => replica.mayReadLocally ? Promise.resolve() : replica.readBarrier(),
-      valueRoomBytes: () => coordinatorPartition.space.optionalRoomBytes(),
+      valueRoomBytes: () => roomForResults(coordinatorPartition),
       propose: async (command) => {
         const { id, response } = await replica.propose(command);
         return { index: id.index, response };

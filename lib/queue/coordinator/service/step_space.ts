@@ -1,6 +1,7 @@
 /**
  * This module keeps the values and messages of jobs with steps out of the part of a full disk's spare
  * file that job outcomes and cleanup need. They cannot be omitted, so their senders have to wait.
+ * Other results can, but only if no other broker has room for them.
  */
 
 import { bytesOfAllSent, type WorkRequest } from "../../protocol/mod.ts";
@@ -11,6 +12,7 @@ export const FIELD_BYTES = 400;
 
 /** The size of the writes that have been admitted, and that the disks may not show yet. */
 const admittedBytes = new WeakMap<CoordinatorPartition, number>();
+const admittedResultBytes = new WeakMap<CoordinatorPartition, number>();
 
 /** Makes a write of `bytes`, or throws `disk_full`. */
 export async function withSpace<Result>(
@@ -31,13 +33,51 @@ export async function withSpace<Result>(
   }
 }
 
+/**
+ * Serves a request whose results the coordinator would omit for lack of space. If another broker
+ * could store them, it throws `disk_full` instead, and the worker repeats the request there.
+ */
+async function withSpaceForResults<Result>(
+  partition: CoordinatorPartition,
+  bytes: number,
+  write: () => Promise<Result>,
+): Promise<Result> {
+  const totalBytes = (admittedResultBytes.get(partition) ?? 0) + bytes;
+  partition.space.requireBestLeader("store the results of jobs in", totalBytes);
+  admittedResultBytes.set(partition, totalBytes);
+  try {
+    return await write();
+  } finally {
+    admittedResultBytes.set(partition, admittedResultBytes.get(partition)! - bytes);
+  }
+}
+
+/** Serves a worker's request, or throws `disk_full` if it must be repeated later or elsewhere. */
+export function withSpaceForReports<Result>(
+  partition: CoordinatorPartition,
+  request: WorkRequest,
+  serve: () => Promise<Result>,
+): Promise<Result> {
+  const bytes = bytesOfCompletions(partition, request);
+  if (bytes > 0) return withSpace(partition, bytes, serve);
+  const valueBytes = request.results
+    .reduce((sum, { completion }) => sum + bytesOfValue(completion?.value), 0);
+  const isStored = valueBytes > 0 && partition.machine.keepResultsMs(request.group) > 0;
+  return isStored ? withSpaceForResults(partition, valueBytes, serve) : serve();
+}
+
+/** The local disk may fill up after a request was admitted, and the others then commit the entry. */
+export function roomForResults({ space }: CoordinatorPartition): number {
+  return Math.max(space.optionalRoomBytes(), space.othersRoomBytes());
+}
+
 export function bytesOfValue(value: string | null | undefined): number {
   // A UTF-16 code unit takes at most three bytes.
   return 3 * (value?.length ?? 0);
 }
 
 /** Returns the size of what the completions in a worker's request add to a group with steps. */
-export function bytesOfCompletions(
+function bytesOfCompletions(
   { machine }: CoordinatorPartition,
   { group, results }: WorkRequest,
 ): number {

@@ -4,13 +4,13 @@
  */
 
 import { limits } from "../../../base/limits.ts";
-import { Histogram } from "../../../base/metrics.ts";
 import { Prng } from "../../../base/prng.ts";
 import { Access } from "../../../queue/access/access.ts";
 import type { Broker } from "../../../queue/broker/broker.ts";
 import { MetadataMachine } from "../../../queue/metadata/machine.ts";
 import type { Node } from "../../../consensus/node/node.ts";
 import type { ProcessOptions } from "../../../consensus/multiraft/process.ts";
+import { SyncTimes, TimedDisk } from "../../../consensus/storage/timed_disk.ts";
 import { startBroker } from "../../../server/broker.ts";
 import { ClusterApi, type ClusterApiOptions } from "../../../server/cluster_api.ts";
 import { type ManagerSettings, startManager } from "../../../server/manager.ts";
@@ -29,7 +29,9 @@ export class ManagerMachine extends Machine {
     const { peers, options: { managerSegmentBytes: segmentBytes } } = this.world;
     const settings = managerSettings(this.world);
     const access = new Access(true);
-    const started = startManager({ ...options, peers }, settings, access, { segmentBytes });
+    const started = startManager({ ...options, ...timed(options), peers }, settings, access, {
+      segmentBytes,
+    });
     this.node = started.node;
     this.metadata = started.machine;
     return { server: started.node.process, stop: started.stop };
@@ -49,7 +51,12 @@ export class BrokerMachine extends Machine {
 
   protected override launch(options: ProcessOptions): Program {
     const managers = this.world.peers.map(({ address }) => address);
-    const broker = startBroker({ ...options, ...this.brokerSettings(), managers });
+    const broker = startBroker({
+      ...options,
+      ...timed(options),
+      ...this.brokerSettings(),
+      managers,
+    });
     this.broker = broker;
     const { process, access } = broker;
     const api = this.world.options.hasOtherClients ? openApi({ process, access, managers }) : null;
@@ -95,7 +102,7 @@ export class ServerMachine extends BrokerMachine {
     for (const root of this.roots) disk.makeDirectory(root);
     disk.syncDirectory("");
     const [broker, manager] = this.roots
-      .map((root) => ({ disk: subDisk(disk, root), syncTimes: new Histogram() }));
+      .map((root) => timed({ disk: subDisk(disk, root), clock: options.clock }));
     const started = startServer({
       ...options,
       disks: { manager, broker },
@@ -120,6 +127,11 @@ export class ServerMachine extends BrokerMachine {
     const others = this.world.peers.filter(({ name }) => name !== this.name);
     return this.join ?? others.map(({ address }) => address);
   }
+}
+
+function timed({ disk, clock }: Pick<ProcessOptions, "disk" | "clock">) {
+  const syncTimes = new SyncTimes();
+  return { disk: new TimedDisk(disk, clock, syncTimes), syncTimes };
 }
 
 function managerSettings({ options, marks }: DeploymentContext): ManagerSettings {

@@ -537,6 +537,7 @@ const internalRows: readonly Row[] = [
     "groups.finished_ranges",
     "groups.position",
     "groups.positions",
+    "manager.check_links",
     "manager.delegated",
     "manager.deleted_groups",
     "manager.heartbeat_broker",

@@ -1,0 +1,223 @@
+/**
+ * This module makes a process that cannot do a leader's work give its leaderships to one that can.
+ * Each process computes a penalty from its links and its disk, and reports it in its pings. See
+ * "Servers that cannot lead" in DESIGN.md.
+ */
+
+import type { Clock, Timer } from "../../base/clock.ts";
+import type { Logger } from "../../base/logger.ts";
+import { labelledMetric, metric } from "../../base/metric_catalog.ts";
+import type { MetricFamily } from "../../base/metrics.ts";
+import { every } from "../../base/periodic.ts";
+import { type DiskReport, NO_DISK_REPORT, SIGNIFICANT_ROOM_BYTES } from "../net/disk_report.ts";
+import type { FitnessReport } from "../net/fitness_report.ts";
+import { type LinkState, PROBE_INTERVAL_MS, type TcpPeers } from "../net/peers.ts";
+import { quorumValue } from "../raft/quorum.ts";
+import type { ReplicaId } from "../raft/types.ts";
+import type { SyncTimes } from "../storage/timed_disk.ts";
+import { BrokenLinks } from "./broken_links.ts";
+import { transferLeaderships } from "./leadership_transfer.ts";
+import type { Replica } from "./replica.ts";
+import { SlowDisk } from "./slow_disk.ts";
+
+/** A fault's penalty grows with the share of a leader's work that it stops. */
+const PENALTY = { recovering: 1, slowDisk: 10, brokenLink: 100, fullDisk: 1_000_000 } as const;
+/** The number of checks for which a process counts as recovering. It doubles with each relapse. */
+const RECOVERY_CHECKS = { first: 10, most: 320 } as const;
+/** A fault after this many healthy checks is not a relapse. */
+const RELAPSE_CHECKS = 600;
+/** Each transfer causes an election, and a process may lead thousands of groups. */
+const MAX_TRANSFERS_PER_CHECK = 256;
+/** A transfer that fails blocks its group's writes for an election timeout. */
+const TRANSFER_RETRY_MS = 5_000;
+/** The time for which a link that another process has reported counts as broken. */
+const REPORTED_LINK_MS = 10_000;
+
+/** What the role of a process contributes. */
+export interface FitnessHooks {
+  readonly nameOf: (peer: ReplicaId) => string;
+  /**
+   * Returns those of the `missing` peers that are known to be running although no report says so.
+   * It is called at each check.
+   */
+  readonly runningAmong?: (missing: readonly ReplicaId[]) => readonly ReplicaId[];
+}
+
+export interface LeaderFitnessOptions extends FitnessHooks {
+  readonly peers: Pick<TcpPeers, "self" | "linkStates" | "linkState" | "diskOf" | "pingAll">;
+  readonly replicas: () => Iterable<Replica>;
+  readonly diskReport: () => DiskReport;
+  readonly syncTimes: SyncTimes | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export class LeaderFitness {
+  /** The broker of the same server. It writes and connects more, so it notices faults sooner. */
+  sibling: LeaderFitness | null = null;
+  /** Further servers to which links are broken. They appear in the metrics but have no penalty. */
+  otherLinks: Pick<BrokenLinks, "names"> | null = null;
+  private readonly links: BrokenLinks;
+  private readonly disk: SlowDisk | null;
+  private latest: FitnessReport = { penalty: 0, missing: [], reached: [], linkEnds: [] };
+  /** The processes that the peers' reports place at an end of a broken link. */
+  private endsKnownToPeers = new Set<ReplicaId>();
+  /** The arguments of {@link recordLinkEnd}, with the times at which they expire. */
+  private readonly recordedEnds = new Map<ReplicaId, number>();
+  private space = NO_DISK_REPORT;
+  private healthyChecks = Infinity;
+  private recoveryChecks: number = RECOVERY_CHECKS.first;
+  private readonly transfers = new WeakMap<Replica, { term: number; atMs: number }>();
+  private timer: Timer | null = null;
+
+  constructor(private readonly options: LeaderFitnessOptions) {
+    this.links = new BrokenLinks(options.logger, options.nameOf);
+    this.disk = options.syncTimes === undefined ? null : new SlowDisk(options.syncTimes);
+  }
+
+  start(): void {
+    this.timer = every(this.options.clock, PROBE_INTERVAL_MS, () => this.check());
+  }
+
+  stop(): void {
+    this.timer?.cancel();
+  }
+
+  report(): FitnessReport {
+    return this.latest;
+  }
+
+  /** Records that a process which is not a peer, such as a broker, cannot reach this manager. */
+  recordLinkEnd(manager: ReplicaId): void {
+    this.recordedEnds.set(manager, this.options.clock.monotonicMs() + REPORTED_LINK_MS);
+  }
+
+  /** Returns whether a peer would keep a leadership, instead of giving it away again. */
+  mayTransferTo(peer: ReplicaId): boolean {
+    return !this.options.peers.diskOf(peer).isFull && this.penaltyOf(peer) <= this.latest.penalty;
+  }
+
+  /**
+   * Returns whether to ignore a leader's request to take over. A leader of an earlier release does
+   * not know the penalties, and would return every leadership to its preferred leader.
+   */
+  declinesTransferFrom(leader: ReplicaId): boolean {
+    return this.latest.penalty > 0 && this.options.peers.linkState(leader)?.report === null;
+  }
+
+  metricFamilies(): MetricFamily[] {
+    const names = new Set([...this.links.names, ...this.otherLinks?.names ?? []]);
+    return [
+      labelledMetric("trilog_link_broken", [...names].map((name) => [[name], 1])),
+      metric("trilog_disk_slow", Number(this.disk?.isSlow ?? false)),
+      metric("trilog_avoids_leadership", Number(this.latest.penalty > 0)),
+    ];
+  }
+
+  private check(): void {
+    const { peers, logger } = this.options;
+    const links = this.checkLinks();
+    this.disk?.check();
+    this.space = this.options.diskReport();
+    const previous = this.latest.penalty;
+    const penalty = Math.max(this.nextPenalty(), this.sibling?.latest.penalty ?? 0);
+    this.latest = { ...links, penalty };
+    if (penalty !== previous) peers.pingAll();
+    if (penalty > 0 && previous === 0) {
+      logger.warn("giving leaderships to healthier servers", {
+        links: this.links.names.join(","),
+        fullDisk: this.space.isFull,
+        slowDisk: this.disk?.isSlow ?? false,
+      });
+    } else if (penalty === 0 && previous > 0) logger.info("accepting leaderships again");
+    if (penalty > PENALTY.recovering || this.space.isFull) this.transferLeaderships();
+  }
+
+  private checkLinks(): Omit<FitnessReport, "penalty"> {
+    const { peers, clock, runningAmong } = this.options;
+    const links = peers.linkStates();
+    const reported = (field: "missing" | "reached" | "linkEnds") =>
+      new Set(links.flatMap(({ isWorking, report }) => isWorking && report ? report[field] : []));
+    const peersWith = (test: (link: LinkState) => boolean) =>
+      links.filter(test).map(({ peer }) => peer);
+    const missing = peersWith(({ isWorking }) => !isWorking);
+    this.links.observe(links, new Set([...reported("reached"), ...runningAmong?.(missing) ?? []]));
+    this.endsKnownToPeers = reported("linkEnds");
+    for (const [end, untilMs] of this.recordedEnds) {
+      if (clock.monotonicMs() >= untilMs) this.recordedEnds.delete(end);
+    }
+    const missedByOthers = reported("missing");
+    return {
+      missing,
+      reached: peersWith(({ peer, isWorking }) => isWorking && missedByOthers.has(peer)),
+      linkEnds: [...this.links.peers, ...this.recordedEnds.keys()],
+    };
+  }
+
+  /** A full disk counts only as a recovering one here, because its penalty depends on the group. */
+  private nextPenalty(): number {
+    const linkCount = Math.max(
+      this.links.peers.length,
+      Number(this.isLinkEnd(this.options.peers.self)),
+    );
+    const penalty = linkCount * PENALTY.brokenLink + (this.disk?.isSlow ? PENALTY.slowDisk : 0);
+    if (penalty === 0 && !this.space.isFull) {
+      this.healthyChecks += 1;
+      return this.healthyChecks <= this.recoveryChecks ? PENALTY.recovering : 0;
+    }
+    if (this.healthyChecks > RELAPSE_CHECKS) this.recoveryChecks = RECOVERY_CHECKS.first;
+    else if (this.healthyChecks > this.recoveryChecks) {
+      this.recoveryChecks = Math.min(2 * this.recoveryChecks, RECOVERY_CHECKS.most);
+    }
+    this.healthyChecks = 0;
+    return Math.max(penalty, PENALTY.recovering);
+  }
+
+  private isLinkEnd(id: ReplicaId): boolean {
+    return this.endsKnownToPeers.has(id) || this.recordedEnds.has(id);
+  }
+
+  /** A peer of an earlier release reports nothing, but the other end of its broken link does. */
+  private penaltyOf(peer: ReplicaId): number {
+    const reported = this.options.peers.linkState(peer)?.report?.penalty ?? 0;
+    const isEnd = this.isLinkEnd(peer) || this.latest.linkEnds.includes(peer);
+    return Math.max(reported, isEnd ? PENALTY.brokenLink : 0);
+  }
+
+  private transferLeaderships(): void {
+    const atMs = this.options.clock.monotonicMs();
+    let transfersLeft = MAX_TRANSFERS_PER_CHECK;
+    for (const replica of this.options.replicas()) {
+      if (!replica.isLeader) continue;
+      const { term } = replica.raft;
+      const last = this.transfers.get(replica);
+      if (last?.term === term && atMs - last.atMs < TRANSFER_RETRY_MS) continue;
+      if (!this.transferToHealthier(replica)) continue;
+      this.transfers.set(replica, { term, atMs });
+      if (--transfersLeft === 0) return;
+    }
+  }
+
+  /** Starts a transfer to the healthiest voter that can take over, and returns whether it did. */
+  private transferToHealthier(replica: Replica): boolean {
+    const { peers } = this.options;
+    const { membership } = replica.raft;
+    const isLinked = (id: ReplicaId) => peers.linkState(id)?.isWorking === true;
+    const hasSpace = (id: ReplicaId) => isLinked(id) && !peers.diskOf(id).isFull;
+    const roomOf = (id: ReplicaId) => hasSpace(id) ? peers.diskOf(id).roomBytes : 0;
+    // Without a majority that has room, no other leader could accept new data either.
+    const isInFullMinority = this.space.isFull &&
+      quorumValue(membership, roomOf) >= this.space.roomBytes + SIGNIFICANT_ROOM_BYTES;
+    const own = this.latest.penalty + (isInFullMinority ? PENALTY.fullDisk : 0);
+    if (own <= PENALTY.recovering) return false;
+    const candidates = membership.voters.filter(hasSpace);
+    const lower = candidates.map((id) => this.penaltyOf(id)).filter((penalty) => penalty < own);
+    if (lower.length === 0) return false;
+    const { readReady, transferTo } = replica.status();
+    if (!readReady || transferTo !== null) return false;
+    return lower.sort((left, right) => left - right).some((penalty) => {
+      const isChosen = (id: ReplicaId) => candidates.includes(id) && this.penaltyOf(id) === penalty;
+      return transferLeaderships([replica], isChosen).length > 0;
+    });
+  }
+}

@@ -1,0 +1,35 @@
+/**
+ * This module defines what a manager or a broker reports in its pings about its ability to lead. See
+ * "Servers that cannot lead" in `../multiraft/DESIGN.md`.
+ */
+
+import type { Packable } from "../../base/msgpack.ts";
+import type { ReplicaId } from "../raft/types.ts";
+import { asCount, asFrame, asText } from "./channels.ts";
+
+export interface FitnessReport {
+  /** 0 for a healthy process. Leaderships move to processes with a lower penalty. */
+  readonly penalty: number;
+  /** The peers to which the process has no working link, whether they are running or not. */
+  readonly missing: readonly ReplicaId[];
+  /** The peers that others have reported as missing, and to which this process has a link. */
+  readonly reached: readonly ReplicaId[];
+  /** The peers that are known to be at one end of a broken link. */
+  readonly linkEnds: readonly ReplicaId[];
+}
+
+export function encodeFitnessReport(report: FitnessReport): Packable {
+  return [report.penalty, report.missing, report.reached, report.linkEnds];
+}
+
+/** Throws `malformed`. Further fields are ignored, so that a later release can add some. */
+export function decodeFitnessReport(packed: Packable | undefined): FitnessReport | null {
+  if (packed === undefined) return null;
+  const [penalty, missing, reached, linkEnds] = asFrame(packed);
+  return {
+    penalty: asCount(penalty),
+    missing: asFrame(missing).map(asText),
+    reached: asFrame(reached).map(asText),
+    linkEnds: asFrame(linkEnds).map(asText),
+  };
+}

@@ -1,0 +1,158 @@
+/** These tests check that work continues, and that `explain` says why, while a link stays broken. */
+
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { HalfBrokenWorld, LAYOUTS } from "./half_broken_world.ts";
+
+const FAULTS = {
+  "drops packets": ({ links }, a, b) => links.isolate(a, [b]),
+  "drops packets in one direction": ({ links }, a, b) => links.cut(a, b),
+  "refuses connections": ({ links, streams }, a, b) => {
+    links.refuse(a, b);
+    links.refuse(b, a);
+    streams.reset(a, b);
+  },
+  "refuses connections in one direction": ({ links, streams }, a, b) => {
+    links.refuse(a, b);
+    streams.reset(a, b);
+  },
+};
+
+function followers(world: HalfBrokenWorld): string[] {
+  return world.cluster.deployment.managers.map(({ name }) => name)
+    .filter((name) => name !== world.managersLeader);
+}
+
+async function checkBrokenLink(world: HalfBrokenWorld, fault: string, a: string, b: string) {
+  FAULTS[fault](world.cluster.deployment, a, b);
+  await world.requireRecovery();
+  const { findings, codes, status } = await world.diagnose();
+  const ends = [a, b].sort();
+  assertEquals(codes, ["link_broken"]);
+  assertStringIncludes(findings[0].text, `between ${ends.join(" and ")}`);
+  assertEquals([status.state, status.brokenLinks], ["trouble", [ends]]);
+  assertEquals(status.faultTolerance.anyServerMayFail, false);
+  const terms = world.terms();
+  await world.cluster.run(8_000);
+  assertEquals(world.terms(), terms, "no leadership moves while nothing changes");
+}
+
+async function checkRepair(world: HalfBrokenWorld) {
+  world.cluster.deployment.links.heal();
+  await world.cluster.run(22_000);
+  await world.cluster.until("the leaderships return", () => world.isBalanced(), 15_000);
+  assertEquals((await world.diagnose()).codes, []);
+}
+
+const CASES = [
+  ["drops packets", "two followers of the managers", (world) => followers(world)],
+  ["drops packets in one direction", "the managers' leader and a follower", (world) => [
+    world.managersLeader,
+    followers(world)[0],
+  ]],
+  ["refuses connections", "the managers' leader and a follower", (world) => [
+    world.managersLeader,
+    followers(world)[0],
+  ]],
+  ["refuses connections in one direction", "a follower and the managers' leader", (world) => [
+    followers(world)[0],
+    world.managersLeader,
+  ]],
+];
+
+for (const [seed, [fault, description, endsOf]] of CASES.entries()) {
+  Deno.test(`work continues while the link of ${description} ${fault}`, async () => {
+    const world = await HalfBrokenWorld.start(seed);
+    await world.startWork();
+    const [a, b] = endsOf(world);
+    await checkBrokenLink(world, fault, a, b);
+    assertEquals([world.ledBy(a), world.ledBy(b)], [0, 0]);
+    if (seed === 0) await checkRepair(world);
+  });
+}
+
+Deno.test("work continues with a broken link among five servers, at feature level 4", async () => {
+  const world = await HalfBrokenWorld.start(5, LAYOUTS.five, 4);
+  await world.startWork();
+  await checkBrokenLink(world, "drops packets", world.managersLeader, followers(world)[3]);
+});
+
+Deno.test("work continues with broken links between separate managers and brokers", async () => {
+  const world = await HalfBrokenWorld.start(6, LAYOUTS.separate);
+  await world.startWork();
+  const leader = world.managersLeader;
+  await checkBrokenLink(world, "drops packets", leader, "b1");
+  assert(world.managersLeader !== leader);
+  await checkRepair(world);
+  await checkBrokenLink(world, "drops packets", "b1", "b2");
+});
+
+Deno.test("a link that flaps is named, and its ends are not given leaderships back", async () => {
+  const world = await HalfBrokenWorld.start(7);
+  const { cluster, cluster: { deployment } } = world;
+  await cluster.settle(world.client.createTopic("t", { partitions: 3 }));
+  await cluster.until("the leaders have settled", () => world.isBalanced());
+  const flap = async (downMs: number, upMs: number) => {
+    FAULTS["refuses connections"](deployment, "s1", "s2");
+    await cluster.run(downMs);
+    deployment.links.heal();
+    await cluster.run(upMs);
+  };
+  for (let count = 0; count < 4; count += 1) await flap(4_000, 3_000);
+  assertEquals((await world.diagnose()).codes, ["link_broken"]);
+  assertEquals(world.ledBy("s1") + world.ledBy("s2"), 0);
+  // After two relapses, a server waits for longer than the link stays up.
+  for (let count = 0; count < 3; count += 1) await flap(10_000, 35_000);
+  const terms = world.terms();
+  await flap(10_000, 35_000);
+  assertEquals(world.terms(), terms);
+});
+
+Deno.test("a server that is down, paused or restarted is not taken for a broken link", async () => {
+  const world = await HalfBrokenWorld.start(8);
+  const { cluster } = world;
+  await cluster.settle(world.client.createTopic("t", { partitions: 3 }));
+  const server = world.machine("s1");
+  const runWithoutPenalty = (forMs: number) =>
+    cluster.runTo(cluster.nowMs + forMs, () => {
+      for (const { server } of cluster.deployment.brokers) {
+        assertEquals(server?.fitness.report().penalty ?? 0, 0);
+      }
+      return false;
+    });
+  for (const [kind, downMs] of [["kill", 1_000], ["power", 15_000], ["kill", 15_000]]) {
+    server.stop(kind);
+    await runWithoutPenalty(downMs);
+    server.start();
+    await runWithoutPenalty(6_000);
+  }
+  server.process.pause();
+  await runWithoutPenalty(15_000);
+  server.process.resume();
+  await runWithoutPenalty(10_000);
+});
+
+/** Makes a server behave like one of release 0.5.0, which neither sends nor reads penalties. */
+function downgrade({ server, node }) {
+  for (const process of [server, node.process]) {
+    process.fitness.stop();
+    Object.assign(process.fitness, { report: () => undefined, penaltyOf: () => 0 });
+  }
+}
+
+Deno.test("work continues if the third server runs an earlier release", async () => {
+  const world = await HalfBrokenWorld.start(9, LAYOUTS.three, 4);
+  const [a, b] = [world.managersLeader, followers(world)[0]];
+  downgrade(world.machine(followers(world)[1]));
+  await world.startWork();
+  await checkBrokenLink(world, "drops packets", a, b);
+});
+
+Deno.test("jobs continue if one end of the link runs an earlier release", async () => {
+  const world = await HalfBrokenWorld.start(10, LAYOUTS.three, 4);
+  const [older, newer] = followers(world);
+  downgrade(world.machine(older));
+  await world.startWork();
+  // The older server keeps its leaderships, so the newer one cannot forward requests to them.
+  world.ignore((activity) => activity.endsWith(`at ${newer}`));
+  await checkBrokenLink(world, "drops packets", older, newer);
+});
