@@ -9,12 +9,14 @@ import { SERVER_COMMANDS } from "./operator/servers.ts";
 import { TOPIC_COMMANDS } from "./operator/topics.ts";
 import type { AnyAction, AnyWorkload } from "./workload.ts";
 import { sqs } from "./workloads/sqs/mod.ts";
+import { steps } from "./workloads/steps/mod.ts";
 import { messages } from "./workloads/streams/messages.ts";
 
 /** A workload that can use the topics of others comes after them, because they plan in this order. */
 export const WORKLOADS: readonly AnyWorkload[] = [
   sqs,
   messages,
+  steps,
 ];
 
 export const SHARED_ACTIONS: Readonly<Record<string, AnyAction>> = {

@@ -30,6 +30,19 @@ export const EXCUSES = {
     page: "sqs.md",
     sentence: "the message returns to its own queue with a receive count of zero",
   },
+  reset: {
+    page: "jobs/managing.md",
+    sentence: "`--to latest` discards all its jobs in that topic, and `--to earliest` runs every " +
+      "message again that the topic still has.",
+  },
+  unreported_attempt: {
+    page: "jobs/retries.md",
+    sentence: "A delivery can end without a report from its worker.",
+  },
+  unknown_compaction: {
+    page: "jobs/sending.md",
+    sentence: "While no manager responds, a server may not know that a topic is compacted",
+  },
 } as const satisfies Readonly<Record<string, Excuse>>;
 
 export type ExcuseName = keyof typeof EXCUSES;

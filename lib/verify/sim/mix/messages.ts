@@ -95,13 +95,23 @@ export class MessageLedger {
    */
   excuseForLoss(message: Message): ExcuseName | null {
     const { topic, address, call: { startMs, effectUntilMs } } = message;
-    const { history, nowMs } = this.world;
-    const loss = history.lossOf(topic, address?.partition ?? null, [startMs, effectUntilMs]);
+    const loss = this.world.history.lossOf(topic, address?.partition ?? null, [
+      startMs,
+      effectUntilMs,
+    ]);
     if (message.mayBeMissing !== null || loss !== null) return message.mayBeMissing ?? loss!.excuse;
-    const mayDelete = ({ retentionBytes = 0, retentionMs = 0, compact }: Cleanup) =>
-      retentionBytes > 0 || (retentionMs > 0 && nowMs - startMs > retentionMs - AGE_TOLERANCE_MS) ||
-      (compact === true && this.maySucceed(message));
-    return this.cleanups.get(topic)?.some(mayDelete) ? "retention" : null;
+    const isCompacted = this.cleanups.get(topic)?.some(({ compact }) => compact);
+    const mayBeGone = this.mayHaveExpired(topic, startMs) ||
+      (isCompacted && this.maySucceed(message));
+    return mayBeGone ? "retention" : null;
+  }
+
+  /** Returns whether a retention limit may have deleted a message that was sent at `sentAtMs`. */
+  mayHaveExpired(topic: string, sentAtMs: number): boolean {
+    const ageMs = this.world.nowMs - sentAtMs + AGE_TOLERANCE_MS;
+    return (this.cleanups.get(topic) ?? []).some(({ retentionBytes = 0, retentionMs = 0 }) =>
+      retentionBytes > 0 || (retentionMs > 0 && ageMs > retentionMs)
+    );
   }
 
   /** Reads every topic of the plan, and compares it with the outcomes of the calls. */

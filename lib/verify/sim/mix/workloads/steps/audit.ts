@@ -1,0 +1,215 @@
+/** This module compares the final topics and counts with what the programs of workflows have observed. */
+
+import { displayText } from "../../../../../base/bytes.ts";
+import { toTrilogError } from "../../../../../base/errors.ts";
+import { readAll } from "../../../deployment/clients.ts";
+import type { Message } from "../../messages.ts";
+import type { MixWorld } from "../../world.ts";
+import type { JobLife, StepLedger, Value } from "./ledger.ts";
+import { queueOf } from "./queues.ts";
+import { OUTCOMES_TOPIC } from "./settings.ts";
+
+/** A message of the topic of outcomes. */
+interface Outcome {
+  readonly address: string;
+  readonly id: string | null;
+  readonly state: string;
+  readonly error: string | null;
+  readonly result: Value | null;
+  readonly ended_at_ms: number;
+}
+
+export class StepAudit {
+  private readonly world: MixWorld;
+  /** The endings of each job, in their order. */
+  private readonly outcomes = new Map<JobLife, Outcome[]>();
+  private readonly copies = new Map<Message | null, number>();
+
+  constructor(private readonly ledger: StepLedger) {
+    this.world = ledger.world;
+  }
+
+  /** It must be called when all jobs have ended, and the outboxes are empty. */
+  async run(): Promise<void> {
+    const { ledger, world: { messages, operator } } = this;
+    await operator.retried(() => operator.client.latestMetadata());
+    for (const { name } of ledger.settings.queues) {
+      for (const [address, text] of await this.read(name)) {
+        ledger.recordAddress(JSON.parse(text), address);
+      }
+    }
+    await this.readOutcomes();
+    for (const { name } of ledger.settings.targets) {
+      for (const [, text] of await this.read(name)) {
+        const message = messages.identify(text);
+        this.copies.set(message, (this.copies.get(message) ?? 0) + 1);
+      }
+    }
+    const jobs = [...ledger.jobs.values()];
+    await Promise.all(jobs.filter(({ address }) => address !== null).map((job) => this.check(job)));
+    this.checkCalls();
+    this.checkKeys();
+    for (const { name } of ledger.settings.queues) await this.checkCounts(name);
+  }
+
+  private async read(topic: string): Promise<[address: string, text: string][]> {
+    const { operator } = this.world;
+    const existing = await operator.retried(() => operator.client.listTopics());
+    const count = existing.find(({ name }) => name === topic)?.partitions ?? 0;
+    const messages: [string, string][] = [];
+    for (let partition = 0; partition < count; partition += 1) {
+      const text = ({ value }: { value: Uint8Array | null }) => value ? displayText(value) : "";
+      for (const [offset, body] of (await readAll(operator, topic, partition, text)).values) {
+        messages.push([`${topic}/${partition}/${offset}`, body]);
+      }
+    }
+    return messages;
+  }
+
+  private async readOutcomes(): Promise<void> {
+    const { ledger } = this;
+    const all: Outcome[] = (await this.read(OUTCOMES_TOPIC)).map(([, text]) => JSON.parse(text));
+    for (const outcome of all.sort((left, right) => left.ended_at_ms - right.ended_at_ms)) {
+      if (outcome.id === null) continue;
+      const job = ledger.recordAddress(outcome.id, outcome.address);
+      this.outcomes.getOrInsert(job, []).push(outcome);
+      if (outcome.state === "done") ledger.recordResult(job, outcome.result!);
+      else ledger.recordFailure(job, outcome.state, outcome.error);
+    }
+  }
+
+  private async check(job: JobLife): Promise<void> {
+    const { ledger, world: { operator } } = this;
+    const handle = queueOf(operator, ledger.settings, job.plan.queue).job(job.address!);
+    const status = await operator.retried(() => handle.status()).catch((thrown) => {
+      if (toTrilogError(thrown).code !== "no_such_job") throw thrown;
+      return { state: "unknown", result: undefined };
+    });
+    if (status.result?.job === job.name) ledger.recordResult(job, status.result);
+    const { state } = status;
+    const isDone = job.result !== null;
+    const states = [isDone ? "done" : "cancelled", "forgotten"];
+    ledger.require(job, states.includes(state), "A job keeps its ending", () => `is ${state}`);
+    const isCancelled = ledger.callsFor(job, "cancel_job")
+      .some(({ details, value }) => details!.job === job.name && value === 1);
+    const both = () => "was cancelled, but is done";
+    ledger.require(job, !isCancelled || !isDone, "A cancelled job is never done", both);
+    const hasAllOutcomes = this.checkOutcomes(job);
+    this.checkMessages(job, hasAllOutcomes || state !== "forgotten");
+    if (hasAllOutcomes) this.checkChildren(job);
+  }
+
+  /** Returns false if the topic of outcomes may have lost some. Cancelling a dead job adds none. */
+  private checkOutcomes(job: JobLife): boolean {
+    const { ledger, world: { history, messages, judge } } = this;
+    const states = this.outcomes.get(job)?.map(({ state }) => state) ?? [];
+    const retries = ledger.callsFor(job, "retry_job").length;
+    const promise = "Each ending of a job has one outcome";
+    const evidence = () => `has the outcomes [${states}]`;
+    const { startMs } = job.workflow.call;
+    const excuse = history.lossOf(OUTCOMES_TOPIC, null, [startMs, Infinity])?.excuse ??
+      (messages.mayHaveExpired(OUTCOMES_TOPIC, startMs) ? "retention" : null);
+    const isRight = states.length > 0 && states.length <= 1 + retries &&
+      states.slice(0, -1).every((state) => state === "dead") &&
+      (states.at(-1) === "done") === (job.result !== null);
+    if (!isRight && excuse !== null) judge.excuse(excuse);
+    else ledger.require(job, isRight, promise, evidence);
+    return excuse === null;
+  }
+
+  private checkMessages(job: JobLife, isEndingKnown: boolean): void {
+    const { ledger, world: { messages, judge } } = this;
+    const promise = "The message of a job arrives exactly if its step or attempt is stored";
+    for (const [step, sent] of Map.groupBy(job.sent, ({ step }) => step)) {
+      const known = step === null ? job.result : JSON.parse(job.answers.get(step) ?? "null");
+      // A step may have been stored although no worker has learned that.
+      const arrived = sent.find(({ message }) => this.copies.has(message))?.nonce;
+      const stored = known ?? (step === null && isEndingKnown ? null : arrived);
+      for (const { nonce, message } of sent) {
+        const copies = this.copies.get(message) ?? 0;
+        const excuse = copies === 0 && nonce === stored ? messages.excuseForLoss(message) : null;
+        const evidence = () =>
+          `has ${copies} copies of ${message.id} in ${message.topic}, which run ${nonce} of ` +
+          `${
+            step === null ? "its handler" : `step ${step}`
+          } has sent, and has stored run ${stored}`;
+        if (excuse !== null) judge.excuse(excuse);
+        else ledger.require(job, copies === Number(nonce === stored), promise, evidence);
+      }
+    }
+  }
+
+  private checkChildren(job: JobLife): void {
+    const { ledger } = this;
+    for (const [at, { kind }] of job.plan.parts.entries()) {
+      const seen = kind === "children" ? JSON.parse(job.answers.get(`${at}`) ?? "[]") : [];
+      for (const [index, outcome] of seen.entries()) {
+        const child = ledger.jobs.get(job.childName(at, index))!;
+        const { address, state, result } = this.outcomes.get(child)?.[0] ?? {};
+        const nonce = "nonce" in outcome ? result?.nonce ?? null : undefined;
+        const [left, right] = [outcome, { address, state, nonce }].map((one) =>
+          JSON.stringify(one)
+        );
+        const evidence = () => `saw ${left} of ${child.name}, and not ${right}`;
+        ledger.require(job, left === right, "A parent sees the first ending of a child", evidence);
+      }
+    }
+  }
+
+  private checkCalls(): void {
+    const { ledger, world: { history, judge } } = this;
+    const promise = "A refused call has no effect";
+    for (const { name, address, parent, workflow: { call } } of ledger.jobs.values()) {
+      const isRight = parent !== null || call.outcome !== "refused" || address === null;
+      judge.require(isRight, promise, () => `job ${name} exists, but "${call.error!.message}"`);
+    }
+    for (const { kind, details, outcome, value, error } of history.calls) {
+      const consumer = kind === "signal" && ledger.consumers.get(details!.nonce as number);
+      if (!consumer) continue;
+      const evidence = () =>
+        `got signal ${details!.nonce}, whose sender was told "${error?.message ?? value}"`;
+      ledger.require(consumer.job, outcome !== "refused" && value !== false, promise, evidence);
+    }
+  }
+
+  /** A job keeps its key from its first step until it has ended, even while it is suspended. */
+  private checkKeys(): void {
+    const { ledger, world: { history } } = this;
+    const isOrdered = ({ plan: { queue } }: JobLife) =>
+      ledger.settings.queues.some(({ name, isOrdered }) => name === queue && isOrdered) &&
+      history.possibleCalls(["configure_group"], queue)
+        .every(({ details }) => details!.ordered !== false);
+    const mayBeRevived = (job: JobLife) =>
+      this.outcomes.get(job)?.[0].state !== "done" && ledger.callsFor(job, "retry_job").length > 0;
+    const steps = ledger.keyedSteps.filter(({ job }) => isOrdered(job) && !mayBeRevived(job))
+      .sort((left, right) => left.atMs - right.atMs).map(({ job }) => job);
+    const lockOf = ({ address, plan }: JobLife) => `${address!.replace(/\d+$/, "")}${plan.key}`;
+    for (const jobs of Map.groupBy(steps, lockOf).values()) {
+      const turns = jobs.filter((job, at) => job !== jobs[at - 1]);
+      for (const [at, job] of turns.entries()) {
+        const evidence = () => `took turns with job ${turns[at - 1].name}`;
+        ledger.require(job, turns.indexOf(job) === at, "A suspended job keeps its key", evidence);
+      }
+    }
+  }
+
+  private async checkCounts(name: string): Promise<void> {
+    const { ledger, world: { operator, history, judge } } = this;
+    const queue = queueOf(operator, ledger.settings, name);
+    const counts = await operator.retried(() => queue.counts());
+    const { ready, delayed, blocked, running, suspended, dead, unscanned } = counts;
+    const { jobs: listed } = await operator.retried(() => queue.list());
+    const open = ready + delayed + blocked + running + suspended + dead + unscanned + listed.length;
+    const jobs = [...ledger.jobs.values()]
+      .filter(({ plan, address }) => plan.queue === name && address !== null);
+    const done = jobs.filter(({ result }) => result !== null).length;
+    const areAllKnown = history.losses.length === 0 &&
+      jobs.every((job) => ledger.excuseOf(job) === null && this.outcomes.has(job));
+    const agrees = counts.completed === done && counts.cancelled === jobs.length - done;
+    judge.require(
+      open === 0 && (agrees || !areAllKnown),
+      "The counts of a queue agree with its jobs",
+      () => `${done} of the ${jobs.length} jobs of ${name} are done, but ${JSON.stringify(counts)}`,
+    );
+  }
+}

@@ -1,0 +1,126 @@
+/** This module simulates the operator of the queues with steps, who finally helps every job to its end. */
+
+import { describeWork, resetWorkTo } from "../../../../../queue/client/work_groups.ts";
+import type { JobFilter } from "../../../../../queue/client/job_types.ts";
+import type { QueueSettings } from "../../../../../queue/client/queue_types.ts";
+import { WAKE_SIGNAL } from "../../../../../queue/protocol/job_steps.ts";
+import type { Call } from "../../history.ts";
+import { recordDeletion } from "../../operator/topics.ts";
+import type { MixWorld } from "../../world.ts";
+import { Application } from "./application.ts";
+import type { JobLife, StepLedger } from "./ledger.ts";
+import { queueOf, type WorkflowQueue } from "./queues.ts";
+import { OUTCOMES_TOPIC } from "./settings.ts";
+
+const BY_ADDRESS = { via: "library", by: "address" } as const;
+/** At the end, the operator wakes the jobs whose waits are longer than this. */
+const SHORT_WAIT_MS = 2_000;
+
+export class QueueOperator {
+  readonly application: Application;
+  private readonly world: MixWorld;
+  private readonly retried = new Set<JobLife>();
+
+  constructor(private readonly ledger: StepLedger) {
+    this.world = ledger.world;
+    this.application = new Application(ledger, () => this.world.operator);
+  }
+
+  queue(name: string): WorkflowQueue {
+    return queueOf(this.world.operator, this.ledger.settings, name);
+  }
+
+  setPaused(name: string, isPaused: boolean): Promise<Call> {
+    const kind = isPaused ? "pause" : "resume";
+    return this.call(`${kind}_group`, name, {}, (queue) => queue[kind]());
+  }
+
+  configure(name: string, settings: QueueSettings): Promise<Call> {
+    return this.call("configure_group", name, settings, (queue) => queue.configure(settings));
+  }
+
+  change(action: "retry" | "cancel", name: string, filter: JobFilter): Promise<Call> {
+    return this.call(`${action}_job`, name, { filter }, (queue) => queue[action](filter));
+  }
+
+  retry({ name, plan, address }: JobLife): Promise<Call> {
+    const reference = address ?? { id: name };
+    const details = { job: name, ...address !== null && { address } };
+    return this.call("retry_job", plan.queue, details, (queue) => queue.retry(reference));
+  }
+
+  reset(name: string, kind: "earliest" | "latest"): Promise<Call> {
+    const { client } = this.world.operator;
+    return this.call("reset_group", name, {}, async () => {
+      const group = await describeWork(client, name);
+      if (group !== null) await resetWorkTo(client, group, name, { kind }, null);
+    });
+  }
+
+  delete(name: string): Promise<Call> {
+    const { world } = this;
+    return world.operator.call({ kind: "delete_topic", subject: name }, async (call) => {
+      recordDeletion(world, name, call);
+      await this.queue(name).delete();
+    });
+  }
+
+  /** Creates a queue if it is missing, and undoes the settings that would hold back its jobs. */
+  async open(name: string): Promise<void> {
+    const settings = { steps: true, outcomes: OUTCOMES_TOPIC, concurrency: null };
+    while ((await this.configure(name, settings)).outcome !== "done") await this.world.sleep(200);
+  }
+
+  /** Ends the waits that would last for long, and retries or cancels the dead jobs. */
+  async assist(name: string): Promise<void> {
+    const tasks: Promise<unknown>[] = [];
+    for (const state of ["suspended", "dead"] as const) {
+      let after: string | null = null;
+      do {
+        const page = await this.queue(name).list({ state, after, limit: 1_000 }).catch(() => null);
+        for (const { data, address } of page?.jobs ?? []) {
+          if (data === undefined) continue;
+          const job = this.ledger.recordAddress(data, address);
+          tasks.push(state === "dead" ? this.removeDead(job) : this.endWait(job));
+        }
+        after = (page?.next ?? null) as string | null;
+      } while (after !== null);
+    }
+    await Promise.all(tasks);
+  }
+
+  private removeDead(job: JobLife): Promise<Call> {
+    const retries = this.ledger.settings.retriesDeadJobs && !this.retried.has(job);
+    this.retried.add(job);
+    return retries ? this.retry(job) : this.application.cancel(job, BY_ADDRESS);
+  }
+
+  private async endWait(job: JobLife): Promise<unknown> {
+    const { application, ledger } = this;
+    const timeline = await application.timeline(job);
+    const wait = timeline?.steps.findLast(({ endedAtMs }) => endedAtMs === null);
+    if (timeline === null || wait === undefined) return;
+    if (wait.kind === "children") {
+      const givesUp = !ledger.settings.waitsForLostChildren && ledger.excuseOf(job) !== null;
+      return givesUp && application.cancel(job, BY_ADDRESS);
+    }
+    if ((wait.untilMs ?? Infinity) - wait.startedAtMs <= SHORT_WAIT_MS) return;
+    const signal = wait.signals[0] ?? WAKE_SIGNAL;
+    if (!timeline.signals.some(({ name }) => name === signal)) {
+      return application.signal(job, signal, 0, BY_ADDRESS, timeline);
+    }
+    // A job without room for another step ignores the wake signal.
+    const isIgnored = signal === WAKE_SIGNAL && ledger.mayExceedLimit(job, Number(wait.name), 1);
+    return isIgnored && application.cancel(job, BY_ADDRESS);
+  }
+
+  private call(
+    kind: string,
+    subject: string,
+    details: object,
+    perform: (queue: WorkflowQueue) => Promise<unknown>,
+  ): Promise<Call> {
+    const description = { kind, subject, via: "library", details: { ...details } } as const;
+    return this.world.operator.call(description, () => perform(this.queue(subject)));
+  }
+}

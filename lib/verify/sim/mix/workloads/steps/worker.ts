@@ -1,0 +1,222 @@
+/** This module runs the jobs of generated workflows with the client library, and judges their errors. */
+
+import { asError, PermanentError } from "../../../../../queue/client/job_errors.ts";
+import { toTrilogError } from "../../../../../base/errors.ts";
+import type { JobProcessor } from "../../../../../queue/client/job_processor.ts";
+import type { QueueJob } from "../../../../../queue/client/queue_job.ts";
+import type { Session } from "../../session.ts";
+import type { MixWorld } from "../../world.ts";
+import type { JobLife, StepLedger, Value } from "./ledger.ts";
+import { queueOf } from "./queues.ts";
+import type { Part } from "./workflows.ts";
+
+const PLANNED = "planned";
+/** The probability that a message has no key. A compacted topic must refuse such a message. */
+const KEYLESS = { plain: 0.5, compacted: 0.25 };
+/** The errors after which no retry can succeed, so that the handler gives up. */
+const HOPELESS = /a message has no key|may be deleted before/;
+const ACCESS_CODES = ["not_authorized", "unauthorized"];
+/** The time for which a server may go on without the managers after they have come back. */
+const MANAGERS_RETURN_MS = 10_000;
+
+/** One run of a handler. */
+interface Run {
+  readonly job: QueueJob<string>;
+  readonly life: JobLife;
+}
+
+export class WorkflowWorker {
+  private readonly world: MixWorld;
+  private readonly processor: JobProcessor;
+  /** The time at which each run has called its latest part. */
+  private readonly calledAtMs = new WeakMap<object, number>();
+
+  /** `exit` is called when the worker has failed for good, so that a supervisor can replace it. */
+  constructor(
+    private readonly session: Session,
+    private readonly ledger: StepLedger,
+    private readonly queue: string,
+    exit: () => void,
+  ) {
+    const world = this.world = ledger.world;
+    const startMs = world.nowMs;
+    this.processor = queueOf(session, ledger.settings, queue).process(
+      (job) => this.handle(job).catch((thrown) => Promise.reject(asReported(thrown))),
+      {
+        concurrency: session.random.pick([1, 4]),
+        onError: (error, job) => this.judgeFailure(error, job),
+      },
+    );
+    this.processor.finished.catch((thrown) => {
+      const { code, message } = toTrilogError(thrown);
+      const isExplained = ACCESS_CODES.includes(code) ||
+        world.history.losses.some(({ cause }) => cause.effectUntilMs >= startMs);
+      world.judge.require(isExplained, "A worker outlasts every fault", () => message);
+      exit();
+    });
+  }
+
+  stop(): Promise<void> {
+    return this.processor.stop({ graceMs: this.session.random.pick([0, 500]) });
+  }
+
+  private async handle(job: QueueJob<string>): Promise<Value> {
+    const life = this.ledger.recordAddress(job.data, job.address);
+    const { topic, parts, rejections, resultBytes } = life.plan;
+    const result = this.ledger.newValue(life, resultBytes);
+    life.runs += 1;
+    this.calledAtMs.set(job, this.world.nowMs);
+    // Every run sends this message, and only that of the last one may arrive.
+    if (topic !== null) this.send({ job, life }, null, result, topic);
+    for (const [at, part] of parts.entries()) {
+      life.at = Math.max(life.at, at);
+      life.calledAtMs.getOrInsert(at, this.world.nowMs);
+      this.calledAtMs.set(job, this.world.nowMs);
+      await this.perform({ job, life }, at, part);
+    }
+    await this.work();
+    if (life.rejections < rejections && !this.world.isHealed) {
+      life.rejections += 1;
+      throw new PermanentError(PLANNED);
+    }
+    life.returned.add(result.nonce);
+    return result;
+  }
+
+  private async work(forMs = 0): Promise<void> {
+    const { session, session: { random }, world: { isHealed } } = this;
+    await session.sleep(isHealed ? 1 : forMs + random.below(random.pick([2, 100])));
+    if (!isHealed && random.chance(this.ledger.settings.shares.fail)) throw new Error(PLANNED);
+  }
+
+  private async perform(run: Run, at: number, part: Part): Promise<void> {
+    const { ledger, session } = this;
+    const { job, life } = run;
+    const name = `${at}`;
+    switch (part.kind) {
+      case "steps": {
+        const step = (index: number) => this.step(run, `${at}-${index}`, part);
+        return void await Promise.all(Array.from({ length: part.count }, (_, at) => step(at)));
+      }
+      case "cursor":
+        for (let saves = 0; saves < part.saves; saves += 1) {
+          const value = (job.saved<number>(name) ?? 0) + 1;
+          await job.save(name, value);
+          ledger.recordCursor(life, at, value);
+        }
+        return await this.work(part.workMs);
+      case "sleep":
+        await job.sleep(name, part.forMs);
+        return ledger.recordTimeout(life, at);
+      case "signal": {
+        const options = { signals: part.signals, timeoutMs: part.timeoutMs ?? Infinity };
+        const signal = await job.waitFor<Value>(name, options);
+        if (signal === null) return ledger.recordTimeout(life, at);
+        return ledger.recordSignal(life, at, signal.name, signal.value);
+      }
+      case "children": {
+        const children = part.children.map(({ queue, key }, index) => {
+          const id = life.childName(at, index);
+          return queueOf(session, ledger.settings, queue).child(id, { id, key });
+        });
+        const outcomes = (await job.children(name, children)).map((
+          { address, state, result, isOmitted },
+        ) => ({ address, state, nonce: isOmitted ? undefined : result?.nonce ?? null }));
+        ledger.recordAnswer(life, name, outcomes, "children");
+      }
+    }
+  }
+
+  private async step(run: Run, name: string, part: Part & { kind: "steps" }): Promise<void> {
+    const { ledger, world } = this;
+    let called: { nonce: number; atMs: number; isUnfit: boolean } | null = null;
+    const stored = await run.job.step(name, async () => {
+      const value = ledger.newValue(run.life, part.bytes);
+      const isUnfit = part.topic !== null && this.send(run, name, value, part.topic);
+      called = { nonce: value.nonce, atMs: world.nowMs, isUnfit };
+      await this.work();
+      return value;
+    });
+    ledger.recordStep(run.life, name, stored, called);
+    const { isUnfit = false, atMs = 0 } = called ?? {};
+    if (!isUnfit) return;
+    world.judge.requireExcuse(
+      mayLackManagers(world, atMs - MANAGERS_RETURN_MS) ? "unknown_compaction" : null,
+      "A job cannot send a message without a key to a compacted topic",
+      () => `step ${name} of job ${run.life.name} has sent one to ${part.topic}`,
+    );
+  }
+
+  /** Returns whether the message is one that its topic must refuse. Only steps send those. */
+  private send({ job, life }: Run, step: string | null, { nonce }: Value, topic: string): boolean {
+    const { world, session: { random }, ledger: { settings } } = this;
+    const { isCompacted } = settings.targets.find(({ name }) => name === topic)!;
+    const isKeyless = isCompacted
+      ? step !== null && random.chance(KEYLESS.compacted)
+      : random.chance(KEYLESS.plain);
+    const key = isKeyless ? null : `n${nonce}`;
+    const call = { startMs: world.nowMs, effectUntilMs: Infinity, outcome: "unknown" } as const;
+    const message = world.messages.create(topic, call, { key });
+    // Other workloads may read the message before a loss has been recorded.
+    Object.defineProperty(message, "mayRepeat", { get: () => this.ledger.excuseOf(life) });
+    life.sent.push({ step, nonce, message });
+    job.send(topic, message.body, { key });
+    return isKeyless && isCompacted;
+  }
+
+  private judgeFailure(error: Error, job: QueueJob<string | undefined>): void {
+    const { ledger, world: { judge, operations } } = this;
+    const life = ledger.jobs.get(job.data ?? job.id!)!;
+    const { code, retryable } = toTrilogError(error);
+    const isPermanent = error instanceof PermanentError;
+    const promise = "A correct handler does not fail";
+    const evidence = () => `failed with "${error.message}"`;
+    if (code === "fenced") operations.add("fenced");
+    if (code === "fenced" || retryable) return;
+    if (isPermanent && /has at most|have at most/.test(error.message)) {
+      return ledger.recordFailure(life, "dead", error.message);
+    }
+    life.hasFailedFinally ||= isPermanent || job.isLastAttempt;
+    if (error.message === PLANNED || ACCESS_CODES.includes(code)) return;
+    if (code === "no_such_topic" || code === "no_such_group") {
+      const isDeleted = this.mayBeMissing(error.message, this.calledAtMs.get(job) ?? 0);
+      return void judge.require(isDeleted, promise, () => `job ${life.name} ${evidence()}`);
+    }
+    const isHopeless = HOPELESS.test(error.message) && this.mayRefuse(life, error.message);
+    ledger.require(life, isHopeless, promise, evidence);
+  }
+
+  /** A handler creates the queue of its children again, but not the topic of its messages. */
+  private mayBeMissing(message: string, calledAtMs: number): boolean {
+    const isForChildren = message.includes("create the children");
+    return this.world.history.losses.some(({ topic, cause }) =>
+      cause.outcome !== "refused" &&
+      (!isForChildren || topic === this.queue || cause.effectUntilMs >= calledAtMs)
+    );
+  }
+
+  /** Returns whether a refusal fits the settings of the topic that it concerns. */
+  private mayRefuse({ plan }: JobLife, message: string): boolean {
+    if (!message.includes("no key")) {
+      return this.world.history.possibleCalls(["set_retention"], plan.queue).length > 0;
+    }
+    return this.ledger.settings.targets.some(({ name, isCompacted }) =>
+      isCompacted && message.includes(name)
+    );
+  }
+}
+
+/** A worker reports the stack of an error, whose paths would make a run depend on its process. */
+function asReported(thrown: unknown): Error {
+  const error = asError(thrown);
+  const reported = HOPELESS.test(error.message) ? new PermanentError(error.message) : error;
+  return Object.assign(reported, { stack: undefined });
+}
+
+/** Returns whether a server may have been unable to get a response from any manager. */
+function mayLackManagers({ history, deployment, nowMs }: MixWorld, fromMs: number): boolean {
+  const faults = history.periodsBetween(null, fromMs, nowMs)
+    .filter(({ kind }) => !kind.endsWith("_program") && kind !== "transfer");
+  return faults.some(({ kind }) => kind !== "crash" && kind !== "restart") ||
+    deployment.currentManagers.every(({ name }) => faults.some(({ subject }) => subject === name));
+}
