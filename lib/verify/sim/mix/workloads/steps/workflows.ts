@@ -1,4 +1,4 @@
-/** PURE. This module generates workflows as plain data: trees of jobs with steps, waits and children. */
+/** This module generates workflows as plain data: trees of jobs with steps, waits and children. */
 
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/units.ts";
