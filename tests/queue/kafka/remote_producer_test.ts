@@ -43,3 +43,29 @@ Deno.test("the batch after one that timed out is not mistaken for its duplicate"
   losesResponses = false;
   assertEquals([await send("second"), await send("third")], [1, 2]);
 });
+
+Deno.test("a retry keeps its producer id although another partition needs a new one", async () => {
+  const stored = new Set<string>();
+  let producers = 0;
+  // Partition 0 stores its batch but times out three times. Partition 1 reports a gap meanwhile.
+  const codes = [[7, 7, 7], [7, 45]];
+  const cluster = {
+    refresh: () => Promise.resolve(),
+    callAnyBroker: () =>
+      Promise.resolve({ errorCode: 0, producerId: ++producers, producerEpoch: 0 }),
+    callLeader(...[, partition, , , request]: [string, number, string, number, ProduceRequest]) {
+      const header = readBatchHeader(request.topicData[0].partitionData[0].records[0]);
+      if (partition === 0) stored.add(`${header.producerId} ${header.baseSequence}`);
+      const partitionResponses = [{ errorCode: codes[partition].shift() ?? 0, baseOffset: 0 }];
+      return Promise.resolve({ responses: [{ partitionResponses }] });
+    },
+  };
+  const clock = new VirtualClock();
+  const producer = new RemoteProducer(cluster as unknown as RemoteCluster, clock, 60_000);
+  await clock.settle(Promise.all([0, 1].map((partition) => {
+    const batch = new BatchBuilder();
+    batch.add(null, utf8("value"), 0);
+    return producer.send("t", partition, batch, "none");
+  })));
+  assertEquals([stored.size, codes], [1, [[], []]]);
+});

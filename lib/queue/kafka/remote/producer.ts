@@ -40,11 +40,16 @@ interface Identity {
   readonly producerEpoch: number;
 }
 
+/** The identity under which a partition is written, and the sequence number of its next batch. */
+interface Position {
+  readonly identity: Identity;
+  readonly sequence: number;
+}
+
 export class RemoteProducer {
+  /** The identity for partitions that have no position. */
   private identity: Identity | null = null;
-  private readonly sequences = new Map<string, number>();
-  /** The partitions whose last batch failed but may have been stored under its sequence number. */
-  private readonly partitionsInDoubt = new Set<string>();
+  private readonly positions = new Map<string, Position>();
 
   constructor(
     private readonly cluster: RemoteCluster,
@@ -65,36 +70,44 @@ export class RemoteProducer {
     compression: Compression,
   ): Promise<number> {
     const topicPartition = `${topic}/${partition}`;
-    // The failed batch may have been stored under the sequence number that this batch would use.
-    // The broker would then acknowledge this batch as a duplicate without storing it, so the
-    // producer obtains a new id first.
-    if (this.partitionsInDoubt.has(topicPartition)) this.resetIdentity();
     const { count } = builder;
     const batch = builder.finish({ compression });
     const retry = new Retry(this.clock, this.clock.monotonicMs() + this.retryTimeoutMs);
     const result = await retry.run(async () => {
-      const identity = this.identity ??= await this.newIdentity();
-      const baseSequence = this.sequences.get(topicPartition) ?? 0;
+      const { identity, sequence: baseSequence } = this.positions.get(topicPartition) ??
+        await this.startSequence(topicPartition);
       if (identity.producerId !== NO_PRODUCER) {
         renumberBatch(batch, identity.producerId, baseSequence, identity.producerEpoch);
       }
       const { code, offset } = await this.produce(topic, partition, batch);
-      if (PRODUCER_RESET_CODES.includes(code)) this.resetIdentity();
+      if (PRODUCER_RESET_CODES.includes(code)) this.abandonSequence(topicPartition);
       if (code !== kafkaError.none && code !== kafkaError.duplicateSequenceNumber) {
         throw produceError(topicPartition, code);
       }
-      this.sequences.set(topicPartition, (baseSequence + count) % SEQUENCE_MODULUS);
+      const sequence = (baseSequence + count) % SEQUENCE_MODULUS;
+      this.positions.set(topicPartition, { identity, sequence });
       return offset;
     }, ({ retryable }) => retryable ? RETRY_DELAY_MS : null);
     if (result.kind === "answered") return result.response;
-    this.partitionsInDoubt.add(topicPartition);
+    // The failed batch may have been stored under the sequence number that the next one would use.
+    // The broker would then acknowledge that one as a duplicate without storing it.
+    this.abandonSequence(topicPartition);
     throw result.error!;
   }
 
-  private resetIdentity(): void {
-    this.identity = null;
-    this.sequences.clear();
-    this.partitionsInDoubt.clear();
+  private async startSequence(topicPartition: string): Promise<Position> {
+    const position = { identity: this.identity ??= await this.newIdentity(), sequence: 0 };
+    this.positions.set(topicPartition, position);
+    return position;
+  }
+
+  /**
+   * Makes a partition continue under a new id. The other partitions keep theirs, because a batch
+   * that they are retrying would otherwise be stored twice.
+   */
+  private abandonSequence(topicPartition: string): void {
+    if (this.positions.get(topicPartition)?.identity === this.identity) this.identity = null;
+    this.positions.delete(topicPartition);
   }
 
   private async produce(
