@@ -1,10 +1,12 @@
-/** These mutants let a Kafka producer's batch overtake its first one, or stop a forgotten producer. */
+/** These mutants make a Kafka producer lose a batch, store one twice, or stop. */
 
 import type { Mutant } from "./mutant.ts";
 
 const LEADER = "lib/queue/broker/first_batches.ts";
 const ARRIVALS = "lib/queue/broker/arrivals.ts";
+const GAPS = "lib/queue/kafka/sequence_gaps.ts";
 const killers = ["tests/queue/kafka/first_batches_test.ts"];
+const gapKillers = ["tests/queue/kafka/sequence_gaps_test.ts"];
 
 export const firstBatchMutants: readonly Mutant[] = [
   {
@@ -56,5 +58,46 @@ export const firstBatchMutants: readonly Mutant[] = [
     put: "this.find(sequence) !== undefined",
     breaks: "A batch overtakes an earlier one that went to the leader of another term.",
     killers,
+  },
+  {
+    name: "gap-is-reported-at-once",
+    file: "lib/queue/kafka/producing.ts",
+    find: "gaps.recordRefusal(incoming, previous) ? earlierBatchFirst(header) : thrown",
+    put: "thrown",
+    breaks: "After a short outage, librdkafka raises its epoch and stores a batch twice.",
+    killers: gapKillers,
+    seeds: [{ system: "producers", first: 5, count: 6 }],
+  },
+  {
+    name: "gap-never-ends",
+    file: GAPS,
+    find: "return previous?.connection !== connection && nowMs - sinceMs < DELAYED_COPY_MS;",
+    put: "return true;",
+    breaks: "After an unclean recovery, a producer retries its next batch until it times out.",
+    killers: gapKillers,
+  },
+  {
+    name: "delayed-copy-confirms-gap",
+    file: GAPS,
+    find: "previous?.connection !== connection &&",
+    put: "previous === undefined &&",
+    breaks: "A delayed copy of a batch makes librdkafka raise its epoch and store a batch twice.",
+    killers: gapKillers,
+  },
+  {
+    name: "overtaken-retry-is-out-of-order",
+    file: "lib/queue/kafka/producing.ts",
+    find: "if (isJava && partition",
+    put: "if (false && partition",
+    breaks: "The Java client retries a stored batch until it times out.",
+    killers: gapKillers,
+  },
+  {
+    name: "new-id-for-all-partitions",
+    file: "lib/queue/kafka/remote/producer.ts",
+    find: "this.positions.delete(topicPartition);",
+    put: "this.positions.clear();",
+    breaks: "A mirror stores a batch twice if another partition needs a new producer id meanwhile.",
+    killers: ["tests/queue/kafka/remote_producer_test.ts"],
   },
 ];

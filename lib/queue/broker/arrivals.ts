@@ -4,7 +4,9 @@
  * arrives twice and no lower sequence number arrives in between.
  */
 
-import { SEQUENCE_MODULUS } from "../partition/producers.ts";
+import { precedes } from "../partition/producers.ts";
+
+export { precedes };
 
 /**
  * A refused batch holds back later ones for this long even if they are retried without it, because
@@ -64,10 +66,4 @@ export class Arrivals {
   private find(sequence: number): RecordedArrival | undefined {
     return this.recorded.find((arrival) => arrival.sequence === sequence);
   }
-}
-
-/** Compares sequence numbers, which wrap around. */
-export function precedes(earlier: number, later: number): boolean {
-  const distance = (later - earlier + SEQUENCE_MODULUS) % SEQUENCE_MODULUS;
-  return distance > 0 && distance < SEQUENCE_MODULUS / 2;
 }

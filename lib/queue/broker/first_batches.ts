@@ -16,6 +16,8 @@ import { earlierBatchFirst, isKafkaProducer } from "../partition/producers.ts";
 import type { ServedReplica } from "../replica/served_replica.ts";
 import { Arrivals } from "./arrivals.ts";
 
+export { earlierBatchFirst };
+
 /** The number of producers whose arrivals are kept. Losing them costs a producer one more retry. */
 const MAX_PRODUCERS = 16_384;
 /** The number of batches that may wait for first batches. Further ones are refused. */

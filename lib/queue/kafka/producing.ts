@@ -23,6 +23,7 @@ import {
   type RejectionCost,
 } from "../broker/batch_tickets.ts";
 import { batchAt } from "../broker/fetching.ts";
+import { earlierBatchFirst } from "../broker/first_batches.ts";
 import { MissingKeysError } from "../broker/missing_keys.ts";
 import { ServedPartition } from "../broker/served_partition.ts";
 import { internalTopicError } from "../protocol/work.ts";
@@ -37,21 +38,23 @@ import type { KafkaHost, TopicPermission } from "./host.ts";
 import { LargeBatches, MIRROR_CLIENT_ID } from "./large_batches.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import { whyNoTransaction } from "./producer_errors.ts";
+import { type GapRefusal, SequenceGaps } from "./sequence_gaps.ts";
 import type { TopicConfigs } from "./topic_configs.ts";
 import { raftGroupOf, type TopicRef } from "./topic_ids.ts";
 import { applyTopicSettings, NO_TIMESTAMP, TimestampsRefused } from "./topic_rules.ts";
-import { UnrecordedBatches } from "./unrecorded_batches.ts";
+import { type IncomingBatch, UnrecordedBatches } from "./unrecorded_batches.ts";
 
 /** The maximum number of invalid records that a response lists. */
 const MAX_RECORD_ERRORS = 1_000;
 /** The highest version of Produce that kafkajs sends. */
 const LAST_KAFKAJS_VERSION = 7;
 const FRANZ_GO = "kgo";
+const JAVA_CLIENT = "apache-kafka-java";
 /**
  * The software names of the Java client, sarama, franz-go and kafka-python. Some of their releases
  * share librdkafka's versions of Produce, but none is harmed by a rejection.
  */
-const RETRYING_CLIENTS = ["apache-kafka-java", "sarama", FRANZ_GO, "kafka-python"];
+const RETRYING_CLIENTS = [JAVA_CLIENT, "sarama", FRANZ_GO, "kafka-python"];
 
 export type PartitionResponse = KafkaResponse<
   "Produce"
@@ -62,6 +65,7 @@ interface ProduceState {
   readonly host: KafkaHost;
   readonly configs: TopicConfigs;
   readonly unrecorded: UnrecordedBatches;
+  readonly gaps: SequenceGaps;
   readonly batches: LargeBatches;
 }
 
@@ -73,7 +77,8 @@ interface ProduceState {
  */
 export function produceHandler(host: KafkaHost, configs: TopicConfigs): Handler<"Produce"> {
   const batches = new LargeBatches(host.clock);
-  const shared = { host, configs, batches, unrecorded: new UnrecordedBatches(host.clock) };
+  const unrecorded = new UnrecordedBatches(host.clock);
+  const shared = { host, configs, batches, unrecorded, gaps: new SequenceGaps(host.clock) };
   return async (request, context) => {
     const { acks, topicData } = request;
     const pending: Promise<PartitionResponse>[] = [];
@@ -126,7 +131,7 @@ function servedTopics(host: KafkaHost, topics: KafkaRequest<"Produce">["topicDat
 }
 
 async function append(
-  { host, configs, unrecorded, batches }: ProduceState,
+  { host, configs, unrecorded, gaps, batches }: ProduceState,
   context: RequestContext,
   { acks, transactionalId }: Pick<KafkaRequest<"Produce">, "acks" | "transactionalId">,
   topicRef: TopicRef,
@@ -134,6 +139,7 @@ async function append(
   records: Uint8Array | null,
 ): Promise<PartitionResponse> {
   const incoming = { peer: context.peer, topicRef, index, batch: records ?? EMPTY_BYTES };
+  const previousRefusal = gaps.recordArrival(incoming);
   let partition: ServedPartition | undefined;
   try {
     const topic = topicNameOf(host, topicRef, index);
@@ -173,7 +179,8 @@ async function append(
         logAppendTimeMs,
       logStartOffset: partition.startOffset,
     };
-  } catch (thrown) {
+  } catch (caught) {
+    const thrown = sequenceErrorOf(gaps, context, incoming, partition, previousRefusal, caught);
     const { message: errorMessage } = toTrilogError(thrown);
     if (partition === undefined) unrecorded.recordRefusal(incoming);
     const { batch } = incoming;
@@ -186,6 +193,30 @@ async function append(
       : code;
     return { index, errorCode, errorMessage, recordErrors, baseOffset: -1, logStartOffset };
   }
+}
+
+/**
+ * Replaces `out_of_order_sequence` where it could make an idempotent producer raise its epoch and
+ * store a batch twice. A transactional producer aborts first, and kafkajs never raises its epoch.
+ */
+function sequenceErrorOf(
+  gaps: SequenceGaps,
+  context: RequestContext,
+  incoming: IncomingBatch,
+  partition: ServedPartition | undefined,
+  previous: GapRefusal | undefined,
+  thrown: unknown,
+): unknown {
+  const isOutOfOrder = thrown instanceof TrilogError && thrown.code === "out_of_order_sequence";
+  if (!isOutOfOrder || isTransactional(incoming.batch) || !isRetrySafe(context)) return thrown;
+  const header = readBatchHeader(incoming.batch);
+  // Only the Java client sends so many batches behind an unacknowledged one that it is forgotten.
+  const isJava = context.peer.softwareName === JAVA_CLIENT;
+  if (isJava && partition?.machine.producers.precedesRemembered(header)) {
+    const message = `Cannot produce to ${partition.label}: the batch is already stored`;
+    return new KafkaRefusal(kafkaError.duplicateSequenceNumber, message);
+  }
+  return gaps.recordRefusal(incoming, previous) ? earlierBatchFirst(header) : thrown;
 }
 
 function refusalCodeOf(peer: KafkaPeer, batch: Uint8Array, thrown: unknown): KafkaErrorCode {

@@ -55,7 +55,9 @@ export class UnrecordedBatches {
 }
 
 /** Returns null unless the batch is a Kafka producer's, for a topic that can exist. */
-function positionOf({ topicRef: { name, topicId }, index, batch }: IncomingBatch) {
+export function positionOf(
+  { topicRef: { name, topicId }, index, batch }: IncomingBatch,
+): { readonly key: string; readonly sequence: number } | null {
   const header = name.length > limits.nameCharacters ? null : kafkaHeaderOf(batch);
   if (header === null) return null;
   const { producerId, producerEpoch, baseSequence: sequence } = header;

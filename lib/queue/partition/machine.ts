@@ -260,7 +260,7 @@ export class PartitionMachine implements StateMachine {
     return this.storedOffsets.isEmpty ? null : this.storedOffsets;
   }
 
-  get producers(): Pick<ProducerTable, "mayBeForgotten" | "isNext"> {
+  get producers(): Pick<ProducerTable, "mayBeForgotten" | "isNext" | "precedesRemembered"> {
     return this.senders.producers;
   }
 

@@ -152,6 +152,14 @@ export class ProducerTable {
       producer.batches.some((batch) => batch.baseSequence === baseSequence);
   }
 
+  /** Returns whether a batch of the same epoch ends before all of a full list of remembered ones. */
+  precedesRemembered({ producerId, producerEpoch, baseSequence, count }: BatchHeader): boolean {
+    const producer = this.producerOf(producerId);
+    return producer?.epoch === producerEpoch &&
+      producer.batches.length === limits.producerInflight &&
+      precedes((baseSequence + count - 1) % SEQUENCE_MODULUS, producer.batches[0].baseSequence);
+  }
+
   forgetProducer(producerId: number): void {
     this.single.delete(producerId);
     this.continuing.delete(producerId);
@@ -269,6 +277,12 @@ function lastBatchOf({ batches }: Producer): RememberedBatch {
 function nextSequenceOf(producer: Producer): number {
   const { baseSequence, count } = lastBatchOf(producer);
   return (baseSequence + count) % SEQUENCE_MODULUS;
+}
+
+/** Compares sequence numbers, which wrap around. */
+export function precedes(earlier: number, later: number): boolean {
+  const distance = (later - earlier + SEQUENCE_MODULUS) % SEQUENCE_MODULUS;
+  return distance > 0 && distance < SEQUENCE_MODULUS / 2;
 }
 
 /** Returns whether an id belongs to a Kafka client or to a transactional producer. */

@@ -12,6 +12,13 @@ export const TOPIC = "events";
 export const PRODUCER_FAULT_KINDS = ["refuse", "idle", "crash", "pause", "partition"] as const;
 export type ProducerFaultKind = typeof PRODUCER_FAULT_KINDS[number];
 
+const LEVELS = [
+  FIRST_SEQUENCE_LEVEL,
+  FIRST_SEQUENCE_LEVEL - 1,
+  HIGHEST_LEVEL,
+  FIRST_SEQUENCE_LEVEL - 1,
+];
+
 export interface ProducerSimOptions {
   readonly programs: number;
   /** The cluster's feature level. Odd seeds run at the last level at which only the leader checks. */
@@ -35,7 +42,7 @@ export function producerOptionsOf(
   const others = random.shuffled(PRODUCER_FAULT_KINDS.filter((kind) => kind !== "refuse"));
   return {
     programs: random.between(3, 4),
-    level: seed % 2 === 1 ? FIRST_SEQUENCE_LEVEL - 1 : HIGHEST_LEVEL,
+    level: LEVELS[seed % LEVELS.length],
     raisesLevel: seed % 4 !== 3,
     faultsMs: 6_000,
     faultEveryMs: random.pick([200, 400]),

@@ -1,107 +1,149 @@
 /**
- * This module implements an idempotent Kafka producer with five batches in flight. Like librdkafka,
- * it takes the success of a batch for the success of all earlier ones, and fails if its oldest batch
- * is out of order.
+ * This module implements an idempotent Kafka producer for one partition, which handles responses as
+ * librdkafka 2 or the Java client 4 does. Both clients raise their epoch after some errors and send
+ * all unacknowledged batches again, which the partition then cannot recognise as duplicates.
  */
 
 import { utf8 } from "../../../base/bytes.ts";
+import { type Clock, sleep } from "../../../base/clock.ts";
 import { limits } from "../../../base/limits.ts";
 import { BatchBuilder } from "../../../queue/batch/batch_writer.ts";
 import { kafkaError } from "../../../queue/kafka/error_codes.ts";
 import type { ProducerIdentity } from "../../../queue/protocol/mod.ts";
 import { BrokenInvariant } from "../oracle.ts";
-import { type KafkaSession, responseOrNull, RETRIABLE } from "../transactions/kafka_session.ts";
-import { TOPIC } from "./options.ts";
+import { BACKOFF_MS, RETRIABLE } from "../transactions/kafka_session.ts";
 
 /**
- * After a failure, librdkafka waits for all responses and then sends all batches again. The Java
- * client retries one batch at a time, and may turn to a new leader with batches in flight.
+ * The client that a producer imitates.
+ *
+ * - `librdkafka` takes the success of a batch for the success of all earlier ones. After a failure,
+ *   it waits for all responses and then sends all batches again. Error 45 is fatal for its oldest
+ *   batch, and raises its epoch for any other (`rd_kafka_handle_idempotent_Produce_error`).
+ * - `java` needs a response for each batch, and retries only its oldest one. New batches follow that
+ *   retry, however many have succeeded since. Error 45 raises its epoch for the batch behind the last
+ *   acknowledged one, and is retried for any other (`TransactionManager.canRetry`).
  */
-export type RetryStyle = "librdkafka" | "java";
+export type KafkaClientKind = "librdkafka" | "java";
+
+/** The path to the leader of one partition. */
+export interface ProducerConnection {
+  /** Sends a batch once. Resolves with the error code, or with null if no response arrived. */
+  produce(batch: Uint8Array): Promise<number | null>;
+  /** Looks up the leader again. */
+  refresh(): Promise<unknown>;
+}
 
 interface Batch {
-  readonly sequence: number;
+  /** The position among all batches of the producer, which a new epoch does not change. */
+  readonly number: number;
   state: "unsent" | "in_flight" | "failed";
 }
 
 export class IdempotentProducer {
-  /** The number of batches that were added. Each has one message, `NAME SEQUENCE`. */
+  /** The number of batches that were added. Each has one message, `NAME NUMBER`. */
   added = 0;
-  /** The number of batches that the producer has reported as delivered. */
-  delivered = 0;
+  /** The error that the real client would have reported to its application. */
   failure: Error | null = null;
-  private readonly pending: Batch[] = [];
+  private pending: Batch[] = [];
+  /** The number of the batch that has the sequence number 0 in the current epoch. */
+  private firstOfEpoch = 0;
+  /** The number that follows the highest acknowledged batch. */
+  private nextToAcknowledge = 0;
   private inFlight = 0;
   private isBackingOff = false;
-  private hasFailure = false;
+  private needsBackoff = false;
+  private needsEpoch = false;
 
   constructor(
     readonly name: string,
-    private readonly session: KafkaSession,
-    private readonly identity: ProducerIdentity,
-    private readonly style: RetryStyle,
+    private readonly client: KafkaClientKind,
+    private identity: ProducerIdentity,
+    private readonly connection: ProducerConnection,
+    private readonly clock: Clock,
   ) {}
 
   get pendingCount(): number {
     return this.pending.length;
   }
 
+  /** The number of batches that the producer has reported as delivered. */
+  get delivered(): number {
+    return this.added - this.pending.length;
+  }
+
   add(): void {
-    this.pending.push({ sequence: this.added++, state: "unsent" });
+    this.pending.push({ number: this.added++, state: "unsent" });
     this.sendMore();
   }
 
   private sendMore(): void {
     if (this.isBackingOff || this.failure !== null) return;
-    if (this.hasFailure) {
-      if (this.style === "java" || this.inFlight === 0) void this.backOff();
+    if (this.needsBackoff) {
+      if (this.client === "java" || this.inFlight === 0) void this.backOff();
       return;
     }
-    for (const [at, batch] of this.pending.slice(0, limits.producerInflight).entries()) {
-      if (this.style === "java" && batch.state === "failed" && at > 0) return;
+    if (this.needsEpoch) this.raiseEpoch();
+    for (const [at, batch] of this.pending.entries()) {
+      if (this.inFlight === limits.producerInflight) return;
+      if (this.client === "java" && batch.state === "failed" && at > 0) return;
       if (batch.state !== "in_flight") void this.attempt(batch);
     }
   }
 
   private async backOff(): Promise<void> {
     this.isBackingOff = true;
-    this.hasFailure = false;
-    await this.session.backOff();
+    this.needsBackoff = false;
+    await sleep(this.clock, BACKOFF_MS);
+    await this.connection.refresh();
     this.isBackingOff = false;
     this.sendMore();
   }
 
+  /** An idempotent producer raises its epoch without asking a broker. */
+  private raiseEpoch(): void {
+    this.needsEpoch = false;
+    this.identity = { ...this.identity, producerEpoch: this.identity.producerEpoch + 1 };
+    this.firstOfEpoch = this.nextToAcknowledge = this.pending[0]?.number ?? this.added;
+  }
+
   private async attempt(batch: Batch): Promise<void> {
-    const wasOldest = batch === this.pending[0];
+    const { identity } = this;
+    const builder = new BatchBuilder();
+    builder.add(null, utf8(`${this.name} ${batch.number}`), this.clock.wallMs());
+    const baseSequence = batch.number - this.firstOfEpoch;
     batch.state = "in_flight";
     this.inFlight += 1;
-    const code = await this.send(batch);
+    const code = await this.connection.produce(builder.finish({ ...identity, baseSequence }));
     this.inFlight -= 1;
-    if (code === kafkaError.none) {
-      this.delivered = Math.max(this.delivered, batch.sequence + 1);
-      this.pending.splice(0, this.pending.indexOf(batch) + 1);
+    if (code === kafkaError.none || code === kafkaError.duplicateSequenceNumber) {
+      this.acknowledge(batch);
     } else if (this.pending.includes(batch)) {
       batch.state = "failed";
-      this.hasFailure = true;
-      const isOldest = wasOldest || (this.style === "librdkafka" && batch === this.pending[0]);
-      const isRetried = code === null || code === kafkaError.kafkaStorageError ||
-        RETRIABLE.includes(code) || (code === kafkaError.outOfOrderSequenceNumber && !isOldest);
-      const message =
-        `producers: batch ${batch.sequence} of ${this.name} got the fatal error ${code}`;
-      if (!isRetried) this.failure ??= new BrokenInvariant(message);
+      this.needsBackoff = true;
+      this.handleError(batch, code, identity === this.identity);
     }
     this.sendMore();
   }
 
-  /** Resolves with the error code, or with null if no response arrived. */
-  private async send({ sequence }: Batch): Promise<number | null> {
-    const { cluster, process } = this.session;
-    const builder = new BatchBuilder();
-    builder.add(null, utf8(`${this.name} ${sequence}`), process.clock.wallMs());
-    const records = [builder.finish({ ...this.identity, baseSequence: sequence })];
-    const topicData = [{ name: TOPIC, partitionData: [{ index: 0, records }] }];
-    const request = { acks: -1, timeoutMs: 30_000, topicData };
-    const response = await responseOrNull(cluster.callLeader(TOPIC, 0, "Produce", 7, request));
-    return response?.responses[0].partitionResponses[0].errorCode ?? null;
+  private acknowledge({ number }: Batch): void {
+    this.nextToAcknowledge = Math.max(this.nextToAcknowledge, number + 1);
+    this.pending = this.pending.filter((other) =>
+      this.client === "librdkafka" ? other.number > number : other.number !== number
+    );
+  }
+
+  private handleError({ number }: Batch, code: number | null, isCurrentEpoch: boolean): void {
+    if (code === null || code === kafkaError.kafkaStorageError || RETRIABLE.includes(code)) return;
+    if (code === kafkaError.outOfOrderSequenceNumber) {
+      const isNext = number === this.nextToAcknowledge;
+      if (this.client === "java") {
+        this.needsEpoch ||= isNext && isCurrentEpoch;
+        return;
+      }
+      this.needsEpoch = true;
+      if (!isNext) return;
+    }
+    const message = `producers: batch ${number} of ${this.name} got the fatal error ${code}`;
+    this.failure ??= new BrokenInvariant(message);
   }
 }

@@ -4,10 +4,15 @@ import { sleep } from "../../../base/clock.ts";
 import { kafkaError } from "../../../queue/kafka/error_codes.ts";
 import { ClientProcess } from "../deployment/clients.ts";
 import { KafkaSession, responseOrNull } from "../transactions/kafka_session.ts";
-import { IdempotentProducer } from "./producer.ts";
+import { TOPIC } from "./options.ts";
+import { IdempotentProducer, type KafkaClientKind, type ProducerConnection } from "./producer.ts";
 
 const MAX_BURST_BATCHES = 8;
 const MAX_BURST_INTERVAL_MS = 300;
+const SOFTWARE = {
+  librdkafka: { softwareName: "librdkafka", softwareVersion: "2.16.0" },
+  java: { softwareName: "apache-kafka-java", softwareVersion: "4.1.0" },
+} as const;
 
 export class ProducingProgram extends ClientProcess {
   /** All producers so far. Only the last one is in use. */
@@ -15,7 +20,13 @@ export class ProducingProgram extends ClientProcess {
   /** Whether the program starts no further bursts. */
   isSuspended = false;
   private isInBurst = false;
-  private readonly session = new KafkaSession(this, this.random.pick([300, 1_000, 3_000]));
+  private readonly imitated = this.random.pick<KafkaClientKind>(["librdkafka", "java"]);
+  private readonly session = new KafkaSession(
+    this,
+    this.random.pick([300, 1_000, 3_000]),
+    undefined,
+    SOFTWARE[this.imitated],
+  );
 
   get isIdle(): boolean {
     return !this.isInBurst && (this.producers.at(-1)?.pendingCount ?? 0) === 0;
@@ -36,7 +47,7 @@ export class ProducingProgram extends ClientProcess {
   }
 
   private async replaceProducer(): Promise<void> {
-    const { session, producers, random } = this;
+    const { session, producers, imitated, clock } = this;
     const request = { transactionalId: null, transactionTimeoutMs: 0 };
     for (;; await session.backOff()) {
       const response = await responseOrNull(
@@ -45,9 +56,23 @@ export class ProducingProgram extends ClientProcess {
       if (response?.errorCode !== kafkaError.none) continue;
       const { producerId, producerEpoch } = response;
       const name = `${this.name}.${producers.length + 1}`;
-      const style = random.pick(["librdkafka", "java"] as const);
-      producers.push(new IdempotentProducer(name, session, { producerId, producerEpoch }, style));
+      const identity = { producerId, producerEpoch };
+      producers.push(
+        new IdempotentProducer(name, imitated, identity, connectionOf(session), clock),
+      );
       return;
     }
   }
+}
+
+function connectionOf({ cluster }: KafkaSession): ProducerConnection {
+  return {
+    async produce(batch) {
+      const topicData = [{ name: TOPIC, partitionData: [{ index: 0, records: [batch] }] }];
+      const request = { acks: -1, timeoutMs: 30_000, topicData };
+      const response = await responseOrNull(cluster.callLeader(TOPIC, 0, "Produce", 7, request));
+      return response?.responses[0].partitionResponses[0].errorCode ?? null;
+    },
+    refresh: () => responseOrNull(cluster.refresh()),
+  };
 }

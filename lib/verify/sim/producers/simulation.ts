@@ -107,8 +107,8 @@ export class ProducerSimulation extends Simulation<ProducerSimOptions, ProducerF
     this.reads = values.length;
     const byProducer = Map.groupBy(values.map((value) => value.split(" ")), ([name]) => name);
     for (const { name, delivered } of this.producers) {
-      const stored = (byProducer.get(name) ?? []).map(([, sequence]) => Number(sequence));
-      if (stored.length === delivered && stored.every((sequence, at) => sequence === at)) continue;
+      const stored = (byProducer.get(name) ?? []).map(([, number]) => Number(number));
+      if (stored.length === delivered && stored.every((number, at) => number === at)) continue;
       throw new BrokenInvariant(
         `producers: ${name} reported ${delivered} batches as delivered, but the log has the ` +
           `batches [${stored.join(", ")}]`,

@@ -35,6 +35,10 @@ const PRODUCE_VERSIONS = { java: 11, librdkafka: 10 } as const;
 const MAX_RANDOM_BACKOFF_MS = 60;
 const LIBRDKAFKA_2 = { softwareName: "librdkafka", softwareVersion: "2.16.0" };
 const FENCED: readonly number[] = [kafkaError.producerFenced, kafkaError.invalidProducerEpoch];
+const SEQUENCE_ERRORS: readonly number[] = [
+  kafkaError.outOfOrderSequenceNumber,
+  kafkaError.unknownProducerId,
+];
 /** The shortest time after which a client or a broker gives up on a request and sends it again. */
 const MIN_REQUEST_TIMEOUT_MS = 300;
 
@@ -125,10 +129,12 @@ export class KafkaTransactionalProducer {
         this.sequences.set(partition, batches.shift()!.baseSequence + 1);
       }
       if (codes.length === 0) continue;
-      // Only the first failure matters, because it causes the later batches to be refused.
       const [code] = codes;
       this.checkBatchFailure(codes);
       if (code !== null && !RETRIABLE.includes(code)) return this.check(code);
+      // The Java client retries the batches behind the first failure, but librdkafka aborts.
+      const gap = codes.find((later) => later !== null && SEQUENCE_ERRORS.includes(later)) ?? null;
+      if (gap !== null && this.client === "librdkafka") return this.check(gap);
       await this.session.backOff();
       if (code === null && ++timeouts >= this.maxTimeouts) {
         this.needsEpoch ||= !this.reusesSequences;

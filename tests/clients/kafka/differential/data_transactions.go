@@ -54,7 +54,8 @@ func idempotence(r *Run) {
 		Lose(c, sequenced(topic, p, nil, epoch, 0))
 		for range 12 {
 			sequence, sentEpoch := Pick(r, next, next, next, next+1, r.Int32N(next)), Pick(r, epoch, epoch, epoch, epoch-1, epoch+1)
-			sent := Send[*kmsg.ProduceResponse](c, sequenced(topic, p, nil, sentEpoch, sequence))
+			// trilog reports a gap only to a retry, because an earlier batch may still come.
+			sent := Send[*kmsg.ProduceResponse](c, sequenced(topic, p, nil, sentEpoch, sequence), RetryOn(19))
 			if len(ErrorCodes(sent[Kafka])) == 0 && (sequence == next || sentEpoch > epoch) {
 				epoch, next = sentEpoch, sequence+1
 			}
