@@ -129,8 +129,17 @@ export const errorCodes = {
   fenced: { retryable: false, outcome: "certain" },
 } as const;
 
-/** The stable codes of failures. */
+/**
+ * The stable codes that this version of the library knows. Error codes are an open set, so later
+ * versions add to them. Give a `switch` a `default`, and make a table a `Partial<Record<…>>`.
+ */
 export type ErrorCode = keyof typeof errorCodes;
+
+/**
+ * A code of any release, including later ones. Use it for tables of codes, and for the codes in the
+ * JSON of the HTTP API and of commands, which a newer server may extend.
+ */
+export type AnyErrorCode = ErrorCode | (string & Record<never, never>);
 
 /** The wire form of an error; see `errorToWire`. */
 export type WireError = readonly [
@@ -156,7 +165,7 @@ export interface ErrorDetails {
 export class TrilogError extends Error {
   /** The name that `toString` prints. */
   override readonly name = "TrilogError";
-  /** The stable error code, intended for programs. */
+  /** The stable error code, intended for programs. An unknown code of a newer server is `internal`. */
   readonly code: ErrorCode;
   /** Whether the same request may be sent again unchanged. */
   readonly retryable: boolean;

@@ -84,7 +84,8 @@ export async function buildCurrent(
   return writeLauncher(join(directory, name), modules);
 }
 
-async function patchedSources(patches: readonly Patch[]): Promise<string> {
+/** Returns a copy of the sources of this working tree with `patches` applied. */
+export async function patchedSources(patches: readonly Patch[]): Promise<string> {
   const sources = temporaryDirectory();
   const files = [...Deno.readDirSync(ROOT)].flatMap(({ name, isFile }) => isFile ? [name] : []);
   await outputOf(["cp", "-r", ...files, "lib", "cmd", sources], { cwd: ROOT });

@@ -42,6 +42,11 @@ export function errorsPage(sections: readonly ErrorSection[] = ERROR_SECTIONS): 
       "get the error codes of their own protocols instead. The statuses below are the usual ones; a",
       "few [routes](http.md) and [commands](commands.md) define more specific ones.",
     ),
+    md.paragraph(
+      "**The codes are an open set.** A later release may add codes, so handle one that you do not",
+      "know like any other failure. The TypeScript library reports a code that it does not know as",
+      "`internal`, and has the type [`AnyErrorCode`](library.md#anyerrorcode) for the open set.",
+    ),
     "## Did it happen, and may I retry?",
     md.bullets(
       "**Certainly failed** means that the request had no effect and never will. A command that " +

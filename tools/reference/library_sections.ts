@@ -41,7 +41,7 @@ export const LIBRARIES: readonly Library[] = [
         "KvSetOptions KvRenewOptions KvFence KvListOptions KvPage KvWatchOptions KvChange " +
         "KvChangesOptions KvChanges StoreClient StoreClientOptions",
       "Locks": "Lock LockOptions LockReleaseOptions LockHolder WatchLockOptions",
-      "Errors": "TrilogError ErrorCode ErrorDetails errorCodes",
+      "Errors": "TrilogError ErrorCode AnyErrorCode ErrorDetails errorCodes",
       "Clocks and randomness": "Clock Timer Random",
     },
   },

@@ -129,7 +129,13 @@
  */
 
 export type { Clock, Timer } from "../../base/clock.ts";
-export { type ErrorCode, errorCodes, type ErrorDetails, TrilogError } from "../../base/errors.ts";
+export {
+  type AnyErrorCode,
+  type ErrorCode,
+  errorCodes,
+  type ErrorDetails,
+  TrilogError,
+} from "../../base/errors.ts";
 export type { Random } from "../../base/prng.ts";
 export type { BatchRecord } from "../batch/batch_reader.ts";
 export type { RecordHeader } from "../batch/batch_writer.ts";

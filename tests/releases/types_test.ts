@@ -1,0 +1,81 @@
+/**
+ * These tests compile a strict program of each release against this build. `typed_program.ts`
+ * generates the programs, and its opening comment says which changes they forbid.
+ */
+
+import { assert, assertEquals } from "@std/assert";
+import { join, toFileUrl } from "@std/path";
+import { execute } from "../programs.ts";
+import { temporaryDirectory } from "../surroundings.ts";
+import { LEVEL_4_RELEASE, type Patch, patchedSources, RELEASES } from "./builds.ts";
+
+const ROOT = join(import.meta.dirname!, "..", "..");
+const CLIENT = "lib/queue/client";
+
+/** Returns the compiler's errors. Each quotes a line of the program, which names the changed type. */
+async function compile(release: string, sources: string): Promise<string> {
+  const cwd = temporaryDirectory();
+  const { exports, compilerOptions } = JSON.parse(
+    Deno.readTextFileSync(join(sources, "deno.json")),
+  );
+  const imports = Object.fromEntries(
+    Object.entries<string>(exports)
+      .map(([name, path]) => [join("trilog", name), toFileUrl(join(sources, path)).href]),
+  );
+  const options = { ...compilerOptions, noUnusedLocals: false, types: [] };
+  Deno.writeTextFileSync(
+    join(cwd, "deno.json"),
+    JSON.stringify({ imports, compilerOptions: options }),
+  );
+  Deno.copyFileSync(join(import.meta.dirname!, release, "types.txt"), join(cwd, "program.ts"));
+  const command = [Deno.execPath(), "check", "--quiet", "program.ts"];
+  const { success, printed } = await execute(command, { cwd, env: { NO_COLOR: "1" } });
+  if (success) return "";
+  // The compiler does not quote long lines.
+  const lines = Deno.readTextFileSync(join(cwd, "program.ts")).split("\n");
+  const quoted = printed.replaceAll(/\S*program\.ts:(\d+):\d+/g, (_, line) => lines[line - 1]);
+  return `The program of ${release} does not compile:\n${quoted}`;
+}
+
+/** Returns a patch that inserts text behind the only occurrence of `find`. */
+function insert(file: string, find: string, text: string): Patch {
+  return { file, find, put: `${find} ${text}` };
+}
+
+for (const release of RELEASES.slice(RELEASES.indexOf(LEVEL_4_RELEASE))) {
+  Deno.test(`a strict program that uses all types of ${release} still compiles`, async () => {
+    const errors = await compile(release, ROOT);
+    assert(errors === "", errors);
+  });
+}
+
+Deno.test("the program refuses new members of unions and new required fields, and nothing else", async () => {
+  const patches = [
+    insert(`${CLIENT}/job_types.ts`, "export type JobState =", '"new" |'),
+    insert(`${CLIENT}/job_types.ts`, "export interface JobCounts {", "added: number;"),
+    insert("lib/base/clock.ts", "export interface Timer {", "added(): void;"),
+    insert("lib/base/errors.ts", "export interface ErrorDetails {", "added?: number;"),
+    insert("lib/base/errors.ts", "readonly answered?: boolean", "| null"),
+    insert(
+      "lib/base/errors.ts",
+      "errorCodes = {",
+      'added: { retryable: true, outcome: "certain" },',
+    ),
+    insert(`${CLIENT}/job_group.ts`, "export class JobGroup {", "added(): void {}"),
+  ];
+  const errors = await compile(LEVEL_4_RELEASE, await patchedSources(patches));
+  const refused = [
+    "reads<client_JobState,",
+    "reads<client_ErrorDetails_answered,",
+    "writes<client_JobCounts>",
+    "writes<client_Timer_>",
+  ];
+  assertEquals(refused.filter((line) => !errors.includes(line)), [], errors);
+  const allowed = [
+    "<client_ErrorDetails>",
+    "<client_ErrorCode",
+    "<client_TrilogError",
+    "<client_JobGroup,",
+  ];
+  assertEquals(allowed.filter((line) => errors.includes(line)), [], errors);
+});
