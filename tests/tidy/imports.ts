@@ -177,6 +177,10 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "monitor/explain",
     "apps",
     "server",
+    // The simulated operator runs the real backup, restore and unclean recovery.
+    "cli/backup",
+    "cli/cluster/partition_recovery.ts",
+    "cli/shared/managers_client.ts",
     "verify/check/log_audit.ts",
   ],
   "verify/chaos": [

@@ -35,7 +35,7 @@ import { printResult } from "../../terminal/terminal.ts";
 import { counted } from "../../base/units.ts";
 import { ConsistentBackup } from "./backup_cut.ts";
 import { readWithoutCut } from "./backup_direct.ts";
-import { BackupWriter, levelFor, type Part } from "./backup_file.ts";
+import { type BackupOutput, BackupWriter, levelFor, type Part } from "./backup_file.ts";
 import { pagesOfResults } from "./backup_results.ts";
 import { writeSchedules } from "./backup_schedules.ts";
 import {
@@ -118,7 +118,7 @@ export function warningLine(text: string, json: boolean): string {
  */
 export async function backUp(
   client: Client,
-  writer: BackupWriter,
+  writer: BackupOutput,
   { withData, maxLevel = Infinity, limits = BACKUP_LIMITS, warn, ...options }: BackupOptions,
 ): Promise<BackupCounts> {
   let messages = 0;
@@ -162,7 +162,7 @@ export async function backUp(
 }
 
 /** Returns a writer that throws for a part that a cluster at `maxLevel` could not restore. */
-function upToLevel(writer: BackupWriter, maxLevel: number): BackupContext["writer"] {
+function upToLevel(writer: BackupOutput, maxLevel: number): BackupContext["writer"] {
   const add = (part: Part) => {
     const needed = levelFor(part);
     if (needed <= maxLevel) return writer.add(part);
@@ -184,7 +184,7 @@ function upToLevel(writer: BackupWriter, maxLevel: number): BackupContext["write
  */
 async function cutAndWriteStore(
   context: BackupContext,
-  writer: BackupWriter,
+  writer: BackupOutput,
   consistentBackup: ConsistentBackup,
   formatLevel: number,
 ): Promise<BackupSource> {

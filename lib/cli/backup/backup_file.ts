@@ -151,11 +151,43 @@ export type Part = {
 /** The definition from which a topic is recreated. */
 export type BackedUpTopic = t.Decoded<typeof partCodecs.topic>;
 
+/** The path of a backup file, or a backup that the simulator keeps in memory. */
+export type BackupFile = string | { open(): OpenBackup; toString(): string };
+type OpenBackup = Pick<Deno.FsFile, "readSync"> & Disposable;
+
+/** The destination of a backup. */
+export interface BackupOutput {
+  add(part: Part): void;
+  /** The end of what has been written so far. */
+  readonly position: number;
+  /** Discards the parts that were added since the file had this {@link position}. */
+  truncate(position: number): void;
+  /** Completes the file, and returns the temporary name under which it can be checked. */
+  completeTemporaryFile(): BackupFile;
+  finish(): void;
+}
+
+export function encodePreamble(level: number): Uint8Array {
+  const bytes = new Uint8Array(PREAMBLE_BYTES);
+  bytes.set(MAGIC);
+  viewOf(bytes).setUint32(MAGIC.length, level, true);
+  return bytes;
+}
+
+export function encodePart(part: Part): [header: Uint8Array, payload: Uint8Array] {
+  const codec = partCodecs[part.kind] as t.Codec<unknown>;
+  const payload = pack([part.kind, ...(codec.encode(part) as readonly Packable[])]);
+  const header = new Uint8Array(PART_HEADER_BYTES);
+  viewOf(header).setUint32(0, payload.length, true);
+  viewOf(header).setUint32(4, crc32(payload), true);
+  return [header, payload];
+}
+
 /**
  * Writes a backup to a temporary file, which {@link finish} renames. Throws `file_exists` if the
  * target exists and `overwrite` is false, or if another process is writing the same backup.
  */
-export class BackupWriter {
+export class BackupWriter implements BackupOutput {
   private isOpen = true;
   private readonly file: Deno.FsFile;
   private readonly temporaryPath: string;
@@ -172,33 +204,18 @@ export class BackupWriter {
       return Deno.openSync(this.temporaryPath, { write: true, createNew: true, mode: 0o600 });
     });
     lock(this.file);
-    this.writeAll(this.preamble());
-  }
-
-  private preamble(): Uint8Array {
-    const bytes = new Uint8Array(PREAMBLE_BYTES);
-    bytes.set(MAGIC);
-    viewOf(bytes).setUint32(MAGIC.length, this.level, true);
-    return bytes;
+    this.writeAll(encodePreamble(this.level));
   }
 
   add(part: Part): void {
     this.level = Math.max(this.level, levelFor(part));
-    const codec = partCodecs[part.kind] as t.Codec<unknown>;
-    const payload = pack([part.kind, ...(codec.encode(part) as readonly Packable[])]);
-    const header = new Uint8Array(PART_HEADER_BYTES);
-    viewOf(header).setUint32(0, payload.length, true);
-    viewOf(header).setUint32(4, crc32(payload), true);
-    this.writeAll(header);
-    this.writeAll(payload);
+    for (const bytes of encodePart(part)) this.writeAll(bytes);
   }
 
-  /** The number of bytes written so far. */
   get position(): number {
     return fileOperation(`write ${this.path}`, () => this.file.seekSync(0, Deno.SeekMode.Current));
   }
 
-  /** Discards the parts that were added since the file had this {@link position}. */
   truncate(position: number): void {
     fileOperation(`write ${this.path}`, () => {
       this.file.truncateSync(position);
@@ -206,11 +223,10 @@ export class BackupWriter {
     });
   }
 
-  /** Completes the file, and returns the temporary name under which it can be checked. */
   completeTemporaryFile(): string {
     fileOperation(`write ${this.path}`, () => {
       this.file.seekSync(0, Deno.SeekMode.Start);
-      this.writeAll(this.preamble());
+      this.writeAll(encodePreamble(this.level));
       if (!this.ownsTemporaryFile()) throw this.refusal(BACKUP_IN_PROGRESS);
     });
     return this.temporaryPath;
@@ -279,14 +295,14 @@ export class BackupWriter {
  * Returns the feature level needed to restore a backup. Throws `corrupt` if the file is not a
  * backup.
  */
-export function levelOfBackup(path: string): number {
-  using file = fileOperation(`read ${path}`, () => Deno.openSync(path));
+export function levelOfBackup(path: BackupFile): number {
+  using file = openBackup(path);
   return new BackupReader(path, file).level();
 }
 
 /** Yields the verified parts of a backup. Throws `corrupt` if the file is truncated or damaged. */
-export function* readBackup(path: string): Generator<Part, void, undefined> {
-  using file = fileOperation(`read ${path}`, () => Deno.openSync(path));
+export function* readBackup(path: BackupFile): Generator<Part, void, undefined> {
+  using file = openBackup(path);
   const source = new BackupReader(path, file);
   source.level();
   for (let ended = false; !ended;) {
@@ -299,12 +315,17 @@ export function* readBackup(path: string): Generator<Part, void, undefined> {
   }
 }
 
+function openBackup(path: BackupFile): OpenBackup {
+  if (typeof path !== "string") return path.open();
+  return fileOperation(`read ${path}`, () => Deno.openSync(path));
+}
+
 class BackupReader {
   private buffer: Uint8Array = new Uint8Array(0);
   /** The number of bytes consumed so far. */
   private position = 0;
 
-  constructor(private readonly path: string, private readonly file: Deno.FsFile) {}
+  constructor(private readonly path: BackupFile, private readonly file: OpenBackup) {}
 
   /** Reads the preamble and returns the format version. */
   level(): number {
@@ -388,7 +409,7 @@ function decodePart(payload: Uint8Array): Part | null {
   }
 }
 
-export function throwCorrupt(path: string, reason: string): never {
+export function throwCorrupt(path: BackupFile, reason: string): never {
   throw new TrilogError("corrupt", `Cannot read backup ${path}: ${reason}`);
 }
 

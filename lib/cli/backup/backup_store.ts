@@ -5,7 +5,7 @@ import { counted } from "../../base/units.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { hasStore, StoreView } from "../../queue/client/store_backup.ts";
 import type { KeyValue } from "../../queue/protocol/store_format.ts";
-import { readBackup } from "./backup_file.ts";
+import { type BackupFile, readBackup } from "./backup_file.ts";
 import type { BackupContext } from "./backup_source.ts";
 
 /** A view of the store, or the reason why there is none. An unfinished restore closes the store. */
@@ -45,7 +45,7 @@ export async function writeStore(
 }
 
 /** Yields the pages of keys in a file. */
-export function* pagesOfKeys(file: string): Generator<readonly KeyValue[], void, undefined> {
+export function* pagesOfKeys(file: BackupFile): Generator<readonly KeyValue[], void, undefined> {
   let hasSeenKeys = false;
   for (const part of readBackup(file)) {
     if (part.kind === "keys") yield part.entries;

@@ -74,7 +74,7 @@ export async function restoreDirectly(
     throw levelTooLowError(action, RESUMABLE_RESTORES_LEVEL, level, feature);
   }
   await refuseExisting(client, backup);
-  if (backup.users.length > 1) await refuseAnonymous(client, file);
+  if (backup.users.length > 1) await refuseAnonymous(client, `${file}`);
   const restoring = new DirectRestore(client, progress);
   try {
     for (const part of restorableParts(backup)) await restoring.applyPart(part);

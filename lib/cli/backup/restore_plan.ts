@@ -29,7 +29,7 @@ import type {
 import { MAX_SKIPPED_REVISION, restoreKeysMethod } from "../../queue/protocol/store_backups.ts";
 import { counted, groupedNumber } from "../../base/units.ts";
 import { clipBatch } from "./backup_batches.ts";
-import { type Part, readBackup } from "./backup_file.ts";
+import { type BackupFile, type Part, readBackup } from "./backup_file.ts";
 import type { SavedOffset } from "./backup_source.ts";
 import { pagesOfKeys } from "./backup_store.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
@@ -92,7 +92,7 @@ export interface CheckedBackup extends BackupSummary {
 }
 
 /** Reads a whole backup. Throws `corrupt` or `invalid_argument` if a restore would fail. */
-export function checkRestorable(file: string, sizes = RESTORE_LIMITS): CheckedBackup {
+export function checkRestorable(file: BackupFile, sizes = RESTORE_LIMITS): CheckedBackup {
   const summary = readSummary(file);
   const warnings = new Set<string>();
   if (!summary.cluster.withData) {

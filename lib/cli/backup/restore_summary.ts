@@ -10,13 +10,19 @@ import { errorReason } from "../../base/failures.ts";
 import { validateStored } from "../../queue/batch/batch_reader.ts";
 import { LARGEST_LIMITS } from "../../queue/batch/size_limits.ts";
 import { endOfSavedSharePartition, type UserRecord } from "../../queue/protocol/mod.ts";
-import { type BackedUpTopic, type Part, readBackup, throwCorrupt } from "./backup_file.ts";
+import {
+  type BackedUpTopic,
+  type BackupFile,
+  type Part,
+  readBackup,
+  throwCorrupt,
+} from "./backup_file.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 
 type PartOf<Kind> = Extract<Part, { kind: Kind }>;
 
 export interface BackupSummary {
-  readonly file: string;
+  readonly file: BackupFile;
   readonly cluster: PartOf<"cluster">;
   /** The key-value store, or null if the file has none. */
   readonly store: PartOf<"store"> | null;
@@ -44,7 +50,7 @@ export function restoreIdOf({ clusterId, takenAtMs, withData }: PartOf<"cluster"
 }
 
 /** Returns the restore id from the first part of a file. The rest of the file may be damaged. */
-export function restoreIdOfFile(file: string): string {
+export function restoreIdOfFile(file: BackupFile): string {
   const [first] = readBackup(file);
   return first.kind === "cluster"
     ? restoreIdOf(first)
@@ -56,7 +62,7 @@ export function restoreIdOfFile(file: string): string {
  * to a partition that the file does not define. The second check ensures that a restore writes only
  * to the topics in the file.
  */
-export function readSummary(file: string): BackupSummary {
+export function readSummary(file: BackupFile): BackupSummary {
   const reader = new SummaryReader(file);
   for (const part of readBackup(file)) reader.addPart(part);
   const { cluster, store, topics, users, offsets, maxSpans } = reader;
@@ -92,7 +98,7 @@ class SummaryReader {
   private readonly sharePartitions = new Set<string>();
   private readonly stepPages = new Set<string>();
 
-  constructor(private readonly file: string) {}
+  constructor(private readonly file: BackupFile) {}
 
   addPart(part: Part): void {
     const { file, topics } = this;

@@ -4,7 +4,7 @@
  * still alive.
  */
 
-import { sleep } from "../../base/clock.ts";
+import { type Clock, sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { levelTooLowError, SALVAGE_LEVEL } from "../../base/levels.ts";
 import { levelMethod } from "../../queue/manager/cluster_level.ts";
@@ -121,17 +121,18 @@ async function partitionsWithoutMajority(
 }
 
 /** Asks the managers to continue a partition from the chosen survivor. */
-async function requestRecovery(
+export async function requestRecovery(
   callManager: ManagerCall,
   { status, survivor, survivors, nextOffset }: Assessment,
+  requestId = newRequestId(),
 ): Promise<void> {
   const { topic, partition, epoch } = status;
-  const request = { requestId: newRequestId(), topic, partition, epoch, endOffset: nextOffset };
+  const request = { requestId, topic, partition, epoch, endOffset: nextOffset };
   const quorums = survivors.at(0)?.quorums ?? [];
   await callManager(recoverPartitionMethod, { ...request, survivor: survivor.replicaId, quorums });
 }
 
-interface Assessment {
+export interface Assessment {
   readonly status: PartitionStatus;
   /**
    * The names of the partition's voters. Too few of them are alive to form a majority, and `living`
@@ -150,16 +151,18 @@ interface Assessment {
   readonly nextOffset: number;
 }
 
-async function assessPartition(
+/** Determines from which replica a partition would continue. Throws if it cannot be recovered. */
+export async function assessPartition(
   callManager: ManagerCall,
   caller: Caller,
   topicPartition: TopicPartition,
   signal: AbortSignal,
+  clock: Clock = systemClock,
 ): Promise<Assessment> {
   const readState = async () => {
     const cluster = await readCurrentStatus(callManager);
     const status = partitionOf(cluster, topicPartition);
-    const callServer = serverCaller(caller);
+    const callServer = serverCaller(caller, clock);
     const survivors = await survivorsOf(status, cluster.brokers, callServer, SURVIVOR_QUERY_MS);
     return { cluster, status, survivors };
   };
@@ -167,7 +170,7 @@ async function assessPartition(
   if (status.leader === null && canElect(survivors)) {
     // The survivors may be able to elect a leader. The election will be over after this delay,
     // unless a late message from a lost broker has changed the membership.
-    await sleep(systemClock, ELECTION_MS);
+    await sleep(clock, ELECTION_MS);
     ({ cluster, status, survivors } = await readState());
   }
   const { members, living } = membersOf(cluster, status, survivors[0]?.quorums);

@@ -1,5 +1,6 @@
 /** This module sends requests to the managers, for commands that need no connection to brokers. */
 
+import type { Clock } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
 import { systemClock } from "../../base/system_clock.ts";
@@ -59,9 +60,9 @@ export function managerCaller(
 }
 
 /** Returns a function that sends a request to one specific server through `caller`. */
-export function serverCaller(caller: Caller): CallServer {
+export function serverCaller(caller: Caller, clock: Clock = systemClock): CallServer {
   return (address, method, request, deadlineMs) =>
-    probeServer(caller, systemClock, address, method, request, deadlineMs);
+    probeServer(caller, clock, address, method, request, deadlineMs);
 }
 
 /** Calls `run` with connections to the managers and other servers, and always closes them. */

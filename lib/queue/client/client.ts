@@ -161,7 +161,8 @@ export class Client {
   readonly reword: ((error: TrilogError) => TrilogError) | undefined;
   /** @internal */
   readonly tracing: Tracing | undefined;
-  private readonly rpc: Caller;
+  /** @internal */
+  readonly rpc: Caller;
   /** The connections that this client owns, or null if it uses those of a server. */
   private readonly connections: RpcClient | null;
   private readonly routing: Routing;

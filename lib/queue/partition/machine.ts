@@ -134,6 +134,7 @@ export class PartitionMachine implements StateMachine {
 
   get transactions(): Pick<
     Transactions,
+    | "isUnused"
     | "open"
     | "of"
     | "hasDecision"

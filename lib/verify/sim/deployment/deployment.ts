@@ -145,6 +145,26 @@ export class Deployment extends World<Machine> implements DeploymentContext {
     }
   }
 
+  /** Empties all disks. After `forMs`, the members start a new cluster with the newest build. */
+  replaceCluster(forMs: number): void {
+    for (const machine of this.machines) {
+      if (machine.lifecycle === "leaving") machine.lifecycle = "gone";
+      machine.maxLevel = this.options.newLevel;
+      machine.incarnations.clear();
+      this.rebuild(machine, forMs);
+    }
+    const servers = this.currentManagers.filter((one) => one instanceof ServerMachine);
+    const founders = servers.slice(0, servers.length < 3 ? 1 : 3);
+    const join = founders.length === 1 ? [] : founders.map(({ address }) => address);
+    for (const server of servers) {
+      server.node = null;
+      server.join = founders.includes(server) ? join : null;
+    }
+    this.oracles.clear();
+    this.damagedGroups.clear();
+    this.groupsWithThreeVoters.clear();
+  }
+
   override restart(machine: Machine): void {
     machine.start();
   }

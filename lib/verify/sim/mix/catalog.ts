@@ -1,10 +1,16 @@
 /** This module lists the workloads of the mix, and the actions that belong to no workload. */
 
+import { DAMAGE_FAULTS } from "./faults/damage.ts";
 import { HOLDS } from "./faults/holds.ts";
 import { LASTING_FAULTS } from "./faults/lasting.ts";
+import { LOST_MAJORITIES } from "./faults/lost_majorities.ts";
 import { MACHINE_FAULTS } from "./faults/machines.ts";
+import { OUTAGES } from "./faults/outages.ts";
 import { PROGRAM_FAULTS } from "./faults/programs.ts";
 import { TIME_FAULTS } from "./faults/time.ts";
+import { BACKUP_COMMANDS } from "./operator/backups.ts";
+import { MEMBER_COMMANDS } from "./operator/members.ts";
+import { PLACEMENT_COMMANDS } from "./operator/placement.ts";
 import { SERVER_COMMANDS } from "./operator/servers.ts";
 import { TOPIC_COMMANDS } from "./operator/topics.ts";
 import type { AnyAction, AnyWorkload } from "./workload.ts";
@@ -25,6 +31,12 @@ export const SHARED_ACTIONS: Readonly<Record<string, AnyAction>> = {
   ...HOLDS,
   ...PROGRAM_FAULTS,
   ...LASTING_FAULTS,
+  ...DAMAGE_FAULTS,
+  ...LOST_MAJORITIES,
+  ...OUTAGES,
+  ...BACKUP_COMMANDS,
+  ...MEMBER_COMMANDS,
+  ...PLACEMENT_COMMANDS,
   ...TOPIC_COMMANDS,
   ...SERVER_COMMANDS,
 };

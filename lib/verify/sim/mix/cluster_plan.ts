@@ -17,6 +17,11 @@ export function servers(count: number, spares = 0): Shape {
   return { growth, managers: 0, brokers: count, spares };
 }
 
+/** Returns the shape of one `trilog server`, which two or more others join during the run. */
+export function growing(spares = 0): Shape {
+  return { ...servers(1, spares), brokers: 3 };
+}
+
 /** Returns the shape of a cluster whose managers and brokers are separate processes. */
 export function separate(managers: number, brokers: number, spares = 0): Shape {
   return { growth: null, managers, brokers, spares };
@@ -26,7 +31,9 @@ export function separate(managers: number, brokers: number, spares = 0): Shape {
 const SHAPES: readonly (readonly [Shape, number])[] = [
   [servers(3), 45],
   [servers(1), 25],
-  [separate(1, 3), 18],
+  [separate(1, 3), 14],
+  [growing(), 7],
+  [separate(1, 4, 1), 3],
   [separate(3, 3, 1), 5],
   [separate(3, 4), 2],
   [servers(3, 1), 3],

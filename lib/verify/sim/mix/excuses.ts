@@ -43,6 +43,18 @@ export const EXCUSES = {
     page: "jobs/sending.md",
     sentence: "While no manager responds, a server may not know that a topic is compacted",
   },
+  unclean_recovery: {
+    page: "operations/lost-majority.md",
+    sentence: "This can lose acknowledged messages, and it cannot be undone.",
+  },
+  salvage: {
+    page: "operations/salvage.md",
+    sentence: "This loses acknowledged messages, and it cannot be undone.",
+  },
+  restore: {
+    page: "operations/backup-and-restore.md",
+    sentence: "Everything that was written after the backup is missing afterwards.",
+  },
 } as const satisfies Readonly<Record<string, Excuse>>;
 
 export type ExcuseName = keyof typeof EXCUSES;

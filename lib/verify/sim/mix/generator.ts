@@ -5,7 +5,7 @@
  */
 
 import { Prng } from "../../../base/prng.ts";
-import { ALL_ACTIONS, type CatalogEntry, workloadNamed, WORKLOADS } from "./catalog.ts";
+import { ACTIONS, ALL_ACTIONS, type CatalogEntry, workloadNamed, WORKLOADS } from "./catalog.ts";
 import { drawCluster, type Shape } from "./cluster_plan.ts";
 import { Draft } from "./draft.ts";
 import { LASTING_FAULTS } from "./faults/lasting.ts";
@@ -59,9 +59,7 @@ export function drawPlan(seed: number, selection: Selection = {}): Plan {
   };
   const choices = chooseActions(random.fork(), drawing, selection);
   const events = drawEvents(random.fork(), drawing, choices);
-  const damages = choices.some(({ kind, action }) =>
-    action.damages && events.some((event) => event.kind === kind)
-  );
+  const damages = events.some(({ kind }) => ACTIONS.get(kind)!.action.damages);
   const cluster = damages ? { ...setting.cluster, hasOracles: true } : setting.cluster;
   return { ...setting, cluster, events };
 }
@@ -153,6 +151,10 @@ function drawEvents(
     );
   for (const { name } of setting.workloads) {
     add(withRole("client", workloadNamed(name)), [10, 30, 60]);
+  }
+  for (const choice of possibleActions(random, setting)) {
+    const count = choice.action.atLeast?.(setting, choice.settings) ?? 0;
+    if (count > 0) add([choice], [count]);
   }
   add(withRole("operator"), [3, 8, 20]);
   add(withRole("fault").filter(({ action }) => !action.precedesEvent), [1, 3, 8]);

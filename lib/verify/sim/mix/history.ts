@@ -5,6 +5,7 @@
  */
 
 import type { TrilogError } from "../../../base/errors.ts";
+import type { LostRange } from "../../../queue/protocol/epoch_offsets.ts";
 import type { Permission } from "../../../queue/protocol/users.ts";
 import type { ExcuseName } from "./excuses.ts";
 import type { FrontEnd } from "./plan.ts";
@@ -57,6 +58,8 @@ export interface Loss {
   readonly partition: number | null;
   /** Writes that took effect from this time on may be undone. */
   readonly fromMs: number;
+  /** The offsets that may be lost, if the operator was told them. Other messages are safe. */
+  readonly offsets?: readonly LostRange[];
   /** The call that causes the loss. Later writes are safe, and so are all if it is refused. */
   readonly cause: Pick<Call, "startMs" | "effectUntilMs" | "outcome">;
 }
@@ -91,17 +94,21 @@ export class History {
 
   /**
    * Returns the loss that may have undone a write by the time `seenMs`, or null if there is none. The
-   * write took effect between `fromMs` and `toMs`, in a partition that is null if it is not known.
+   * write took effect between `fromMs` and `toMs`, in a partition and at an offset that are null if
+   * they are not known.
    */
   lossOf(
     topic: string,
     partition: number | null,
     [fromMs, toMs]: readonly [number, number],
     seenMs = Infinity,
+    offset: number | null = null,
   ): Loss | null {
     return this.losses.find(({ cause, ...loss }) =>
       (loss.topic ?? topic) === topic &&
       (loss.partition === null || (partition ?? loss.partition) === loss.partition) &&
+      (offset === null || (loss.offsets?.some(({ from, to }) => from <= offset && offset < to) ??
+        true)) &&
       cause.outcome !== "refused" && cause.startMs <= seenMs &&
       toMs >= loss.fromMs && fromMs <= cause.effectUntilMs
     ) ?? null;

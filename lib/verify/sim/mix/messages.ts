@@ -95,10 +95,9 @@ export class MessageLedger {
    */
   excuseForLoss(message: Message): ExcuseName | null {
     const { topic, address, call: { startMs, effectUntilMs } } = message;
-    const loss = this.world.history.lossOf(topic, address?.partition ?? null, [
-      startMs,
-      effectUntilMs,
-    ]);
+    const { history } = this.world;
+    const { partition = null, offset = null } = address ?? {};
+    const loss = history.lossOf(topic, partition, [startMs, effectUntilMs], Infinity, offset);
     if (message.mayBeMissing !== null || loss !== null) return message.mayBeMissing ?? loss!.excuse;
     const isCompacted = this.cleanups.get(topic)?.some(({ compact }) => compact);
     const mayBeGone = this.mayHaveExpired(topic, startMs) ||

@@ -71,6 +71,7 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     for (const [name, workload] of this.workloads) {
       await this.finish(`The audit of ${name} ends`, workload.audit());
     }
+    for (const check of world.finalChecks) check();
     await this.finish("Every topic can be read", world.messages.audit(world.operator));
   }
 
@@ -109,15 +110,12 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
 
   private async setUp(): Promise<void> {
     const { world, options: { cluster: { token }, users } } = this;
-    const members = world.deployment.brokers.filter(({ lifecycle }) => lifecycle === "member");
-    while ((world.deployment.metadata?.brokers.size ?? 0) < members.length) await world.sleep(20);
+    await world.awaitBrokers();
     if (users.length > 0) {
       const installer = world.newSession("", "installer", { token: token! });
       await world.users.create(installer);
       installer.process.kill();
-      const knowsUsers = ({ running, broker }: typeof members[number]) =>
-        running && users.every(({ name }) => broker!.access.find(name) !== null);
-      while (!members.every(knowsUsers)) await world.sleep(20);
+      await world.awaitUsers();
     }
     await this.createTopics();
     await Promise.all(this.workloads.values().map((workload) => workload.setUp()));

@@ -29,6 +29,8 @@ export interface Action<Fields = never, Target = MixWorld, Settings = undefined>
   readonly weight?: number;
   /** The maximum number of its events in a plan. */
   readonly atMost?: number;
+  /** The number of its events that a plan has even if the seed has not enabled it. */
+  atLeast?(setting: DrawingSetting, settings: Settings): number;
   /** Whether it destroys data on a disk. Such seeds have the oracles of Raft, and no lasting fault. */
   readonly damages?: boolean;
   /** Whether it may also occur while the cluster is still being set up. */

@@ -5,6 +5,7 @@ import { Prng } from "../../../base/prng.ts";
 import { Counts } from "../counts.ts";
 import { Deployment } from "../deployment/deployment.ts";
 import { type Machine, METADATA_GROUP } from "../deployment/machine.ts";
+import type { BrokerMachine } from "../deployment/servers.ts";
 import type { Scheduler } from "../scheduler.ts";
 import { TraceHash } from "../trace.ts";
 import { Clocks } from "./clocks.ts";
@@ -14,7 +15,7 @@ import { History, type Period } from "./history.ts";
 import { Judge } from "./judge.ts";
 import { MessageLedger } from "./messages.ts";
 import type { Plan } from "./plan.ts";
-import { Program, type ProgramDefinition } from "./programs.ts";
+import { Program, type ProgramDefinition, type ProgramRole } from "./programs.ts";
 import { type Login, Session } from "./session.ts";
 import { Users } from "./users.ts";
 
@@ -44,6 +45,8 @@ export class MixWorld {
   /** Whether the faults have healed. From then on, programs no longer misbehave on purpose. */
   isHealed = false;
   lastingFault: LastingFault | null = null;
+  /** Checks of shared actions, which run after the audits. */
+  readonly finalChecks: (() => void)[] = [];
   /** The number of calls of {@link restartSessions}. */
   sessionRestarts = 0;
   /** The processes that may still be alive. */
@@ -52,6 +55,8 @@ export class MixWorld {
   private readonly generators = new Counts();
   private readonly healers: (() => void)[] = [];
   private isApplicationStopped = false;
+  /** The role of the programs that run although the application is stopped. */
+  private runningRole: ProgramRole | null = null;
 
   constructor(readonly plan: Plan, readonly scheduler: Scheduler) {
     this.deployment = new Deployment(scheduler, plan.cluster, this.newRandom("deployment"));
@@ -76,6 +81,10 @@ export class MixWorld {
   /** The machines that belong to the cluster. */
   get members(): Machine[] {
     return this.deployment.machines.filter(({ lifecycle }) => lifecycle === "member");
+  }
+
+  get memberBrokers(): BrokerMachine[] {
+    return this.deployment.brokers.filter(({ lifecycle }) => lifecycle === "member");
   }
 
   /** The session of the administrator, whose permissions and password never change. */
@@ -116,8 +125,9 @@ export class MixWorld {
   }
 
   startProgram(definition: ProgramDefinition): Program {
-    const { user, name } = definition;
-    const newSession = () => this.isApplicationStopped ? null : this.newSession(user, name);
+    const { user, name, role } = definition;
+    const newSession = () =>
+      this.isApplicationStopped && role !== this.runningRole ? null : this.newSession(user, name);
     const program = new Program(definition, this.scheduler, newSession);
     this.programs.push(program);
     program.start();
@@ -138,11 +148,31 @@ export class MixWorld {
    */
   stopApplication(): () => void {
     this.isApplicationStopped = true;
+    this.runningRole = null;
     this.restartSessions();
     return () => {
       this.isApplicationStopped = false;
       for (const program of this.programs) program.start();
     };
+  }
+
+  /** Starts the programs of one role while the rest of the application stays stopped. */
+  startEarly(role: ProgramRole): void {
+    this.runningRole = role;
+    for (const program of this.programs) program.start();
+  }
+
+  /** Records a period of the history that lasts as long as a task, even after the faults heal. */
+  async throughout<Value>(
+    kind: string,
+    subject: string,
+    task: () => Promise<Value>,
+  ): Promise<Value> {
+    const period = { kind, subject, fromMs: this.nowMs, toMs: Infinity };
+    this.history.periods.push(period);
+    const value = await task();
+    this.endPeriod(period);
+    return value;
   }
 
   /**
@@ -175,6 +205,27 @@ export class MixWorld {
   /** Resolves after a virtual time. Unlike the sleep of a session, it outlasts every process. */
   sleep(forMs: number): Promise<void> {
     return new Promise((resolve) => this.scheduler.after(forMs, "wait", resolve));
+  }
+
+  /** Resolves after a virtual time, or when the faults heal if that is sooner. */
+  sleepUnlessHealed(forMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.scheduler.after(forMs, "wait", resolve);
+      this.atHealing(resolve);
+    });
+  }
+
+  /** Resolves when the brokers of a new cluster have registered. */
+  async awaitBrokers(): Promise<void> {
+    const { length } = this.memberBrokers;
+    while ((this.deployment.metadata?.brokers.size ?? 0) < length) await this.sleep(20);
+  }
+
+  /** Resolves when every broker knows the users of the plan. */
+  async awaitUsers(): Promise<void> {
+    const knowsUsers = ({ running, broker }: BrokerMachine) =>
+      this.plan.users.every(({ name }) => running && broker!.access.find(name) !== null);
+    while (!this.memberBrokers.every(knowsUsers)) await this.sleep(20);
   }
 
   /** Ends all faults except the lasting one. */

@@ -1,5 +1,6 @@
 /** This module applies the faults that all simulated systems share to the servers of the mix. */
 
+import { DamageBudget } from "../../deployment/damage_budget.ts";
 import type { Deployment } from "../../deployment/deployment.ts";
 import type { Machine } from "../../deployment/machine.ts";
 import { FaultInjector } from "../../fault_injector.ts";
@@ -7,11 +8,14 @@ import type { FaultTarget, SharedFault } from "../../faults.ts";
 import { goodLinks } from "../../links.ts";
 
 export class Injector extends FaultInjector<SharedFault, Machine> {
+  budget: DamageBudget;
+
   constructor(
     private readonly deployment: Deployment,
     private readonly clientNames: () => readonly string[],
   ) {
     super(deployment, deployment.links);
+    this.budget = new DamageBudget(deployment);
   }
 
   override heal(): void {
@@ -48,7 +52,22 @@ export class Injector extends FaultInjector<SharedFault, Machine> {
     return [...servers, ...this.clientNames()];
   }
 
-  protected override tryDamage(): boolean {
-    return false;
+  /** Returns whether a file, or the whole disk if `path` is null, may be lost, and records that. */
+  mayDamage(machine: Machine, path: string | null): boolean {
+    if (path !== null && /^(\w+\/)?set-aside/.test(path)) return true;
+    const group = groupAt(machine, path);
+    return this.budget.mayDamage(machine, group === null ? null : [group]);
   }
+
+  protected override tryDamage(machine: Machine, path: string | null): boolean {
+    if (!this.mayDamage(machine, path)) return false;
+    machine.corrupted.add(groupAt(machine, path) ?? "*");
+    return true;
+  }
+}
+
+/** Returns the group whose directory contains a file, or null if it belongs to the whole machine. */
+function groupAt(machine: Machine, path: string | null): string | null {
+  const found = machine.storedGroups().find(({ directory }) => path?.startsWith(`${directory}/`));
+  return found?.identity?.group ?? null;
 }

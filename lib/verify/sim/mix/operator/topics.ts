@@ -2,10 +2,12 @@
 
 import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration, formatSize } from "../../../../base/units.ts";
+import { deleteTopicMethod } from "../../../../queue/protocol/mod.ts";
 import type { Call } from "../history.ts";
 import type { Setting, TopicPlan } from "../plan.ts";
 import { sharedAction } from "../workload.ts";
 import type { MixWorld } from "../world.ts";
+import { command } from "./commands.ts";
 
 const MAX_PARTITIONS = 5;
 
@@ -89,4 +91,42 @@ const recreate = sharedAction({
   },
 });
 
-export const TOPIC_COMMANDS = { grow, alter, recreate };
+/** Creates a topic that no workload uses, writes to each partition, and deletes it after `forMs`. */
+export async function useShortTopic(
+  world: MixWorld,
+  partitions: number,
+  forMs: number,
+): Promise<void> {
+  const { operator } = world;
+  const name = `short-${world.newRandom("short topic").below(2 ** 30)}`;
+  await createTopic(world, { name, partitions });
+  const producer = operator.client.producer();
+  const send = (partition: number) => producer.send(name, { partition, value: name });
+  await Promise.all(
+    Array.from(
+      { length: partitions },
+      (_, at) => operator.retried(() => send(at), ["storage_full"]),
+    ),
+  );
+  await world.sleepUnlessHealed(forMs);
+  // No topic may disappear while the audits read the cluster.
+  for (;;) {
+    const { outcome, error } = await command(world, "delete_topic", name, deleteTopicMethod, {
+      name,
+    });
+    if (outcome === "done" || error!.code === "no_such_topic") return;
+    await operator.sleep(200);
+  }
+}
+
+const shortTopic = sharedAction({
+  role: "operator",
+  summary: "a topic is created, and deleted after a while",
+  atMost: 3,
+  draw: (random) => ({ forMs: random.below(random.pick([1, 300, 10_000])) }),
+  describe: ({ forMs }) =>
+    `the operator creates another topic, and deletes it after ${formatDuration(forMs)}`,
+  run: ({ forMs }, world) => useShortTopic(world, 2, forMs),
+});
+
+export const TOPIC_COMMANDS = { grow, alter, recreate, short_topic: shortTopic };

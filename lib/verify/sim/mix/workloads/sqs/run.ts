@@ -80,7 +80,9 @@ export class SqsRun implements RunningWorkload {
     const counts = await this.queues.counts(this.session, queue);
     const { queue: source, deadLetters } = this.settings;
     const limit = 3 * (messages.sentTo(source).length + messages.sentTo(deadLetters).length) +
-      10 * history.possibleCalls(["move"], deadLetters).length;
+      10 * history.possibleCalls(["move"], deadLetters).length +
+      // Until it is scanned, the gap of an unclean recovery counts as one message.
+      history.losses.filter(({ topic, partition }) => topic === queue && partition !== null).length;
     judge.require(
       counts?.every((count) => count >= 0 && count <= limit) ?? true,
       "A queue counts only messages that were sent",

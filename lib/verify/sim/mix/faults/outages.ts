@@ -1,0 +1,85 @@
+/** This module declares the faults in which all servers are down or paused at once. */
+
+import { formatDuration } from "../../../../base/units.ts";
+import { useShortTopic } from "../operator/topics.ts";
+import { sharedAction } from "../workload.ts";
+import type { MixWorld } from "../world.ts";
+
+const HOUR_MS = 3_600_000;
+/** The servers continue one after the other within this time. */
+const SPREAD_MS = 200;
+/** Clients run for this long and are then suspended too, because hours of retries would be slow. */
+const CLIENTS_RUN_MS = 4_000;
+
+/** Lets `forMs` pass while no server runs. A long time is recorded as a sleep of all machines. */
+async function passWithoutServers(world: MixWorld, forMs: number, mayEnd: boolean): Promise<void> {
+  const untilMs = world.nowMs + forMs;
+  const runMs = forMs < HOUR_MS ? forMs : CLIENTS_RUN_MS;
+  await world.sleepUnlessHealed(runMs);
+  if (world.nowMs >= untilMs || (mayEnd && world.isHealed)) return;
+  world.history.periods.push({ kind: "sleep", subject: "", fromMs: world.nowMs, toMs: untilMs });
+  world.scheduler.skip(untilMs - world.nowMs);
+  world.clocks.synchronize();
+}
+
+const outage = sharedAction({
+  role: "fault",
+  summary: "all servers are down, for seconds or for hours",
+  atMost: 2,
+  outlivesSessions: true,
+  draw: (random) => ({
+    how: random.pick(["kill", "power"] as const),
+    forMs: random.chance(0.5) ? random.between(200, 5_000) : random.between(61, 360) * 60_000,
+  }),
+  describe: ({ how, forMs }) =>
+    `all servers ${how === "kill" ? "are killed" : "lose power"}, ` +
+    `and start again after ${formatDuration(forMs)}`,
+  run({ how, forMs }, world) {
+    const random = world.newRandom("outage");
+    for (const machine of world.deployment.machines.filter(({ running }) => running)) {
+      const downMs = forMs + random.below(SPREAD_MS);
+      world.during(how === "kill" ? "crash" : "power", machine.name, downMs);
+      world.deployment.crash(machine, how, downMs);
+    }
+    return world.throughout("outage", "", () => passWithoutServers(world, forMs, true));
+  },
+});
+
+/**
+ * The pause begins when a broker next creates a directory, because a real pause can begin in the
+ * middle of synchronous work, which a `sleep` never does. Code that takes elapsed time for the
+ * duration of its own work then measures hours.
+ */
+const pauseAll = sharedAction({
+  role: "fault",
+  summary: "all servers are paused for hours while a topic is created",
+  atMost: 1,
+  draw: (random) => ({ forMs: random.between(61, 360) * 60_000 }),
+  describe: ({ forMs }) =>
+    `the operator creates a topic, during which all servers are paused for ${
+      formatDuration(forMs)
+    }`,
+  async run({ forMs }, world) {
+    const { deployment: { brokers, machines } } = world;
+    const random = world.newRandom("pause_all");
+    let pause: Promise<void> | null = null;
+    const disarm = () => brokers.forEach((broker) => broker.onOperation = null);
+    const begin = (operation: string) => {
+      if (operation !== "make_directory" || !world.isApplicationRunning) return;
+      disarm();
+      for (const { process } of machines) process.block(forMs + random.below(SPREAD_MS));
+      world.during("pause", "", forMs);
+      pause = world.throughout("outage", "", () => passWithoutServers(world, forMs, false));
+    };
+    for (const broker of brokers) broker.onOperation = begin;
+    world.atHealing(disarm);
+    await useShortTopic(world, 3, 0);
+    disarm();
+    if (pause === null) return false;
+    await pause;
+    // A new topic must accept messages promptly.
+    return useShortTopic(world, 3, 0);
+  },
+});
+
+export const OUTAGES = { outage, pause_all: pauseAll };

@@ -1,0 +1,142 @@
+/** This module declares the operator's commands that move replicas between brokers. */
+
+import { limits } from "../../../../base/limits.ts";
+import type { Prng } from "../../../../base/prng.ts";
+import { formatDuration } from "../../../../base/units.ts";
+import { raftGroupName } from "../../../../queue/broker/replica_manifest.ts";
+import type { Partition } from "../../../../queue/metadata/state.ts";
+import {
+  COORDINATOR_TOPIC,
+  drainBrokerMethod,
+  movePartitionMethod,
+  rebalanceMethod,
+} from "../../../../queue/protocol/mod.ts";
+import type { BrokerMachine } from "../../deployment/servers.ts";
+import type { Call } from "../history.ts";
+import type { Setting } from "../plan.ts";
+import { sharedAction } from "../workload.ts";
+import type { MixWorld } from "../world.ts";
+import { command, REQUEST_TIMEOUT_MS, RETRY_DELAY_MS } from "./commands.ts";
+
+/** A partition of an event. Those of the internal topic are numbered from the busiest one on. */
+export interface PartitionChoice {
+  readonly topic: string;
+  readonly number: number;
+}
+
+export interface ChosenPartition {
+  readonly topic: string;
+  readonly partition: number;
+  readonly record: Partition;
+  /** The name of its Raft group in its current epoch. */
+  readonly group: string;
+}
+
+export function drawPartition(random: Prng, { topics }: Setting): PartitionChoice {
+  const isInternal = topics.length === 0 || random.chance(0.35);
+  return isInternal
+    ? { topic: COORDINATOR_TOPIC, number: random.pick([0, 0, 0, 1, 2]) }
+    : { topic: random.pick(topics).name, number: random.below(12) };
+}
+
+export function partitionText({ topic }: PartitionChoice): string {
+  return topic === COORDINATOR_TOPIC ? "a busy internal partition" : `a partition of ${topic}`;
+}
+
+export function choosePartition(
+  { deployment }: MixWorld,
+  { topic, number }: PartitionChoice,
+): ChosenPartition | null {
+  const all = (deployment.metadata?.topics.get(topic)?.partitions ?? [])
+    .map((record, partition) => ({ topic, partition, record, group: raftGroupName(record) }));
+  const lengthOf = ({ group }: ChosenPartition) =>
+    deployment.leader(group)?.replica.appliedIndex ?? 0;
+  if (topic === COORDINATOR_TOPIC) all.sort((left, right) => lengthOf(right) - lengthOf(left));
+  return all[number % all.length] ?? null;
+}
+
+export function movePartition(
+  world: MixWorld,
+  { topic, partition }: ChosenPartition,
+  targets: readonly BrokerMachine[],
+): Promise<Call> {
+  const brokers = targets.slice(0, limits.partitionReplicas).map(({ name }) => name);
+  world.during("transfer", "", world.plan.cluster.electionTimeoutMs);
+  return command(world, "move_partition", topic, movePartitionMethod, {
+    topic,
+    partition,
+    brokers,
+  });
+}
+
+export function setDraining(world: MixWorld, broker: string, draining: boolean): Promise<Call> {
+  return command(world, draining ? "drain" : "undrain", broker, drainBrokerMethod, {
+    broker,
+    draining,
+  });
+}
+
+/** Cancels the draining of a broker, and retries until that has succeeded or the broker is gone. */
+export async function cancelDraining(world: MixWorld, broker: string): Promise<void> {
+  for (;; await world.operator.sleep(RETRY_DELAY_MS)) {
+    const { outcome, error } = await setDraining(world, broker, false);
+    if (outcome === "done" || error!.code === "no_such_broker") return;
+  }
+}
+
+const hasSeveralBrokers = ({ cluster }: Setting) => cluster.brokers > 1;
+
+const move = sharedAction({
+  role: "operator",
+  summary: "a partition is moved to other brokers",
+  appliesTo: hasSeveralBrokers,
+  draw: (random, setting) => ({
+    ...drawPartition(random, setting),
+    order: random.shuffled([...Array(setting.cluster.brokers + setting.cluster.spares).keys()]),
+  }),
+  describe: (fields) => `the operator moves ${partitionText(fields)}`,
+  run(fields, world) {
+    const chosen = choosePartition(world, fields);
+    const targets = fields.order.map((at) => world.deployment.brokers[at])
+      .filter(({ lifecycle }) => lifecycle === "member");
+    return chosen !== null && movePartition(world, chosen, targets);
+  },
+});
+
+const drain = sharedAction({
+  role: "operator",
+  summary: "a broker is drained for a while",
+  atMost: 2,
+  appliesTo: hasSeveralBrokers,
+  draw: (random) => ({ number: random.below(12), forMs: random.between(300, 10_000) }),
+  describe: ({ forMs }) => `the operator drains a broker for ${formatDuration(forMs)}`,
+  async run({ number, forMs }, world) {
+    const brokers = world.memberBrokers;
+    // With two servers, a drain would make the second one the only voter, whose disk may be lost.
+    const hasLostCopy = world.history.periodsBetween(["lost_copy"], 0, Infinity).length > 0;
+    if (hasLostCopy && (world.deployment.metadata?.brokers.size ?? 0) < 3) return false;
+    const { name } = brokers[number % brokers.length];
+    const { operator } = world;
+    const period = world.during("drain", name, Infinity);
+    const call = await setDraining(world, name, true);
+    await world.sleepUnlessHealed(forMs);
+    if (operator.process.alive) await cancelDraining(world, name);
+    world.endPeriod(period);
+    return call;
+  },
+});
+
+const rebalance = sharedAction({
+  role: "operator",
+  summary: "replicas and leaders are rebalanced",
+  appliesTo: hasSeveralBrokers,
+  draw: () => ({}),
+  describe: () => "the operator rebalances the cluster",
+  run: (_, { operator }) =>
+    operator.call(
+      { kind: "rebalance", subject: "" },
+      () => operator.client.managers.request(rebalanceMethod, null, REQUEST_TIMEOUT_MS),
+    ),
+});
+
+export const PLACEMENT_COMMANDS = { move, drain, rebalance };

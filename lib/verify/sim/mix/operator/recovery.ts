@@ -1,0 +1,83 @@
+/**
+ * This module runs `trilog cluster recover --accept-loss` for a partition that a fault has stopped,
+ * and records what it may lose.
+ */
+
+import { toTrilogError } from "../../../../base/errors.ts";
+import {
+  type Assessment,
+  assessPartition,
+  requestRecovery,
+} from "../../../../cli/cluster/partition_recovery.ts";
+import { managerCaller } from "../../../../cli/shared/managers_client.ts";
+import { raftGroupName } from "../../../../queue/broker/replica_manifest.ts";
+import type { Loss } from "../history.ts";
+import type { MixWorld } from "../world.ts";
+import { identifiedCall, REQUEST_TIMEOUT_MS, RETRY_DELAY_MS } from "./commands.ts";
+import type { ChosenPartition } from "./placement.ts";
+
+/** A loss that is narrowed while the recovery proceeds. */
+export type OpenLoss = { -readonly [Field in keyof Loss]: Loss[Field] };
+
+export interface Recovery {
+  readonly stopped: ChosenPartition;
+  readonly excuse: "unclean_recovery" | "salvage";
+  /** The surviving replica has all writes that took effect before this time. */
+  readonly fromMs: number;
+  /** Returns whether the partition continues without a recovery after all. */
+  isNeedless(): boolean;
+  /** Narrows the loss to what the command has announced, once the partition continues. */
+  narrow?(loss: OpenLoss, announced: readonly Assessment[]): void;
+}
+
+/** Repeats the command until the partition has a leader again, and returns what has happened. */
+export function recoverPartition(world: MixWorld, recovery: Recovery): Promise<string> {
+  const { stopped: { topic, partition, record }, excuse, fromMs } = recovery;
+  const { deployment, history } = world;
+  const cause = { startMs: world.nowMs, effectUntilMs: Infinity, outcome: "unknown" as const };
+  const loss: OpenLoss = { excuse, topic, partition, fromMs, cause };
+  history.losses.push(loss);
+  const versionAtLoss = deployment.metadata?.version ?? 0;
+  const label = `${topic}/${partition}`;
+  const end = (outcome: "done" | "refused", text: string) => {
+    loss.cause = { ...cause, effectUntilMs: world.nowMs, outcome };
+    return `${label} ${text}`;
+  };
+  return world.throughout("recovery", label, async () => {
+    const announced: Assessment[] = [];
+    for (;; await world.sleep(RETRY_DELAY_MS)) {
+      const { metadata } = deployment;
+      if (metadata === null || metadata.version < versionAtLoss) continue;
+      const current = metadata.topics.get(topic)?.partitions[partition];
+      if (current?.raftGroupId !== record.raftGroupId) return end("done", "is deleted");
+      if (current.epoch > record.epoch) {
+        if (!deployment.leader(raftGroupName(current))?.replica.status().readReady) continue;
+        recovery.narrow?.(loss, announced);
+        return end("done", "is recovered");
+      }
+      if (announced.length === 0 && recovery.isNeedless()) return end("refused", "continues");
+      await attempt(world, recovery, announced);
+    }
+  });
+}
+
+async function attempt(
+  world: MixWorld,
+  { stopped }: Recovery,
+  announced: Assessment[],
+): Promise<void> {
+  const { client, clock } = world.operator;
+  const callManager = managerCaller(client.managers, REQUEST_TIMEOUT_MS);
+  // The command is refused until the managers know of the loss, and a broker may not respond.
+  const assessment = await Promise.race([
+    assessPartition(callManager, client.rpc, stopped, new AbortController().signal, clock),
+    world.sleep(4 * REQUEST_TIMEOUT_MS).then(() => null),
+  ]).catch((thrown) => {
+    if (toTrilogError(thrown).code === "internal") throw thrown;
+    return null;
+  });
+  if (assessment === null || raftGroupName(assessment.status) !== stopped.group) return;
+  const request = (requestId: string) => requestRecovery(callManager, assessment, requestId);
+  const { outcome } = await identifiedCall(world, "recover", stopped.topic, request);
+  if (outcome !== "refused") announced.push(assessment);
+}
