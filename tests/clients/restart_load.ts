@@ -82,6 +82,9 @@ export async function checkRestartsUnderLoad(
       running[at] = start(at);
       await running[at].line("stderr", /registered/);
       await waitUntilHealthy();
+      console.log(
+        `Restart ${restart + 1}: ${sent} jobs sent, ${worker.lines("stdout").length} run`,
+      );
     }
     await waitForProgress();
   } finally {
