@@ -4,7 +4,7 @@ import { defineCommand } from "../lib/terminal/command.ts";
 import { runSeeds } from "../lib/course/lab/deno_seeds.ts";
 import { DEPLOYMENT_FAULT_KINDS } from "../lib/verify/sim/deployment/options.ts";
 import { DISK_SIM_FAULT_KINDS } from "../lib/verify/sim/disks/options.ts";
-import { LOCK_FAULT_KINDS } from "../lib/verify/sim/locks/options.ts";
+import { LOCK_FAULT_KINDS } from "../lib/verify/sim/mix/workloads/locks/mod.ts";
 import { FAULT_KINDS, SYSTEMS } from "../lib/verify/sim/options.ts";
 import type { AnyFaultKind } from "../lib/verify/sim/simulate.ts";
 import { CLOCK_FAULT_KINDS } from "../lib/verify/sim/clocks/options.ts";

@@ -23,7 +23,6 @@ import {
   type SystemName,
 } from "../../verify/sim/options.ts";
 import { TRANSACTION_FAULT_KINDS } from "../../verify/sim/transactions/options.ts";
-import { LOCK_FAULT_KINDS } from "../../verify/sim/locks/options.ts";
 import { CLOCK_FAULT_KINDS } from "../../verify/sim/clocks/options.ts";
 import { PRODUCER_FAULT_KINDS } from "../../verify/sim/producers/options.ts";
 import { shrink } from "../../verify/sim/shrink.ts";
@@ -210,7 +209,6 @@ function kindOf(name: string): string {
     ...FAULT_KINDS,
     ...DEPLOYMENT_FAULT_KINDS,
     ...TRANSACTION_FAULT_KINDS,
-    ...LOCK_FAULT_KINDS,
     ...PRODUCER_FAULT_KINDS,
     ...CLOCK_FAULT_KINDS,
     ...ACTIONS.keys(),

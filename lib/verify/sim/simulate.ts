@@ -24,14 +24,12 @@ import {
 import { DiskSimulation } from "./disks/simulation.ts";
 import { type Fault, scheduleOf } from "./faults.ts";
 import { GroupSimulation } from "./group_simulation.ts";
-import { type LockFault, lockScheduleOf } from "./locks/faults.ts";
-import { LOCK_FAULT_KINDS, type LockFaultKind, lockOptionsOf } from "./locks/options.ts";
-import { LockSimulation } from "./locks/simulation.ts";
 import type { Reach } from "./mix/coverage.ts";
 import { drawPlan } from "./mix/generator.ts";
 import type { Plan as MixPlan } from "./mix/plan.ts";
 import { PRESETS } from "./mix/presets.ts";
 import { MixSimulation } from "./mix/simulation.ts";
+import type { LockFaultKind } from "./mix/workloads/locks/mod.ts";
 import {
   FAULT_KINDS,
   type FaultKind,
@@ -91,7 +89,6 @@ export type AnyFault =
   | Fault
   | DeploymentFault
   | TransactionFault
-  | LockFault
   | ProducerFault
   | ClockFault;
 export type AnyFaultKind =
@@ -161,14 +158,6 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
       new TransactionSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
     return { ...options, faults: schedule, start };
   }
-  if (system === "locks") {
-    const drawn = lockOptionsOf(seed, { ...timing, ...selectKinds(LOCK_FAULT_KINDS) });
-    const cluster = { ...drawn.cluster, newLevel: level ?? drawn.cluster.newLevel };
-    const options = { ...drawn, cluster };
-    const schedule = faults as LockFault[] ?? lockScheduleOf(seed, options);
-    const start = () => new LockSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
-    return { ...options, faults: schedule, start };
-  }
   if (system === "producers") {
     const options = producerOptionsOf(seed, {
       ...timing,
@@ -193,7 +182,9 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
     const start = () => new DiskSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
     return { ...options, faults: schedule, start };
   }
-  if (system === "mix") throw new Error("mixPlanOf returns the plans of the mix");
+  if (system === "mix" || system === "locks") {
+    throw new Error("mixPlanOf returns the plans of the mix");
+  }
   if (isDeployment(system)) {
     const { derive, supported, Run } = DEPLOYMENTS[system];
     const drawn = derive(seed, { ...timing, ...selectKinds<DeploymentFaultKind>(supported) });

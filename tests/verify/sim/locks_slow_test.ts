@@ -1,11 +1,11 @@
 /** This test checks that the system `locks` passes, and that its runs exercise what they check. */
 
 import { assert, assertEquals } from "@std/assert";
-import { LOCK_FAULT_KINDS } from "../../../lib/verify/sim/locks/options.ts";
+import { LOCK_FAULT_KINDS } from "../../../lib/verify/sim/mix/workloads/locks/mod.ts";
 import { cleanSweep, seedsFrom } from "./clean_run.ts";
 import { sweepSize } from "../../sweeps.ts";
 
-const SEEDS = 10;
+const SEEDS = 30;
 
 Deno.test("seeds of locks keep every invariant and make progress after healing", async () => {
   const count = sweepSize({ sample: 4, full: SEEDS });

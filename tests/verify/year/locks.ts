@@ -7,14 +7,16 @@ import { sleep } from "../../../lib/base/clock.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import type { Lock } from "../../../lib/queue/client/lock_types.ts";
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
-import { LockLedger } from "../../../lib/verify/sim/locks/ledger.ts";
+import { Judge } from "../../../lib/verify/sim/mix/judge.ts";
+import { LockLedger } from "../../../lib/verify/sim/mix/workloads/locks/ledger.ts";
 import { retried, type Site, type Workload } from "./site.ts";
 
 const TTL_MS = 3_000;
 const ROUNDS = 2;
 
 export class Locks implements Workload {
-  private readonly ledger = new LockLedger();
+  private readonly judge = new Judge();
+  private readonly ledger = new LockLedger(this.judge);
   private expired: Lock | null = null;
 
   constructor(private readonly site: Site, private readonly horizonMs: number) {}
@@ -43,7 +45,7 @@ export class Locks implements Workload {
     const haveRisen = ledger.grants.every(({ lock }) => lock.token > floor);
     site.require(haveRisen, "a token was not greater than those of earlier periods");
     ledger.audit();
-    if (ledger.failure !== null) throw ledger.failure;
+    if (this.judge.failure !== null) throw this.judge.failure;
   }
 
   missing(): string[] {

@@ -5,6 +5,9 @@
  */
 
 import { concatBytes, displayText, textOf, utf8 } from "../../../base/bytes.ts";
+import type { Clock } from "../../../base/clock.ts";
+import { TrilogError } from "../../../base/errors.ts";
+import { withTimeout } from "../../../base/retry.ts";
 import {
   type OtherConnection,
   type OtherProtocol,
@@ -14,6 +17,8 @@ import type { Socket, Sockets } from "../../../consensus/net/socket.ts";
 import type { HttpRequest, HttpResponse, JsonFields } from "../../../queue/http/message.ts";
 
 const CHUNK_BYTES = 4_096;
+/** An idle stream of the API sends a comment every ten seconds. */
+const STREAM_IDLE_MS = 12_000;
 const HEADER_END = "\r\n\r\n";
 
 export class SimHttpAdapter implements OtherProtocol {
@@ -37,6 +42,8 @@ export class SimHttpAdapter implements OtherProtocol {
     const signal = AbortSignal.any([connection.signal, closed.signal]);
     const response = await this.handle({ from, method, path, query, headers, body, signal });
     await send(socket, `HTTP/1.1 ${response.status} -`, {}, response.body);
+    // Streamed parts follow the body until the connection closes.
+    for await (const part of response.parts ?? []) await writeAll(socket, utf8(part));
   }
 }
 
@@ -70,6 +77,33 @@ export async function request(
   }
 }
 
+/** Sends a request, and yields the pieces of a streamed ASCII response until its connection ends. */
+export async function* streamOf(
+  { sockets, clock }: { readonly sockets: Sockets; readonly clock: Clock },
+  address: string,
+  route: string,
+  headers: Readonly<Record<string, string>>,
+): AsyncGenerator<{ readonly status: number; readonly text: string }> {
+  const inTime = <Value>(work: Promise<Value>) =>
+    withTimeout(clock, STREAM_IDLE_MS, work, () => new TrilogError("deadline_exceeded", route));
+  let socket: Socket | null = null;
+  try {
+    socket = await sockets.connect(address);
+    await send(socket, `${route} HTTP/1.1`, { host: address, ...headers }, "");
+    const { first: startLine, body, rest } = await inTime(receive(socket, new Uint8Array()));
+    const status = Number(startLine.split(" ")[1]);
+    yield { status, text: textOf(body) + textOf(rest) };
+    const chunk = new Uint8Array(CHUNK_BYTES);
+    for (let count; (count = await inTime(socket.read(chunk))) !== null;) {
+      yield { status, text: textOf(chunk.subarray(0, count)) };
+    }
+  } catch {
+    // A failure of the network ends the stream, and the caller reconnects.
+  } finally {
+    socket?.close();
+  }
+}
+
 async function send(
   socket: Socket,
   startLine: string,
@@ -79,7 +113,13 @@ async function send(
   const body = utf8(text);
   const lines = Object.entries({ ...headers, "content-length": String(body.length) })
     .map(([name, value]) => `${name}: ${value}`);
-  let unsent = concatBytes([utf8([startLine, ...lines].join("\r\n") + HEADER_END), body]);
+  await writeAll(
+    socket,
+    concatBytes([utf8([startLine, ...lines].join("\r\n") + HEADER_END), body]),
+  );
+}
+
+async function writeAll(socket: Socket, unsent: Uint8Array): Promise<void> {
   while (unsent.length > 0) unsent = unsent.subarray(await socket.write(unsent));
 }
 
@@ -104,5 +144,6 @@ async function receive(socket: Socket, firstBytes: Uint8Array) {
   const start = head.length + HEADER_END.length;
   const end = start + Number(headers["content-length"]);
   while (length < end) await readChunk();
-  return { first: startLine, headers, body: concatBytes(chunks).subarray(start, end) };
+  const bytes = concatBytes(chunks);
+  return { first: startLine, headers, body: bytes.subarray(start, end), rest: bytes.subarray(end) };
 }

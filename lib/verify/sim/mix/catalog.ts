@@ -14,12 +14,16 @@ import { PLACEMENT_COMMANDS } from "./operator/placement.ts";
 import { SERVER_COMMANDS } from "./operator/servers.ts";
 import { TOPIC_COMMANDS } from "./operator/topics.ts";
 import type { AnyAction, AnyWorkload } from "./workload.ts";
+import { locks } from "./workloads/locks/mod.ts";
 import { sqs } from "./workloads/sqs/mod.ts";
 import { steps } from "./workloads/steps/mod.ts";
+import { store } from "./workloads/store/mod.ts";
 import { messages } from "./workloads/streams/messages.ts";
 
 /** A workload that can use the topics of others comes after them, because they plan in this order. */
 export const WORKLOADS: readonly AnyWorkload[] = [
+  store,
+  locks,
   sqs,
   messages,
   steps,

@@ -43,6 +43,18 @@ export const EXCUSES = {
     page: "jobs/sending.md",
     sentence: "While no manager responds, a server may not know that a topic is compacted",
   },
+  lost_lock: {
+    page: "store/locks.md",
+    sentence: "a holder whose lock the store has lost may overlap with a new one",
+  },
+  lock_clocks: {
+    page: "store/locks.md",
+    sentence: "as long as the servers' clocks differ or step by less than a third of the TTL",
+  },
+  revision_clocks: {
+    page: "store/README.md",
+    sentence: "Revisions never repeat, provided that the servers' clocks are correct.",
+  },
   unclean_recovery: {
     page: "operations/lost-majority.md",
     sentence: "This can lose acknowledged messages, and it cannot be undone.",

@@ -67,6 +67,12 @@ export class Session extends ClientProcess {
     return name === undefined ? null : { name, password };
   }
 
+  /** The headers with which it logs in over HTTP. */
+  get authorization(): Record<string, string> {
+    const { user, password } = this.login;
+    return user === undefined ? {} : { authorization: `Basic ${btoa(`${user}:${password}`)}` };
+  }
+
   /** The addresses of the servers that belong to the cluster and have a broker. */
   get addresses(): string[] {
     return this.deployment.brokers
@@ -150,12 +156,8 @@ export class Session extends ClientProcess {
     fields?: unknown,
     options: HttpOptions = {},
   ): Promise<Fields> {
-    const { user, password } = this.login;
-    const login = user === undefined
-      ? {}
-      : { authorization: `Basic ${btoa(`${user}:${password}`)}` };
     const body = fields === undefined ? "" : JSON.stringify(fields);
-    const headers = { ...login, ...options.headers };
+    const headers = { ...this.authorization, ...options.headers };
     const { status, text } = await this.rawHttp(route, body, { ...options, headers });
     if (status >= 400) throw new HttpFailure(status, JSON.parse(text));
     return JSON.parse(text || "{}");
