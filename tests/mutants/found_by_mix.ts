@@ -9,6 +9,13 @@ const PLANS = "tests/verify/sim/mix/plans_slow_test.ts";
 
 const FAULTS: readonly Omit<Mutant, "killers" | "filter">[] = [
   {
+    name: "restore-refused-by-restarted-broker",
+    file: "lib/queue/broker/partition_backups.ts",
+    find: "!partition.isRestoring() && !partition.isAssigned()",
+    put: "false",
+    breaks: "A restore fails if a broker restarts while its partition is still empty.",
+  },
+  {
     name: "sqs-partly-stored-batch-refused",
     file: "lib/queue/sqs/actions/sending.ts",
     find: "if (queue.isFifo && temporary !== undefined) throw temporary;",

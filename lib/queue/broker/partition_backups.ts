@@ -111,6 +111,10 @@ export class PartitionBackups {
     { after, batches, endOffset }: RequestOf<typeof restoreBatchesMethod>,
   ): Promise<ResponseOf<typeof restoreBatchesMethod>> {
     partition.requireLeader("restore");
+    if (!partition.isRestoring() && !partition.isAssigned()) {
+      const reason = "its broker has not heard from the managers since it started";
+      throw new TrilogError("unavailable", `Cannot restore ${partition.label}: ${reason}`);
+    }
     if (!partition.isRestoring()) {
       const reason =
         "its topic is open to clients, and a restore writes only to topics that it has " +

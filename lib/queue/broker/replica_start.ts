@@ -155,6 +155,7 @@ function startPartition(
   partition.isRestoring = () =>
     options.assignments.replica(manifest.raftGroupId)?.isRestoring ??
       (machine.endOffset > 0 && machine.endOffset === machine.backups.restoredTo);
+  partition.isAssigned = () => options.assignments.replica(manifest.raftGroupId) !== undefined;
   if (options.coordinators !== undefined) {
     partition.participant.coordinators = options.coordinators;
   }

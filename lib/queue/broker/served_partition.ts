@@ -56,6 +56,8 @@ export class ServedPartition extends ServedReplica {
   retention: () => RetentionSettings = () => NO_RETENTION_LIMITS;
   /** Returns whether a restore is writing to the topic, according to the latest assignments. */
   isRestoring: () => boolean = () => false;
+  /** Whether the managers have reported the state of its topic since the broker started. */
+  isAssigned: () => boolean = () => true;
   /** The index of a proposed trim of finished messages while it is not committed, or 0. */
   finishedIndex = 0;
   /** The disk space that the last round of compaction needed and did not have, or 0. */
