@@ -427,6 +427,14 @@ export const queueMutants: readonly Mutant[] = [
     killers: [POSITIONS],
   },
   {
+    name: "abandoned-hedge-counts-as-unsent",
+    file: "lib/queue/client/managers.ts",
+    find: "retry.recordFailure(abandonedOutcome(next, method.name).error);",
+    put: "",
+    breaks: "A command is reported as failed, and its copy for a second manager then takes effect.",
+    killers: ["tests/queue/client/managers_test.ts"],
+  },
+  {
     name: "late-retry-takes-a-job-back",
     file: "lib/queue/coordinator/work_groups/table/transitions.ts",
     find: 'const isCurrentDelivery = state === "leased" && deliveryId === delivery;',

@@ -85,7 +85,13 @@ export class Managers {
       const attemptMs = Math.ceil(
         Math.min(Math.max(1, remainingMs), longPollMs ?? ATTEMPT_TIMEOUT_MS),
       );
-      const outcomes = await this.attempt(method, request, attemptMs, longPollMs === undefined);
+      const outcomes = await this.attempt(
+        method,
+        request,
+        attemptMs,
+        longPollMs === undefined,
+        retry,
+      );
       for (const outcome of outcomes) {
         this.loss.recordOutcome(outcome.address, "error" in outcome ? outcome.error : null);
       }
@@ -137,6 +143,7 @@ export class Managers {
     request: Request,
     attemptMs: number,
     hedged: boolean,
+    retry: Retry,
   ): Promise<Outcome[]> {
     const aborted = new AbortController();
     const calls: Calls = {
@@ -158,6 +165,10 @@ export class Managers {
     const firstOutcome = await Promise.race([first, second]);
     const isDecisive = "answer" in firstOutcome || !firstOutcome.error.retryable ||
       (firstOutcome.error.leader !== undefined && firstOutcome.error.leader !== current);
+    // The second request may still take effect, although its manager has had no time to respond.
+    if (isDecisive && firstOutcome.address === current) {
+      retry.recordFailure(abandonedOutcome(next, method.name).error);
+    }
     const outcomes = isDecisive && firstOutcome.address === next
       ? [abandonedOutcome(current, method.name), firstOutcome]
       : isDecisive
@@ -169,7 +180,7 @@ export class Managers {
 }
 
 /** Returns the outcome for a call that was abandoned because another manager responded first. */
-function abandonedOutcome(address: string, name: string): Outcome {
+function abandonedOutcome(address: string, name: string): Outcome & { error: TrilogError } {
   const message = `Cannot call ${name} at ${address}: no answer`;
   return { address, error: new TrilogError("deadline_exceeded", message) };
 }

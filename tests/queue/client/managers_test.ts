@@ -114,6 +114,20 @@ Deno.test("without an answer the outcome of a change is unknown, and a read is u
   assertEquals([read.code, (await changed).code], ["unavailable", "outcome_unknown"]);
 });
 
+Deno.test("a change has an unknown outcome if a slow manager fails while a second one is asked", async () => {
+  for (const [afterMs, code] of [[200, "unavailable"], [400, "outcome_unknown"]] as const) {
+    const draining = new TrilogError("unavailable", "Cannot do it: a broker is being drained", {
+      answered: true,
+      retryable: false,
+    });
+    const slow = () =>
+      new Promise((_, reject) => world.clock.after(afterMs, () => reject(draining)));
+    const world = new World({ "m1:1": slow, "m2:1": hangs });
+    const work = world.managers.request(deleteTopicMethod, { requestId: "r", name: "t" }, 5_000);
+    await rejectsWith(code, () => world.clock.settle(work, 10_000));
+  }
+});
+
 Deno.test("a change to users that may have ended the caller's own login has an unknown outcome", async () => {
   const wrong = failsWith("unauthorized", "the password is wrong");
   const key = new Uint8Array(1);
