@@ -42,6 +42,7 @@ const MOVE_PHASES = ["learning", "joint", "moved"] as const;
 /** A partition whose voters are stable and intact, and have all entries up to `commit` on disk. */
 interface IntactPartition extends ChosenPartition {
   readonly voters: readonly BrokerMachine[];
+  readonly startOffset: number;
   readonly commit: number;
   /** Those entries contain every write that took effect before this time. */
   readonly atMs: number;
@@ -79,6 +80,7 @@ async function intactPartition(
     const states = (): RaftStatus[] => voters.map((voter) => voter.replica(chosen.group)!.status());
     start ??= {
       ...chosen,
+      startOffset: world.deployment.startOffset(chosen.record.raftGroupId),
       commit: Math.max(...states().map((one) => one.commit)),
       atMs: world.nowMs,
     };

@@ -11,6 +11,7 @@ import {
 } from "../../../../cli/cluster/partition_recovery.ts";
 import { managerCaller } from "../../../../cli/shared/managers_client.ts";
 import { raftGroupName } from "../../../../queue/broker/replica_manifest.ts";
+import { COORDINATOR_TOPIC } from "../../../../queue/protocol/mod.ts";
 import type { Loss } from "../history.ts";
 import type { MixWorld } from "../world.ts";
 import { identifiedCall, REQUEST_TIMEOUT_MS, RETRY_DELAY_MS } from "./commands.ts";
@@ -20,7 +21,8 @@ import type { ChosenPartition } from "./placement.ts";
 export type OpenLoss = { -readonly [Field in keyof Loss]: Loss[Field] };
 
 export interface Recovery {
-  readonly stopped: ChosenPartition;
+  /** The partition, with its start offset before the fault. */
+  readonly stopped: ChosenPartition & { readonly startOffset: number };
   readonly excuse: "unclean_recovery" | "salvage";
   /** The surviving replica has all writes that took effect before this time. */
   readonly fromMs: number;
@@ -31,7 +33,7 @@ export interface Recovery {
 }
 
 /** Repeats the command until the partition has a leader again, and returns what has happened. */
-export function recoverPartition(world: MixWorld, recovery: Recovery): Promise<string> {
+export async function recoverPartition(world: MixWorld, recovery: Recovery): Promise<string> {
   const { stopped: { topic, partition, record }, excuse, fromMs } = recovery;
   const { deployment, history } = world;
   const cause = { startMs: world.nowMs, effectUntilMs: Infinity, outcome: "unknown" as const };
@@ -43,7 +45,7 @@ export function recoverPartition(world: MixWorld, recovery: Recovery): Promise<s
     loss.cause = { ...cause, effectUntilMs: world.nowMs, outcome };
     return `${label} ${text}`;
   };
-  return world.throughout("recovery", label, async () => {
+  const text = await world.throughout("recovery", label, async () => {
     const announced: Assessment[] = [];
     for (;; await world.sleep(RETRY_DELAY_MS)) {
       const { metadata } = deployment;
@@ -59,6 +61,29 @@ export function recoverPartition(world: MixWorld, recovery: Recovery): Promise<s
       await attempt(world, recovery, announced);
     }
   });
+  if (topic !== COORDINATOR_TOPIC) await readAcrossGap(world, recovery);
+  return text;
+}
+
+/** Reads the partition from its former start, as `trilog verify` does in the manual's last step. */
+async function readAcrossGap(world: MixWorld, { stopped }: Recovery): Promise<void> {
+  const { operator, history, messages, judge, plan } = world;
+  const { topic, partition, startOffset } = stopped;
+  const reader = operator.client.reader(topic, partition, { from: startOffset });
+  const { error } = await operator.call({ kind: "verify", subject: topic }, async () => {
+    const end = await operator.client.offset(topic, partition, "latest");
+    // The reads are limited, because an open transaction keeps a reader from the end.
+    for (let reads = 0; reader.offset < end && reads < 3; reads += 1) await reader.next();
+  });
+  const { untilDone, compact } = plan.topics.find(({ name }) => name === topic)!;
+  const mayDelete = untilDone || compact || messages.mayHaveExpired(topic, 0) ||
+    history.calls.some(({ kind, subject }) => subject === topic && /delete|purge/.test(kind)) ||
+    history.losses.some(({ excuse }) => excuse === "restore");
+  judge.require(
+    error?.code !== "offset_out_of_range" || mayDelete,
+    "A reader continues behind the gap of an unclean recovery",
+    () => error!.message,
+  );
 }
 
 async function attempt(
