@@ -7,10 +7,8 @@
 import { assert, assertEquals } from "@std/assert";
 import type { CrashKind } from "../../lib/verify/sim/disk.ts";
 import { deploymentOptionsOf } from "../../lib/verify/sim/deployment/options.ts";
-import {
-  DeploymentSimulation,
-  MICROTASK_TURNS,
-} from "../../lib/verify/sim/deployment/simulation.ts";
+import { MICROTASK_TURNS } from "../../lib/verify/sim/deployment/deployment.ts";
+import { DeploymentSimulation } from "../../lib/verify/sim/deployment/simulation.ts";
 import { goodLinks } from "../../lib/verify/sim/links.ts";
 import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
 import { PAGE_BYTES } from "../../lib/consensus/storage/journal_batch.ts";

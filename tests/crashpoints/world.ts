@@ -19,7 +19,7 @@ import {
   Machine,
   type Program,
 } from "../../lib/verify/sim/deployment/machine.ts";
-import { MICROTASK_TURNS } from "../../lib/verify/sim/deployment/simulation.ts";
+import { MICROTASK_TURNS } from "../../lib/verify/sim/deployment/deployment.ts";
 import { Oracles } from "../../lib/verify/sim/deployment/watched_host.ts";
 import type { CrashKind, DiskState } from "../../lib/verify/sim/disk.ts";
 import { goodLinks, Links } from "../../lib/verify/sim/links.ts";

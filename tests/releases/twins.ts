@@ -17,10 +17,8 @@ import {
   type DeploymentOptions,
   deploymentOptionsOf,
 } from "../../lib/verify/sim/deployment/options.ts";
-import {
-  DeploymentSimulation,
-  MICROTASK_TURNS,
-} from "../../lib/verify/sim/deployment/simulation.ts";
+import { MICROTASK_TURNS } from "../../lib/verify/sim/deployment/deployment.ts";
+import { DeploymentSimulation } from "../../lib/verify/sim/deployment/simulation.ts";
 import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
 import { hasSources, sourcesOf } from "./builds.ts";
 

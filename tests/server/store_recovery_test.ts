@@ -1,10 +1,9 @@
 /** This test recovers a cluster's key-value store from a replica that lacks acknowledged writes. */
 
 import { assert, assertEquals } from "@std/assert";
-import { raftGroupName } from "../../lib/queue/broker/replica_manifest.ts";
 import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../lib/queue/protocol/mod.ts";
-import { Operator } from "../../lib/verify/sim/deployment/operator.ts";
 import { rejectsWith } from "../refusals.ts";
+import { destroyReplicas, recoverWithLoss } from "../unclean_recovery.ts";
 import { VirtualCluster } from "../virtual_cluster.ts";
 
 Deno.test("store: no revision repeats after an unclean recovery, and old tokens pass no fence", async () => {
@@ -17,18 +16,10 @@ Deno.test("store: no revision repeats after an unclean recovery, and old tokens 
   survivor.stop("kill");
   await take();
   const lost = await take();
-  const store = deployment.metadata!.topics.get(COORDINATOR_TOPIC)!.partitions[STORE_PARTITION];
-  const group = raftGroupName(store);
-  for (const machine of others) {
-    const { directory } = machine.storedGroups().find(({ identity }) => identity?.group === group)!;
-    machine.stop("kill");
-    machine.disk.removeDurably(directory);
-    machine.damaged.add(group);
-  }
-  for (const machine of deployment.brokers) machine.start();
-  const operator = new Operator(deployment, "operator", cluster.random.fork());
-  operator.recover({ topic: COORDINATOR_TOPIC, partition: STORE_PARTITION, group });
-  await cluster.settle(operator.finish());
+  const store = { topic: COORDINATOR_TOPIC, partition: STORE_PARTITION };
+  destroyReplicas(deployment, store, others);
+  survivor.start();
+  await cluster.settle(recoverWithLoss(cluster.program, store));
 
   const recovered = (await cluster.settle(kv.get("locks/a")))!;
   assertEquals(recovered.text(), "me");

@@ -7,6 +7,7 @@
 import { type ClockFault, clockScheduleOf } from "./clocks/faults.ts";
 import { CLOCK_FAULT_KINDS, type ClockFaultKind, clockOptionsOf } from "./clocks/options.ts";
 import { ClockSimulation } from "./clocks/simulation.ts";
+import { MICROTASK_TURNS } from "./deployment/deployment.ts";
 import { type DeploymentFault, deploymentScheduleOf } from "./deployment/faults.ts";
 import {
   DEPLOYMENT_FAULT_KINDS,
@@ -14,7 +15,7 @@ import {
   deploymentOptionsOf,
   serverOptionsOf,
 } from "./deployment/options.ts";
-import { DeploymentSimulation, MICROTASK_TURNS } from "./deployment/simulation.ts";
+import { DeploymentSimulation } from "./deployment/simulation.ts";
 import {
   DISK_SIM_FAULT_KINDS,
   type DiskSimFault,

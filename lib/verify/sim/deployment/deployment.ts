@@ -22,6 +22,13 @@ import { Reference } from "./reference.ts";
 import { Marks } from "../../../base/marks.ts";
 import type { WorkGroupCoordinator } from "../../../queue/coordinator/work_groups/coordinator.ts";
 
+/**
+ * The number of microtask turns that the scheduler runs after each simulated event. A longer chain
+ * of awaits continues during the next event. The number is above the scheduler's default, because
+ * server code has longer chains than the Raft core.
+ */
+export const MICROTASK_TURNS = 24;
+
 /** The servers of a new deployment start within this time. */
 const FIRST_START_MS = 300;
 const PORT = 7000;

@@ -25,13 +25,6 @@ import type { DeploymentOptions } from "./options.ts";
 import { PAUSE_TOPICS, PauseAll } from "./pause_all.ts";
 import { SimulatedWork } from "./work_group.ts";
 
-/**
- * The number of microtask turns that the scheduler runs after each simulated event. A longer chain
- * of awaits continues during the next event. The number is above the scheduler's default, because
- * server code has longer chains than the Raft core.
- */
-export const MICROTASK_TURNS = 24;
-
 export class DeploymentSimulation extends Simulation<DeploymentOptions, DeploymentFault> {
   readonly deployment: Deployment;
   readonly injector: DeploymentInjector;
