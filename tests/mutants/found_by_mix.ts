@@ -22,6 +22,13 @@ const FAULTS: readonly Omit<Mutant, "killers" | "filter">[] = [
     put: "if (queue.isFifo && errors.length > 0) throw errors[0];",
     breaks: "A FIFO batch is refused as a whole, although its first messages were stored.",
   },
+  {
+    name: "sqs-stored-message-reported-as-missing-queue",
+    file: "lib/queue/client/append_request.ts",
+    find: 'error.code === "wrong_cluster"',
+    put: '["wrong_cluster", "no_such_topic"].includes(error.code)',
+    breaks: "A send gets QueueDoesNotExist, although its message was stored and received.",
+  },
 ];
 
 export const foundByMixMutants: readonly Mutant[] = FAULTS.map((fault) => (

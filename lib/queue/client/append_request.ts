@@ -4,22 +4,17 @@
  * must not tell the caller that nothing was stored.
  */
 
-import { type ErrorCode, TrilogError } from "../../base/errors.ts";
+import { TrilogError } from "../../base/errors.ts";
 import { retriesExhaustedError } from "../../base/retry.ts";
 import type { Method } from "../protocol/mod.ts";
 import type { PartitionRequest, PartitionRequests, RequestOptions } from "./access.ts";
 
-/** After these errors, the partition is gone, with anything that it may have stored. */
-const GONE_CODES: ReadonlySet<ErrorCode> = new Set([
-  "no_such_topic",
-  "no_such_partition",
-  "topic_replaced",
-  "wrong_cluster",
-]);
-
-/** Returns the error to report for messages that an earlier attempt may have stored. */
+/**
+ * Returns the error to report for messages that an earlier attempt may have stored. Even the deletion
+ * of their topic is no refusal, because a consumer may have received them before.
+ */
 export function errorAfterUnknownOutcome(error: TrilogError): TrilogError {
-  const isAccurate = error.outcomeUnknown || GONE_CODES.has(error.code);
+  const isAccurate = error.outcomeUnknown || error.code === "wrong_cluster";
   return isAccurate ? error : retriesExhaustedError(error, true);
 }
 

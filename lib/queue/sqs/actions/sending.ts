@@ -69,7 +69,10 @@ async function send(
   if (queue.isFifo && temporary !== undefined) throw temporary;
   // The cached queue may have been deleted and created again. The client's metadata describes the
   // topic that actually stored the messages.
-  const { partitions } = await context.client.topic(queue.name);
+  const { partitions } = await context.client.topic(queue.name).catch((thrown) => {
+    // The messages are stored, and may have been received, so this must not look like a refusal.
+    throw new SqsError("ServiceUnavailable", toSqsError(thrown).message);
+  });
   return positions.map((position, index) => {
     if (position instanceof Error) return toSqsError(position);
     const { partition, offset } = position;

@@ -24,6 +24,10 @@ export const EXCUSES = {
     sentence: "a repeated `SendMessage` can store a message twice unless the queue is a FIFO queue",
   },
   sqs_deduplication_ids: { page: "sqs.md", sentence: "Further messages get `OverLimit`." },
+  sqs_lost_receive: {
+    page: "sqs.md",
+    sentence: "A receive also counts if a fault keeps its response from the client",
+  },
   sqs_purge: { page: "sqs.md", sentence: "It takes effect at once, and may be repeated" },
   sqs_move: { page: "sqs.md", sentence: "moves dead letters back to their queues" },
   sqs_returned_letter: {

@@ -11,6 +11,11 @@ import type { Delivery, Records, Settings } from "./records.ts";
 /** The allowance for the drift of the servers' clocks. */
 const TOLERANCE_MS = 150;
 
+/** The time after a fault for which connections between servers may still be stalled. */
+const RECOVERY_MS = 10_000;
+/** The kinds of periods that delay no response between two servers. */
+const HARMLESS = /_program$|^clock$|^revoke/;
+
 const mayHaveHappened = ({ outcome }: Pick<Call, "outcome">) => outcome !== "refused";
 const nameOf = ({ message, id, queue }: Delivery) => `${message?.id ?? id} in ${queue}`;
 
@@ -101,7 +106,7 @@ export class SqsJudge {
       `${nameOf(delivery)} has the receive count ${receiveCount} at ${endMs} ms`;
     if (receiveCount > this.possibleReceives(delivery.message, ofCopy, endMs)) {
       judge.requireExcuse(
-        this.rollbackBetween(0, endMs),
+        this.rollbackBetween(0, endMs) ?? this.excuseForLostReceive(delivery.message, endMs),
         "Only a receive that may have succeeded is counted",
         counted,
       );
@@ -123,10 +128,10 @@ export class SqsJudge {
     const seenMs = letter.receive.endMs;
     if (this.mayHaveMoved(seenMs)) return;
     const before = deliveries.filter((one) => one.queue === queue && one.id === letter.id);
-    const receives = Math.min(
-      letter.receiveCount - 1,
-      this.possibleReceives(message, before, seenMs),
-    );
+    const possible = this.excuseForLostReceive(message, seenMs) === null
+      ? this.possibleReceives(message, before, seenMs)
+      : Infinity;
+    const receives = Math.min(letter.receiveCount - 1, possible);
     const sinceMs = Math.max(message.call.startMs, ...before.map(({ receive }) => receive.startMs));
     const policies = valuesOf(history, queue, "maxReceiveCount");
     const limits = valuesBetween(policies, Math.min(sinceMs, seenMs), seenMs);
@@ -144,7 +149,8 @@ export class SqsJudge {
     const { queue, id, receive } = delivery;
     if (queue !== this.settings.deadLetters) return;
     const sent = this.records.sent.find((one) => one.id === id && one.message.topic === queue);
-    const arrivedMs = Math.min(first.receive.endMs, sent?.message.call.effectUntilMs ?? Infinity);
+    const dueMs = sent === undefined ? Infinity : sent.message.call.effectUntilMs + sent.delayMs;
+    const arrivedMs = Math.min(first.receive.endMs, dueMs);
     const move = this.records.completedMoves
       .find(({ startMs, seenMs }) =>
         arrivedMs + TOLERANCE_MS < startMs && seenMs < receive.startMs
@@ -181,7 +187,9 @@ export class SqsJudge {
   /** Returns whether a message may no longer have been in its first queue at some time. */
   private mayHaveLeft(message: Message, atMs: number): boolean {
     const { queue } = this.settings;
-    const receives = this.possibleReceives(message, this.records.of(message), atMs);
+    const receives = this.excuseForLostReceive(message, atMs) === null
+      ? this.possibleReceives(message, this.records.of(message), atMs)
+      : Infinity;
     const limits = valuesBetween(valuesOf(this.world.history, queue, "maxReceiveCount"), 0, atMs);
     return this.mayBeDeleted(message, atMs) || this.excuseForAbsence(message, atMs) !== null ||
       limits.some((limit) => limit > 0 && receives >= limit);
@@ -221,6 +229,16 @@ export class SqsJudge {
     const unknown = history.possibleCalls(["receive"], queue, message?.call.startMs, untilMs)
       .filter(({ outcome }) => outcome === "unknown");
     return unknown.length + deliveries.filter(({ receive }) => receive.startMs <= untilMs).length;
+  }
+
+  private excuseForLostReceive(message: Message | null, untilMs: number): ExcuseName | null {
+    const { history } = this.world;
+    const faults = history.periodsBetween(
+      null,
+      (message?.call.startMs ?? 0) - RECOVERY_MS,
+      untilMs,
+    );
+    return faults.some(({ kind }) => !HARMLESS.test(kind)) ? "sqs_lost_receive" : null;
   }
 
   private mayHaveMoved(byMs: number): boolean {
