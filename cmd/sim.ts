@@ -9,7 +9,7 @@ import { FAULT_KINDS, SYSTEMS } from "../lib/verify/sim/options.ts";
 import type { AnyFaultKind } from "../lib/verify/sim/simulate.ts";
 import { CLOCK_FAULT_KINDS } from "../lib/verify/sim/clocks/options.ts";
 import { PRODUCER_FAULT_KINDS } from "../lib/verify/sim/producers/options.ts";
-import { STEP_FAULT_KINDS } from "../lib/verify/sim/steps/options.ts";
+import { STEP_FAULT_KINDS } from "../lib/verify/sim/mix/workloads/steps/mod.ts";
 import { TRANSACTION_FAULT_KINDS } from "../lib/verify/sim/transactions/options.ts";
 
 const FAULT_DESCRIPTIONS: Readonly<Record<AnyFaultKind, string>> = {

@@ -50,8 +50,6 @@ import { Rejections } from "./rejections.ts";
 import { Scheduler } from "./scheduler.ts";
 import { optionsOf } from "./seed_options.ts";
 import { NoProgress, type Simulation } from "./simulation.ts";
-import { STEP_FAULT_KINDS, stepOptionsOf } from "./steps/options.ts";
-import { StepSimulation } from "./steps/simulation.ts";
 import type { Operations } from "./system.ts";
 import type { TlaWriter } from "./tla_trace.ts";
 import { type TransactionFault, transactionScheduleOf } from "./transactions/faults.ts";
@@ -135,7 +133,6 @@ const CLUSTER = { supported: DEPLOYMENT_FAULT_KINDS, Run: DeploymentSimulation }
 const DEPLOYMENTS = {
   cluster: { ...CLUSTER, derive: deploymentOptionsOf },
   servers: { ...CLUSTER, derive: serverOptionsOf },
-  steps: { supported: STEP_FAULT_KINDS, Run: StepSimulation, derive: stepOptionsOf },
 };
 
 /** Returns the plan of a seed. */
@@ -183,7 +180,7 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
     const start = () => new DiskSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
     return { ...options, faults: schedule, start };
   }
-  if (system === "mix" || system === "locks") {
+  if (system === "mix" || system === "locks" || system === "steps") {
     throw new Error("mixPlanOf returns the plans of the mix");
   }
   if (isDeployment(system)) {

@@ -1,90 +1,69 @@
 /**
  * These tests run a few generated workflows, insert one fault after a chosen step, and judge the run
- * with the simulator's ledger. CI tries one position for each fault, and a full sweep tries them all.
+ * as the mix does. CI tries one position for each fault, and a full sweep tries them all.
  */
 
-import { assert } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { Application, TOPICS } from "../../../lib/verify/sim/steps/application.ts";
-import { audit } from "../../../lib/verify/sim/steps/audit.ts";
-import { StepLedger } from "../../../lib/verify/sim/steps/ledger.ts";
-import { queuesOf, WorkflowWorkers } from "../../../lib/verify/sim/steps/workers.ts";
-import { QUEUES, workflowsOf } from "../../../lib/verify/sim/steps/workflows.ts";
+import { MICROTASK_TURNS } from "../../../lib/verify/sim/deployment/simulation.ts";
+import { servers } from "../../../lib/verify/sim/mix/cluster_plan.ts";
+import { drawPlan } from "../../../lib/verify/sim/mix/generator.ts";
+import { completeUpgrade, SERVER_COMMANDS } from "../../../lib/verify/sim/mix/operator/servers.ts";
+import { MixSimulation } from "../../../lib/verify/sim/mix/simulation.ts";
+import { PART_KINDS } from "../../../lib/verify/sim/mix/workloads/steps/settings.ts";
+import { drawWorkflow } from "../../../lib/verify/sim/mix/workloads/steps/workflows.ts";
+import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { IS_FULL_SWEEP } from "../../sweeps.ts";
-import { JobCluster } from "../job_model/job_cluster.ts";
 
 const SEED = 2;
 const WORKFLOWS = 8;
+const PROGRESS = ["acknowledged", "waits", "children", "signals"];
 
-class WorkflowRun {
-  private programs = [];
-  private application: Application;
-  private ended: Promise<void>;
-
-  constructor(readonly cluster: JobCluster, readonly ledger: StepLedger) {}
-
-  async addRoots(): Promise<void> {
-    const { cluster, ledger } = this;
-    for (const { name, partitions } of TOPICS) await cluster.createTopic(name, partitions);
-    const queues = queuesOf(cluster.program);
-    for (const { root: { name, queue, key } } of ledger.workflows) {
-      const { address } = await queues[queue].add(name, { id: name, ...key && { key } });
-      ledger.recordAddress(name, address);
-    }
-  }
-
-  async startPrograms(): Promise<void> {
-    const { cluster, ledger } = this;
-    this.programs = ["application", "worker", "worker"].map((kind) => cluster.newProgram(kind));
-    const [program, ...workers] = this.programs;
-    // The groups may stem from a level without steps, and would then refuse signals.
-    for (const queue of Object.values(queuesOf(program))) await queue.configure({ steps: true });
-    for (const worker of workers) new WorkflowWorkers(worker, ledger);
-    this.application = new Application(program, ledger);
-    this.ended = this.application.run(0).catch((thrown) => void (ledger.failure ??= thrown));
-  }
-
-  async withoutPrograms(fault: () => Promise<void>): Promise<void> {
-    for (const { process } of this.programs) process.kill();
-    await fault();
-    await this.startPrograms();
-  }
-
-  /** Resolves with false if the workflows end before they have passed that many steps. */
-  untilStep(position: number): Promise<boolean> {
-    return new Promise((resolve) => {
-      this.ledger.onProgress = () => --position === 0 && resolve(true);
-      this.ended.then(() => resolve(false));
-    });
-  }
-
-  async finish(): Promise<void> {
-    await this.ended;
-    await audit(this.application, this.ledger);
-  }
+/** Returns a plan without faults, in which a signal is sent every 100 ms. */
+function planAt(level: number) {
+  const cluster = { isUpgraded: level < HIGHEST_LEVEL, oldLevel: level, newLevel: HIGHEST_LEVEL };
+  const plan = drawPlan(SEED, { workloads: () => ["steps"], shape: () => servers(3), cluster });
+  const [workload] = plan.workloads;
+  const limits = { stepsPerJob: 1_000, stepBytesPerJob: Infinity, messagesPerStep: 1_000 };
+  const shares = { send: 1, fail: 0.05, reject: 0.1 };
+  const settings = { ...workload.settings, kinds: PART_KINDS, limits, shares };
+  const events = Array.from({ length: 30 }, (_, number) => ({
+    ...{ kind: "signal", atMs: 100 * number, number, by: "id", via: "library" },
+    ...{ isEarlySignal: true, name: "paid", bytes: 0, readsTimeline: false },
+  }));
+  const workloads = [{ ...workload, settings }];
+  return { ...plan, cluster: { ...plan.cluster, limits: {} }, workloads, events, loadMs: 6_000 };
 }
 
 /** Returns whether the history was long enough for the fault. */
 async function check(position: number, fault, level = HIGHEST_LEVEL): Promise<boolean> {
-  const group = QUEUES[position % QUEUES.length];
-  const cluster = await JobCluster.start(position, level, { topic: group, group });
-  const ledger = new StepLedger(workflowsOf(new Prng(SEED), WORKFLOWS), () => cluster.nowMs);
-  cluster.virtual.scheduler.afterEachStep(() => {
-    if (ledger.failure !== null) throw ledger.failure;
-  });
-  const run = new WorkflowRun(cluster, ledger);
-  const history = async () => {
-    await run.addRoots();
-    if (level < HIGHEST_LEVEL) await cluster.upgrade(HIGHEST_LEVEL);
-    await run.startPrograms();
-    const isReached = await run.untilStep(position);
-    if (isReached) await fault(run);
-    await run.finish();
-    return isReached;
+  const plan = planAt(level);
+  const simulation = new MixSimulation(plan, new Scheduler(MICROTASK_TURNS));
+  const { world, scheduler } = simulation;
+  const steps = simulation.workloads.get("steps");
+  const setUp = steps.setUp.bind(steps);
+  // The jobs may stem from a level without steps.
+  steps.setUp = async () => {
+    const random = new Prng(SEED);
+    for (let count = 0; count < WORKFLOWS; count += 1) {
+      const root = drawWorkflow(random, plan.workloads[0].settings);
+      assertEquals((await steps.application.add(root, "library")).outcome, "done");
+    }
+    if (level < HIGHEST_LEVEL) await SERVER_COMMANDS.rolling_restart.run({ pauseMs: 1_000 }, world);
+    await completeUpgrade(world);
+    await setUp();
   };
-  const isReached = await cluster.virtual.settle(history(), 120_000);
-  if (ledger.failure !== null) throw ledger.failure;
+  let isReached = false;
+  scheduler.afterEachStep(() => {
+    const passed = PROGRESS.reduce((sum, name) => sum + world.operations.get(name), 0);
+    if (isReached || world.isHealed || passed < position) return;
+    isReached = true;
+    scheduler.after(0, "fault", () => simulation.perform(fault));
+  });
+  await simulation.run();
+  assertEquals(simulation.reach.actions.includes(fault.kind), isReached);
+  assert(!("restore" in simulation.reach.excuses), "the restore must have lost nothing");
   return isReached;
 }
 
@@ -95,15 +74,14 @@ function testAfterSteps(name: string, sample: number, fault, level?: number): vo
   });
 }
 
-testAfterSteps(
-  "a crash of all processes",
-  7,
-  (run) => run.withoutPrograms(() => run.cluster.fail("all")),
-);
-testAfterSteps("a restore", 12, (run) => run.withoutPrograms(() => run.cluster.moveByBackup()));
+testAfterSteps("a crash of all servers", 7, { kind: "outage", how: "kill", forMs: 400 });
+testAfterSteps("a restore", 12, {
+  ...{ kind: "restore", variant: "after_stop", sizes: { bytes: 1_000_000, items: 1_000 } },
+  ...{ lostAfterMs: 0, forMs: 100, interruptions: [] },
+});
 testAfterSteps(
   "a rise of the level and a failover",
   9,
-  (run) => run.cluster.fail("coordinator"),
+  { kind: "crash", node: 0, leaderOf: 0, promised: false, forMs: 1_000 },
   THIRD_LEVEL,
 );

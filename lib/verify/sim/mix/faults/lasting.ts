@@ -60,7 +60,7 @@ export const LASTING_FAULTS = {
   }, ([first, second], _, { deployment: { links } }) => ({
     apply: () => void links.isolate(first.name, [second.name]),
     end: () => links.heal(),
-    codes: ["link_down"],
+    codes: ["link_broken"],
   })),
   lasting_full_disk: lasting({
     summary: "one disk stays full",
@@ -78,7 +78,7 @@ export const LASTING_FAULTS = {
   }, ([{ disk }]) => ({
     apply: () => disk.setSlow(SLOW_SYNC_MS),
     end: () => disk.setSlow(0),
-    codes: ["server_slow", "server_unresponsive", "server_down"],
+    codes: ["disk_slow", "server_unresponsive", "server_down"],
   })),
   lasting_clock: lasting({
     summary: "one wall clock stays wrong",

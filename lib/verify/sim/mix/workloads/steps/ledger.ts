@@ -129,9 +129,9 @@ export class StepLedger {
   }
 
   /** Returns the calls of a kind that have named a job, or that select jobs by a filter. */
-  callsFor({ name, plan, address }: JobLife, kind: string): Call[] {
+  callsFor({ name, plan, address, workflow }: JobLife, kind: string): Call[] {
     return this.world.history.calls.filter(({ subject, details = {}, ...call }) =>
-      call.kind === kind && subject === plan.queue &&
+      call.kind === kind && subject === plan.queue && call.effectUntilMs >= workflow.call.startMs &&
       (details.filter !== undefined || details.job === name || details.address === address)
     );
   }
@@ -216,7 +216,7 @@ export class StepLedger {
     const early = () => `has left wait ${at} after ${Math.round(nowMs - calledAtMs)} ms`;
     this.require(job, nowMs >= earliestMs, "A wait does not end early", early);
     const missed = this.signalsTo(job, part.kind === "signal" ? part.signals : []).find((call) =>
-      call.value === true && call.endMs < earliestMs &&
+      call.value === true && call.details!.job === job.name && call.endMs < earliestMs &&
       !this.consumers.has(call.details!.nonce as number)
     );
     const lost = () => `has timed out in wait ${at} in spite of signal ${missed!.details!.nonce}`;

@@ -46,7 +46,7 @@ const CLIENT_ACTIONS = {
     role: "client",
     summary: "a program adds a job with steps, waits and children",
     weight: 2,
-    atMost: 16,
+    atMost: 12,
     draw: (random, _, settings) => ({
       root: drawWorkflow(random, settings),
       via: random.pick(settings.frontEnds),
@@ -61,6 +61,7 @@ const CLIENT_ACTIONS = {
     role: "client",
     summary: "a program sends a signal to a job, before or during its wait",
     weight: 2,
+    appliesTo: (_, { kinds }) => kinds.includes("signal"),
     draw: (random, _, settings) => ({
       ...drawTarget(random, settings),
       isEarlySignal: random.chance(0.4),
@@ -85,6 +86,7 @@ const CLIENT_ACTIONS = {
     role: "client",
     summary: "a program waits for the result of a job with steps",
     weight: 0.7,
+    atMost: 12,
     draw: (random, _, settings) => ({
       ...drawTarget(random, settings),
       timeoutMs: random.pick([0, 500, 5_000, 5_000, 25_000]),
@@ -100,6 +102,7 @@ const CLIENT_ACTIONS = {
     role: "client",
     summary: "a program cancels a job with steps, and with it its children",
     weight: 0.3,
+    atMost: 3,
     draw: (random, _, settings) => drawTarget(random, settings),
     describe: ({ by }) => `a program cancels a job with steps, by its ${by}`,
     run({ number, ...route }, running) {
@@ -114,6 +117,7 @@ const JOB_COMMANDS = {
     role: "operator",
     summary: "a job is woken, before or during a wait with a deadline",
     weight: 3,
+    appliesTo: (_, { kinds }) => kinds.includes("sleep") || kinds.includes("signal"),
     draw: (random, _, settings) => ({
       ...drawTarget(random, settings),
       isEarlySignal: random.chance(0.5),
@@ -219,12 +223,22 @@ const QUEUE_COMMANDS = {
   }),
 };
 
+/** The faults of the system `steps`. */
+export const STEP_FAULT_KINDS = [
+  ...["crash", "power", "pause", "partition", "clog", "clock", "restart", "crash_point"] as const,
+  ...["wipe", "lost_group", "worker"] as const,
+];
+export const STEP_COMMAND_KINDS = Object.keys({ ...JOB_COMMANDS, ...QUEUE_COMMANDS });
+
 export const steps: Workload<Settings, RunningSteps> = {
   name: "steps",
   summary: "workers run workflows with steps, waits, children and messages",
   minLevel: FOURTH_LEVEL,
   programs: ["worker"],
+  // A request that is listed twice is hit more often.
   requests: [
+    "groups.store_steps",
+    "groups.signal_job",
     "groups.store_steps",
     "groups.signal_job",
     "groups.work",
