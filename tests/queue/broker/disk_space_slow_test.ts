@@ -53,6 +53,16 @@ Deno.test("a leader whose disk is full transfers the leadership until it has spa
   await cluster.until("the leadership returns", () => leader() === first);
 });
 
+Deno.test("a refusal transfers the leadership without waiting for the periodic check", async () => {
+  const { cluster, client, sendMany, leader } = await start(3, 256 * KIB);
+  await cluster.settle(client.createTopic("t").then(() => sendMany(64)));
+  const first = leader();
+  first.server.fitness.stop();
+  first.disk.fill(0);
+  await cluster.settle(sendMany(4));
+  assert(leader() !== first);
+});
+
 Deno.test("a store on a full disk refuses new keys, but renews locks and deletes keys", async () => {
   const { cluster, client, machines: [{ disk }], sendMany } = await start(1, 256 * KIB);
   await cluster.settle(client.createTopic("t").then(() => sendMany(64)));
