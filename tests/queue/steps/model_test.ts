@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { MICROTASK_TURNS } from "../../../lib/verify/sim/deployment/simulation.ts";
+import { MICROTASK_TURNS } from "../../../lib/verify/sim/deployment/deployment.ts";
 import { servers } from "../../../lib/verify/sim/mix/cluster_plan.ts";
 import { drawPlan } from "../../../lib/verify/sim/mix/generator.ts";
 import { completeUpgrade, SERVER_COMMANDS } from "../../../lib/verify/sim/mix/operator/servers.ts";
