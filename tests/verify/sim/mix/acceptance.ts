@@ -205,7 +205,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "fa534972",
     mutant: "reader-fails-before-first-message",
     class: "gap",
-    features: ["readers", "salvages"],
+    features: ["messages", "salvage", "one_server"],
   },
   {
     commit: "787167ea",
