@@ -201,7 +201,9 @@ export class Queues {
   /** A partition detects only its own duplicates, and a new partition may take a message group. */
   private isDeduplicated(queue: string, { startMs, endMs }: Call): boolean {
     return this.settings.isFifo && endMs - startMs < DEDUPLICATION_MS &&
-      this.world.history.possibleCalls(["add_partition"], queue).length === 0;
+      this.world.history.possibleCalls(["add_partition"], queue).length === 0 &&
+      // A purge frees the deduplication ids.
+      this.world.history.possibleCalls(["purge"], queue, startMs).length === 0;
   }
 
   private wireAttributes(queue: string, attributes: Attributes): Record<string, string> {

@@ -79,6 +79,10 @@ export class QueueOperator {
       do {
         const page = await this.queue(name).list({ state, after, limit: 1_000 }).catch(() => null);
         for (const { data, address } of page?.jobs ?? []) {
+          // A dead job whose message an unclean recovery has lost is skipped when it is retried.
+          if (data === undefined && state === "dead") {
+            tasks.push(this.call("retry_job", name, { address }, (queue) => queue.retry(address)));
+          }
           if (data === undefined) continue;
           const job = this.ledger.recordAddress(data, address);
           tasks.push(state === "dead" ? this.removeDead(job) : this.endWait(job));
