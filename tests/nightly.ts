@@ -34,6 +34,8 @@ const SEEDS = 2_000;
 const DEPLOYMENT_SEEDS = SEEDS / 50;
 /** The seeds of deployments stay above those of CI and below the dense ones. */
 const FIRST_DEPLOYMENT_SEED = 10_001;
+/** This is more than the mix runs in an hour. */
+const MIX_SEEDS = 100_000;
 const JOB_MODEL = "tests/queue/job_model/sweep.ts";
 const JOB_MODEL_SEEDS = 100;
 
@@ -58,13 +60,20 @@ function stepsOf(seed: number): [name: string, words: string[]][] {
       ...["task", "mutants", "--jobs", jobs, "--shard", `${shard.index + 1}/${shard.count}`],
       ...["--progress", join(FOLDER, "mutants.txt"), ...options.named ? ["--named"] : []],
     ],
-    ...Object.fromEntries(SYSTEMS.map((system) => {
-      const from = isDeployment(system)
-        ? FIRST_DEPLOYMENT_SEED + seed * DEPLOYMENT_SEEDS % (DENSE_FROM - 2 * FIRST_DEPLOYMENT_SEED)
-        : DENSE_FROM + seed % 1_000_000 * SEEDS;
-      const words = ["--systems", system, "--from", from, "--seeds", SEEDS, "--cores", jobs];
-      return [`seeds/${system}`, ["task", "sim:night", ...words]];
-    })),
+    ...Object.fromEntries(
+      SYSTEMS.filter((system) => system !== "mix").map((system) => {
+        const from = isDeployment(system)
+          ? FIRST_DEPLOYMENT_SEED +
+            seed * DEPLOYMENT_SEEDS % (DENSE_FROM - 2 * FIRST_DEPLOYMENT_SEED)
+          : DENSE_FROM + seed % 1_000_000 * SEEDS;
+        const words = ["--systems", system, "--from", from, "--seeds", SEEDS, "--cores", jobs];
+        return [`seeds/${system}`, ["task", "sim:night", ...words]];
+      }),
+    ),
+    "seeds/mix": [
+      ...["run", "-A", "--no-check", "main.ts", "sim", "--system", "mix", "--keep-going"],
+      ...["--seed", (seed + 1) * MIX_SEEDS, "--for", "1h"],
+    ],
     "seeds/jobs": jobModel,
     "seeds/sqs-jobs": [...jobModel, "--sqs"],
     "seeds/early-jobs": [...jobModel, "--early"],

@@ -78,7 +78,7 @@ function loseResponse(client, answer, isLost = false): void {
   };
 }
 
-Deno.test("a refusal after a lost response is outcome_unknown, unless the topic is gone", () =>
+Deno.test("a refusal after a lost response is outcome_unknown, even if the topic is gone", () =>
   scenario(async ({ client }) => {
     const queue = client.queue("mail");
     await queue.schedules.set("yearly", { cron: "0 0 1 1 *", data: 1 });
@@ -95,7 +95,7 @@ Deno.test("a refusal after a lost response is outcome_unknown, unless the topic 
     }
     assertEquals((await queue.list()).jobs.length, calls.length);
     loseResponse(client, () => fail("no_such_topic"));
-    await failure(client.enqueue("mail", 1, { id: "b" }), "no_such_topic");
+    await failure(client.enqueue("mail", 1, { id: "b" }), "outcome_unknown");
   }));
 
 Deno.test("jobs that only a lost request has carried fail with outcome_unknown", () =>

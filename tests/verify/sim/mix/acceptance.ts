@@ -9,6 +9,7 @@ export const FAULT_CLASSES = {
   stale: "a stale cache or a reused name",
   retry: "a retry or a partial outcome",
   gap: "a gap in the offsets",
+  single: "one failure breaks a guarantee",
 } as const;
 
 export interface KnownFault {
@@ -16,8 +17,10 @@ export interface KnownFault {
   readonly commit: string;
   readonly mutant: string;
   readonly class: keyof typeof FAULT_CLASSES;
-  /** What a seed must draw for the fault to appear. */
+  /** What a seed must draw for the fault to appear, as `trilog sim --with` takes it. */
   readonly features: readonly string[];
+  /** The reason why no seed can find it. */
+  readonly outside?: string;
 }
 
 export const KNOWN_FAULTS: readonly KnownFault[] = [
@@ -91,7 +94,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "a12f478c",
     mutant: "revoked-poll-keeps-waiting",
     class: "permission",
-    features: ["users", "SQS", "long polls", "revocations"],
+    features: ["sqs", "revoke"],
   },
   {
     commit: "3cc1f633",
@@ -115,25 +118,30 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "80f881b9",
     mutant: "sqs-outdated-settings-return",
     class: "stale",
-    features: ["SQS", "several gateways", "redrive policies", "changes of attributes"],
+    features: [
+      "sqs.redrive",
+      "sqs_attributes",
+      "three_servers|separate_managers",
+      "hold_forwarded|partition",
+    ],
   },
   {
     commit: "23e02515",
     mutant: "sqs-unconfirmed-retention-applies",
     class: "stale",
     features: [
-      "SQS",
-      "several gateways",
-      "changes of attributes",
-      "managers without a quorum",
-      "long idle times",
+      "sqs.short_retention",
+      "sqs_attributes",
+      "sleep",
+      "separate_managers",
+      "crash|pause|partition",
     ],
   },
   {
     commit: "8b1a795e",
     mutant: "sqs-retried-receive-revealed",
     class: "stale",
-    features: ["SQS", "FIFO queues", "ids of receive attempts", "lost responses"],
+    features: ["sqs.fifo", "hold_answer|hold_forwarded"],
   },
   {
     commit: "edea3a32",
@@ -151,7 +159,8 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "71a5f47a",
     mutant: "python-deleted-child-queue-not-created",
     class: "stale",
-    features: ["Python", "children", "deletions of queues"],
+    features: [],
+    outside: "Python is outside the simulation",
   },
   {
     commit: "2172dce9",
@@ -175,19 +184,25 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "7c5cd8b0",
     mutant: "python-lost-wait-raises-fenced",
     class: "retry",
-    features: ["Python", "steps", "lost responses"],
+    features: [],
+    outside: "Python is outside the simulation",
   },
   {
     commit: "9267cd2d",
     mutant: "sqs-failover-forgets-a-retried-receive",
     class: "retry",
-    features: ["SQS", "FIFO queues", "ids of receive attempts", "lost responses", "failovers"],
+    features: [
+      "sqs.fifo",
+      "three_servers",
+      "hold_answer|hold_forwarded",
+      "transfer|crash|crash_on_answer",
+    ],
   },
   {
     commit: "3c107f74",
     mutant: "sqs-move-count-used-up-by-arrivals",
     class: "retry",
-    features: ["SQS", "redrive policies", "move tasks"],
+    features: ["sqs_move"],
   },
   {
     commit: "dd3db916",
@@ -230,5 +245,15 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     mutant: "open-batch-compacted-after-deletion",
     class: "gap",
     features: ["transactions", "compacted topics", "deletions of records"],
+  },
+];
+
+/** The faults of release 0.5.0 that needed only one failure. */
+export const RELEASED_FAULTS: readonly KnownFault[] = [
+  {
+    commit: "cd3f78c7",
+    mutant: "gap-is-reported-at-once",
+    class: "single",
+    features: ["producers"],
   },
 ];
