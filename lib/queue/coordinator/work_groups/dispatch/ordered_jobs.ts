@@ -115,8 +115,12 @@ export class OrderedJobs {
     return true;
   }
 
-  /** Reduces a queue to the jobs that hold their locks, and blocks the others. */
-  checkKeys(queue: DueJobs, round: Round): void {
+  /**
+   * Reduces a queue to the jobs that hold their locks, and blocks the others. The limit on blocked
+   * jobs stops only the queue of fresh jobs. In another, a child could hide the holders behind it.
+   */
+  checkKeys(queue: DueJobs, isFresh: boolean, round: Round): void {
+    const { checkedTo } = this;
     const { number, table } = this.sharePartition;
     const holders: { from: number; to: number }[] = [];
     let holderCount = 0;
@@ -129,7 +133,7 @@ export class OrderedJobs {
         if (holderCount === lookaheadJobs) break checking;
         // `blockedJobs` does not apply to jobs before `checkedTo`, because the holders that
         // must run may be listed after those jobs.
-        if (room <= 0 && offset >= this.checkedTo) break checking;
+        if (isFresh && room <= 0 && offset >= this.checkedTo) break checking;
         const isHolder = this.locks.holds(offset) || this.acquire(offset, round);
         if (isHolder === null) {
           const jobs = () => [{ from: offset, to }, ...listed.slice(at + 1)];
@@ -148,6 +152,8 @@ export class OrderedJobs {
         room -= 1;
       }
     }
+    // A child overtakes the backlog, which must stay subject to the limit.
+    if (!isFresh) this.checkedTo = checkedTo;
     if (room <= 0) round.marks?.reach("blocked_jobs_at_limit");
     queue.replace(holders, round);
   }

@@ -247,7 +247,7 @@ export class PartitionJobs {
     this.listingCount += 1;
     if (order === null) return this.markChildren(round);
     this.listChildren(round);
-    for (const { due } of queues) order.checkKeys(due, round);
+    for (const { due } of queues) order.checkKeys(due, fresh.includes(due), round);
     for (const [kind, jobs] of Map.groupBy(order.unblock(round), queueKindOf)) {
       if (kind === "fresh" && this.listsOnlyChildren) continue;
       this.queueOf(kind, "normal").due.prepend(jobs.map(({ from }) => from), round);
