@@ -284,6 +284,15 @@ def test_a_deletion_whose_response_is_lost_deletes_the_whole_queue(proxy, server
     assert urllib3.request("GET", f"http://{server.address}/groups/{name}").status == 404
 
 
+def test_a_deletion_that_a_new_worker_interrupts_has_an_unknown_outcome(proxy, name):
+    queue = trilog.Client(proxy.address).queue(name)
+    queue.add(1)
+    refusal = {"status": "failure", "code": "group_not_empty", "message": "It has workers"}
+    proxy.rules[f"DELETE {name}"] = lambda body, forward: (409, refusal)
+    with fails_with("outcome_unknown"):
+        queue.delete()
+
+
 @pytest.mark.parametrize("ending", ["done", "running", "outage"])
 def test_a_wait_reads_once_more_if_its_long_poll_fails_after_the_deadline(monkeypatch, ending):
     clock = SimpleNamespace(monotonic=lambda: 0)

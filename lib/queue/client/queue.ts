@@ -297,7 +297,7 @@ export class Queue<
   /**
    * Deletes the queue with its jobs, results and schedules, and returns whether it existed. Rejects
    * with `group_not_empty` while it has workers, and with `invalid_argument` if its work group also
-   * reads another topic.
+   * reads another topic. After `outcome_unknown`, only a part may be deleted, so call it again.
    */
   async delete(): Promise<boolean> {
     const { client, name } = this;
@@ -316,7 +316,15 @@ export class Queue<
     // The topic comes first. If it remained without its group, the finished jobs could run again.
     const hadTopic = await client.deleteTopic(name);
     this.setup.reset();
-    return await group.delete() || hadTopic;
+    const hadGroup = await group.delete().catch((thrown) => {
+      if (!hadTopic) throw thrown;
+      const reason = `its jobs are deleted, but its group may remain. ${
+        toTrilogError(thrown).message
+      }`;
+      const message = `Cannot finish the deletion of queue ${name}: ${reason}`;
+      throw new TrilogError("outcome_unknown", message, { cause: thrown });
+    });
+    return hadGroup || hadTopic;
   }
 
   /** Returns the JSON text of an input. An input of `undefined` is an empty message. */

@@ -261,7 +261,14 @@ class BaseQueue(Generic[Input, Output]):
             yield from _ensure_deleted(Request("DELETE", "/topics", {"name": self.name}))
         queue.is_created = False
         if group:
-            yield from _ensure_deleted(Request("DELETE", queue.group_path()))
+            try:
+                yield from _ensure_deleted(Request("DELETE", queue.group_path()))
+            except TrilogError as error:
+                if not has_topic:
+                    raise
+                reason = f"its jobs are deleted, but its group may remain. {error}"
+                message = f"Cannot finish the deletion of queue {self.name}: {reason}"
+                raise TrilogError("outcome_unknown", message) from error
         return has_topic or bool(group)
 
 

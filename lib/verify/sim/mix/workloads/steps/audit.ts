@@ -3,6 +3,7 @@
 import { displayText } from "../../../../../base/bytes.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
 import { readAll } from "../../../deployment/clients.ts";
+import type { ExcuseName } from "../../excuses.ts";
 import type { Message } from "../../messages.ts";
 import type { MixWorld } from "../../world.ts";
 import type { JobLife, StepLedger, Value } from "./ledger.ts";
@@ -70,12 +71,21 @@ export class StepAudit {
     const { ledger } = this;
     const all: Outcome[] = (await this.read(OUTCOMES_TOPIC)).map(([, text]) => JSON.parse(text));
     for (const outcome of all.sort((left, right) => left.ended_at_ms - right.ended_at_ms)) {
-      if (outcome.id === null) continue;
-      const job = ledger.recordAddress(outcome.id, outcome.address);
+      const name = outcome.id ?? outcome.result?.job ?? this.nameAt(outcome);
+      if (name === undefined) continue;
+      const job = ledger.recordAddress(name, outcome.address);
       this.outcomes.getOrInsert(job, []).push(outcome);
       if (outcome.state === "done") ledger.recordResult(job, outcome.result!);
       else ledger.recordFailure(job, outcome.state, outcome.error);
     }
+  }
+
+  /** An outcome has no id if the table of ids was full. A new topic may have reused its address. */
+  private nameAt({ address, ended_at_ms }: Outcome): string | undefined {
+    const jobs = [...this.ledger.jobs.values()].filter((job) => job.address === address);
+    const wasAdded = ({ workflow }: JobLife) =>
+      this.world.clocks.dateAt(workflow.call.startMs) <= ended_at_ms;
+    return (jobs.length > 1 ? jobs.findLast(wasAdded) : jobs.at(0))?.name;
   }
 
   private async check(job: JobLife): Promise<void> {
@@ -118,7 +128,7 @@ export class StepAudit {
   }
 
   private checkMessages(job: JobLife, isEndingKnown: boolean): void {
-    const { ledger, world: { messages, judge } } = this;
+    const { ledger, world: { judge } } = this;
     const promise = "The message of a job arrives exactly if its step or attempt is stored";
     for (const [step, sent] of Map.groupBy(job.sent, ({ step }) => step)) {
       const known = step === null ? job.result : JSON.parse(job.answers.get(step) ?? "null");
@@ -127,7 +137,7 @@ export class StepAudit {
       const stored = known ?? (step === null && isEndingKnown ? null : arrived);
       for (const { nonce, message } of sent) {
         const copies = this.copies.get(message) ?? 0;
-        const excuse = copies === 0 && nonce === stored ? messages.excuseForLoss(message) : null;
+        const excuse = copies === 0 && nonce === stored ? this.excuseForLoss(message) : null;
         const evidence = () =>
           `has ${copies} copies of ${message.id} in ${message.topic}, which run ${nonce} of ` +
           `${
@@ -137,6 +147,13 @@ export class StepAudit {
         else ledger.require(job, copies === Number(nonce === stored), promise, evidence);
       }
     }
+  }
+
+  /** The queue of another workload deletes the messages that its workers have finished. */
+  private excuseForLoss(message: Message): ExcuseName | null {
+    const { plan, messages } = this.world;
+    const isQueue = plan.topics.some(({ name, untilDone }) => name === message.topic && untilDone);
+    return isQueue ? "retention" : messages.excuseForLoss(message);
   }
 
   private checkChildren(job: JobLife): void {
