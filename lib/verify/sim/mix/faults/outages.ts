@@ -82,4 +82,25 @@ const pauseAll = sharedAction({
   },
 });
 
-export const OUTAGES = { outage, pause_all: pauseAll };
+const managersDown = sharedAction({
+  role: "fault",
+  summary: "a majority of the managers or all of them are down, while the brokers run",
+  weight: 3,
+  atMost: 2,
+  appliesTo: ({ cluster }) => cluster.growth === null && cluster.managers > 1,
+  draw: (random, { cluster: { managers } }) => ({
+    count: random.between(Math.ceil(managers / 2), managers),
+    forMs: random.pick([1_000, 5_000, 20_000]),
+  }),
+  describe: ({ count, forMs }) =>
+    `${count} managers are killed, and start again after ${formatDuration(forMs)}`,
+  run({ count, forMs }, world) {
+    const managers = world.newRandom("managers_down").shuffled(world.deployment.currentManagers);
+    for (const machine of managers.slice(0, count).filter(({ running }) => running)) {
+      world.during("crash", machine.name, forMs);
+      world.deployment.crash(machine, "kill", forMs);
+    }
+  },
+});
+
+export const OUTAGES = { outage, managers_down: managersDown, pause_all: pauseAll };

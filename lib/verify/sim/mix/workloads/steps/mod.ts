@@ -210,11 +210,10 @@ const QUEUE_COMMANDS = {
   delete_workflows: action({
     role: "operator",
     summary: "the workers of a queue with steps are stopped, and the queue is deleted",
-    weight: 0.7,
     atMost: 2,
     draw: (random, _, settings) => ({
       queue: drawQueue(random, settings),
-      forMs: drawDuration(random),
+      forMs: random.pick([10, 300, 3_000, 8_000]),
     }),
     describe: ({ queue, forMs }) =>
       `the operator deletes ${queue}, whose workers return after ${formatDuration(forMs)}`,

@@ -62,12 +62,12 @@ export class RunningSteps implements RunningWorkload {
     return new StepAudit(this.ledger).run();
   }
 
-  /** Returns one of the jobs that may exist, and prefers those that meet a condition. */
+  /** Returns a job that may exist and meets a condition. Every fourth number accepts any job instead. */
   pick(number: number, isPreferred: (job: JobLife) => boolean): JobLife | null {
     const jobs = [...this.ledger.jobs.values()]
       .filter(({ parent, address }) => parent === null || address !== null);
     const preferred = jobs.filter(isPreferred);
-    const among = preferred.length > 0 ? preferred : jobs;
+    const among = preferred.length === 0 && number % 4 === 3 ? jobs : preferred;
     return among.at(-1 - number % among.length) ?? null;
   }
 

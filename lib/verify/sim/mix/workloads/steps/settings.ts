@@ -19,6 +19,8 @@ export interface QueuePlan {
 
 export interface Settings {
   readonly queues: readonly QueuePlan[];
+  /** Whether only children go to the last queue, so that no other program creates it again. */
+  readonly hasChildQueue?: boolean;
   readonly frontEnds: readonly ("library" | "http")[];
   /** The topics to which jobs send messages. */
   readonly targets: readonly { readonly name: string; readonly isCompacted: boolean }[];
@@ -61,6 +63,7 @@ export function drawSettings(random: Prng, draft: Draft): Settings {
   ];
   return {
     queues,
+    hasChildQueue: queues.length > 1 && random.chance(0.4),
     frontEnds: draft.frontEndsAmong(["library", "http"]),
     targets: targets.map(({ name, compact = false }) => ({ name, isCompacted: compact })),
     leaseMs: random.pick([1_000, 3_000, 12_000]),
