@@ -54,7 +54,7 @@ export const jobModelMutants: readonly Mutant[] = [
   {
     name: "leaving-worker-is-served",
     file: `${CODE}/coordinator.ts`,
-    find: "if (worker.leavesWith(request)) worker.hasLeft = true;",
+    find: "if (worker.hasSuperseded(request)) dismiss(pending);",
     put: "",
     breaks: "A worker gets a job in the round in which it leaves, and never runs or releases it.",
     killers: ["tests/queue/work_groups/leases_test.ts"],

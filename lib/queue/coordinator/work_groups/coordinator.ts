@@ -683,8 +683,6 @@ export class WorkGroupCoordinator {
   private releaseUndelivered({ request, worker }: PendingRequest, changes: JobChanges): void {
     const { leased, results, sequence } = request;
     if (leased === null || sequence === 0) return;
-    // The waiting request of a worker that is leaving must not get a job in this round either.
-    if (worker.leavesWith(request)) worker.hasLeft = true;
     const keyOf = (job: Delivery) => `${job.sharePartition}/${job.offset}/${job.delivery}`;
     const reported = new Set([...leased, ...results].map(keyOf));
     for (const job of worker.jobs) {
