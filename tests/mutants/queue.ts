@@ -427,6 +427,14 @@ export const queueMutants: readonly Mutant[] = [
     killers: [POSITIONS],
   },
   {
+    name: "refusal-of-repeated-move-is-final",
+    file: "lib/queue/client/managers.ts",
+    find: "inDoubt && method.dependsOnBrokers === true",
+    put: "false",
+    breaks: "A move is reported as refused, and its delayed first attempt then takes effect.",
+    killers: ["tests/queue/client/managers_test.ts"],
+  },
+  {
     name: "abandoned-hedge-counts-as-unsent",
     file: "lib/queue/client/managers.ts",
     find: "retry.recordFailure(abandonedOutcome(next, method.name).error);",

@@ -60,10 +60,15 @@ export function delegated(
 ): ManagerRequests {
   const requester = requesterOf(login.principal, from);
   return {
-    async request({ name, request: codec, answer, changesUsers }, request, deadlineMs, longPollMs) {
+    async request(method, request, deadlineMs, longPollMs) {
+      const { name, request: codec, answer, changesUsers, dependsOnBrokers } = method;
       const params = codec.encode(request);
       const wrapped = { ...requester, method: name, params, fingerprint: login.fingerprint };
-      const wrapper = changesUsers ? { ...delegatedMethod, changesUsers } : delegatedMethod;
+      const wrapper = {
+        ...delegatedMethod,
+        ...changesUsers && { changesUsers },
+        ...dependsOnBrokers && { dependsOnBrokers },
+      };
       const result = await managers.request(wrapper, wrapped, deadlineMs, longPollMs);
       return answer.decode(result, name);
     },

@@ -126,7 +126,8 @@ export class Managers {
       const { error } = result;
       const mayBeCausedByEarlierAttempt = inDoubt && method.changesUsers === true &&
         PERMISSION_ERRORS.has(error.code);
-      throw mayBeCausedByEarlierAttempt
+      const mayBeAcceptedLater = inDoubt && method.dependsOnBrokers === true;
+      throw mayBeCausedByEarlierAttempt || mayBeAcceptedLater
         ? retriesExhaustedError(error, true)
         : refusal(error, inDoubt);
     }

@@ -6,6 +6,7 @@
 import * as t from "../../base/codec.ts";
 import { DEFAULT_RETENTION_LEVEL, PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
 import {
+  brokersCommand,
   changed,
   commandMethod,
   partitionFields,
@@ -192,7 +193,7 @@ export const alterTopicMethod = commandMethod("manager.alter_topic", {
 }, changed);
 
 /** Reassigns a partition's replicas. The data is then moved in the background. */
-export const movePartitionMethod = commandMethod("manager.move_partition", {
+export const movePartitionMethod = brokersCommand("manager.move_partition", {
   topic: t.text,
   partition: t.whole,
   /**
@@ -200,6 +201,6 @@ export const movePartitionMethod = commandMethod("manager.move_partition", {
    * when the command is applied.
    */
   brokers: t.list(t.text),
-}, changed);
+});
 
 export const deleteTopicMethod = commandMethod("manager.delete_topic", { name: t.text }, changed);

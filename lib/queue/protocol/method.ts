@@ -29,6 +29,11 @@ export interface Method<Request, Result> {
    */
   readonly changesUsers?: true;
   /**
+   * Marks a command that is refused or accepted by the current state of the brokers. A delayed copy
+   * of a refused request may therefore be accepted a moment later.
+   */
+  readonly dependsOnBrokers?: true;
+  /**
    * Marks a method whose request is still valid without the fields of later feature levels. An
    * older server gets the request without them, instead of none at all.
    */
@@ -126,3 +131,11 @@ export const serverFields = { id: name, replicaId: token, address: token } as co
 
 /** The first fields of every request from a member of a consumer group. */
 export const memberFields = { group: name, member: token } as const;
+
+/** Declares a command with {@link Method.dependsOnBrokers}. */
+export function brokersCommand<Fields extends Schema>(
+  methodName: string,
+  schema: Fields,
+): CommandMethod<ValueOf<Fields>, ValueOf<typeof changed>> {
+  return { ...commandMethod(methodName, schema, changed), dependsOnBrokers: true };
+}

@@ -9,6 +9,7 @@ import {
   type ClusterMetadata,
   deleteTopicMethod,
   metadataMethod,
+  movePartitionMethod,
   setPasswordMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualClock } from "../../virtual_time.ts";
@@ -125,6 +126,16 @@ Deno.test("a change has an unknown outcome if a slow manager fails while a secon
     const world = new World({ "m1:1": slow, "m2:1": hangs });
     const work = world.managers.request(deleteTopicMethod, { requestId: "r", name: "t" }, 5_000);
     await rejectsWith(code, () => world.clock.settle(work, 10_000));
+  }
+});
+
+Deno.test("a refused move has an unknown outcome if an earlier attempt may still arrive", async () => {
+  const missing = failsWith("no_such_broker", "there is no broker b4");
+  for (const [first, code] of [[hangs, "outcome_unknown"], [missing, "no_such_broker"]] as const) {
+    const world = new World({ "m1:1": first, "m2:1": missing });
+    const move = { requestId: "r", topic: "t", partition: 0, brokers: ["b4"] };
+    const work = world.managers.request(movePartitionMethod, move, 1_000);
+    await rejectsWith(code, () => world.clock.settle(work, 2_000), "there is no broker b4");
   }
 });
 
