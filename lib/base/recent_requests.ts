@@ -63,6 +63,14 @@ export class RecentRequests<Id, Result extends { readonly timeMs: number }> {
     this.responses.set(id, response);
   }
 
+  /** Adds `stepMs` to the timestamps from `fromMs` on. */
+  postpone(fromMs: number, stepMs: number): void {
+    for (const [id, response] of this.responses) {
+      if (response.timeMs < fromMs) continue;
+      this.responses.set(id, { ...response, timeMs: response.timeMs + stepMs });
+    }
+  }
+
   private oldestAgeMs(timeMs: number): number {
     return timeMs - this.responses.get(this.order[this.first])!.timeMs;
   }

@@ -6,6 +6,7 @@ const TIME = "lib/consensus/multiraft/cluster_time.ts";
 const PEERS = "lib/consensus/multiraft/peer_clocks.ts";
 const TIME_TEST = "tests/consensus/multiraft/cluster_time_test.ts";
 const HISTORY = "lib/queue/partition/tick_history.ts";
+const JUMPS_TEST = "tests/server/clock_jumps_test.ts";
 const CLOCKS_TEST = "tests/queue/job_ids/wrong_clocks_test.ts";
 
 export const clockMutants: readonly Mutant[] = [
@@ -74,6 +75,79 @@ export const clockMutants: readonly Mutant[] = [
     put: "stored: null,",
     breaks: "A second start with a wrong clock discards the jobs that have an expiry date.",
     killers: [CLOCKS_TEST],
+  },
+  {
+    name: "retention-ignores-time-steps",
+    file: "lib/queue/broker/round_boundaries.ts",
+    find: "time.settledSteps.corrected(timeMs)",
+    put: "timeMs",
+    breaks: "Messages that were written in the hour after a sleep are deleted as old.",
+    killers: [JUMPS_TEST],
+  },
+  {
+    name: "time-step-ages-job-ids",
+    file: "lib/queue/partition/machine.ts",
+    find: "this.ids.postpone(offset > firstUncompactedOffset ? offset : 0, stepMs);",
+    put: "",
+    breaks: "A job id from the hour after a sleep makes a second job.",
+    killers: [JUMPS_TEST],
+  },
+  {
+    name: "time-step-shortens-due-times",
+    file: "lib/queue/coordinator/work_groups/dispatch/backdated_due_times.ts",
+    find: "due.untilMs + stepMs",
+    put: "due.untilMs",
+    breaks: "An SQS message that was received just after a sleep returns early.",
+    killers: [JUMPS_TEST],
+  },
+  {
+    name: "time-step-postpones-dates",
+    file: "lib/queue/coordinator/work_groups/dispatch/backdated_due_times.ts",
+    find: "untilMs === null || endsAtDate",
+    put: "untilMs === null",
+    breaks: "A job that waits for a date after a sleep wakes late by the length of the sleep.",
+    killers: [JUMPS_TEST],
+  },
+  {
+    name: "time-step-aborts-transactions",
+    file: "lib/queue/coordinator/transactions/coordinator.ts",
+    find: "time.clusterSteps.corrected(Math.max(sinceMs, this.leaderSinceMs))",
+    put: "Math.max(sinceMs, this.leaderSinceMs)",
+    breaks: "A transaction that began just after a sleep times out within a minute.",
+    killers: [JUMPS_TEST],
+  },
+  {
+    name: "restart-forgets-time-steps",
+    file: "lib/consensus/multiraft/process.ts",
+    find: "stored: readTimeSteps(disk),",
+    put: "stored: null,",
+    breaks: "A restart in the hour after a sleep ages everything that was written since the sleep.",
+    killers: [JUMPS_TEST],
+  },
+  {
+    name: "peers-hide-time-steps",
+    file: TIME,
+    find: "this.settledSteps.adopt(reading.steps.settled);",
+    put: "",
+    breaks: "A server that was down for the hour after a jump deletes that hour's messages early.",
+    killers: [JUMPS_TEST],
+  },
+  {
+    name: "corrected-jump-keeps-its-step",
+    file: "lib/consensus/multiraft/time_steps.ts",
+    find: "if (undone >= 0) this.steps = this.steps.slice(0, undone);",
+    put: "",
+    breaks: "After a clock was a year ahead for five minutes, no transaction times out for months.",
+    killers: ["tests/consensus/multiraft/time_steps_test.ts"],
+  },
+  {
+    name: "lone-sleeper-reports-a-step",
+    file: "lib/consensus/multiraft/time_steps.ts",
+    find: "hasLasted && ",
+    put: "",
+    breaks:
+      "After one server has slept, the others keep messages longer by the length of its sleep.",
+    killers: ["tests/consensus/multiraft/time_steps_test.ts"],
   },
   {
     name: "clock-behind-adds-to-delay",

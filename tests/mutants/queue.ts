@@ -65,7 +65,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "tombstone-removed-early",
     file: "lib/queue/broker/compaction_schedule.ts",
-    find: "nowMs - round.timeMs >= tombstoneMs;",
+    find: "nowMs - replica.time.settledSteps.corrected(round.timeMs) >= tombstoneMs;",
     put: "nowMs >= round.timeMs;",
     breaks: "A tombstone is removed before `delete.retention.ms` has elapsed.",
     killers: [COMPACTION],

@@ -20,9 +20,12 @@ Deno.test("store: keys and locks survive when the log follows a jump of the cloc
   const storeOf = (machine: Machine) =>
     [...machine.broker!.process.host.replicas()].find((one) => "firstRevision" in one.machine)!;
   const leader = brokers.find((machine) => storeOf(machine).isLeader)!;
-  const lock = await cluster.settle(client.lock("a", { ttlMs: 600_000 }));
+  const lock = await cluster.settle(client.lock("a", { ttlMs: 6 * HOUR_MS }));
   for (const machine of brokers) machine.jumpClock(8 * HOUR_MS);
   await cluster.run(JUMP_FOLLOWED_AFTER_MS + 5_000);
+  // The hour of distrust ends within five seconds.
+  for (const machine of brokers) machine.skipTime(HOUR_MS - JUMP_FOLLOWED_AFTER_MS - 10_000);
+  await cluster.run(1_000);
   await cluster.settle(client.kv.set("session", "s", { ttlMs: 20_000 }));
   const dateMs = leader.clock.wallMs() + 20_000;
   const assertDate = async () => {
@@ -30,13 +33,9 @@ Deno.test("store: keys and locks survive when the log follows a jump of the cloc
     assert(Math.abs(errorMs) < 3_000, `${errorMs} ms`);
   };
   await assertDate();
-  // A restarted broker trusts its clock, which saves waiting for an hour.
-  for (const machine of brokers.filter((one) => one !== leader)) {
-    machine.stop("kill");
-    machine.start();
-    await cluster.run(4_000);
-  }
-  assert(storeOf(leader).raft.lastTimeMs > dateMs - 20_000, "the log has followed the jump");
+  await cluster.run(7_000);
+  const { raft } = storeOf(brokers.find((machine) => storeOf(machine).isLeader)!);
+  assert(raft.lastTimeMs > dateMs - 20_000, "the log has followed the jump");
   leader.stop("kill");
   await assertDate();
   await assertRejects(() => cluster.settle(client.lock("a", { waitMs: 0 })), TrilogError);

@@ -10,19 +10,26 @@ import type { Dates, DateState } from "../../base/dates.ts";
 import type { ClockExchange, ClockReading } from "../net/clock_readings.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import type { ClockJump } from "../storage/clock_jump.ts";
+import type { StepRecords } from "../storage/time_step_file.ts";
 import { JUMP_ACCEPTED_AFTER_MS, MAX_STEP_MS, SLEW, SteadyTime } from "./log_clock.ts";
 import { AGREEMENT_MS, PeerClocks } from "./peer_clocks.ts";
+import { TimeSteps } from "./time_steps.ts";
 
 /** The time for which a clock must be steady after a jump before due times and ticks follow it. */
 export const JUMP_FOLLOWED_AFTER_MS = 60_000;
 /** A start this long after the last stored entry may be a jump of the clock. */
 const SUSPICIOUS_GAP_MS = 3_600_000;
 
-/** Keeps a large jump that is not trusted yet for the next start of the process. */
-export interface JumpStore {
-  readonly stored: ClockJump | null;
-  store(jump: ClockJump | null): void;
+/** Keeps a value for the next start of the process. */
+export interface Kept<Value> {
+  readonly stored: Value | null;
+  store(value: Value): void;
 }
+
+/** Keeps a large jump that is not trusted yet. */
+export type JumpStore = Kept<ClockJump | null>;
+
+const NOT_KEPT = { stored: null, store: () => {} };
 
 /** A time of day, and the monotonic time at which it was current. */
 interface Moment {
@@ -31,6 +38,10 @@ interface Moment {
 }
 
 export class ClusterTime implements ClockExchange, Dates {
+  /** The time steps of the logs that follow the cluster time, which are those of coordinators. */
+  readonly clusterSteps: TimeSteps;
+  /** The time steps of all other logs, which follow the settled time. */
+  readonly settledSteps: TimeSteps;
   private readonly promptTime: SteadyTime;
   private readonly settledTime: SteadyTime;
   private readonly peers: PeerClocks;
@@ -51,11 +62,24 @@ export class ClusterTime implements ClockExchange, Dates {
   constructor(
     private readonly clock: Pick<Clock, "wallMs" | "monotonicMs">,
     private readonly server: string = "",
-    private readonly jumps: JumpStore = { stored: null, store: () => {} },
+    private readonly jumps: JumpStore = NOT_KEPT,
+    steps: Kept<StepRecords> = NOT_KEPT,
   ) {
     this.promptTime = new SteadyTime(clock, JUMP_FOLLOWED_AFTER_MS);
     this.settledTime = new SteadyTime(clock);
     this.peers = new PeerClocks(clock, server);
+    const stepsOf = (ownTime: SteadyTime, kind: keyof StepRecords) =>
+      new TimeSteps({
+        ownTime,
+        monotonicMs: () => clock.monotonicMs(),
+        ownWallMs: () => clock.wallMs(),
+        wallMs: () => this.peers.lowerMedian("wallMs", clock.wallMs()),
+        storedMs: () => this.storedMs,
+        onChanged: () =>
+          steps.store({ cluster: this.clusterSteps.record, settled: this.settledSteps.record }),
+      }, steps.stored?.[kind] ?? null);
+    this.clusterSteps = stepsOf(this.promptTime, "cluster");
+    this.settledSteps = stepsOf(this.settledTime, "settled");
     const [timeMs, monotonicMs] = [clock.wallMs(), clock.monotonicMs()];
     this.started = { timeMs, monotonicMs };
     const { stored } = jumps;
@@ -94,9 +118,12 @@ export class ClusterTime implements ClockExchange, Dates {
    * too early a timestamp would expire when the clock is corrected.
    */
   logSourceMs(storesDueTimes: boolean): number {
-    const timeMs = storesDueTimes ? this.nowMs() : this.settledMs();
-    if (!this.peers.isEmpty) return timeMs;
-    return Math.max(timeMs, Math.floor(this.settledTime.nowMs()));
+    const agreedMs = storesDueTimes ? this.nowMs() : this.settledMs();
+    const timeMs = this.peers.isEmpty
+      ? Math.max(agreedMs, Math.floor(this.settledTime.nowMs()))
+      : agreedMs;
+    (storesDueTimes ? this.clusterSteps : this.settledSteps).observe(timeMs);
+    return timeMs;
   }
 
   /** Returns the time up to which all dates are `past`. */
@@ -160,7 +187,10 @@ export class ClusterTime implements ClockExchange, Dates {
     const wallMs = this.clock.wallMs();
     const settledMs = this.ownSettledMs();
     const nowMs = Math.max(settledMs, Math.min(wallMs, this.promptTime.nowMs()));
-    return { server: this.server, wallMs, nowMs, settledMs };
+    const reading = { server: this.server, wallMs, nowMs, settledMs };
+    if (this.clusterSteps.isEmpty && this.settledSteps.isEmpty) return reading;
+    const steps = { cluster: this.clusterSteps.report, settled: this.settledSteps.report };
+    return { ...reading, steps };
   }
 
   expect(peer: ReplicaId): void {
@@ -172,6 +202,12 @@ export class ClusterTime implements ClockExchange, Dates {
     const own = this.reading();
     this.agreed = this.agreementOn("settledMs", own) ?? this.agreed;
     this.agreedNow = this.agreementOn("nowMs", own) ?? this.agreedNow;
+    // A server that leads nothing must see the steps too, because it may lead later.
+    this.logSourceMs(true);
+    this.logSourceMs(false);
+    if (reading.steps === undefined) return;
+    this.clusterSteps.adopt(reading.steps.cluster);
+    this.settledSteps.adopt(reading.steps.settled);
   }
 
   forget(peer: ReplicaId): void {

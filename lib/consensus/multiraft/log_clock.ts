@@ -4,8 +4,9 @@
  *
  * 1. `SteadyTime` follows the wall clock while that stays within `MAX_STEP_MS` of the time that
  *    the monotonic clock predicts. After a larger jump in either direction, it advances with the
- *    monotonic clock and slews towards the wall clock by at most `SLEW`. It follows the wall clock
- *    again when the jump is undone, or when the wall clock has been steady for long enough.
+ *    monotonic clock, `SLEW` slower if the wall clock is behind. It never runs faster, which would
+ *    age new data. It follows the wall clock again when the jump is undone, or when the wall clock
+ *    has been steady for long enough.
  * 2. Timestamps follow the cluster time (`cluster_time.ts`), which combines those of all servers.
  * 3. The timestamps of a log never decrease. If the log is ahead of the cluster time, they continue
  *    from the log's time. They advance `SLEW` slower than the monotonic clock until the cluster time
@@ -25,7 +26,7 @@ export const MAX_STEP_MS = 10_000;
  * milliseconds.
  */
 export const JUMP_ACCEPTED_AFTER_MS = 3_600_000;
-/** The fraction by which time may run faster or slower than the monotonic clock. */
+/** The fraction by which time may run slower than the monotonic clock. */
 export const SLEW = 0.1;
 
 type Clocks = Pick<Clock, "wallMs" | "monotonicMs">;
@@ -42,7 +43,7 @@ export class SteadyTime {
 
   constructor(
     private readonly clock: Clocks,
-    private readonly acceptsJumpAfterMs: number = JUMP_ACCEPTED_AFTER_MS,
+    readonly acceptsJumpAfterMs: number = JUMP_ACCEPTED_AFTER_MS,
   ) {
     this.timeMs = clock.wallMs();
     this.readAtMs = clock.monotonicMs();
@@ -57,8 +58,14 @@ export class SteadyTime {
     this.readAtMs = monotonicMs;
     this.timeMs = this.shouldFollowWallClock(wallMs, steadyMs, monotonicMs)
       ? wallMs
-      : steadyMs + Math.sign(wallMs - steadyMs) * elapsedMs * SLEW;
+      : steadyMs - (wallMs < steadyMs ? elapsedMs * SLEW : 0);
     return this.timeMs;
+  }
+
+  /** Continues to distrust a forward jump by `lagMs` that an earlier process saw `ageMs` ago. */
+  resumeDistrust(lagMs: number, ageMs: number): void {
+    this.pendingJump = { sinceMs: this.readAtMs - ageMs, offsetMs: this.timeMs - this.readAtMs };
+    this.timeMs -= lagMs;
   }
 
   private shouldFollowWallClock(wallMs: number, steadyMs: number, monotonicMs: number): boolean {
@@ -78,11 +85,6 @@ export class SteadyTime {
 
 /** Generates the timestamps of one log during one term as its leader. */
 export class LogClock {
-  /**
-   * The total length of the forward steps of more than `MAX_STEP_MS` in this term that the state
-   * machine has not been told of. The replica resets it.
-   */
-  unreportedStepMs = 0;
   private timestampMs = 0;
   private readAtMs = 0;
 
@@ -99,11 +101,7 @@ export class LogClock {
     const minTimestampMs = lastMs > this.timestampMs
       ? lastMs
       : this.timestampMs + (monotonicMs - this.readAtMs) * (1 - SLEW);
-    const elapsedMs = monotonicMs - this.readAtMs;
-    const steadyMs = this.timestampMs === 0 ? Infinity : this.timestampMs + elapsedMs;
     this.timestampMs = Math.max(this.time.nowMs(), minTimestampMs);
-    const stepMs = this.timestampMs - Math.max(steadyMs, lastMs);
-    if (stepMs > MAX_STEP_MS + elapsedMs * SLEW) this.unreportedStepMs += Math.ceil(stepMs);
     this.readAtMs = monotonicMs;
     return Math.floor(this.timestampMs);
   }

@@ -12,7 +12,7 @@ export const AGREEMENT_MS = 1_000;
  */
 const KEPT_READINGS = 10;
 
-export type ReadingKind = Exclude<keyof ClockReading, "server">;
+export type ReadingKind = Exclude<keyof ClockReading, "server" | "steps">;
 
 /** The differences between the readings of a peer and the local monotonic clock. */
 type Offsets = ClockReading;

@@ -33,11 +33,12 @@ import {
   openDataDirectory,
 } from "../storage/identity.ts";
 import { readClockJump, writeClockJump } from "../storage/clock_jump.ts";
+import { readTimeSteps, writeTimeSteps } from "../storage/time_step_file.ts";
 import type { RequireKnownState } from "../storage/known_versions.ts";
 import type { SyncTimes } from "../storage/timed_disk.ts";
 import { type FitnessHooks, LeaderFitness } from "./leader_fitness.ts";
 import { type LeadershipTransfer, transferLeaderships } from "./leadership_transfer.ts";
-import { ClusterTime, type JumpStore } from "./cluster_time.ts";
+import { ClusterTime } from "./cluster_time.ts";
 import { Host, type HostOptions } from "./host.ts";
 
 type EnvironmentKeys = "clock" | "random" | "logger" | "heartbeatMs" | "electionTimeoutMs";
@@ -187,7 +188,8 @@ export class ServerProcess {
     const time = this.time = new ClusterTime(
       clock,
       options.server || options.name,
-      jumpStoreOf(options),
+      { stored: readClockJump(disk), store: storeWith(writeClockJump, options) },
+      { stored: readTimeSteps(disk), store: storeWith(writeTimeSteps, options) },
     );
     this.calendar = withWallTime(clock, () => time.wallMs());
     this.settledClock = withWallTime(clock, () => time.settledMs());
@@ -451,15 +453,15 @@ function checkPeerLevel({ name, replicaId, ...peer }: RemoteIdentity, level: num
   return new TrilogError("unsupported_version", `Cannot admit ${name} (${replicaId}): ${detail}`);
 }
 
-function jumpStoreOf({ disk, onFatal }: ProcessOptions): JumpStore {
-  return {
-    stored: readClockJump(disk),
-    store(jump) {
-      try {
-        writeClockJump(disk, jump);
-      } catch (thrown) {
-        onFatal(toTrilogError(thrown));
-      }
-    },
+function storeWith<Value>(
+  write: (disk: ProcessOptions["disk"], value: Value) => void,
+  { disk, onFatal }: ProcessOptions,
+): (value: Value) => void {
+  return (value) => {
+    try {
+      write(disk, value);
+    } catch (thrown) {
+      onFatal(toTrilogError(thrown));
+    }
   };
 }

@@ -27,6 +27,16 @@ export interface ApplyContext extends HasFeatureLevel {
   readonly isOfFirstRelease?: boolean;
 }
 
+/** The entries that a leader wrote between a forward jump of the clocks and the step that follows it. */
+export interface BackdatedEntries {
+  /** No earlier timestamp is backdated. */
+  readonly fromMs: number;
+  /** No earlier entry is backdated. */
+  readonly firstIndex: Index;
+  /** The feature level at which the command for the step will be applied. */
+  readonly level: number;
+}
+
 export interface StateMachine {
   /**
    * Applies one committed command and returns its response. The response is serialized later, so it
@@ -89,9 +99,10 @@ export interface StateMachine {
   /**
    * Returns a command that tells the state machine that the timestamps have stepped forward by
    * `stepMs` although that time has not passed, or null if it needs none. From `TIME_STEPS_LEVEL`
-   * on, the leader appends it before any later command of `Replica.propose`.
+   * on, the leader appends it before any later entry. `backdated` is absent if the log has had no
+   * entry since the jump.
    */
-  timeStepCommand?(stepMs: number): Uint8Array | null;
+  timeStepCommand?(stepMs: number, backdated?: BackdatedEntries): Uint8Array | null;
   /** Decodes a response that a session table of version 2 or earlier stored in serialized form. */
   decodeLegacyResponse?(packed: Uint8Array): Packable;
 }

@@ -14,7 +14,7 @@ import { limits } from "../../base/limits.ts";
 import { mix, mixOf, mixValue } from "../../base/mix.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { Invitations } from "./invitations.ts";
-import type { ApplyContext, StateMachine } from "../multiraft/state_machine.ts";
+import type { ApplyContext, BackdatedEntries, StateMachine } from "../multiraft/state_machine.ts";
 import { frozenState, restoreState, StateReader, streamOf } from "../multiraft/state_stream.ts";
 
 /** The first element of a command in the log. Never reuse a number. */
@@ -199,8 +199,8 @@ export class SessionMachine implements StateMachine {
     }
   }
 
-  timeStepCommand(stepMs: number): Uint8Array | null {
-    const command = this.machine.timeStepCommand?.(stepMs) ?? null;
+  timeStepCommand(stepMs: number, backdated?: BackdatedEntries): Uint8Array | null {
+    const command = this.machine.timeStepCommand?.(stepMs, backdated) ?? null;
     return command && pack([CommandKind.timeStep, command]);
   }
 

@@ -7,6 +7,7 @@
  *     starts                               a second copy of the start counter (start_count.ts)
  *     opened                               the formats of the last start (known_versions.ts)
  *     clock-jump                           a jump that is not trusted yet (clock_jump.ts)
+ *     time-steps                           the jumps that logs follow late (time_step_file.ts)
  *     spare                                a broker's space for cleanup (spare_disk.ts)
  *     journal/1, journal/2                 copies of unsynced segment writes (journal_batch.ts)
  *     journal/reserve                      space reserved for write buffers (write_buffers.ts)
@@ -31,6 +32,7 @@ export const IDENTITY_FILE = "identity";
 export const STARTS_FILE = "starts";
 export const OPENED_FILE = "opened";
 export const CLOCK_JUMP_FILE = "clock-jump";
+export const TIME_STEPS_FILE = "time-steps";
 export const GROUPS_DIRECTORY = "groups";
 export const JOURNAL_DIRECTORY = "journal";
 export const JOURNAL_RESERVE_FILE = `${JOURNAL_DIRECTORY}/reserve`;

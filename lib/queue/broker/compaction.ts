@@ -237,7 +237,7 @@ class CompactionPass {
     if (first === null || keysTo <= first.baseOffset) return null;
     if (keysTo <= machine.compactedBatches.firstDirtyOffset && !removesTombstones) return null;
     const { nowMs, retentionMs, settings } = this.context;
-    const deletedTo = deleteHorizon(machine, settings, nowMs);
+    const deletedTo = deleteHorizon(this.partition, settings, nowMs);
     const isLive = (record: StoredRecord) => this.isLive(record, deletedTo);
     const to = await this.endThatFits(keysTo, isLive);
     if (to === null) return null;
@@ -287,7 +287,8 @@ class CompactionPass {
   private async readKeys(): Promise<number> {
     const { keys, context: { nowMs, settings: { lagMs } } } = this;
     const { firstDirtyOffset } = this.partition.machine.compactedBatches;
-    const cutoffMs = lagMs === 0 ? Infinity : (nowMs ?? -Infinity) - lagMs;
+    const { settledSteps } = this.partition.replica.time;
+    const cutoffMs = lagMs === 0 ? Infinity : settledSteps.cutoffMs(nowMs ?? -Infinity, lagMs);
     let to = firstDirtyOffset;
     for await (
       const { batch, newestMs, wasAborted } of this.reader.sources(firstDirtyOffset, this.end)

@@ -17,7 +17,6 @@
  */
 
 import { recordsAsStored } from "../batch/batch_reader.ts";
-import type { PartitionMachine } from "../partition/machine.ts";
 import type { CompactionRound } from "../partition/compacted_batches.ts";
 import type { CompactionSettings } from "../protocol/mod.ts";
 import type { CompactionReader } from "./compaction_reader.ts";
@@ -131,7 +130,7 @@ export class CompactionSchedule {
     const earliestMs = (last?.timeMs ?? 0) + sizeBytes / TOMBSTONE_REWRITE_BYTES_PER_MS;
     if (nowMs === null || nowMs < Math.floor(earliestMs)) return false;
     return searchFrom < firstDirtyOffset
-      ? searchFrom < deleteHorizon(machine, settings, nowMs)
+      ? searchFrom < deleteHorizon(this.partition, settings, nowMs)
       : this.isOlder("tombstone", searchFrom, tombstoneLagMs(settings), nowMs);
   }
 
@@ -153,7 +152,7 @@ export class CompactionSchedule {
    */
   private isOlder(reason: AgeLimit, offset: number, ageMs: number, nowMs: number | null): boolean {
     const { machine, replica } = this.partition;
-    const latestMs = (nowMs ?? 0) - ageMs;
+    const latestMs = replica.time.settledSteps.cutoffMs(nowMs ?? 0, ageMs);
     const location = latestMs > 0 ? machine.locate(offset) : null;
     if (location === null || location.baseOffset >= machine.stableOffset) return false;
     const { index } = location;
@@ -176,12 +175,13 @@ export function tombstoneLagMs({ tombstoneMs, lagMs, segmentMs }: CompactionSett
  * least `delete.retention.ms` ago.
  */
 export function deleteHorizon(
-  { compactedBatches: { last, deleteHorizonRound } }: PartitionMachine,
+  { machine: { compactedBatches: { last, deleteHorizonRound } }, replica }: ServedPartition,
   { tombstoneMs }: CompactionSettings,
   nowMs: number | null,
 ): number {
   const isOldEnough = (round: CompactionRound | null) =>
-    round !== null && nowMs !== null && nowMs - round.timeMs >= tombstoneMs;
+    round !== null && nowMs !== null &&
+    nowMs - replica.time.settledSteps.corrected(round.timeMs) >= tombstoneMs;
   return [last, deleteHorizonRound].find(isOldEnough)?.to ?? 0;
 }
 

@@ -61,7 +61,7 @@ function retainedMs(partition: ServedPartition, offset: number): number {
     : segmentsOf(partition).find(({ first, previousAppendMs }) =>
       first > index && previousAppendMs !== null
     )?.previousAppendMs ?? replica.raft.lastTimeMs;
-  return Math.max(0, replica.logTimeMs() - newestMs);
+  return Math.max(0, replica.logTimeMs() - replica.time.settledSteps.corrected(newestMs));
 }
 
 /** Returns the size of the messages from an offset on, accurate to one mebibyte. */

@@ -5,7 +5,7 @@
 
 import { BackgroundTasks } from "../../base/background_tasks.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { JOB_IDS_LEVEL, TICK_GAPS_LEVEL } from "../../base/levels.ts";
+import { BACKDATED_STATE_LEVEL, JOB_IDS_LEVEL, TICK_GAPS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Packable } from "../../base/msgpack.ts";
@@ -152,7 +152,11 @@ function commandOf({ replica }: ServedPartition, message: UniqueMessage): Unique
   requireIdHash(idHash);
   validDelayMs("the lifetime of the job id", uniqueForMs);
   const sentAtMs = message.dueAtMs === 0 ? 0 : readBatchHeader(batch).maxTimestampMs;
-  const dueAtMs = replica.time.toLogTime(message.dueAtMs, replica.logTimeMs(), sentAtMs);
+  const nowMs = replica.logTimeMs();
+  // The coming time step will postpone the id, so a date from after the jump is backdated like the log.
+  const lagMs = replica.level >= BACKDATED_STATE_LEVEL ? replica.time.settledSteps.lagMs : 0;
+  const leadMs = Math.min(lagMs, Math.max(0, sentAtMs - nowMs));
+  const dueAtMs = Math.max(0, replica.time.toLogTime(message.dueAtMs, nowMs, sentAtMs) - leadMs);
   return { kind: "append_unique", batch, idHash, dueAtMs, uniqueForMs };
 }
 

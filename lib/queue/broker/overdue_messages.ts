@@ -21,7 +21,7 @@ export class OverdueMessages {
   trimIndex(partition: ServedPartition, settings: RetentionSettings, nowMs: number): number {
     const { machine, replica } = partition;
     const first = machine.lowestIndex;
-    const cutoffMs = nowMs - settings.retentionMs;
+    const cutoffMs = replica.time.settledSteps.cutoffMs(nowMs, settings.retentionMs);
     const overdueMs = cutoffMs - rollAfterMs(settings);
     if (settings.retentionMs === 0 || first === Infinity) return 0;
     const earlier = replica.checkpoints.list().findLast(({ last }) => last.index < first);

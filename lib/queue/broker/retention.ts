@@ -130,7 +130,8 @@ export class Retention {
     const last = segments.findLast(({ previousAppendMs }) => previousAppendMs !== null) ??
       segments[0];
     const holdsMessages = last !== undefined && machine.offsetFrom(last.first) < machine.endOffset;
-    if (isRollEntryDue(holdsMessages, replica.raft.lastTimeMs, settings, nowMs)) {
+    const lastAppendMs = replica.time.settledSteps.corrected(replica.raft.lastTimeMs);
+    if (isRollEntryDue(holdsMessages, lastAppendMs, settings, nowMs)) {
       // The `stamp` command changes no message. Its timestamp rolls the active segment.
       this.propose(partition, { kind: "stamp" });
     }
@@ -156,13 +157,16 @@ export class Retention {
 
   /** Returns the offset before which the compacted batches exceed the limits, or 0. */
   private compactedOffset(
-    { machine }: ServedPartition,
+    { machine, replica }: ServedPartition,
     settings: TopicSettings,
     nowMs: number | null,
   ): number {
     const laterBytes = machine.sizeBefore(Infinity);
     const wallMs = this.options.clock.wallMs();
-    return compactedRetentionOffset(machine.compactedBatches, laterBytes, settings, nowMs, wallMs);
+    const batches = Array.from(machine.compactedBatches, ({ to, sizeBytes, newestMs }) => (
+      { to, sizeBytes, newestMs: replica.time.settledSteps.corrected(newestMs) }
+    ));
+    return compactedRetentionOffset(batches, laterBytes, settings, nowMs, wallMs);
   }
 
   private propose(partition: ServedPartition, command: PartitionCommand): void {

@@ -25,9 +25,13 @@ const MIN_FREED_SHARE = 1 / 8;
 
 /** Returns the log's segments in the form that `retentionPlan` takes. */
 export function segmentsOf(
-  { replica: { checkpoints, store } }: ServedPartition,
+  { replica: { checkpoints, store, time } }: ServedPartition,
 ): RetainedSegment[] {
-  const timestamps = new Map(checkpoints.list().map((meta) => [meta.last.index + 1, meta.timeMs]));
+  const timestamps = new Map(
+    checkpoints.list().map((
+      { last, timeMs },
+    ) => [last.index + 1, time.settledSteps.corrected(timeMs)]),
+  );
   return store.segmentStarts().map(({ first, bytes }) => ({
     first,
     bytes,

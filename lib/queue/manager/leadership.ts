@@ -12,6 +12,7 @@ import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Histogram } from "../../base/metrics.ts";
 import { pack, type Packable } from "../../base/msgpack.ts";
+import type { ClusterTime } from "../../consensus/multiraft/cluster_time.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import type { MemberService } from "../../consensus/node/member_service.ts";
 import type { NodeStatus } from "../../consensus/node/protocol.ts";
@@ -49,6 +50,7 @@ export interface ManagerNode {
     status(): Pick<RaftStatus, "role" | "term" | "readReady">;
     /** Returns the timestamp that a log entry would get now. */
     logTimeMs(): number;
+    readonly time: Pick<ClusterTime, "settledSteps">;
     readonly appliedIndex: number;
     readonly raft?: Pick<Replica["raft"], "pendingVoters">;
     readonly store: Pick<Replica["store"], "lastIndex">;
@@ -253,6 +255,11 @@ export class Leadership {
    */
   logTimeMs(): number {
     return this.node.replica?.logTimeMs() ?? 0;
+  }
+
+  /** Returns the time at which the entry with this timestamp was really written. */
+  corrected(timestampMs: number): number {
+    return this.node.replica?.time.settledSteps.corrected(timestampMs) ?? timestampMs;
   }
 }
 

@@ -10,11 +10,15 @@
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { concatBytes } from "../../base/bytes.ts";
-import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
+import { BACKDATED_STATE_LEVEL, FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { mixOf } from "../../base/mix.ts";
 import { pack, type Packable, packListHead, unpack } from "../../base/msgpack.ts";
-import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
+import type {
+  ApplyContext,
+  BackdatedEntries,
+  StateMachine,
+} from "../../consensus/multiraft/state_machine.ts";
 import {
   declareLiveness,
   initialise,
@@ -26,6 +30,7 @@ import {
   type Actor,
   actorCodec,
   type AnyCommand,
+  encodeCommand,
   encodeRefusal,
   encodeSuccess,
 } from "./command.ts";
@@ -49,6 +54,7 @@ import type { SectionItems } from "./section_builders.ts";
 import { sections } from "./sections.ts";
 import { storeSilences } from "./silences.ts";
 import { MetadataState, type MetadataView } from "./state.ts";
+import { applyTimeStep } from "./time_steps.ts";
 import { configureTopic, createConfiguredTopic } from "./topic_options.ts";
 import { alterTopic, createTopic, deleteTopic } from "./topics.ts";
 import {
@@ -99,6 +105,7 @@ const commandList: readonly AnyCommand[] = [
   setGrant,
   recordAuditEntries,
   recordHistorySample,
+  applyTimeStep,
 ];
 const commands = new Map(commandList.map((command) => [command.name, command]));
 
@@ -216,6 +223,11 @@ export class MetadataMachine implements StateMachine {
     notify(this.placementListeners);
     notify(this.groupListeners);
     notify(this.userListeners);
+  }
+
+  timeStepCommand(stepMs: number, backdated?: BackdatedEntries): Uint8Array | null {
+    if (backdated === undefined || backdated.level < BACKDATED_STATE_LEVEL) return null;
+    return encodeCommand(applyTimeStep, { fromMs: backdated.fromMs, stepMs });
   }
 
   private run(bytes: Uint8Array, context: ApplyContext): Uint8Array {

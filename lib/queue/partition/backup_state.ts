@@ -51,6 +51,10 @@ export class BackupState {
     for (const [backupId, untilMs] of this.pins) if (untilMs < timeMs) this.pins.delete(backupId);
   }
 
+  postponePins(stepMs: number): void {
+    for (const [backupId, untilMs] of this.pins) this.pins.set(backupId, untilMs + stepMs);
+  }
+
   /** Sets, renews or releases a pin. Throws `overloaded` if the partition has too many pins. */
   pin({ backupId, pinMs, isRenewal }: CommandOf<"pin">, timeMs: number): void {
     if (pinMs === 0) return void this.pins.delete(backupId);

@@ -12,6 +12,7 @@
 import * as t from "../../base/codec.ts";
 import { isErrorCode, TrilogError } from "../../base/errors.ts";
 import {
+  BACKDATED_STATE_LEVEL,
   COMPACTION_LEVEL,
   CONSISTENT_BACKUPS_LEVEL,
   COORDINATOR_LEVEL,
@@ -232,6 +233,15 @@ const definitions = {
     122,
     { idHash: t.nullable(t.binary), beforeOffset: t.whole },
     JOB_IDS_LEVEL,
+  ),
+  /**
+   * Follows a time step (`base/time_step.ts`). It postpones by `stepMs` the expiry of what was
+   * written from the log append time `fromMs` on, or from entry `firstIndex` on.
+   */
+  time_step: defineCommand(
+    170,
+    { fromMs: t.whole, firstIndex: t.whole, stepMs: t.whole },
+    BACKDATED_STATE_LEVEL,
   ),
   /**
    * Holds part of a large batch, and changes nothing. The pieces of a batch are

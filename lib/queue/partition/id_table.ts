@@ -21,6 +21,8 @@ import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
 export const ID_HASH_BYTES = 16;
 /** The maximum stored size of one id, which consists of its hash and two varlongs. */
 const STORED_ID_BYTES = ID_HASH_BYTES + 20;
+/** The latest time at which an id can expire. Differences between such times fit in a varlong. */
+export const MAX_ID_EXPIRY_MS = 2 ** 50;
 
 type IdLimits = Pick<ServerLimits, "jobIds" | "tickHistories">;
 
@@ -126,7 +128,22 @@ export class IdTable {
       this.remove(id);
     }
     // Forgotten ids that expire in the far future would otherwise accumulate in the heap.
-    if (this.expiries.length <= 2 * this.ids.size) return;
+    if (this.expiries.length > 2 * this.ids.size) this.rebuildExpiries();
+  }
+
+  /** Adds `stepMs` to the expiry times of the ids of the messages from `fromOffset` on. */
+  postpone(fromOffset: number, stepMs: number): void {
+    for (const { key, offset, expiresAtMs } of this.ids.values()) {
+      if (offset < fromOffset) continue;
+      const postponedMs = Math.min(expiresAtMs + stepMs, MAX_ID_EXPIRY_MS);
+      this.ids.set(key, { key, offset, expiresAtMs: postponedMs });
+      this.addToSum(key, -1, mixOf(offset, expiresAtMs));
+      this.addToSum(key, 1, mixOf(offset, postponedMs));
+    }
+    this.rebuildExpiries();
+  }
+
+  private rebuildExpiries(): void {
     this.expiries = newExpiryHeap();
     for (const id of this.ids.values()) this.expiries.push(id);
   }

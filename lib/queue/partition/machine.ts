@@ -6,7 +6,12 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { FIRST_SEQUENCE_LEVEL, levelOf, TRANSACTIONS_LEVEL } from "../../base/levels.ts";
+import {
+  BACKDATED_STATE_LEVEL,
+  FIRST_SEQUENCE_LEVEL,
+  levelOf,
+  TRANSACTIONS_LEVEL,
+} from "../../base/levels.ts";
 import { mixOf } from "../../base/mix.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import {
@@ -18,13 +23,18 @@ import {
   requireContiguous,
   requireNoTransaction,
 } from "../batch/batch_header.ts";
-import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
+import type {
+  ApplyContext,
+  BackdatedEntries,
+  StateMachine,
+} from "../../consensus/multiraft/state_machine.ts";
 import { BackupState } from "./backup_state.ts";
 import {
   boundsResponse,
   catchRefusal,
   type CommandOf,
   decodeCommand,
+  encodeCommand,
   isBatch,
   isOffsetCommand,
   type OffsetCommand,
@@ -33,7 +43,7 @@ import {
   type ProduceResult,
   summaryResponse,
 } from "./commands.ts";
-import { IdTable } from "./id_table.ts";
+import { IdTable, MAX_ID_EXPIRY_MS } from "./id_table.ts";
 import { type EntryRange, type Location, OffsetIndex } from "./offset_index.ts";
 import { OutboxMarks } from "./outbox_marks.ts";
 import {
@@ -61,9 +71,6 @@ import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
  * leaves enough safe integers above it.
  */
 const MAX_ADVANCE_OFFSET = 2 ** 52;
-
-/** The latest time at which an id can expire. Differences between such times fit in a varlong. */
-const MAX_ID_EXPIRY_MS = 2 ** 50;
 
 const SNAPSHOT_VERSION = 2;
 /**
@@ -587,7 +594,26 @@ export class PartitionMachine implements StateMachine {
         return this.backups.expirePins(context.timeMs);
       case "close":
         return this.close(command, context);
+      case "time_step":
+        return this.postpone(command);
     }
+  }
+
+  timeStepCommand(stepMs: number, backdated?: BackdatedEntries): Uint8Array | null {
+    if (backdated === undefined || backdated.level < BACKDATED_STATE_LEVEL) return null;
+    const { fromMs, firstIndex } = backdated;
+    return encodeCommand({ kind: "time_step", fromMs, firstIndex, stepMs });
+  }
+
+  private postpone({ fromMs, firstIndex, stepMs }: CommandOf<"time_step">): void {
+    const offset = this.index.offsetFrom(firstIndex);
+    // An id outlives its message. If the first backdated message may be gone, all ids are spared.
+    const { firstUncompactedOffset } = this.index;
+    this.ids.postpone(offset > firstUncompactedOffset ? offset : 0, stepMs);
+    this.senders.producers.postpone(fromMs, stepMs);
+    this.senders.requests.postpone(fromMs, stepMs);
+    this.transactionState.postponeDecisions(fromMs, stepMs);
+    this.backups.postponePins(stepMs);
   }
 
   private close({ ended, beganAt }: CommandOf<"close">, context: ApplyContext): void {

@@ -209,6 +209,17 @@ export class ProducerTable {
     this.continuing.set(id, producer);
   }
 
+  /** Adds `stepMs` to the log append times from `fromMs` on, and keeps the order of the producers. */
+  postpone(fromMs: number, stepMs: number): void {
+    const postponed = (batch: RememberedBatch) =>
+      batch.timeMs < fromMs ? batch : { ...batch, timeMs: batch.timeMs + stepMs };
+    for (const table of [this.single, this.continuing, this.transactional]) {
+      for (const [id, { epoch, batches }] of [...table]) {
+        table.set(id, { epoch, batches: batches.map(postponed) });
+      }
+    }
+  }
+
   store(): Packable {
     const transactional = this.transactional.size === 0 ? [] : [this.transactional];
     return [this.single, this.continuing, ...transactional].map((table) => encodeTable(table));

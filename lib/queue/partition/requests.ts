@@ -73,6 +73,11 @@ export class RequestTable {
     this.requests.remember(producerId - FIRST_SINGLE_BATCH_PRODUCER_ID, { baseOffset, timeMs });
   }
 
+  /** Adds `stepMs` to the log append times from `fromMs` on. */
+  postpone(fromMs: number, stepMs: number): void {
+    this.requests.postpone(fromMs, stepMs);
+  }
+
   /**
    * Encodes the table as a byte array of varlongs, because it may contain hundreds of thousands of
    * requests.

@@ -251,6 +251,14 @@ export class Transactions {
     else ranges.push(range);
   }
 
+  /** Adds `stepMs` to the log append times of the decisions from `fromMs` on. */
+  postponeDecisions(fromMs: number, stepMs: number): void {
+    for (const [producerId, decision] of this.decisions) {
+      if (decision.timeMs < fromMs) continue;
+      this.decisions.set(producerId, { ...decision, timeMs: decision.timeMs + stepMs });
+    }
+  }
+
   /**
    * Removes decisions that have expired in log append time, and older decisions if there are too
    * many.

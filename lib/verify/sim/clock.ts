@@ -85,6 +85,11 @@ export class SimClock implements Clock {
     if (!stopped) this.missedMs = this.process.nowMs * this.options.rate - nowMs;
   }
 
+  /** Lets time pass on both clocks without firing a timer, which saves simulating a quiet period. */
+  skip(durationMs: number): void {
+    this.missedMs -= durationMs;
+  }
+
   get isStopped(): boolean {
     return this.stoppedAtMs !== null;
   }

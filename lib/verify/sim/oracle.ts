@@ -149,7 +149,7 @@ export class GroupOracle {
       // timestamp.
       const hasNewTimestamp = input.kind === "propose" && raft.lastIndex > lastIndex;
       // The clocks of peers may advance the timestamps by any amount. `clocks/` checks that case.
-      const isTooFast = hasNewTimestamp && !timestampRate.recordAndCheck(raft, nowMs);
+      const isTooFast = hasNewTimestamp && !timestampRate.recordAndCheck(raft, replica.time, nowMs);
       if (isTooFast && !replica.time.isConfirmed) {
         this.recordViolation(
           `${id}: the timestamps of term ${raft.term} ran ahead of the monotonic clock`,
@@ -372,6 +372,7 @@ class TimestampRateCheck {
   /** Records the current timestamp, and returns false if it has advanced faster than allowed. */
   recordAndCheck(
     { term, lastTimeMs }: Pick<Replica["raft"], "term" | "lastTimeMs">,
+    { clusterSteps, settledSteps }: Replica["time"],
     nowMs: number,
   ) {
     const { last, clock: { wallClockJumps } } = this;
@@ -383,6 +384,10 @@ class TimestampRateCheck {
     // one more step for an earlier, larger jump, which the leader follows gradually until the
     // remaining difference fits into one step.
     const steppedMs = (1 + wallClockJumps - last.jumps) * MAX_STEP_MS;
-    return lastTimeMs - last.timestampMs <= slewedMs + steppedMs + 1;
+    // A jump that has outlasted its distrust is followed in one time step.
+    const followedMs = [clusterSteps, settledSteps].map((steps) =>
+      steps.between(last.timestampMs, lastTimeMs).reduce((sum, { stepMs }) => sum + stepMs, 0)
+    );
+    return lastTimeMs - last.timestampMs <= slewedMs + steppedMs + Math.max(...followedMs) + 1;
   }
 }

@@ -109,6 +109,12 @@ export abstract class SimMachine {
     this.clock.jumpWall(byMs);
   }
 
+  /** See `SimClock.skip`. */
+  skipTime(durationMs: number): void {
+    this.wallOffsetMs += durationMs;
+    this.clock.skip(durationMs);
+  }
+
   private newClock(): SimClock {
     return new SimClock(this.process, {
       rate: this.clockRate,

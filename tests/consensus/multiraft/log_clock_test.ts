@@ -35,7 +35,7 @@ Deno.test("small steps of the wall clock are followed at once, in both direction
   }
 });
 
-Deno.test("a jump moves the time by a tenth of its duration, and is over when the clock is back", () => {
+Deno.test("only a jump back slows the time, and a jump is over when the clock is corrected", () => {
   for (const jumpMs of [day, -day]) {
     const clocks = new Clocks();
     const time = new SteadyTime(clocks);
@@ -45,7 +45,7 @@ Deno.test("a jump moves the time by a tenth of its duration, and is over when th
       time.nowMs();
     }
     const errorMs = time.nowMs() - (clocks.wallMs() - jumpMs);
-    assertEquals(Math.round(errorMs), Math.sign(jumpMs) * 200);
+    assertEquals(Math.round(errorMs), jumpMs < 0 ? -200 : 0);
     clocks.lead -= jumpMs;
     assertEquals(time.nowMs(), clocks.wallMs());
   }

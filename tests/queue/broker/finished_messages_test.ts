@@ -6,6 +6,7 @@
 import { assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
+import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
 import { FinishedMessages } from "../../../lib/queue/broker/finished_messages.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { type CoordinatorCommand, encodeCommand } from "../../../lib/queue/coordinator/commands.ts";
@@ -31,6 +32,7 @@ async function trimsWith(finished: () => Promise<number | null>, lastIndex = 4):
     isLeader: true,
     appliedIndex: 4,
     raft: { lastIndex },
+    time: new ClusterTime(systemClock),
     checkpoints: {
       list: () => [1, 2, 3].map((index) => ({ last: { index, term: 1 }, timeMs: 0 })),
     },

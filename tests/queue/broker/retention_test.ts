@@ -4,6 +4,7 @@
  */
 
 import { assertEquals } from "@std/assert";
+import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { dropTrimmed, Retention } from "../../../lib/queue/broker/retention.ts";
@@ -33,7 +34,7 @@ function partitionOf(present: { nowMs: number; term: number }) {
       return { term: present.term, lastTimeMs: present.nowMs };
     },
     logTimeMs: () => present.nowMs,
-    time: { isConfirmed: false },
+    time: new ClusterTime({ wallMs: () => present.nowMs, monotonicMs: () => 0 }),
     appliedIndex: 1,
     readCommitted: () => [{ index: 1, timeMs: LAST_STAMP_MS }],
     ageRolls: { check: () => {} },

@@ -3,6 +3,7 @@
  * successive leaders write to.
  */
 
+import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
 import type { Clock } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
@@ -50,6 +51,7 @@ export class CoordinatorLog {
       term,
       isOver,
       logTimeMs,
+      time: new ClusterTime(clock),
       propose,
     };
   }

@@ -4,6 +4,7 @@
  */
 
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
@@ -197,6 +198,7 @@ export class Managers {
       },
       replica: {
         logTimeMs: () => this.clock.wallMs() + this.logTimeAheadMs,
+        time: new ClusterTime(this.clock),
         appliedIndex: 0,
         get level() {
           return levelOf();

@@ -111,6 +111,7 @@ export class WorkWorld extends VirtualTime {
           ? Promise.reject(new TrilogError("not_leader", "Cannot read: test"))
           : Promise.resolve(),
       logTimeMs,
+      backdatedCommands: () => [],
       time: new ClusterTime({ wallMs: logTimeMs, monotonicMs: logTimeMs }),
       level: () => this.level,
       clusterLevel: () => Math.max(this.level, this.clusterLevel),

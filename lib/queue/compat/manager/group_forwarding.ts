@@ -128,6 +128,7 @@ export class GroupForwarder {
       barrier: (...args) => leadership.barrier(...args),
       awaitCurrentUsers: (call) => leadership.awaitCurrentUsers(call),
       logTimeMs: () => leadership.logTimeMs(),
+      corrected: (timestampMs) => leadership.corrected(timestampMs),
     };
   }
 

@@ -38,6 +38,8 @@ export interface GroupLeadership {
   awaitCurrentUsers(call: Call): Promise<void>;
   /** Returns the timestamp that a log entry would get now. */
   logTimeMs(): number;
+  /** Returns the time at which the entry with this timestamp was really written. */
+  corrected(timestampMs: number): number;
 }
 
 /**

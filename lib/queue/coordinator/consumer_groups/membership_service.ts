@@ -235,6 +235,7 @@ export class MembershipService {
       // Brokers continuously replicate the list of users, so there is nothing to wait for.
       awaitCurrentUsers: () => Promise.resolve(),
       logTimeMs: options.logTimeMs,
+      corrected: (timestampMs) => options.time.clusterSteps.corrected(timestampMs),
     };
   }
 

@@ -588,8 +588,9 @@ export class NativeGroupCoordinator {
       changedAtMs > wallMs ? logTimeMs : Math.min(logTimeMs, wallMs);
     const expired = [...state.groups.values()]
       .filter((group) => {
-        const timeMs = currentTimeFor(group.changedAtMs) - this.reservations.reuseMsOf(group);
-        return isExpired(state, group, retentionMs, timeMs);
+        const changedAtMs = leadership.corrected(group.changedAtMs);
+        const timeMs = currentTimeFor(changedAtMs) - this.reservations.reuseMsOf(group);
+        return isExpired(state, { ...group, changedAtMs }, retentionMs, timeMs);
       })
       .map(({ name: group, generation }) => ({ group, generation }));
     if (expired.length === 0) return;

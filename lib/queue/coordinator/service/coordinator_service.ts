@@ -15,6 +15,7 @@ import {
 import type { Logger } from "../../../base/logger.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
 import { every } from "../../../base/periodic.ts";
+import { backdatedCommands } from "../../../consensus/multiraft/backdated_entries.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { Access } from "../../access/access.ts";
 import { effectiveCall } from "../../access/delegation.ts";
@@ -782,6 +783,7 @@ export class CoordinatorService {
       clusterLevel: () => this.options.clusterLevel() ?? replica.level,
       barrier: () => replica.mayReadLocally ? Promise.resolve() : replica.readBarrier(),
       valueRoomBytes: () => roomForResults(coordinatorPartition),
+      backdatedCommands: (step) => backdatedCommands(replica, step),
       propose: async (command) => {
         const { id, response } = await replica.propose(command);
         return { index: id.index, response };

@@ -109,6 +109,7 @@ export class GroupCall {
     return {
       ...{ group, failures: machine.failures, results: machine.results.of(this.name) },
       ...{ nowMs: replica.logTimeMs(), time: replica.time, trustedMs: replica.time.trustedMs() },
+      timeSteps: replica.time.clusterSteps,
       maySeeIds: (topic) => this.options.access.allows(this.call.principal, "consume", topic),
       progressOf: (sharePartition, offset) =>
         this.coordinator.results.progressOf(sharePartition, offset),

@@ -234,7 +234,7 @@ export class TransactionCoordinator {
   }
 
   private check(): void {
-    const { machine: { transactions }, isOver, logTimeMs } = this.options;
+    const { machine: { transactions }, isOver, logTimeMs, time } = this.options;
     if (isOver()) return;
     const nowMs = logTimeMs();
     this.checkStalePendingOffsets(nowMs);
@@ -242,7 +242,8 @@ export class TransactionCoordinator {
       const { state, sinceMs, timeoutMs } = transaction;
       // The timeout restarts after a leader change, because the producer may need time to find the
       // new leader.
-      const isTimedOut = nowMs - Math.max(sinceMs, this.leaderSinceMs) > timeoutMs;
+      const startedMs = time.clusterSteps.corrected(Math.max(sinceMs, this.leaderSinceMs));
+      const isTimedOut = nowMs - startedMs > timeoutMs;
       // The abort may fail because the transaction ends at the same moment.
       if (state === "open" && isTimedOut) this.abort(transaction).catch(() => {});
       // The outcome of an ended transaction may not have been sent yet, because the proposal of its

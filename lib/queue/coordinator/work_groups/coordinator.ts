@@ -42,6 +42,10 @@ import { blockRevived } from "./job_search.ts";
 import { classesOfQueues } from "./table/job_states.ts";
 import { type JobSource, type JobSourceOptions, JobSupply } from "./dispatch/job_supply.ts";
 import { EarlyDelivery } from "./dispatch/early_delivery.ts";
+import {
+  BackdatedDueTimes,
+  type BackdatedDueTimesOptions,
+} from "./dispatch/backdated_due_times.ts";
 import { LogTimeRecorder } from "./dispatch/log_time_recorder.ts";
 import type { MessageSource } from "./message_source.ts";
 import type { JobRequest, Round } from "./dispatch/round.ts";
@@ -74,6 +78,8 @@ export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
   readonly propose: (command: Uint8Array) => Promise<{ index: number; response: Packable }>;
   /** Resolves once it is certain that this broker was still the leader at the time of the call. */
   readonly barrier: () => Promise<unknown>;
+  /** Yields the commands that were written between a jump of the clocks and its time step. */
+  readonly backdatedCommands: BackdatedDueTimesOptions["backdatedCommands"];
   /** Returns how many bytes of the values of results the disks can take. */
   readonly valueRoomBytes?: () => number;
   /** Called after each round that has been committed, while no other is running. */
@@ -156,6 +162,7 @@ export class WorkGroupCoordinator {
   private wereRequestsDisplaced = false;
   private readonly leaseExpiry: LeaseExpiry;
   private readonly limits: GroupLimits;
+  private readonly backdated: BackdatedDueTimes;
   private readonly logTime: LogTimeRecorder;
   private readonly timeouts: JobTimeouts;
   private readonly checkTimer: PeriodicTask;
@@ -175,6 +182,7 @@ export class WorkGroupCoordinator {
     this.early = this.newEarlyDelivery();
     this.recentRequests = new RecentRequests(clock);
     this.timeouts = new JobTimeouts({ ...options, workers, onUnresponsive });
+    this.backdated = new BackdatedDueTimes(options);
     this.logTime = new LogTimeRecorder(options, () => this.writeEmptyEntry());
     this.results = new ResultTracker({ ...options, run, workers });
     this.steps = new StepTracker({ ...options, workers, schedule: () => this.schedule() });
@@ -584,8 +592,9 @@ export class WorkGroupCoordinator {
     const changes = new JobChanges();
     const { time, marks, machine: { limits } } = this.options;
     const round = { changes, nowMs: this.options.logTimeMs(), time, limits, marks };
+    const isPostponing = this.backdated.collect(round);
     if (writeBytes > 0) writes.collect(round);
-    this.isRequested = this.newRequests.length > 0 || !writes.isEmpty;
+    this.isRequested = isPostponing || this.newRequests.length > 0 || !writes.isEmpty;
     for (const { record } of queuedChanges) record(changes);
     for (const pending of requests) {
       this.collectOutcomes(pending, changes);
@@ -595,11 +604,9 @@ export class WorkGroupCoordinator {
     this.timeouts.collect(changes);
     this.waitingRequests.push(...requests.filter(({ request }) => request.maxJobs > 0));
     // A queued change may cancel a job that the same round delivers.
-    const earlyId = queuedChanges.length === 0 ? this.early.availableId() : 0;
-    this.serveWaitingRequests(round, earlyId);
-    this.sqs.serve(round);
-    this.supply.endRound(round);
-    if (earlyId > 0 && !changes.isEmpty) this.respondEarly(earlyId);
+    if (!isPostponing) {
+      this.deliver(round, queuedChanges.length === 0 ? this.early.availableId() : 0);
+    }
     try {
       const failures = this.options.level() >= JOB_ERRORS_LEVEL ? changes.failures.encode() : null;
       const receives = this.sqs.servedReceives();
@@ -630,6 +637,7 @@ export class WorkGroupCoordinator {
     } catch (thrown) {
       for (const { reject } of queuedChanges) reject(thrown);
       writes.onFailed(thrown);
+      this.backdated.reset();
       this.onReplicationFailed(requests, thrown);
     } finally {
       this.busy = false;
@@ -703,6 +711,13 @@ export class WorkGroupCoordinator {
     for (const pending of this.waitingRequests) {
       if (pending.worker.key === key) dismiss(pending);
     }
+  }
+
+  private deliver(round: Round, earlyId: number): void {
+    this.serveWaitingRequests(round, earlyId);
+    this.sqs.serve(round);
+    this.supply.endRound(round);
+    if (earlyId > 0 && !round.changes.isEmpty) this.respondEarly(earlyId);
   }
 
   private serveWaitingRequests(round: Round, earlyId: number): void {
@@ -922,6 +937,7 @@ export class WorkGroupCoordinator {
     this.deadLetters.check();
     this.limits.check();
     this.logTime.check();
+    if (this.backdated.isPending) this.schedule();
     this.results.check();
     this.outbox.check();
     this.restores.check();

@@ -21,7 +21,7 @@ import { emptyRecord, withFields } from "./steps/job_record.ts";
 import { releaseTopics } from "./steps/restored_steps.ts";
 import type { EntrySteps } from "./steps/step_batch.ts";
 import { hasSteps, isUnfinished, type StepContext, type StepState } from "./steps/step_context.ts";
-import { applySignal, applyWrite } from "./steps/step_writes.ts";
+import { applySignal, applyWrite, prolongWaits } from "./steps/step_writes.ts";
 import { type Change, type ChangeKind, decodeChanges } from "./table/changes.ts";
 import type { ChangeContext } from "./table/transitions.ts";
 
@@ -91,6 +91,7 @@ export class WorkEntry implements StepContext, ChangeContext {
   }
 
   private applyChange(owner: SharePartition, change: Change): void {
+    if (change.kind === "prolong_wait") prolongWaits(this, owner, change);
     owner.table.apply(change, this);
     forgetFinished(this.state.failures, owner, change);
   }

@@ -98,6 +98,8 @@ export interface DeploymentOptions extends WorldOptions {
   readonly links: LinkQuality;
   readonly managerSegmentBytes: number;
   readonly retentionEveryMs: number;
+  /** The time after which a consumer group without members is deleted. By default it never is. */
+  readonly groupRetentionMs?: number;
   /** The limits that differ from those of real servers. All servers get the same values. */
   readonly limits?: Partial<ServerLimits>;
   /** The mean virtual time between two messages of a producer. */

@@ -135,13 +135,13 @@ function timed({ disk, clock }: Pick<ProcessOptions, "disk" | "clock">) {
 }
 
 function managerSettings({ options, marks }: DeploymentContext): ManagerSettings {
-  const { liveness, maintenance } = options;
+  const { liveness, maintenance, groupRetentionMs = 0 } = options;
   return {
     liveness,
     maintenance,
     marks,
     maxPartitions: limits.defaultPartitions,
-    groupRetentionMs: 0,
+    groupRetentionMs,
   };
 }
 

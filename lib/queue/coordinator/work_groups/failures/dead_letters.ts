@@ -184,9 +184,13 @@ export class DeadLetters {
     const { copiedJobs } = this.options.machine.limits;
     const overdue = () => {
       const now = { logMs: logTimeMs(), trustedMs: time.trustedMs() };
-      return this.withCopies().map((one) => (
-        { ...one, nowMs: nowFor(one.sharePartition.table.earliestMs(COPIED), now) }
-      )).filter(({ sharePartition, settings, nowMs }) =>
+      return this.withCopies().map((one) => {
+        const { clusterSteps } = time;
+        const { keepDeadMs } = one.settings;
+        const diedAtMs = clusterSteps.corrected(one.sharePartition.table.earliestMs(COPIED));
+        const cutoffMs = clusterSteps.cutoffMs(nowFor(diedAtMs, now), keepDeadMs);
+        return { ...one, nowMs: cutoffMs + keepDeadMs };
+      }).filter(({ sharePartition, settings, nowMs }) =>
         hasOldCopies(sharePartition, settings, nowMs, copiedJobs)
       );
     };

@@ -18,6 +18,7 @@ export interface StatusContext extends SearchContext {
   /** The results of the group, or undefined if it keeps none. */
   readonly results: GroupResults | undefined;
   readonly trustedMs: number;
+  readonly timeSteps: { corrected(timestampMs: number): number };
   /** Returns whether the caller may read the messages of a topic, to which the ids of jobs belong. */
   readonly maySeeIds: (topic: string) => boolean;
 }
@@ -71,8 +72,11 @@ export function statusOf(
 }
 
 export function isExpired(context: StatusContext, { endedAtMs }: StoredResult): boolean {
-  const { group: { settings }, nowMs: logMs, trustedMs } = context;
-  return isOlderThan(endedAtMs, settings.keepResultsMs ?? 0, { logMs, trustedMs });
+  const { group: { settings }, nowMs: logMs, trustedMs, timeSteps } = context;
+  return isOlderThan(timeSteps.corrected(endedAtMs), settings.keepResultsMs ?? 0, {
+    logMs,
+    trustedMs,
+  });
 }
 
 /** Returns the times of a result as dates. */

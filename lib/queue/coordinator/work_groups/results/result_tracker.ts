@@ -200,8 +200,15 @@ export class ResultTracker {
     this.waiters.wakeAll((sharePartition) => !machine.hasSharePartition(sharePartition));
     if (clock.monotonicMs() < this.nextExpiryCheckMs) return;
     this.nextExpiryCheckMs = clock.monotonicMs() + SECOND_MS;
-    const now = { logMs: logTimeMs(), trustedMs: Math.max(0, Math.floor(time.trustedMs())) };
-    if (now.logMs < this.earliestExpiryMs()) return;
+    const logMs = logTimeMs();
+    if (logMs < this.earliestExpiryMs()) return;
+    // The state machine knows of no time step, so it gets a time at which no backdated result expires.
+    const unchangedMs = time.trustedMs();
+    const trustedMs = machine.list().reduce((earliestMs, { name }) => {
+      const keepMs = this.keepMsOf(name);
+      return Math.min(earliestMs, time.settledSteps.cutoffMs(unchangedMs, keepMs) + keepMs);
+    }, unchangedMs);
+    const now = { logMs, trustedMs: Math.max(0, Math.floor(trustedMs)) };
     if (!machine.results.hasExpired(now, this.keepMsOf)) return;
     // If the entry is lost, the next check writes it again.
     run({ kind: "expire_results", trustedMs: now.trustedMs }).catch(() => {});

@@ -4,6 +4,7 @@
  */
 
 import * as t from "../../../../base/codec.ts";
+import { BACKDATED_STATE_LEVEL } from "../../../../base/levels.ts";
 import { sentMessage } from "../../../protocol/job_messages.ts";
 import { notice, STEP_KINDS } from "../../../protocol/job_steps.ts";
 import { type ParentLink, parentLink } from "../../../protocol/parent_link.ts";
@@ -34,6 +35,8 @@ const stepWrite = t.record({
   signals: t.list(t.text),
   messages: t.list(sentMessage),
   origin: t.nullable(childOrigin),
+  /** Whether `untilMs` comes from a date, which a time step must not postpone. */
+  endsAtDate: t.since(BACKDATED_STATE_LEVEL, t.flag, false),
 });
 export type StepWrite = t.Decoded<typeof stepWrite>;
 

@@ -6,6 +6,7 @@
 import { type ErrorCode, TrilogError } from "../../../../base/errors.ts";
 import { counted, groupedNumber } from "../../../../base/units.ts";
 import { visible } from "../../../../base/visible.ts";
+import { BACKDATED_STATE_LEVEL } from "../../../../base/levels.ts";
 import { bytesOfAllSent } from "../../../protocol/job_messages.ts";
 import { MAX_RESULT_BYTES } from "../../../protocol/job_results.ts";
 import {
@@ -34,6 +35,7 @@ import { isWokenBy, wakeRequestOf } from "./wake_signal.ts";
 
 export interface StepTrackerOptions extends CoordinatorLeadership {
   readonly workers: Workers;
+  readonly level: () => number;
   readonly schedule: () => void;
 }
 
@@ -138,7 +140,7 @@ export class StepTracker {
       if (wake !== null && !wakes) round.marks?.reach("wake_without_room");
       // A write that seems to be fenced is made too, because only its entry proves the leadership.
       for (const one of wakes ? [wake, { ...request, forMs: 0 }] : [request]) {
-        round.changes.steps.add("writes", writeOf(one, origin, round));
+        round.changes.steps.add("writes", writeOf(one, origin, round, this.options.level()));
       }
       return () => this.responseTo(request);
     });
@@ -283,10 +285,17 @@ export class StepTracker {
   }
 }
 
-function writeOf(request: StepRequest, origin: ChildOrigin | null, round: Round): StepWrite {
+function writeOf(
+  request: StepRequest,
+  origin: ChildOrigin | null,
+  round: Round,
+  level: number,
+): StepWrite {
   const { sharePartition, offset, delivery, kind, name, value, runMs, signals, messages } = request;
   const write = { sharePartition, offset, delivery, kind, name, value, runMs, signals, messages };
-  return { ...write, sequence: request.sequence, untilMs: deadlineOf(request, round), origin };
+  const untilMs = deadlineOf(request, round);
+  const endsAtDate = level >= BACKDATED_STATE_LEVEL && untilMs !== null && request.forMs === null;
+  return { ...write, sequence: request.sequence, untilMs, origin, endsAtDate };
 }
 
 function deadlineOf({ forMs, untilMs }: StepRequest, { nowMs, time }: Round): number | null {

@@ -2,6 +2,7 @@
 
 import { MAX_JOB_TIME_MS } from "../../../protocol/delays.ts";
 import type { SentMessage } from "../../../protocol/job_messages.ts";
+import type { Change } from "../table/changes.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import {
   emptyRecord,
@@ -120,6 +121,17 @@ function withoutOpenWait(record: JobRecord, wait: StoredStep, timeMs: number): J
   return hasSignal || (wait.untilMs ?? Infinity) > timeMs
     ? withoutStep(record, wait)
     : withStep(record, { ...wait, endedAtMs: timeMs });
+}
+
+/** Gives the new due time of suspended jobs to the waits whose deadline was their old one. */
+export function prolongWaits({ state }: StepContext, owner: SharePartition, change: Change): void {
+  for (const jobs of owner.table.listIn(["waiting"], change.from, change.to)) {
+    for (let offset = jobs.from; jobs.isSuspended && offset < jobs.to; offset += 1) {
+      const record = state.records.get(owner.number, offset);
+      const wait = record?.steps.find((step) => isOpen(step) && step.untilMs === jobs.dueAtMs);
+      if (record && wait) state.records.set(withStep(record, { ...wait, untilMs: change.untilMs }));
+    }
+  }
 }
 
 function sendChildren({ state }: StepContext, owner: SharePartition, write: StepWrite): void {

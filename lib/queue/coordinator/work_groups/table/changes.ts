@@ -5,7 +5,12 @@
  */
 
 import { TrilogError } from "../../../../base/errors.ts";
-import { HIGHEST_LEVEL, JOB_SCAN_LEVEL, KEY_CLAIMS_LEVEL } from "../../../../base/levels.ts";
+import {
+  BACKDATED_STATE_LEVEL,
+  HIGHEST_LEVEL,
+  JOB_SCAN_LEVEL,
+  KEY_CLAIMS_LEVEL,
+} from "../../../../base/levels.ts";
 import { VarintReader, writeVarlong } from "../../../batch/varint.ts";
 import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
 import { FailureBatch } from "../failures/failure_batch.ts";
@@ -84,6 +89,8 @@ const codes = {
    * because the worker may have received the jobs before this entry was written.
    */
   early_lease: 28,
+  /** Suspended jobs and their waits get a later deadline. It requires feature level 5. */
+  prolong_wait: 40,
 } as const;
 export type ChangeKind = keyof typeof codes;
 const kinds = new Map(Object.entries(codes).map(([kind, code]) => [code as number, kind]));
@@ -206,6 +213,7 @@ export function decodeChanges(bytes: Uint8Array, level: number = HIGHEST_LEVEL):
 }
 
 function levelOfKind(kind: ChangeKind): number {
+  if (kind === "prolong_wait") return BACKDATED_STATE_LEVEL;
   if (codes[kind] >= codes.mark_delivered) return KEY_CLAIMS_LEVEL;
   return codes[kind] >= codes.admit ? JOB_SCAN_LEVEL : 0;
 }
@@ -224,7 +232,7 @@ function hasDeliveryId(kind: ChangeKind): boolean {
 
 function hasTime(kind: ChangeKind): boolean {
   return kind === "retry" || kind === "release" || kind === "defer" || kind === "admit" ||
-    kind === "hide" || kind === "extend" || kind === "suspend";
+    kind === "hide" || kind === "extend" || kind === "suspend" || kind === "prolong_wait";
 }
 
 function malformed(reason: string): TrilogError {

@@ -100,6 +100,7 @@ function changedStepJob(
     if (!job.isSuspended) return null;
     return { ...job, isSuspended: false, dueAtMs: Math.min(job.dueAtMs, dueAtMs) };
   }
+  if (kind === "prolong_wait") return job.isSuspended ? { ...job, dueAtMs } : null;
   if (!isCurrentDelivery) return null;
   if (kind === "complete") return FINISHED;
   if (kind === "advance") return { ...job, attempts: 1, isSuspect: false, isPrefetched: false };

@@ -1,0 +1,13 @@
+/** MACHINE. This module keeps a time step (`base/time_step.ts`) from aging the ids of requests. */
+
+import * as t from "../../base/codec.ts";
+import { BACKDATED_STATE_LEVEL } from "../../base/levels.ts";
+import { change } from "./command.ts";
+
+/** The command does not change the metadata version. */
+export const applyTimeStep = change({
+  name: "cluster.time_step",
+  since: BACKDATED_STATE_LEVEL,
+  fields: t.record({ fromMs: t.whole, stepMs: t.whole }),
+  apply: ({ requests }, { fromMs, stepMs }) => requests.postpone(fromMs, stepMs),
+});
