@@ -99,7 +99,7 @@ export class StorePartition extends ServedReplica {
   /** A backup holds dates, because the time of one log means nothing in another. */
   private convertExpiries(
     entries: readonly KeyValue[],
-    convert: typeof expiryToDate,
+    convert: (replica: Replica, timeMs: number) => number,
   ): KeyValue[] {
     return entries.map((entry) =>
       entry.expiresAtMs === null

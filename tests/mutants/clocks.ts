@@ -30,7 +30,7 @@ export const clockMutants: readonly Mutant[] = [
   {
     name: "due-date-is-not-converted",
     file: TIME,
-    find: "if (remainingMs <= 0) return dateMs;",
+    find: "if (remainingMs <= 0) return dateMs as number;",
     put: "return dateMs;",
     breaks: "After a clock was corrected, new delayed jobs run at once.",
     killers: [TIME_TEST],

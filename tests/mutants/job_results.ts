@@ -138,7 +138,7 @@ export const jobResultMutants: readonly Mutant[] = [
   {
     name: "wrong-clock-deletes-results",
     file: `${GROUPS}/retention_time.ts`,
-    find: "sinceMs <= trustedMs ? Math.min(logMs, trustedMs) : logMs",
+    find: "sinceMs <= limitMs ? Math.min(logMs, limitMs) : logMs",
     put: "logMs",
     breaks: "A clock that is briefly ahead deletes all results and copied dead jobs.",
     ...killedBy("hazards", "briefly ahead"),

@@ -8,6 +8,7 @@ import { BackgroundTasks } from "../../base/background_tasks.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
 import { every } from "../../base/periodic.ts";
+import type { LogMs } from "../../base/time_kinds.ts";
 import { kvApp } from "./application.ts";
 import type { KvMachine } from "./machine.ts";
 
@@ -19,7 +20,7 @@ export interface ExpirerOptions {
   /**
    * Returns the timestamp that this leader would give a new entry. Keys expire by log timestamps.
    */
-  readonly logTimeMs: () => number;
+  readonly logTimeMs: () => LogMs;
   /** Replicates a command. */
   readonly propose: (command: Uint8Array) => Promise<unknown>;
 }

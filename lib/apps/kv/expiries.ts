@@ -1,9 +1,11 @@
 /** This module orders keys by expiry time. Keys with equal times are ordered by key. */
 
+import type { LogMs } from "../../base/time_kinds.ts";
+
 export interface Expiry {
   readonly key: string;
   /** The expiry time in milliseconds since 1970, measured by log timestamps. */
-  readonly atMs: number;
+  readonly atMs: LogMs;
   /** The index in the heap. */
   index: number;
 }
@@ -30,7 +32,7 @@ export class ExpiryHeap {
   }
 
   /** Adds an expiry. It replaces `previous`, the key's previous expiry, unless that is null. */
-  add(key: string, atMs: number, previous: Expiry | null): Expiry {
+  add(key: string, atMs: LogMs, previous: Expiry | null): Expiry {
     const expiry = { key, atMs, index: previous?.index ?? this.heap.length };
     this.sift(expiry);
     return expiry;

@@ -5,6 +5,7 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
+import type { LogMs } from "../../base/time_kinds.ts";
 import { isCorrupt } from "../storage/corrupt_file.ts";
 import { isDiskFull } from "../storage/disk.ts";
 import type { LogStore, RollPacing } from "../storage/store.ts";
@@ -15,7 +16,7 @@ export interface AgeRollOptions {
   readonly pacer: MaintenancePacer;
   readonly clock: Clock;
   /** Returns an estimate of the timestamp that a new entry would get. */
-  readonly logTimeMs: () => number;
+  readonly logTimeMs: () => LogMs;
   readonly onFailed: (error: unknown) => void;
 }
 

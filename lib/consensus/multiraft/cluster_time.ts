@@ -7,6 +7,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import type { Dates, DateState } from "../../base/dates.ts";
+import type { ClusterMs, DateMs, LogMs, MonotonicMs, SettledMs } from "../../base/time_kinds.ts";
 import type { ClockExchange, ClockReading } from "../net/clock_readings.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import type { ClockJump } from "../storage/clock_jump.ts";
@@ -34,7 +35,7 @@ const NOT_KEPT = { stored: null, store: () => {} };
 /** A time of day, and the monotonic time at which it was current. */
 interface Moment {
   readonly timeMs: number;
-  readonly monotonicMs: number;
+  readonly monotonicMs: MonotonicMs;
 }
 
 export class ClusterTime implements ClockExchange, Dates {
@@ -92,12 +93,12 @@ export class ClusterTime implements ClockExchange, Dates {
   }
 
   /** Returns the median of the wall clocks, which follows a jump of most clocks at once. */
-  wallMs(): number {
+  wallMs(): DateMs {
     return this.median("wallMs", this.clock.wallMs());
   }
 
   /** Returns the cluster time, which follows a forward jump after a minute. */
-  nowMs(): number {
+  nowMs(): ClusterMs {
     const own = this.reading();
     const nowMs = this.median("nowMs", own.nowMs);
     const { jumpedTo } = this;
@@ -109,7 +110,7 @@ export class ClusterTime implements ClockExchange, Dates {
   }
 
   /** Returns the cluster time for deletions, which follows a forward jump only after an hour. */
-  settledMs(): number {
+  settledMs(): SettledMs {
     return this.peers.lowerMedian("settledMs", this.ownSettledMs());
   }
 
@@ -117,8 +118,8 @@ export class ClusterTime implements ClockExchange, Dates {
    * Returns the time that a log follows. Without peers it ignores a jump back, because entries with
    * too early a timestamp would expire when the clock is corrected.
    */
-  logSourceMs(storesDueTimes: boolean): number {
-    const agreedMs = storesDueTimes ? this.nowMs() : this.settledMs();
+  logSourceMs(storesDueTimes: boolean): LogMs {
+    const agreedMs: number = storesDueTimes ? this.nowMs() : this.settledMs();
     const timeMs = this.peers.isEmpty
       ? Math.max(agreedMs, Math.floor(this.settledTime.nowMs()))
       : agreedMs;
@@ -127,12 +128,12 @@ export class ClusterTime implements ClockExchange, Dates {
   }
 
   /** Returns the time up to which all dates are `past`. */
-  trustedMs(ownSettledMs: number = this.ownSettledMs()): number {
+  trustedMs(ownSettledMs: number = this.ownSettledMs()): SettledMs {
     const settledMs = this.peers.lowerMedian("settledMs", ownSettledMs);
     return this.isStartInDoubt ? Math.min(settledMs, this.beforeStartMs) : settledMs;
   }
 
-  stateOf(dateMs: number, chosenAtMs: number = dateMs): DateState {
+  stateOf(dateMs: DateMs, chosenAtMs: DateMs = dateMs): DateState {
     if (dateMs > this.nowMs()) return "future";
     const isSkipped = this.jumpedTo !== null && dateMs > this.trustedMs() &&
       Math.min(dateMs, chosenAtMs + MAX_STEP_MS) <= this.jumpedTo.timeMs;
@@ -162,21 +163,26 @@ export class ClusterTime implements ClockExchange, Dates {
   }
 
   /** A log that is ahead runs `SLEW` slower until the cluster time catches up. */
-  toLogTime(dateMs: number, logNowMs: number, chosenAtMs = 0): number {
+  toLogTime(dateMs: DateMs, logNowMs: LogMs, chosenAtMs: DateMs = 0): LogMs {
     if (dateMs === 0) return 0;
     const remainingMs = dateMs - Math.max(this.nowMs(), Math.min(chosenAtMs, dateMs - 1));
-    if (remainingMs <= 0) return dateMs;
+    if (remainingMs <= 0) return dateMs as number;
     return Math.max(dateMs, Math.floor(logNowMs + remainingMs * (1 - SLEW)));
   }
 
-  toDate(logTimeMs: number, logNowMs: number): number {
+  toDate(logTimeMs: LogMs, logNowMs: LogMs): DateMs {
     const nowMs = this.nowMs();
-    if (logNowMs - nowMs <= AGREEMENT_MS || logTimeMs <= nowMs) return logTimeMs;
+    if (logNowMs - nowMs <= AGREEMENT_MS || logTimeMs <= nowMs) return logTimeMs as number;
     return Math.min(logTimeMs, Math.ceil(nowMs + (logTimeMs - logNowMs) / (1 - SLEW)));
   }
 
+  /** Returns how far a log is ahead of the cluster time. It is negative if the log is behind. */
+  leadOf(logNowMs: LogMs): number {
+    return logNowMs - this.nowMs();
+  }
+
   /** Reports the last timestamp of a log that is being opened. */
-  recordStored(timeMs: number): void {
+  recordStored(timeMs: LogMs): void {
     if (timeMs <= this.storedMs) return;
     this.storedMs = timeMs;
     // A log with a later timestamp shortens the jump that the other logs suggested.

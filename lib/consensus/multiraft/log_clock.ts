@@ -18,6 +18,7 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
+import type { LogMs, MonotonicMs, WallMs } from "../../base/time_kinds.ts";
 
 /** The largest step of the wall clock that is followed immediately, in milliseconds. */
 export const MAX_STEP_MS = 10_000;
@@ -34,7 +35,7 @@ type Clocks = Pick<Clock, "wallMs" | "monotonicMs">;
 /** The wall-clock time of a process, with large jumps smoothed out. */
 export class SteadyTime {
   private timeMs: number;
-  private readAtMs: number;
+  private readAtMs: MonotonicMs;
   /**
    * The jump that is not followed yet: when it was detected, and the wall clock's new offset from
    * the monotonic clock.
@@ -68,7 +69,11 @@ export class SteadyTime {
     this.timeMs -= lagMs;
   }
 
-  private shouldFollowWallClock(wallMs: number, steadyMs: number, monotonicMs: number): boolean {
+  private shouldFollowWallClock(
+    wallMs: WallMs,
+    steadyMs: number,
+    monotonicMs: MonotonicMs,
+  ): boolean {
     if (Math.abs(wallMs - steadyMs) <= MAX_STEP_MS) {
       this.pendingJump = null;
       return true;
@@ -94,7 +99,7 @@ export class LogClock {
    * Returns the timestamp for a new entry, in milliseconds since 1970. It is at least `lastMs`, the
    * timestamp of the log's last entry.
    */
-  nowMs(lastMs: number): number {
+  nowMs(lastMs: LogMs): LogMs {
     const monotonicMs = this.clock.monotonicMs();
     // If the last timestamp came from another leader, the clock continues from that timestamp, as
     // if this replica had just generated it.

@@ -7,6 +7,7 @@
 
 import type { HasFeatureLevel } from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
+import type { LogMs } from "../../base/time_kinds.ts";
 import type { Index, Term } from "../raft/types.ts";
 
 /**
@@ -19,7 +20,7 @@ export interface ApplyContext extends HasFeatureLevel {
   /**
    * The timestamp that the leader gave the entry, in milliseconds since 1970. It never decreases.
    */
-  readonly timeMs: number;
+  readonly timeMs: LogMs;
   /**
    * Whether the first release wrote the entry. If so, the entry must have the same outcome as in
    * that release.
@@ -30,7 +31,7 @@ export interface ApplyContext extends HasFeatureLevel {
 /** The entries that a leader wrote between a forward jump of the clocks and the step that follows it. */
 export interface BackdatedEntries {
   /** No earlier timestamp is backdated. */
-  readonly fromMs: number;
+  readonly fromMs: LogMs;
   /** No earlier entry is backdated. */
   readonly firstIndex: Index;
   /** The feature level at which the command for the step will be applied. */

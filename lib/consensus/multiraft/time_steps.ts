@@ -5,6 +5,7 @@
  */
 
 import { correctedFor, precedesStep, type TimeStep } from "../../base/time_step.ts";
+import type { LogMs, MonotonicMs, WallMs } from "../../base/time_kinds.ts";
 import type { StepReport } from "../net/clock_readings.ts";
 import type { Lag, StepRecord } from "../storage/time_step_file.ts";
 import { MAX_STEP_MS, type SteadyTime } from "./log_clock.ts";
@@ -21,8 +22,8 @@ export const NO_STEPS: readonly TimeStep[] = [];
 export interface TimeStepsOptions {
   /** The time of this process that distrusts the jump. */
   readonly ownTime: SteadyTime;
-  readonly monotonicMs: () => number;
-  readonly ownWallMs: () => number;
+  readonly monotonicMs: () => MonotonicMs;
+  readonly ownWallMs: () => WallMs;
   /** Returns the wall-clock time that most servers have reached. */
   readonly wallMs: () => number;
   /** Returns the latest timestamp that a log had when this process opened it. */
@@ -85,14 +86,14 @@ export class TimeSteps {
   }
 
   /** Returns the time at which an entry was really written. Every age is measured from it. */
-  corrected(timestampMs: number): number {
+  corrected(timestampMs: LogMs): LogMs {
     const { latest } = this;
     if (latest === null || timestampMs >= latest.toMs) return timestampMs;
     return this.steps.reduce(correctedFor, timestampMs);
   }
 
   /** Returns the timestamp up to which entries are really `ageMs` old at the time `nowMs`. */
-  cutoffMs(nowMs: number, ageMs: number): number {
+  cutoffMs(nowMs: number, ageMs: number): LogMs {
     return this.steps.reduceRight((limitMs, step) => {
       const { fromMs, toMs, stepMs } = step;
       const isAffected = limitMs >= fromMs && limitMs < toMs && !precedesStep(nowMs, step);
@@ -101,7 +102,7 @@ export class TimeSteps {
   }
 
   /** Returns the steps between two consecutive timestamps of a log. */
-  between(lastMs: number, nextMs: number): readonly TimeStep[] {
+  between(lastMs: LogMs, nextMs: LogMs): readonly TimeStep[] {
     const { latest } = this;
     if (latest === null || lastMs === 0 || !precedesStep(lastMs, latest)) return NO_STEPS;
     return this.steps.filter((step) => precedesStep(lastMs, step) && !precedesStep(nextMs, step));

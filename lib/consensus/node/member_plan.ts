@@ -34,6 +34,7 @@
  */
 
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
+import type { LogMs } from "../../base/time_kinds.ts";
 import { isJoint } from "../raft/membership.ts";
 import type { Membership, MembershipTarget, RaftStatus, ReplicaId } from "../raft/types.ts";
 import {
@@ -80,7 +81,7 @@ export interface MemberView extends MemberRules {
    * Returns the timestamp that a new log entry would get, with which the expiry of invitations is
    * compared. Call it only when needed, because each call advances the clock for those timestamps.
    */
-  readonly logTimeMs: () => number;
+  readonly logTimeMs: () => LogMs;
   readonly isQuiescent: boolean;
   readonly awakeSinceMs: number;
   readonly invitations: Pick<Invitations, "get" | "valid">;

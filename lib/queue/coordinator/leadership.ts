@@ -11,6 +11,7 @@ import type { ClusterTime } from "../../consensus/multiraft/cluster_time.ts";
 import { type CoordinatorCommand, encodeCommand } from "./commands.ts";
 import type { GroupMachine } from "./machine.ts";
 import type { Marks } from "../../base/marks.ts";
+import type { LogMs } from "../../base/time_kinds.ts";
 
 export interface CoordinatorLeadership {
   readonly clock: Clock;
@@ -23,7 +24,7 @@ export interface CoordinatorLeadership {
   /** Returns whether this leadership has ended. */
   readonly isOver: () => boolean;
   /** Returns the log append time that an entry would get now. */
-  readonly logTimeMs: () => number;
+  readonly logTimeMs: () => LogMs;
   /** The time with which dates are compared. */
   readonly time: ClusterTime;
   /** Replicates a command and returns the state machine's response. */

@@ -33,6 +33,7 @@ import type { CommandMethod, Consistency, UserRecord } from "../protocol/mod.ts"
 import type { WithRequestId } from "../protocol/method.ts";
 import { type Handlers, serve } from "../protocol/calls.ts";
 import type { Marks } from "../../base/marks.ts";
+import type { LogMs } from "../../base/time_kinds.ts";
 
 /** The part of a Raft node that a manager uses. `lib/consensus/node/node.ts` implements it. */
 export interface ManagerNode {
@@ -49,7 +50,7 @@ export interface ManagerNode {
   readonly replica: {
     status(): Pick<RaftStatus, "role" | "term" | "readReady">;
     /** Returns the timestamp that a log entry would get now. */
-    logTimeMs(): number;
+    logTimeMs(): LogMs;
     readonly time: Pick<ClusterTime, "settledSteps">;
     readonly appliedIndex: number;
     readonly raft?: Pick<Replica["raft"], "pendingVoters">;
@@ -253,12 +254,12 @@ export class Leadership {
    * Returns the timestamp that a log entry would get now, in milliseconds since 1970, or 0 before
    * there is a log.
    */
-  logTimeMs(): number {
+  logTimeMs(): LogMs {
     return this.node.replica?.logTimeMs() ?? 0;
   }
 
   /** Returns the time at which the entry with this timestamp was really written. */
-  corrected(timestampMs: number): number {
+  corrected(timestampMs: LogMs): LogMs {
     return this.node.replica?.time.settledSteps.corrected(timestampMs) ?? timestampMs;
   }
 }

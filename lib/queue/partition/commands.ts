@@ -29,6 +29,7 @@ import {
   TRANSACTIONS_LEVEL,
 } from "../../base/levels.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { storedDate, storedLogTime } from "../../base/time_kinds.ts";
 import { reworded } from "../compat/released_refusals.ts";
 
 /**
@@ -196,7 +197,7 @@ const definitions = {
   append_unique: defineCommand(120, {
     batch: t.binary,
     idHash: t.binary,
-    dueAtMs: t.whole,
+    dueAtMs: storedLogTime,
     uniqueForMs: t.whole,
   }, JOB_IDS_LEVEL),
   /**
@@ -208,7 +209,7 @@ const definitions = {
     {
       batch: t.binary,
       idHash: t.binary,
-      tickMs: t.whole,
+      tickMs: storedDate,
       nowMs: t.since(TICK_GAPS_LEVEL, t.whole, 0),
       followsGap: t.since(TICK_GAPS_LEVEL, t.flag, false),
     },
@@ -240,7 +241,7 @@ const definitions = {
    */
   time_step: defineCommand(
     170,
-    { fromMs: t.whole, firstIndex: t.whole, stepMs: t.whole },
+    { fromMs: storedLogTime, firstIndex: t.whole, stepMs: t.whole },
     BACKDATED_STATE_LEVEL,
   ),
   /**
@@ -260,7 +261,7 @@ const definitions = {
   place: defineCommand(14, {
     batch: t.binary,
     /** The original log append time of the newest message in the batch. */
-    newestMs: t.whole,
+    newestMs: storedLogTime,
     /** The result of the round of compaction if this is its last batch, and null otherwise. */
     ended: t.nullable(t.record({
       /** The offset before which the round has removed tombstones. */

@@ -17,6 +17,7 @@ import { binarySearch } from "../../base/binary_search.ts";
 import * as t from "../../base/codec.ts";
 import { mixOf } from "../../base/mix.ts";
 import type { Packable } from "../../base/msgpack.ts";
+import { storedDate, storedLogTime } from "../../base/time_kinds.ts";
 import type { BatchHeader } from "../batch/batch_header.ts";
 
 const compacted = t.record({
@@ -32,9 +33,9 @@ const compacted = t.record({
   /**
    * The latest producer timestamp in the batch, in milliseconds since 1970. It is never negative.
    */
-  maxTimestampMs: t.whole,
+  maxTimestampMs: storedDate,
   /** The original log append time of the newest message in the batch. */
-  newestMs: t.whole,
+  newestMs: storedLogTime,
 });
 export type CompactedBatch = t.Decoded<typeof compacted>;
 
@@ -56,7 +57,7 @@ const round = t.record({
   /** The offset before which the round has compacted all messages. */
   to: t.whole,
   /** The log append time at which the round ended. */
-  timeMs: t.whole,
+  timeMs: storedLogTime,
   /** The number of messages that the round has removed. */
   dropped: t.whole,
 });

@@ -17,6 +17,7 @@ import { groupedNumber } from "../../base/units.ts";
 import { VarintReader, writeVarlong } from "../batch/varint.ts";
 import { merged, NO_TICKS, type TickGap, tickGap, type TickHistory } from "./tick_history.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
+import type { LogMs } from "../../base/time_kinds.ts";
 
 export const ID_HASH_BYTES = 16;
 /** The maximum stored size of one id, which consists of its hash and two varlongs. */
@@ -31,7 +32,7 @@ export interface RememberedId {
   readonly key: string;
   readonly offset: number;
   /** The first log append time at which the id no longer counts. */
-  readonly expiresAtMs: number;
+  readonly expiresAtMs: LogMs;
 }
 
 const storedGaps = t.since(TICK_GAPS_LEVEL, t.nullable(t.list(tickGap)), null);
@@ -76,12 +77,12 @@ export class IdTable {
    * Returns the entry of an id, or null if the id is unknown or has expired by the log append time
    * `timeMs`.
    */
-  find(idHash: Uint8Array, timeMs: number): RememberedId | null {
+  find(idHash: Uint8Array, timeMs: LogMs): RememberedId | null {
     const id = this.ids.get(keyOf(idHash));
     return id !== undefined && timeMs < id.expiresAtMs ? id : null;
   }
 
-  hasExpired(timeMs: number): boolean {
+  hasExpired(timeMs: LogMs): boolean {
     return (this.firstToExpire()?.expiresAtMs ?? Infinity) <= timeMs;
   }
 
@@ -91,7 +92,7 @@ export class IdTable {
   }
 
   /** Throws `storage_full` if the id is new and the table has no room for it. */
-  requireCapacity(idHash: Uint8Array, timeMs: number): void {
+  requireCapacity(idHash: Uint8Array, timeMs: LogMs): void {
     if (this.ids.size < this.limits.jobIds || this.hasExpired(timeMs)) return;
     if (this.ids.has(keyOf(idHash))) return;
     const reason =
@@ -101,7 +102,7 @@ export class IdTable {
   }
 
   /** Remembers the id of the partition's newest message. {@link requireCapacity} must allow it. */
-  remember(idHash: Uint8Array, offset: number, expiresAtMs: number, timeMs: number): void {
+  remember(idHash: Uint8Array, offset: number, expiresAtMs: LogMs, timeMs: LogMs): void {
     // Removing more ids than are added lets the table shrink after a burst.
     this.removeExpired(timeMs, 4);
     const key = keyOf(idHash);
@@ -111,7 +112,7 @@ export class IdTable {
   }
 
   /** Removes up to `limit` expired ids, so that a burst of expiries cannot stall the broker. */
-  removeExpired(timeMs: number, limit: number): void {
+  removeExpired(timeMs: LogMs, limit: number): void {
     for (let count = 0; count < limit && this.hasExpired(timeMs); count += 1) {
       this.remove(this.expiries.pop()!);
     }

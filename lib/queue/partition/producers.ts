@@ -25,12 +25,13 @@ import {
   FIRST_SINGLE_BATCH_PRODUCER_ID,
 } from "../batch/batch_header.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
+import { storedLogTime } from "../../base/time_kinds.ts";
 
 const rememberedBatch = t.record({
   baseSequence: t.whole,
   count: t.whole,
   baseOffset: t.whole,
-  timeMs: t.whole,
+  timeMs: storedLogTime,
 });
 /** A batch that has received offsets. */
 export type RememberedBatch = t.Decoded<typeof rememberedBatch>;

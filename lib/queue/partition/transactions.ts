@@ -19,6 +19,7 @@ import { TRANSACTION_TICKETS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { mixOf } from "../../base/mix.ts";
 import type { Packable } from "../../base/msgpack.ts";
+import { storedLogTime } from "../../base/time_kinds.ts";
 import type { BatchHeader } from "../batch/batch_header.ts";
 import type { EndedTransaction } from "./commands.ts";
 import { MAX_PRODUCERS } from "./producers.ts";
@@ -28,7 +29,7 @@ const open = t.record({
   producerEpoch: t.whole,
   firstOffset: t.whole,
   /** The log append time of its first batch. */
-  timeMs: t.whole,
+  timeMs: storedLogTime,
 });
 export type OpenTransaction = t.Decoded<typeof open>;
 
@@ -40,7 +41,7 @@ const decided = t.record({
   /** The offset from which the producer has no committed messages in this partition. */
   committedTo: t.whole,
   /** The log append time of the last `close` command. */
-  timeMs: t.whole,
+  timeMs: storedLogTime,
   /**
    * The `index` of the last decision to abort in this epoch, or 0 if there was none. Below feature
    * level 3 it is always 0.

@@ -5,6 +5,7 @@
 
 import type { Clock } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/logger.ts";
+import type { LogMs } from "../../../base/time_kinds.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { GroupCommand, GroupsView } from "./state/group_state.ts";
 import type { AllowedCallers } from "../../protocol/calls.ts";
@@ -37,9 +38,9 @@ export interface GroupLeadership {
   /** Resolves when the local list of users is current enough to check the caller's permissions. */
   awaitCurrentUsers(call: Call): Promise<void>;
   /** Returns the timestamp that a log entry would get now. */
-  logTimeMs(): number;
+  logTimeMs(): LogMs;
   /** Returns the time at which the entry with this timestamp was really written. */
-  corrected(timestampMs: number): number;
+  corrected(timestampMs: LogMs): LogMs;
 }
 
 /**

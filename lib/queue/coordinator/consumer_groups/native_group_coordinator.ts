@@ -581,7 +581,7 @@ export class NativeGroupCoordinator {
     this.lastExpiryCheckMs = nowMs;
     if (nowMs - this.leadershipChangedMs < Math.min(EXPIRY_GRACE_MS, retentionMs)) return;
     const logTimeMs = leadership.logTimeMs();
-    const wallMs = clock.wallMs();
+    const wallMs = clock.wallMs() as number;
     // If the clock of an earlier leader was ahead, the log's timestamps remain ahead of the wall
     // clock.
     const currentTimeFor = (changedAtMs: number) =>

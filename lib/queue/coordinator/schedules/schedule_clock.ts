@@ -9,6 +9,7 @@
  */
 
 import type { Clock } from "../../../base/clock.ts";
+import type { LogMs } from "../../../base/time_kinds.ts";
 import { checkClock, type ClockCheck } from "../../partition/retention_plan.ts";
 import type { ClockRecord } from "./schedule_table.ts";
 
@@ -25,7 +26,7 @@ export class ScheduleClock {
   /** The time to which the clock jumped, or 0 while it is trusted. */
   private jumpedToMs = 0;
 
-  constructor(private readonly clock: Clock, private readonly logTimeMs: () => number) {}
+  constructor(private readonly clock: Clock, private readonly logTimeMs: () => LogMs) {}
 
   /**
    * Returns the earlier of the wall clock and the log time, which is the timestamp that a new entry
@@ -33,7 +34,7 @@ export class ScheduleClock {
    * time is ahead if an earlier leader's clock was ahead.
    */
   nowMs(): number {
-    return Math.min(this.clock.wallMs(), this.logTimeMs());
+    return Math.min(this.clock.wallMs(), this.logTimeMs() as number);
   }
 
   /** Checks the clock, and returns how much longer ticks must wait. It is 0 if they need not. */

@@ -16,6 +16,7 @@ import { partitionRef } from "../../protocol/coordinators.ts";
 import { type ScheduleDefinition, scheduleDefinition } from "../../protocol/schedules.ts";
 import type { CommandOf } from "../commands.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
+import { storedDate } from "../../../base/time_kinds.ts";
 
 /** The number of deletions whose retries are recognised. */
 const REMEMBERED_DELETIONS = 100;
@@ -31,9 +32,9 @@ const storedSchedule = t.record({
    */
   version: t.whole,
   /** The time from which `nextAtMs` was computed. */
-  plannedAtMs: t.whole,
-  nextAtMs: t.nullable(t.whole),
-  lastAtMs: t.nullable(t.whole),
+  plannedAtMs: storedDate,
+  nextAtMs: t.nullable(storedDate),
+  lastAtMs: t.nullable(storedDate),
 });
 export type StoredSchedule = t.Decoded<typeof storedSchedule>;
 

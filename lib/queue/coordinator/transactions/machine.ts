@@ -25,6 +25,7 @@ import {
 import { responseCodec } from "../../partition/commands.ts";
 import type { CommandOf } from "../commands.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
+import { storedLogTime } from "../../../base/time_kinds.ts";
 
 const identity = t.record(producer);
 /** The response to `begin_producer`, `join_transaction` and `end_transaction`. */
@@ -46,7 +47,7 @@ const stored = t.record({
   timeoutMs: t.whole,
   state: t.word("idle", "open", "ended"),
   /** The log append time at which the id entered this state. */
-  sinceMs: t.whole,
+  sinceMs: storedLogTime,
   /** The participants. The list is empty in the idle state. */
   partitionRefs: t.list(partitionRef),
   /** The outcome of the last transaction. */

@@ -21,6 +21,7 @@ import { type JobRange, type JobState, spanValueOf } from "./table/job_states.ts
 import type { RequestOf, ResponseOf } from "../../protocol/method.ts";
 import type { ChangeKind, JobChanges } from "./table/changes.ts";
 import type { Dates } from "../../../base/dates.ts";
+import type { LogMs } from "../../../base/time_kinds.ts";
 
 export type VisibleState = typeof JOB_STATES[number];
 
@@ -28,7 +29,7 @@ export interface SearchContext {
   readonly group: WorkGroup;
   readonly failures: FailureLog;
   /** The current log time. */
-  readonly nowMs: number;
+  readonly nowMs: LogMs;
   readonly time: Dates;
   /** Returns the JSON text of a running job's progress. */
   readonly progressOf?: (sharePartition: number, offset: number) => string | null;
@@ -53,7 +54,7 @@ const STORED_STATES: Readonly<Record<VisibleState | "any", readonly JobState[]>>
 const PAGE_ERROR_BYTES = 512 * 1024;
 
 /** Returns the state that users see, or null for a finished job. It agrees with `jobCounts`. */
-export function visibleStateOf(job: JobRange, nowMs: number): VisibleState | null {
+export function visibleStateOf(job: JobRange, nowMs: LogMs): VisibleState | null {
   const { state, dueAtMs, isSuspended } = job;
   if (state === "waiting") {
     return dueAtMs <= nowMs ? "ready" : isSuspended ? "suspended" : "delayed";
@@ -225,7 +226,7 @@ const RETRY_KINDS: Readonly<Record<string, ChangeKind>> = { dead: "revive", dela
 export function applyAction(
   { settings, sharePartitions }: WorkGroup,
   { action, jobs: expectedJobs }: Pick<RequestOf<typeof changeJobsMethod>, "action" | "jobs">,
-  nowMs: number,
+  nowMs: LogMs,
   changes: JobChanges,
 ): ResponseOf<typeof changeJobsMethod> {
   // The numbers are looked up within the group, because the caller is authorized only for it.

@@ -1,9 +1,11 @@
 /** PURE. This module decides when a finished job's result or a copied dead job is old enough to delete. */
 
+import type { LogMs, SettledMs } from "../../../base/time_kinds.ts";
+
 export interface RetentionTime {
-  readonly logMs: number;
+  readonly logMs: LogMs;
   /** The cluster time without any jump of the clocks that is not trusted yet. */
-  readonly trustedMs: number;
+  readonly trustedMs: SettledMs;
 }
 
 /**
@@ -11,10 +13,11 @@ export interface RetentionTime {
  * coordinator's log follows a jump of the clocks and stays ahead after their correction, so its time
  * counts only for the records that were written while it was ahead.
  */
-export function nowFor(sinceMs: number, { logMs, trustedMs }: RetentionTime): number {
-  return sinceMs <= trustedMs ? Math.min(logMs, trustedMs) : logMs;
+export function nowFor(sinceMs: LogMs, { logMs, trustedMs }: RetentionTime): LogMs {
+  const limitMs = trustedMs as number;
+  return sinceMs <= limitMs ? Math.min(logMs, limitMs) : logMs;
 }
 
-export function isOlderThan(sinceMs: number, ageMs: number, time: RetentionTime): boolean {
+export function isOlderThan(sinceMs: LogMs, ageMs: number, time: RetentionTime): boolean {
   return sinceMs + ageMs <= nowFor(sinceMs, time);
 }

@@ -4,6 +4,7 @@
  */
 
 import { levelOf } from "../../../base/levels.ts";
+import type { LogMs } from "../../../base/time_kinds.ts";
 import type { SentMessage } from "../../protocol/job_messages.ts";
 import type { CommandOf } from "../commands.ts";
 import type { SharePartition } from "./table/work_group.ts";
@@ -32,7 +33,7 @@ export interface WorkState extends StepState, RecordedState {
 
 export class WorkEntry implements StepContext, ChangeContext {
   readonly index: number;
-  readonly timeMs: number;
+  readonly timeMs: LogMs;
   readonly level: number;
   private readonly recorder: ResultRecorder;
   private readonly sent = new Map<string, readonly SentMessage[]>();

@@ -6,6 +6,7 @@
 import * as t from "../../../../base/codec.ts";
 import { GROUP_MIGRATION_LEVEL, STATIC_MEMBERS_LEVEL } from "../../../../base/levels.ts";
 import { pack, unpack } from "../../../../base/msgpack.ts";
+import { storedLogTime } from "../../../../base/time_kinds.ts";
 import { strategy } from "../../../protocol/groups.ts";
 
 const protocol = t.record({
@@ -108,7 +109,7 @@ export const groupFields = {
   partitions: t.list(partitionCodec),
   createdAtMs: t.whole,
   /** The log timestamp of the last change. */
-  changedAtMs: t.whole,
+  changedAtMs: storedLogTime,
 };
 export const groupCodec = t.record(groupFields);
 export type ConsumerGroup = t.Decoded<typeof groupCodec>;

@@ -11,6 +11,7 @@
 import { TrilogError } from "../../../../base/errors.ts";
 import { BACKDATED_STATE_LEVEL, JOB_SCAN_LEVEL } from "../../../../base/levels.ts";
 import type { TimeStep } from "../../../../base/time_step.ts";
+import type { LogMs } from "../../../../base/time_kinds.ts";
 import { MAX_JOB_TIME_MS } from "../../../protocol/delays.ts";
 import { decodeCommand } from "../../commands.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
@@ -23,7 +24,7 @@ const DURATION_KINDS: ReadonlySet<ChangeKind> = new Set(["retry", "release", "hi
 export interface BackdatedDueTimesOptions
   extends Pick<CoordinatorLeadership, "machine" | "time" | "logger"> {
   readonly level: () => number;
-  readonly backdatedCommands: (step: TimeStep) => Iterable<{ data: Uint8Array; timeMs: number }>;
+  readonly backdatedCommands: (step: TimeStep) => Iterable<{ data: Uint8Array; timeMs: LogMs }>;
 }
 
 /** The due time that an entry gave to the jobs at the offsets [from, to). */
@@ -31,7 +32,7 @@ interface DueTime {
   readonly sharePartition: number;
   readonly from: number;
   readonly to: number;
-  readonly untilMs: number;
+  readonly untilMs: LogMs;
 }
 
 export class BackdatedDueTimes {

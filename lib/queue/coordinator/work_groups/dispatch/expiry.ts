@@ -5,6 +5,7 @@
  */
 
 import type { DateState } from "../../../../base/dates.ts";
+import type { DateMs } from "../../../../base/time_kinds.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import { EXPIRES_HEADER } from "../../../protocol/work.ts";
 import type { SharePartition } from "../../machine.ts";
@@ -19,7 +20,7 @@ export const EXPIRY_RECHECK_MS = 60_000;
 export function expiryOf(
   record: BatchRecord,
   { time }: Pick<Round, "time">,
-  latestMs: number = Infinity,
+  latestMs: DateMs = Infinity,
 ): DateState {
   const expiresAtMs = Math.min(timeIn(record, EXPIRES_HEADER) || Infinity, latestMs);
   return expiresAtMs === Infinity ? "future" : time.stateOf(expiresAtMs, record.timestampMs);

@@ -2,6 +2,7 @@
 
 import { displayText } from "../../../../base/bytes.ts";
 import type { Dates } from "../../../../base/dates.ts";
+import type { DateMs, LogMs } from "../../../../base/time_kinds.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import { timeOfHeader } from "../../../protocol/delays.ts";
 import {
@@ -18,13 +19,13 @@ function headerText({ headers }: Pick<BatchRecord, "headers">, name: string): st
 }
 
 /** Returns the time in a header, or 0 if there is none. */
-export function timeIn(record: Pick<BatchRecord, "headers">, name: string): number {
+export function timeIn(record: Pick<BatchRecord, "headers">, name: string): DateMs {
   const text = headerText(record, name);
   return text === null ? 0 : timeOfHeader(text);
 }
 
 /** Returns the log time before which a job must not run, or 0 if it has no delay. */
-export function notBeforeOf(record: BatchRecord, time: Dates, logNowMs: number): number {
+export function notBeforeOf(record: BatchRecord, time: Dates, logNowMs: LogMs): LogMs {
   return time.toLogTime(timeIn(record, NOT_BEFORE_HEADER), logNowMs, record.timestampMs);
 }
 

@@ -25,7 +25,7 @@ export class LogTimeRecorder {
     const { clock, machine, logTimeMs, time } = this.options;
     if (clock.monotonicMs() - this.checkedAtMs < INTERVAL_MS) return;
     this.checkedAtMs = clock.monotonicMs();
-    if (logTimeMs() - time.nowMs() <= MAX_STEP_MS) return;
+    if (time.leadOf(logTimeMs()) <= MAX_STEP_MS) return;
     const hasWaitingJobs = machine.list().some(({ sharePartitions }) =>
       sharePartitions.values().some(({ table }) => table.earliestMs() < Infinity)
     );

@@ -22,10 +22,11 @@ import { isFull, type Round } from "./round.ts";
 import type { ScanBudget } from "./scan_budget.ts";
 import { roundedDueTime } from "../work_rules.ts";
 import type { ServerLimits } from "../../../../base/server_limits.ts";
+import type { LogMs } from "../../../../base/time_kinds.ts";
 
 export interface PartitionScanOptions {
   readonly clock: Clock;
-  readonly logTimeMs: () => number;
+  readonly logTimeMs: () => LogMs;
   readonly messages: MessageSource;
   readonly budget: ScanBudget;
   readonly limits: ServerLimits;
@@ -166,7 +167,8 @@ export class PartitionScan {
     this.admittedTo = this.next;
     if (table.isFull) round.marks?.reach("job_table_full");
     if (page === null || table.isFull) return this.skipTo(this.startOffset, round);
-    const leadMs = nowMs - round.time.toDate(nowMs, nowMs);
+    // The difference between the two kinds converts the timestamps of messages into log time.
+    const leadMs = nowMs - (round.time.toDate(nowMs, nowMs) as number);
     const results = this.options.resultTable();
     const recordsIds = results.of(group) && results.hasRoomForScannedIds(round.limits);
     if (recordsIds === false) round.marks?.reach("scan_omitted_ids");

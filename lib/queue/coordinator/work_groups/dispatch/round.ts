@@ -11,12 +11,13 @@ import { contentBytesOf } from "./message_cache.ts";
 import type { AssignedJob, Worker } from "./workers.ts";
 import type { ServerLimits } from "../../../../base/server_limits.ts";
 import type { Marks } from "../../../../base/marks.ts";
+import type { LogMs } from "../../../../base/time_kinds.ts";
 
 export interface Round {
   /** The changes so far. The tables do not reflect them until the entry is committed. */
   readonly changes: JobChanges;
   /** The log time at the start of the round. */
-  readonly nowMs: number;
+  readonly nowMs: LogMs;
   readonly time: Dates;
   readonly limits: ServerLimits;
   readonly marks?: Marks | undefined;

@@ -2,6 +2,7 @@
 
 import { utf8 } from "../../../../base/bytes.ts";
 import { crc32c } from "../../../../base/crc32c.ts";
+import type { LogMs, SettledMs } from "../../../../base/time_kinds.ts";
 import type {
   ListedResult,
   listResultsMethod,
@@ -17,8 +18,8 @@ import { bytesOfResult, type GroupResults, type StoredResult } from "./group_res
 export interface StatusContext extends SearchContext {
   /** The results of the group, or undefined if it keeps none. */
   readonly results: GroupResults | undefined;
-  readonly trustedMs: number;
-  readonly timeSteps: { corrected(timestampMs: number): number };
+  readonly trustedMs: SettledMs;
+  readonly timeSteps: { corrected(timestampMs: LogMs): LogMs };
   /** Returns whether the caller may read the messages of a topic, to which the ids of jobs belong. */
   readonly maySeeIds: (topic: string) => boolean;
 }

@@ -203,7 +203,7 @@ export class ResultTracker {
     const logMs = logTimeMs();
     if (logMs < this.earliestExpiryMs()) return;
     // The state machine knows of no time step, so it gets a time at which no backdated result expires.
-    const unchangedMs = time.trustedMs();
+    const unchangedMs = time.trustedMs() as number;
     const trustedMs = machine.list().reduce((earliestMs, { name }) => {
       const keepMs = this.keepMsOf(name);
       return Math.min(earliestMs, time.settledSteps.cutoffMs(unchangedMs, keepMs) + keepMs);

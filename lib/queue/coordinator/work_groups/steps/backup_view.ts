@@ -6,6 +6,7 @@
 
 import type { Dates } from "../../../../base/dates.ts";
 import type { Packable } from "../../../../base/msgpack.ts";
+import type { LogMs } from "../../../../base/time_kinds.ts";
 import type { Notice } from "../../../protocol/job_steps.ts";
 import type { ViewPage } from "../../../protocol/step_backups.ts";
 import { endOfSavedSharePartition } from "../../../protocol/work.ts";
@@ -48,7 +49,7 @@ export class BackupView {
     machine: GroupMachine,
     otherGroups: readonly string[],
     private readonly time: Dates,
-    private readonly logTimeMs: () => number,
+    private readonly logTimeMs: () => LogMs,
   ) {
     const { records, outbox } = machine;
     const named = new Set(otherGroups);

@@ -5,6 +5,7 @@
 
 import * as t from "../../../../base/codec.ts";
 import { BACKDATED_STATE_LEVEL } from "../../../../base/levels.ts";
+import { storedLogTime } from "../../../../base/time_kinds.ts";
 import { sentMessage } from "../../../protocol/job_messages.ts";
 import { notice, STEP_KINDS } from "../../../protocol/job_steps.ts";
 import { type ParentLink, parentLink } from "../../../protocol/parent_link.ts";
@@ -31,7 +32,7 @@ const stepWrite = t.record({
   runMs: t.whole,
   sequence: t.whole,
   /** The log time at which a wait ends, or null. A repeated wait keeps its first deadline. */
-  untilMs: t.nullable(t.whole),
+  untilMs: t.nullable(storedLogTime),
   signals: t.list(t.text),
   messages: t.list(sentMessage),
   origin: t.nullable(childOrigin),

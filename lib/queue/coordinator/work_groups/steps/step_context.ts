@@ -8,6 +8,7 @@ import type { ResultTable } from "../results/result_table.ts";
 import type { Change, ChangeKind } from "../table/changes.ts";
 import type { RecordTable } from "./record_table.ts";
 import type { ServerLimits } from "../../../../base/server_limits.ts";
+import type { LogMs } from "../../../../base/time_kinds.ts";
 
 /** The part of the coordinator partition's state that the rules use. */
 export interface StepState {
@@ -23,7 +24,7 @@ export interface StepState {
 /** The application of one log entry. */
 export interface StepContext {
   readonly state: StepState;
-  readonly timeMs: number;
+  readonly timeMs: LogMs;
   /** Changes the state of one job as a consequence of the entry. */
   change(owner: SharePartition, kind: ChangeKind, offset: number, details?: Partial<Change>): void;
 }

@@ -11,6 +11,7 @@ import {
   JOB_SCAN_LEVEL,
   KEY_CLAIMS_LEVEL,
 } from "../../../../base/levels.ts";
+import type { LogMs } from "../../../../base/time_kinds.ts";
 import { VarintReader, writeVarlong } from "../../../batch/varint.ts";
 import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
 import { FailureBatch } from "../failures/failure_batch.ts";
@@ -110,7 +111,7 @@ export interface Change {
    * For `retry`, `release`, `defer`, `admit`, `hide`, `extend` and `suspend`, the new due time of the jobs. It
    * is 0 for other kinds.
    */
-  readonly untilMs: number;
+  readonly untilMs: LogMs;
   /** The priority of the jobs. Only `admit` has one. */
   readonly priority?: JobPriority | undefined;
 }

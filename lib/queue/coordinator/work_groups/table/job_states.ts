@@ -7,6 +7,7 @@
  * coordinator partition's log.
  */
 
+import type { LogMs } from "../../../../base/time_kinds.ts";
 import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
 import type { Span } from "./span_map.ts";
 
@@ -43,9 +44,9 @@ export interface SpanValues {
    * For waiting, blocked and invisible jobs, the time from which they may be delivered, or 0 if
    * that is unknown.
    */
-  readonly dueAtMs: number;
+  readonly dueAtMs: LogMs;
   /** For dead and copied jobs, the time at which they became dead. */
-  readonly diedAtMs: number;
+  readonly diedAtMs: LogMs;
 }
 
 /** A range of adjacent jobs with the same state. */

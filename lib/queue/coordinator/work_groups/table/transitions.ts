@@ -4,6 +4,7 @@
  */
 
 import { type HasFeatureLevel, JOB_SCAN_LEVEL, levelOf } from "../../../../base/levels.ts";
+import type { LogMs } from "../../../../base/time_kinds.ts";
 import type { Change } from "./changes.ts";
 import {
   type JobProperties,
@@ -16,7 +17,7 @@ import {
 /** The index, timestamp and feature level of the log entry that contains a change. */
 export interface ChangeContext extends HasFeatureLevel {
   readonly index: number;
-  readonly timeMs: number;
+  readonly timeMs: LogMs;
 }
 
 export type ChangedJob = JobProperties & SpanValues;
