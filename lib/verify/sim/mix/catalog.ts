@@ -11,10 +11,12 @@ import { TIME_FAULTS } from "./faults/time.ts";
 import { BACKUP_COMMANDS } from "./operator/backups.ts";
 import { MEMBER_COMMANDS } from "./operator/members.ts";
 import { PLACEMENT_COMMANDS } from "./operator/placement.ts";
+import { ACCOUNT_COMMANDS } from "./operator/accounts.ts";
 import { SERVER_COMMANDS } from "./operator/servers.ts";
 import { TOPIC_COMMANDS } from "./operator/topics.ts";
 import type { AnyAction, AnyWorkload } from "./workload.ts";
 import { locks } from "./workloads/locks/mod.ts";
+import { tenants } from "./workloads/tenants.ts";
 import { sqs } from "./workloads/sqs/mod.ts";
 import { steps } from "./workloads/steps/mod.ts";
 import { store } from "./workloads/store/mod.ts";
@@ -25,6 +27,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   store,
   locks,
   sqs,
+  tenants,
   messages,
   steps,
 ];
@@ -42,6 +45,7 @@ export const SHARED_ACTIONS: Readonly<Record<string, AnyAction>> = {
   ...MEMBER_COMMANDS,
   ...PLACEMENT_COMMANDS,
   ...TOPIC_COMMANDS,
+  ...ACCOUNT_COMMANDS,
   ...SERVER_COMMANDS,
 };
 

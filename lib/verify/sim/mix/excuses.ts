@@ -19,6 +19,10 @@ export const EXCUSES = {
     page: "guarantees.md",
     sentence: "Messages for a deleted topic are dropped",
   },
+  stale_users: {
+    page: "security.md",
+    sentence: "A broker that is cut off from the managers keeps the users that it last received",
+  },
   sqs_repeated_send: {
     page: "sqs.md",
     sentence: "a repeated `SendMessage` can store a message twice unless the queue is a FIFO queue",

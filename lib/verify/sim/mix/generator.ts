@@ -75,7 +75,7 @@ function drawSetting(seed: number, random: Prng, selection: Selection): Setting 
     ...selection.cluster,
   };
   const frontEnds = FRONT_ENDS.filter(() => random.chance(0.6));
-  const draft = new Draft(cluster, drawUsers(random.fork(), cluster, names), frontEnds, names);
+  const draft = new Draft(cluster, drawUsers(random.fork(), names), frontEnds, names);
   const workloads = chosen.map((workload) => ({
     name: workload.name,
     user: userOfWorkload(random, draft.users),

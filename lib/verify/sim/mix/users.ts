@@ -5,7 +5,7 @@ import type { Prng } from "../../../base/prng.ts";
 import { MIN_ITERATIONS, type UserVerifiers } from "../../../consensus/net/credentials.ts";
 import { verifiersOf } from "../../../consensus/net/scram.ts";
 import { addUserMethod, type Grant } from "../../../queue/protocol/mod.ts";
-import type { ClusterPlan, UserPlan } from "./plan.ts";
+import type { UserPlan } from "./plan.ts";
 import type { Session } from "./session.ts";
 
 const EVERYTHING: readonly Grant[] = [{ right: "admin", topics: "*" }];
@@ -23,12 +23,8 @@ export function verifiersFor(password: string): UserVerifiers {
 }
 
 /** Returns the users of a plan. Most clusters have none. */
-export function drawUsers(
-  random: Prng,
-  _cluster: ClusterPlan,
-  _workloads: readonly string[],
-): UserPlan[] {
-  if (!random.chance(0.25)) return [];
+export function drawUsers(random: Prng, workloads: readonly string[]): UserPlan[] {
+  if (!random.chance(0.25) && !workloads.includes("tenants")) return [];
   return ["root", "alice", "bob"].map((name) => ({ name, grants: EVERYTHING }));
 }
 

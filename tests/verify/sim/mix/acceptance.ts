@@ -82,13 +82,15 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "22eb832a",
     mutant: "group-checked-before-its-creation",
     class: "permission",
-    features: ["users", "shared names of groups", "dead letters"],
+    features: ["tenants"],
   },
   {
     commit: "d4fa2fe6",
     mutant: "worker-adopts-job-of-other-topic",
     class: "permission",
-    features: ["users", "shared names of groups", "workers that name foreign jobs", "failovers"],
+    features: [],
+    outside:
+      "it needs a client that sends false requests, and simulated clients follow the real ones",
   },
   {
     commit: "a12f478c",
@@ -100,19 +102,21 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "3cc1f633",
     mutant: "manager-trusts-ended-login",
     class: "permission",
-    features: ["users", "administration by users", "new passwords", "network partitions"],
+    features: ["tenants", "new_password", "three_servers", "partition|pause|hold_request"],
   },
   {
     commit: "0ddf32e0",
     mutant: "command-outlasts-account",
     class: "permission",
-    features: ["users", "administration by users", "revocations"],
+    features: ["tenants", "revoke"],
   },
   {
     commit: "7404a05d",
     mutant: "joined-import-skips-name-check",
     class: "permission",
-    features: ["users", "consumer groups", "requests with a foreign partition id", "held requests"],
+    features: [],
+    outside:
+      "it needs a client that sends false requests, and simulated clients follow the real ones",
   },
   {
     commit: "80f881b9",

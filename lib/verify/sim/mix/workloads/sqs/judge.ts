@@ -14,7 +14,7 @@ const TOLERANCE_MS = 150;
 /** The time after a fault for which connections between servers may still be stalled. */
 const RECOVERY_MS = 10_000;
 /** The kinds of periods that delay no response between two servers. */
-const HARMLESS = /_program$|^clock$|^revoke/;
+const HARMLESS = /_program$|^clock$|^account$/;
 
 const mayHaveHappened = ({ outcome }: Pick<Call, "outcome">) => outcome !== "refused";
 const nameOf = ({ message, id, queue }: Delivery) => `${message?.id ?? id} in ${queue}`;

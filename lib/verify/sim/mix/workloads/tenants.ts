@@ -1,0 +1,210 @@
+/**
+ * This module declares the workload `tenants`. Two users may each administer only their own topics,
+ * but choose the same names for their groups. Neither may ever reach the topics of the other.
+ */
+
+import { REPEATED_CHECKS_LEVEL } from "../../../../base/levels.ts";
+import type { Prng } from "../../../../base/prng.ts";
+import { auditMethod } from "../../../../queue/protocol/mod.ts";
+import type { Call } from "../history.ts";
+import { actionsOf, type RunningWorkload, type Workload } from "../workload.ts";
+import type { MixWorld } from "../world.ts";
+
+const TENANTS = ["carol", "dave"];
+const GROUPS = 8;
+/** The name that the tenants give to a group changes at this interval, so that many are new. */
+const NAME_MS = 500;
+const REQUEST_TIMEOUT_MS = 5_000;
+
+interface Settings {
+  readonly frontEnds: readonly ("library" | "http")[];
+}
+
+interface Request {
+  readonly tenant: string;
+  readonly via: "library" | "http";
+}
+
+class Tenants implements RunningWorkload {
+  private topics = 0;
+
+  constructor(private readonly world: MixWorld) {}
+
+  async setUp(): Promise<void> {
+    await this.probe();
+  }
+
+  async probe(): Promise<void> {
+    for (const tenant of TENANTS) {
+      const request = { tenant, via: "library" } as const;
+      while ((await this.configure(request, `${tenant}-group`, true)).outcome !== "done") {
+        await this.world.sleep(200);
+      }
+    }
+  }
+
+  pending(): string[] {
+    return [];
+  }
+
+  async audit(): Promise<void> {
+    const { operator } = this.world;
+    for (let number = 0; number < GROUPS; number += 1) await this.checkGroup(`team${number}`);
+    const request = { consistency: "linearizable" } as const;
+    const { entries } = await operator.retried(() =>
+      operator.client.managers.request(auditMethod, request, REQUEST_TIMEOUT_MS)
+    );
+    const revoked = new Set<string>();
+    for (const { who, act } of entries.filter(({ outcome }) => outcome === "done")) {
+      const [verb, object] = act.split(" ");
+      if (verb === "revoke") revoked.add(object);
+      if (verb === "grant") revoked.delete(object);
+      this.world.judge.require(
+        object !== "topic" || !revoked.has(who),
+        "In the audit log, no operation of a user follows the loss of its permission",
+        () => `${who}: ${act}`,
+      );
+    }
+  }
+
+  get currentGroup(): string {
+    return `team${Math.floor(this.world.nowMs / NAME_MS) % GROUPS}`;
+  }
+
+  configure({ tenant, via }: Request, group: string, hasDeadLetters: boolean): Promise<Call> {
+    const session = this.world.session(tenant);
+    const topics = [`${tenant}-jobs`];
+    const letters = hasDeadLetters ? `${tenant}-dead` : null;
+    const needs = [["consume", topics[0]]] as const;
+    return session.call<unknown>(
+      { kind: "configure", subject: group, via, needs },
+      () =>
+        via === "http"
+          ? session.http(`PUT /groups/${group}`, {
+            topics,
+            ...letters && { dead_letters: letters },
+          })
+          : session.client.jobs(group).configure({
+            topics,
+            ...letters && { deadLetters: letters },
+          }),
+    );
+  }
+
+  deleteGroup({ tenant, via }: Request, group: string): Promise<Call> {
+    const session = this.world.session(tenant);
+    return session.call<unknown>(
+      { kind: "delete_group", subject: group, via },
+      () =>
+        via === "http"
+          ? session.http(`DELETE /groups/${group}`)
+          : session.client.jobs(group).delete(),
+    );
+  }
+
+  /** Changes a topic of the tenant or of the other one, or creates and deletes a new topic. */
+  async administer({ tenant, via }: Request, owner: string, isNew: boolean): Promise<Call> {
+    const { world } = this;
+    const session = world.session(tenant);
+    const { client } = session;
+    const name = isNew ? `${owner}-${this.topics += 1}` : `${owner}-jobs`;
+    const describe = (kind: string) =>
+      ({ kind, subject: name, via, needs: [["admin", name]], details: {} }) as const;
+    const call = await session.call<unknown>(
+      describe(isNew ? "create_topic" : "set_retention"),
+      () => {
+        if (via === "library") {
+          return isNew ? client.createTopic(name) : client.alterTopic(name, { retentionMs: 0 });
+        }
+        return isNew
+          ? session.http("POST /topics", { name })
+          : session.http(`PATCH /topics/${name}`, { retention_seconds: 0 });
+      },
+    );
+    world.judge.require(
+      owner === tenant || call.outcome !== "done",
+      "No call succeeds without its permission",
+      () => `${tenant} has administered ${name}`,
+    );
+    if (isNew && call.outcome === "done") {
+      await session.call(
+        { ...describe("delete_topic"), via: "library" },
+        () => client.deleteTopic(name),
+      );
+    }
+    return call;
+  }
+
+  async checkGroup(group: string): Promise<void> {
+    const { operator, judge, operations } = this.world;
+    const { value } = await operator.call(
+      { kind: "describe_group", subject: group },
+      () => operator.client.jobs(group).describe(),
+    );
+    if (value === undefined) return;
+    const names = [
+      ...value.topics,
+      ...value.settings.deadLetters ? [value.settings.deadLetters] : [],
+    ];
+    operations.add("reads");
+    judge.require(
+      new Set(names.map((name) => name.split("-")[0])).size <= 1,
+      "A group never joins the topics of users that may not use each other's",
+      () => `${group} has ${names.join(" and ")}`,
+    );
+  }
+}
+
+const action = actionsOf<Settings, Tenants>();
+
+function drawRequest(random: Prng, { frontEnds }: Settings): Request {
+  return { tenant: random.pick(TENANTS), via: random.pick(frontEnds) };
+}
+
+export const tenants: Workload<Settings, Tenants> = {
+  name: "tenants",
+  summary: "two users with different permissions administer topics, and share names of groups",
+  minLevel: REPEATED_CHECKS_LEVEL,
+  weight: 0.6,
+  plan(_, draft) {
+    for (const name of TENANTS) {
+      draft.users.push({ name, grants: [{ right: "admin", topics: `${name}*` }] });
+      for (const use of ["jobs", "dead"]) draft.topic({ name: `${name}-${use}`, partitions: 1 });
+    }
+    return { frontEnds: draft.frontEndsAmong(["library", "http"]) };
+  },
+  describe: () => `${TENANTS.join(" and ")} may each administer only their own topics`,
+  start: (world) => new Tenants(world),
+  actions: {
+    tenant_group: action({
+      role: "client",
+      summary: "a tenant creates, changes or deletes a work group",
+      weight: 2,
+      draw: (random, _, settings) => ({
+        ...drawRequest(random, settings),
+        deletes: random.chance(0.25),
+        hasDeadLetters: random.chance(0.6),
+      }),
+      describe: ({ tenant, deletes }) => `${tenant} ${deletes ? "deletes" : "configures"} a group`,
+      async run({ deletes, hasDeadLetters, ...request }, running) {
+        const group = running.currentGroup;
+        if (deletes) return await running.deleteGroup(request, group);
+        const call = await running.configure(request, group, hasDeadLetters);
+        if (call.outcome === "done") await running.checkGroup(group);
+        return call;
+      },
+    }),
+    tenant_topic: action({
+      role: "client",
+      summary: "a tenant creates or changes a topic",
+      draw(random, _, settings) {
+        const request = drawRequest(random, settings);
+        const owner = random.chance(0.85) ? request.tenant : random.pick(TENANTS);
+        return { ...request, owner, isNew: random.chance(0.2) };
+      },
+      describe: ({ tenant, owner, isNew }) =>
+        `${tenant} ${isNew ? "creates" : "changes"} a topic of ${owner}`,
+      run: ({ owner, isNew, ...request }, running) => running.administer(request, owner, isNew),
+    }),
+  },
+};
