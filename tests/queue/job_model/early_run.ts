@@ -4,7 +4,7 @@
  */
 
 import { Prng } from "../../../lib/base/prng.ts";
-import type { Isolation } from "../../../lib/verify/sim/deployment/work_early.ts";
+import type { Isolation } from "../../../lib/verify/sim/mix/workloads/jobs/early_deliveries.ts";
 import { HOLD_MS } from "./job_cluster.ts";
 import { EFFECT_MS } from "./model/history.ts";
 import { type ModelRun, runModel, type Verdict } from "./model_run.ts";

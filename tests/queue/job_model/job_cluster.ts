@@ -16,7 +16,7 @@ import { UNTIL_DONE } from "../../../lib/queue/protocol/topic_options.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { Deployment } from "../../../lib/verify/sim/deployment/deployment.ts";
 import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
-import { EarlyDeliveries } from "../../../lib/verify/sim/deployment/work_early.ts";
+import { EarlyDeliveries } from "../../../lib/verify/sim/mix/workloads/jobs/early_deliveries.ts";
 import { serversOptions } from "../../server/virtual_servers.ts";
 import { temporaryFile } from "../../surroundings.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";

@@ -16,7 +16,7 @@ import { DamageBudget } from "./damage_budget.ts";
 import { LostMajorities } from "./lost_majorities.ts";
 import type { Machine } from "./machine.ts";
 import type { Operator } from "./operator.ts";
-import type { EarlyDeliveries } from "./work_early.ts";
+import type { EarlyDeliveries } from "../mix/workloads/jobs/early_deliveries.ts";
 
 export class DeploymentInjector extends FaultInjector<DeploymentFault, Machine> {
   private readonly damageBudget: DamageBudget;

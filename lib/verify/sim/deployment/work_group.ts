@@ -17,7 +17,7 @@ import { type Deployment, numberedNames } from "./deployment.ts";
 import { DEAD_LETTERS, type TopicPlan, type WorkPlan } from "./options.ts";
 import type { ScannedPartition } from "./reference.ts";
 import { type DeadLetter, EARLY_LEASE_MS, WorkChecker } from "./work_checker.ts";
-import { EarlyDeliveries } from "./work_early.ts";
+import { EarlyDeliveries } from "../mix/workloads/jobs/early_deliveries.ts";
 import { WORK_GROUP, WorkerSlot } from "./workers.ts";
 import { CoordinatorPartition } from "../../../queue/coordinator/service/coordinator_partition.ts";
 

@@ -14,7 +14,7 @@ import { type ClientProcess, MemberSlot } from "./clients.ts";
 import type { Deployment } from "./deployment.ts";
 import { DEAD_LETTERS } from "./options.ts";
 import type { WorkChecker } from "./work_checker.ts";
-import type { EarlyDeliveries } from "./work_early.ts";
+import type { EarlyDeliveries } from "../mix/workloads/jobs/early_deliveries.ts";
 
 export const WORK_GROUP = "jobs";
 /**

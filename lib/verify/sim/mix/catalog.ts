@@ -15,6 +15,7 @@ import { ACCOUNT_COMMANDS } from "./operator/accounts.ts";
 import { SERVER_COMMANDS } from "./operator/servers.ts";
 import { TOPIC_COMMANDS } from "./operator/topics.ts";
 import type { AnyAction, AnyWorkload } from "./workload.ts";
+import { jobs } from "./workloads/jobs/mod.ts";
 import { locks } from "./workloads/locks/mod.ts";
 import { tenants } from "./workloads/tenants.ts";
 import { sqs } from "./workloads/sqs/mod.ts";
@@ -29,6 +30,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   sqs,
   tenants,
   messages,
+  jobs,
   steps,
 ];
 

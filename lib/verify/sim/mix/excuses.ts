@@ -43,6 +43,24 @@ export const EXCUSES = {
     sentence: "`--to latest` discards all its jobs in that topic, and `--to earliest` runs every " +
       "message again that the topic still has.",
   },
+  deleted_group: {
+    page: "jobs/managing.md",
+    sentence: "Deleting a group deletes its settings, its results and the states of its jobs",
+  },
+  new_share_group: {
+    page: "kafka/consumers.md",
+    sentence: "A new share group therefore begins at the end of its topics.",
+  },
+  added_partition: {
+    page: "jobs/ids.md",
+    sentence: "adding partitions can admit one duplicate of each current id",
+  },
+  late_retry: { page: "jobs/rest.md", sentence: "is repeated unchanged within a minute" },
+  evicted_result: { page: "guarantees.md", sentence: "evict it sooner" },
+  wrong_clocks: {
+    page: "operations/troubleshooting.md",
+    sentence: "A single server, or a majority, decides the time alone",
+  },
   unreported_attempt: {
     page: "jobs/retries.md",
     sentence: "A delivery can end without a report from its worker.",

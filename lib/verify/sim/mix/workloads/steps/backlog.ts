@@ -8,7 +8,11 @@ import type { Deployment } from "../../../deployment/deployment.ts";
 const OPEN_STATES = ["waiting", "leased", "blocked", "dead"] as const;
 
 /** No front end shows the outbox, or a record that has outlived its job. */
-export function backlogOf({ brokers, metadata }: Deployment, queue: string): string[] {
+export function backlogOf(
+  { brokers, metadata }: Deployment,
+  queue: string,
+  topic = queue,
+): string[] {
   const running = brokers.flatMap(({ running, broker }) => running && broker ? [broker] : []);
   const machine = running
     .map((broker) => broker.servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf(queue)))
@@ -19,7 +23,7 @@ export function backlogOf({ brokers, metadata }: Deployment, queue: string): str
     ? [`the outbox of ${queue} is not empty`]
     : [];
   const owners = machine.sharePartitionsOf(queue);
-  for (const { raftGroupId } of metadata?.topics.get(queue)?.partitions ?? []) {
+  for (const { raftGroupId } of metadata?.topics.get(topic)?.partitions ?? []) {
     const next = owners.find((owner) => owner.raftGroupId === raftGroupId)?.table.next ?? 0;
     const leader = running.map(({ hosting }) => hosting.get(raftGroupId)?.partition)
       .find((partition) => partition?.replica.isLeader);

@@ -3,12 +3,16 @@
  * also counts the early deliveries, those whose entry was lost, and those that were then adopted.
  */
 
-import { raftGroupName } from "../../../queue/broker/replica_manifest.ts";
-import { coordinatorPartitionOf } from "../../../queue/client/coordinators.ts";
-import { CoordinatorPartition } from "../../../queue/coordinator/service/coordinator_partition.ts";
-import { COORDINATOR_TOPIC, type WorkJob, type WorkResponse } from "../../../queue/protocol/mod.ts";
-import type { Deployment } from "./deployment.ts";
-import type { Machine } from "./machine.ts";
+import { raftGroupName } from "../../../../../queue/broker/replica_manifest.ts";
+import { coordinatorPartitionOf } from "../../../../../queue/client/coordinators.ts";
+import { CoordinatorPartition } from "../../../../../queue/coordinator/service/coordinator_partition.ts";
+import {
+  COORDINATOR_TOPIC,
+  type WorkJob,
+  type WorkResponse,
+} from "../../../../../queue/protocol/mod.ts";
+import type { Deployment } from "../../../deployment/deployment.ts";
+import type { Machine } from "../../../deployment/machine.ts";
 
 /** The delay that keeps an entry in flight until its early deliveries have reached their workers. */
 const APPEND_DELAY_MS = 40;

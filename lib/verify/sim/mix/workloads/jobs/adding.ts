@@ -1,0 +1,254 @@
+/** This module adds the jobs of the workload `jobs` through each front end, and judges their ids. */
+
+import { utf8 } from "../../../../../base/bytes.ts";
+import { isErrorCode, toTrilogError, TrilogError } from "../../../../../base/errors.ts";
+import { BatchBuilder } from "../../../../../queue/batch/batch_writer.ts";
+import type { Enqueued } from "../../../../../queue/client/enqueue_options.ts";
+import { parseJobAddress } from "../../../../../queue/client/job_address.ts";
+import { AddManyError } from "../../../../../queue/client/queue_batches.ts";
+import type { ExcuseName } from "../../excuses.ts";
+import type { Call } from "../../history.ts";
+import type { Message } from "../../messages.ts";
+import { HttpFailure, type Session } from "../../session.ts";
+import { kafkaClientOf, queueOf, requireSuccess } from "./front_ends.ts";
+import { TOLERANCE_MS } from "./judge.ts";
+import type { Job, JobLedger } from "./ledger.ts";
+import { HOUR_MS, type JobPlan, type Via } from "./settings.ts";
+
+/** One job of a call. */
+interface Addition {
+  readonly message: Message;
+  readonly plan: JobPlan;
+  /** Its own outcome, if the response has one. A duplicate is `refused`, because it stores nothing. */
+  outcome: Call["outcome"] | null;
+  duplicateOf: string | null;
+}
+
+type ItemResult = Partial<Enqueued> & { readonly code?: string };
+
+export class JobAdder {
+  private readonly additions: Addition[] = [];
+
+  constructor(private readonly ledger: JobLedger, private readonly session: () => Session) {}
+
+  /** Resolves with a call whose value is the messages. Only HTTP clients repeat their requests. */
+  add(plans: readonly JobPlan[], via: Via, repeats = false): Promise<Call<Message[]>> {
+    const session = this.session();
+    const { topic } = this.ledger.settings;
+    const needs = [["produce", topic]] as const;
+    return session.call({ kind: "send", subject: topic, via, needs }, async (call) => {
+      const additions = plans.map(({ id, ...plan }) =>
+        this.create(call, id === undefined || via === "kafka" ? plan : { ...plan, id })
+      );
+      if (via === "library") await this.addByLibrary(session, additions);
+      else if (via === "http") await this.addByHttp(session, additions, repeats);
+      else await this.addByKafka(session, additions);
+      return additions.map(({ message }) => message);
+    });
+  }
+
+  /** Checks the ids of all jobs, and tells the ledger which messages may be stored twice. */
+  judge(): void {
+    const { jobs, world } = this.ledger;
+    for (const { message, plan, duplicateOf } of this.additions) {
+      message.mayRepeat = this.excuseForRepetition(message);
+      const copies = jobs.filter((job) => job.message === message);
+      if (copies.length > 1) {
+        const places = () => `${message.id} is at ${copies.map(({ address }) => address)}`;
+        world.judge.requireExcuse(message.mayRepeat, "A message is stored once", places);
+      }
+      if (plan.id === undefined) continue;
+      const others = jobs.filter((job) => job.plan?.id === plan.id && job.message !== message);
+      if (duplicateOf !== null) this.judgeDuplicate(message, plan.id, duplicateOf, others);
+      for (const job of copies) for (const other of others) this.judgePair(job, other);
+    }
+  }
+
+  private judgeDuplicate(message: Message, id: string, address: string, others: Job[]): void {
+    const { ledger } = this;
+    const original = others.findLast((job) => job.address === address);
+    const mayBeUnseen = this.additions.some((other) =>
+      other.plan.id === id && other.message.call.outcome === "unknown"
+    );
+    if (mayBeUnseen) return;
+    const isFreed = original !== undefined &&
+      ledger.commandsFor(original, "cancel_job").some(({ call, selection }) =>
+        call.value === 1 && call.endMs < message.call.startMs && selection.freeId === true &&
+        call.startMs > original.message.call.effectUntilMs &&
+        (selection.address === address || selection.id === id && others.length === 1)
+      );
+    if (original !== undefined && !isFreed) return;
+    ledger.world.judge.requireExcuse(
+      original === undefined ? null : ledger.excuseOf(original.message),
+      "A job is a duplicate only of a job that has its id",
+      () => `${message.id} with ${id} was taken for ${address}${isFreed ? ", a freed one" : ""}`,
+    );
+  }
+
+  /** Checks that one of two jobs with the same id may have lost it before the other was stored. */
+  private judgePair(job: Job, other: Job): void {
+    const mayHaveLostId = (holder: Job, { message: { call: { effectUntilMs } } }: Job) => {
+      const { delayMs = 0, uniqueForMs = HOUR_MS } = holder.plan!;
+      const { startMs } = holder.message.call;
+      return startMs + delayMs + uniqueForMs - TOLERANCE_MS <= effectUntilMs ||
+        this.ledger.commandsFor(holder, "cancel_job").some(({ call, selection }) =>
+          selection.freeId && call.startMs <= effectUntilMs
+        );
+    };
+    if (mayHaveLostId(job, other) || mayHaveLostId(other, job)) return;
+    const { history, judge } = this.ledger.world;
+    const { topic } = this.ledger.settings;
+    const { startMs, effectUntilMs } = job.message.call;
+    const toMs = Math.max(effectUntilMs, other.message.call.effectUntilMs);
+    const fromMs = Math.min(startMs, other.message.call.startMs);
+    const isGrown = history.possibleCalls(["add_partition"], topic, 0, toMs).length > 0;
+    const loss = history.losses.find(({ cause, ...loss }) =>
+      (loss.topic ?? topic) === topic && cause.startMs <= toMs && cause.effectUntilMs >= fromMs
+    );
+    judge.requireExcuse(
+      isGrown ? "added_partition" : loss?.excuse ?? null,
+      "While a topic remembers a job's id, that id adds no second job",
+      () => `${job.message.id} and ${other.message.id} both have the id ${job.plan!.id}`,
+    );
+  }
+
+  private excuseForRepetition({ topic, call }: Message): ExcuseName | null {
+    const { history } = this.ledger.world;
+    const { startMs, effectUntilMs } = call;
+    if (this.ledger.faultsBetween(startMs, effectUntilMs).length === 0) return null;
+    if (history.possibleCalls(["add_partition"], topic).length > 0) return "added_partition";
+    if (history.periodsBetween(["sleep"], startMs, effectUntilMs).length > 0) return "late_retry";
+    return history.lossOf(topic, null, [startMs, effectUntilMs])?.excuse ?? null;
+  }
+
+  private create(call: Call, plan: JobPlan): Addition {
+    const { world, settings, plans } = this.ledger;
+    const part = {
+      startMs: call.startMs,
+      get effectUntilMs() {
+        return call.effectUntilMs;
+      },
+      get outcome() {
+        return addition.outcome ?? call.outcome;
+      },
+    };
+    const message = world.messages.create(settings.topic, part, { key: plan.key ?? null });
+    const addition: Addition = { message, plan, outcome: null, duplicateOf: null };
+    plans.set(message, plan);
+    this.additions.push(addition);
+    return addition;
+  }
+
+  private record(addition: Addition, { address, duplicate }: Enqueued): void {
+    const { message, plan } = addition;
+    const isDuplicate = duplicate && plan.id !== undefined;
+    addition.outcome = isDuplicate ? "refused" : "done";
+    if (isDuplicate) return void (addition.duplicateOf = address);
+    message.address = parseJobAddress(address);
+    this.ledger.jobOf(message.body, address);
+    this.ledger.world.operations.add("acknowledged");
+  }
+
+  private async addByLibrary(session: Session, additions: readonly Addition[]): Promise<void> {
+    const { settings } = this.ledger;
+    const queue = queueOf(session, settings);
+    if (queue !== null && additions.length > 1) {
+      const record = (added: readonly (Enqueued | null)[]) =>
+        added.forEach((job, at) => job && this.record(additions[at], job));
+      const jobs = additions.map(({ message, plan: { runs: _, ...options } }) => (
+        { ...options, data: JSON.parse(message.body) }
+      ));
+      return await queue.addMany(jobs).then(record, (thrown) => {
+        if (thrown instanceof AddManyError) record(thrown.jobs);
+        throw thrown;
+      });
+    }
+    for (const addition of additions) addition.outcome = "refused";
+    for (const addition of additions) {
+      const { message: { body }, plan: { runs: _, ...options } } = addition;
+      addition.outcome = null;
+      const added = queue?.add(JSON.parse(body), options) ??
+        session.client.enqueue(settings.topic, body, options);
+      this.record(addition, await added);
+    }
+  }
+
+  private async addByHttp(session: Session, additions: readonly Addition[], repeats: boolean) {
+    const messages = additions.map(({ message, plan }) => ({
+      ...{ text: message.body, id: plan.id, key: plan.key, priority: plan.priority },
+      delay_seconds: plan.delayMs && plan.delayMs / 1_000,
+      expires_in_seconds: plan.expiresInMs && plan.expiresInMs / 1_000,
+      unique_for_seconds: plan.id && plan.uniqueForMs && plan.uniqueForMs / 1_000,
+    }));
+    const fields = {
+      ...messages.length === 1 ? messages[0] : { messages },
+      ...repeats && { request_id: additions[0].message.id },
+    };
+    const route = `POST /topics/${this.ledger.settings.topic}/messages`;
+    const send = () => session.http<ItemResult & { results?: ItemResult[] }>(route, fields);
+    try {
+      const response = await send();
+      for (const [at, result] of (response.results ?? [response]).entries()) {
+        this.record(additions[at], result as Enqueued);
+      }
+    } catch (thrown) {
+      const results = thrown instanceof HttpFailure ? thrown.fields.results as ItemResult[] : [];
+      const isRepeated = repeats && toTrilogError(thrown).outcomeUnknown;
+      for (const [at, result] of (results ?? []).entries()) {
+        if (result.address !== undefined && !(isRepeated && result.duplicate)) {
+          this.record(additions[at], result as Enqueued);
+        } else if (isCertain(result.code) && !isRepeated) additions[at].outcome = "refused";
+      }
+      const response = isRepeated ? await send().catch(() => null) : null;
+      // The first request may still take effect, so the call as a whole stays unknown.
+      for (
+        const [at, result] of (response === null ? [] : response.results ?? [response]).entries()
+      ) {
+        if (!result.duplicate || additions[at].plan.id === undefined) {
+          if (additions[at].outcome === null) this.record(additions[at], result as Enqueued);
+        }
+      }
+      throw thrown;
+    }
+  }
+
+  /** Sends one batch without retries, as a producer with `retries=0` does. */
+  private async addByKafka(session: Session, additions: readonly Addition[]): Promise<void> {
+    const { topic } = this.ledger.settings;
+    const cluster = kafkaClientOf(session);
+    try {
+      await cluster.refresh([topic]);
+      const index = session.random.below(Math.max(1, cluster.partitionCount(topic)));
+      const nowMs = session.clock.wallMs();
+      const batch = new BatchBuilder();
+      for (const { message: { key, body }, plan } of additions) {
+        batch.add(key === null ? null : utf8(key), utf8(body), nowMs, headersOf(plan, nowMs));
+      }
+      const topicData = [{ name: topic, partitionData: [{ index, records: [batch.finish()] }] }];
+      const request = { acks: -1, timeoutMs: 5_000, topicData };
+      const { responses } = await cluster.callLeader(topic, index, "Produce", 7, request);
+      const [{ errorCode, baseOffset }] = responses[0].partitionResponses;
+      requireSuccess(errorCode);
+      for (const [at, addition] of additions.entries()) {
+        this.record(addition, {
+          address: `${topic}/${index}/${baseOffset + at}`,
+          duplicate: false,
+        });
+      }
+    } finally {
+      cluster.close();
+    }
+  }
+}
+
+function isCertain(code: string | undefined): boolean {
+  return isErrorCode(code) && !new TrilogError(code, "").outcomeUnknown;
+}
+
+function headersOf({ delayMs = 0, expiresInMs, priority }: JobPlan, nowMs: number) {
+  return Object.entries({
+    ...delayMs > 0 && { "trilog-not-before": nowMs + delayMs },
+    ...expiresInMs !== undefined && { "trilog-expires": nowMs + delayMs + expiresInMs },
+    ...priority !== undefined && { "trilog-priority": priority },
+  }).map(([key, value]) => ({ key, value: utf8(String(value)) }));
+}

@@ -1,0 +1,111 @@
+/**
+ * This module derives from the records of the workers how long each lease certainly lasted, and how
+ * many attempts a job may have lost. It follows the rule that a job loses no attempt unless its
+ * handler was called or it may have crashed its worker.
+ */
+
+import type { Delivery, Job, JobLedger, Poll } from "./ledger.ts";
+
+/** The time within which a worker must confirm an early delivery. */
+const EARLY_LEASE_MS = 2_000;
+/** The coordinator ends a delivery this long after its timeout. */
+const TIMEOUT_GRACE_MS = 2_000;
+/** The clocks of the servers may run this much faster than the true time. */
+const CLOCK_RATE = 1.005;
+
+export class Attempts {
+  private readonly leaseMs: number;
+  private readonly timeoutMs: number;
+  private readonly doubtfulPolls: readonly Poll[];
+
+  constructor(private readonly ledger: JobLedger) {
+    this.leaseMs = Math.min(...ledger.valuesOf("leaseMs")) / CLOCK_RATE;
+    const timeouts = ledger.valuesOf("timeoutMs").map((timeoutMs) => timeoutMs || Infinity);
+    this.timeoutMs = (Math.min(...timeouts) + TIMEOUT_GRACE_MS) / CLOCK_RATE;
+    this.doubtfulPolls = ledger.polls.filter((poll) => this.unseenDeliveriesOf(poll) > 0);
+  }
+
+  /** Returns the time until which a worker certainly held its job, unless it had reported. */
+  leaseEndMs(delivery: Delivery): number {
+    const { job, poll, renewedMs, connectedMs, isUnconfirmed } = delivery;
+    const lateReports = job.deliveries
+      .filter((other) => other !== delivery && other.outcome === "done")
+      .filter(({ receivedMs }) => receivedMs <= delivery.receivedMs)
+      .filter((other) => !this.isInTime(other));
+    return Math.min(
+      renewedMs + Math.min(this.leaseMs, isUnconfirmed ? EARLY_LEASE_MS / CLOCK_RATE : Infinity),
+      connectedMs,
+      poll.sentMs + this.timeoutMs,
+      ...this.ledger.commandsFor(job, "cancel_job").map(({ call }) => call.startMs),
+      ...lateReports.map(({ reportedMs }) => reportedMs),
+    );
+  }
+
+  heldUntilMs(delivery: Delivery): number {
+    return Math.min(this.leaseEndMs(delivery), delivery.reportedMs);
+  }
+
+  /** Returns whether a delivery was still valid when it arrived. Those arrive in their true order. */
+  isCurrent(delivery: Delivery): boolean {
+    return delivery.receivedMs < this.leaseEndMs(delivery);
+  }
+
+  /** Returns whether the coordinator had a report before the lease could have expired. */
+  isInTime({ poll, renewedMs, connectedMs, isUnconfirmed, acknowledgedMs }: Delivery): boolean {
+    const leaseMs = Math.min(this.leaseMs, isUnconfirmed ? EARLY_LEASE_MS / CLOCK_RATE : Infinity);
+    return acknowledgedMs <= connectedMs &&
+      acknowledgedMs < Math.min(renewedMs + leaseMs, poll.sentMs + this.timeoutMs);
+  }
+
+  /** Returns the most attempts that a job may have lost by a time, apart from one delivery. */
+  spentBy(job: Job, atMs: number, except: Delivery | null = null): number {
+    const { startMs } = job.message.call;
+    let [failed, unreported] = [0, 0];
+    // These deliveries may not have started, so the first of them only makes the job a suspect.
+    let spared = this.ledger.failoversBetween(startMs, atMs);
+    for (const delivery of job.deliveries) {
+      const { poll, receivedMs, outcome, value } = delivery;
+      if (delivery === except || poll.sentMs > atMs) continue;
+      if (receivedMs > atMs && this.isCurrent(delivery)) continue;
+      if (this.isInTime(delivery)) {
+        const hasFailed = value !== null && (outcome === "retry" || outcome === "reject");
+        failed += Number(hasFailed && delivery.reportedMs <= atMs);
+      } else if (value === null && this.isSpared(delivery)) spared += 1;
+      else unreported += 1;
+    }
+    for (const poll of this.doubtfulPolls) {
+      if (poll.sentMs > atMs || this.endOf(poll) < startMs) continue;
+      unreported += this.unseenDeliveriesOf(poll);
+    }
+    return failed + unreported + (unreported > 0 ? spared : Math.max(0, spared - 1));
+  }
+
+  mayBeDead(job: Job, atMs: number): boolean {
+    const retries = Math.min(...this.ledger.valuesOf("retries", job.message.call.startMs, atMs));
+    return job.deliveries.some(({ outcome, reportedMs }) =>
+      outcome === "reject" && reportedMs <= atMs
+    ) || this.spentBy(job, atMs) > retries;
+  }
+
+  private isSpared({ isPrefetched, mayWait, lostMs, renewedMs }: Delivery): boolean {
+    return isPrefetched || (mayWait && lostMs < renewedMs + this.leaseMs);
+  }
+
+  /** Returns how often a poll may have leased one job to a worker that then stayed silent. */
+  private unseenDeliveriesOf({ session, kind, sentMs, resolvedMs, hasFailed }: Poll): number {
+    if (resolvedMs === Infinity) return Number(hasFailed || !session.process.alive);
+    const leases = Math.floor((resolvedMs - sentMs) / Math.min(this.leaseMs, this.timeoutMs));
+    // The server that these clients use may itself lose a response, and cannot disown its jobs.
+    const hasIdentity = kind === "library" || kind === "http";
+    const isDisturbed = !hasIdentity && this.ledger.faultsBetween(sentMs, resolvedMs).length > 0;
+    return Math.max(leases, Number(isDisturbed));
+  }
+
+  /** Returns the last time at which a poll may have leased a job. A fault may delay its request. */
+  private endOf({ sentMs, resolvedMs }: Poll): number {
+    const waitMs = Math.max(...this.ledger.valuesOf("leaseMs"));
+    const endMs = resolvedMs === Infinity ? sentMs + waitMs : resolvedMs;
+    const faults = this.ledger.faultsBetween(sentMs, endMs);
+    return Math.max(endMs, ...faults.map(({ toMs }) => toMs + waitMs));
+  }
+}

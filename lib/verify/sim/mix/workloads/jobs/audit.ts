@@ -1,0 +1,234 @@
+/**
+ * This module reads the final state of the workload `jobs`, and judges it with everything that
+ * clients have been told about their jobs.
+ */
+
+import { textOf } from "../../../../../base/bytes.ts";
+import type { BatchRecord } from "../../../../../queue/batch/batch_reader.ts";
+import { readAll } from "../../../deployment/clients.ts";
+import type { ExcuseName } from "../../excuses.ts";
+import type { Call } from "../../history.ts";
+import { Attempts } from "./attempts.ts";
+import { DeliveryJudge, TOLERANCE_MS } from "./judge.ts";
+import type { Job, JobLedger } from "./ledger.ts";
+import { DEAD_LETTERS } from "./settings.ts";
+import { COUNT_NAMES, type Counts, type JobViews, type Sighting, VIEWS } from "./views.ts";
+
+/** Metrics may be a few seconds old. */
+const COMPARISONS = 8;
+const FINAL_STATES: readonly string[] = ["done", "cancelled", "expired"];
+
+interface Letter {
+  readonly job: Job;
+  readonly tries: number;
+}
+
+export async function auditJobs(ledger: JobLedger, views: JobViews): Promise<void> {
+  const { world } = ledger;
+  const counts = await compareViews(ledger, views);
+  const fromMs = world.nowMs;
+  await done(ledger, () => views.list(world.operator, "library", 1_000));
+  const dead = views.sightings.filter((one) => one.fromMs >= fromMs).map(({ job }) => job);
+  await Promise.all(ledger.jobs.map((job) => views.lookUp(world.operator, job, "library", 0)));
+  const letters = await readLetters(ledger);
+  ledger.recordTerm();
+  new JobAudit(ledger, views.sightings).run(new Set(dead), letters, counts);
+}
+
+async function done<Value>({ world }: JobLedger, call: () => Promise<Call<Value>>): Promise<Value> {
+  for (;; await world.sleep(200)) {
+    const { outcome, value } = await call();
+    if (outcome === "done") return value!;
+  }
+}
+
+async function compareViews(ledger: JobLedger, views: JobViews): Promise<Counts> {
+  const { world } = ledger;
+  for (let round = 1;; round += 1) {
+    const all = await Promise.all(VIEWS.map((view) => done(ledger, () => views.count(view))));
+    const listed = await done(ledger, () => views.list(world.operator, "http", 1_000));
+    const texts = all.map((counts) => COUNT_NAMES.map((name) => `${counts[name]} ${name}`).join());
+    const agree = new Set(texts).size === 1 && listed.length === all[0].dead;
+    if (agree || round === COMPARISONS) {
+      world.judge.require(
+        agree,
+        "Lists, counts, metrics and `explain` agree",
+        () => `the list has ${listed}; ${texts.map((text, at) => `${VIEWS[at]} has ${text}`)}`,
+      );
+      return all[0];
+    }
+    await world.sleep(2_000);
+  }
+}
+
+async function readLetters(ledger: JobLedger): Promise<Letter[]> {
+  const { world, settings } = ledger;
+  const letters = new Map<string, Letter>();
+  if (settings.declared.deadLetters === null) return [];
+  const { length } = world.deployment.metadata!.topics.get(DEAD_LETTERS)!.partitions;
+  await world.operator.retried(() => world.operator.client.latestMetadata());
+  for (let at = 0; at < length; at += 1) {
+    await readAll(world.operator, DEAD_LETTERS, at, (record: BatchRecord) => {
+      const [topic, partition, offset, tries] = ["topic", "partition", "offset", "tries"].map((
+        name,
+      ) => textOf(record.headers.findLast(({ key }) => key === `trilog-dead-${name}`)!.value!));
+      const job = ledger.jobOf(record.value, `${topic}/${partition}/${offset}`);
+      if (job !== null) letters.set(`${at}/${record.offset}`, { job, tries: Number(tries) });
+      return "";
+    });
+  }
+  return [...letters.values()];
+}
+
+class JobAudit {
+  private readonly attempts: Attempts;
+  private readonly deliveries: DeliveryJudge;
+
+  constructor(private readonly ledger: JobLedger, private readonly sightings: readonly Sighting[]) {
+    this.attempts = new Attempts(ledger);
+    this.deliveries = new DeliveryJudge(ledger, this.attempts);
+  }
+
+  run(dead: ReadonlySet<Job>, letters: readonly Letter[], counts: Counts): void {
+    const { ledger } = this;
+    const { messages, operations } = ledger.world;
+    for (const { address, body, topic, call } of messages.sentTo(ledger.settings.topic)) {
+      if (address === null || call.outcome !== "done") continue;
+      ledger.jobOf(body, `${topic}/${address.partition}/${address.offset}`);
+    }
+    this.deliveries.run();
+    for (const sighting of this.sightings) this.judgeSighting(sighting);
+    for (const job of ledger.jobs) {
+      const own = letters.filter((letter) => letter.job === job);
+      this.judgeEnd(job, dead.has(job) || own.length > 0);
+      this.judgeLetters(job, own, dead.has(job));
+    }
+    this.judgeTotals(counts);
+    const isRejected = (job: Job) => job.deliveries.some(({ outcome }) => outcome === "reject");
+    operations.add("usedUp", [...dead].filter((job) => !isRejected(job)).length);
+    operations.add("letters", letters.length);
+  }
+
+  private judgeSighting(sighting: Sighting): void {
+    const { ledger } = this;
+    const { job, state, attempts, value, fromMs, toMs } = sighting;
+    const spent = this.attempts.spentBy(job, toMs);
+    ledger.require(
+      [job],
+      // The attempts of a job that is running or has ended include the last one.
+      (attempts ?? 0) <= spent + Number(state !== "dead") &&
+        (state !== "dead" || this.attempts.mayBeDead(job, toMs)),
+      "A job loses no attempt unless its handler was called or it may have crashed its worker",
+      () => `is ${state} with ${attempts} attempts, after at most ${spent} failures`,
+    );
+    ledger.require(
+      [job],
+      this.hasCause(sighting),
+      "A job ends only through its worker, a cancellation or its expiry",
+      () => `is ${state} at ${toMs} ms${value == null ? "" : `, with the result ${value}`}`,
+    );
+    const earlier = this.sightings.find((other) =>
+      other.job === job && other.toMs < fromMs && FINAL_STATES.includes(other.state)
+    );
+    ledger.require(
+      [job],
+      earlier === undefined || state === "forgotten" ||
+        (state === earlier.state && (value ?? null) === (earlier.value ?? null)),
+      "The result of a job never changes",
+      () => `was ${earlier!.state} with ${earlier!.value}, and then ${state} with ${value}`,
+    );
+    if (state !== "forgotten" || this.mayKeepNoResult(job, toMs)) return;
+    ledger.world.judge.requireExcuse(
+      ledger.excuseOf(job.message) ?? this.excuseForEviction(job, toMs),
+      "A result lasts as long as its group keeps results",
+      () => `job ${job.message.id} at ${job.address} is forgotten at ${toMs} ms`,
+    );
+  }
+
+  private hasCause({ job, state, value, toMs }: Sighting): boolean {
+    if (state === "cancelled") return this.deliveries.mayBeCancelled(job, toMs);
+    if (state === "expired") return this.deliveries.mayHaveExpired(job, toMs);
+    if (state === "forgotten") return this.deliveries.mayHaveEnded(job, toMs);
+    if (state !== "done") return state !== "lost";
+    const mayLackValue = this.mayKeepNoResult(job, toMs);
+    return job.deliveries.some((one) =>
+      one.outcome === "done" && one.reportedMs <= toMs &&
+      (value == null ? mayLackValue || one.poll.kind === "kafka" : value === one.value)
+    );
+  }
+
+  private mayKeepNoResult({ message: { call: { startMs } } }: Job, atMs: number): boolean {
+    const keptMs = Math.min(...this.ledger.valuesOf("keepResultsMs", startMs, atMs));
+    return startMs + keptMs - TOLERANCE_MS <= atMs;
+  }
+
+  private excuseForEviction({ message: { call } }: Job, atMs: number): ExcuseName | null {
+    const { plan, history } = this.ledger.world;
+    const isFull = history.periodsBetween(["disk_full"], call.startMs - 5_000, atMs).length > 0;
+    return isFull || plan.cluster.limits?.resultsBytes !== undefined ? "evicted_result" : null;
+  }
+
+  private judgeEnd(job: Job, isDead: boolean): void {
+    const { ledger, deliveries } = this;
+    const { nowMs, history, messages, judge, plan } = ledger.world;
+    const { message } = job;
+    const hasEnded = isDead || job.deliveries.some(({ outcome }) => outcome === "done") ||
+      deliveries.mayBeCancelled(job, nowMs) || deliveries.mayHaveExpired(job, nowMs);
+    if (hasEnded || message.call.outcome !== "done") return;
+    const resets = history.possibleCalls(["reset_group"], ledger.settings.group);
+    const isDiscarded = resets.some(({ details }) => details!.kind === "latest");
+    // A share group that a Kafka consumer creates begins at the end of its topics.
+    const isSkipped = ledger.settings.workers.includes("kafka") && ledger.groupLosses().length > 0;
+    // The list of dead jobs drops those that have a letter, which may itself be gone.
+    const isDropped = this.attempts.mayBeDead(job, nowMs) &&
+      (ledger.excuseOf(message) ?? (plan.cluster.limits?.copiedJobs ? this.lostLetter(job) : null));
+    judge.requireExcuse(
+      messages.excuseForLoss(message) ?? (isDropped || null) ??
+        (isDiscarded ? ledger.excuseOf(message) : isSkipped ? "new_share_group" : null),
+      "A job stays until it is done, dead, cancelled or expired",
+      () => `job ${message.id} at ${job.address} is gone after ${job.deliveries.length} deliveries`,
+    );
+  }
+
+  private lostLetter({ message: { call: { startMs } } }: Job): ExcuseName | null {
+    const { history, messages } = this.ledger.world;
+    return history.lossOf(DEAD_LETTERS, null, [startMs, Infinity])?.excuse ??
+      (messages.mayHaveExpired(DEAD_LETTERS, startMs) ? "retention" : null);
+  }
+
+  private judgeLetters(job: Job, letters: readonly Letter[], isListed: boolean): void {
+    const { ledger, attempts } = this;
+    const { nowMs } = ledger.world;
+    const deaths = attempts.mayBeDead(job, nowMs)
+      ? 1 + ledger.commandsFor(job, "retry_job", "dead").length
+      : 0;
+    const spent = attempts.spentBy(job, nowMs);
+    const mayLack = !isListed || this.lostLetter(job) !== null ||
+      ledger.valuesOf("deadLetters", job.message.call.startMs).includes(null);
+    ledger.require(
+      [job],
+      (letters.length > 0 || mayLack) && letters.every(({ tries }) => tries <= spent) &&
+        (letters.length <= deaths || (deaths > 0 && this.lostLetter(job) !== null)),
+      "Each death of a job has one dead letter",
+      () => `has the letters of attempts [${letters.map(({ tries }) => tries)}]`,
+    );
+  }
+
+  private judgeTotals({ completed }: Counts): void {
+    const { ledger } = this;
+    const { jobs, world: { messages, plan } } = ledger;
+    const { topic } = ledger.settings;
+    if (plan.topics.some(({ name, isShared }) => name === topic && isShared)) return;
+    if (messages.sentTo(topic).some((message) => ledger.excuseOf(message) !== null)) return;
+    const reported = jobs.filter((job) => job.deliveries.some(({ outcome }) => outcome === "done"));
+    const certain = reported.filter((job) =>
+      !this.deliveries.mayBeCancelled(job, Infinity) &&
+      job.deliveries.some((one) => one.outcome === "done" && this.attempts.isInTime(one))
+    );
+    ledger.world.judge.require(
+      completed >= certain.length && completed <= reported.length,
+      "The count of completed jobs is that of the workers",
+      () => `it is ${completed}, and workers completed ${certain.length} to ${reported.length}`,
+    );
+  }
+}

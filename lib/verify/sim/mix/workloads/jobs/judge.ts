@@ -1,0 +1,227 @@
+/** This module judges the deliveries of the workload `jobs` at the end of a run. */
+
+import { KEY_CLAIMS_LEVEL } from "../../../../../base/levels.ts";
+import { firstLevelOf } from "../../plan.ts";
+import type { Attempts } from "./attempts.ts";
+import type { Delivery, Job, JobLedger } from "./ledger.ts";
+
+/** The allowance for the drift and the rounding of clocks. */
+export const TOLERANCE_MS = 150;
+/** A due time may be rounded up by about this much. */
+const ROUNDING_MS = 1_500;
+
+export class DeliveryJudge {
+  /** The deliveries that were valid when they arrived, in that order. */
+  private readonly current: readonly Delivery[];
+
+  constructor(private readonly ledger: JobLedger, private readonly attempts: Attempts) {
+    this.current = ledger.jobs.flatMap(({ deliveries }) => deliveries)
+      .filter((delivery) => attempts.isCurrent(delivery))
+      .sort((left, right) => left.receivedMs - right.receivedMs);
+  }
+
+  run(): void {
+    for (const job of this.ledger.jobs) {
+      this.ledger.world.judge.require(
+        job.message.call.outcome !== "refused",
+        "A refused call has no effect",
+        () => `${job.message.id} was not added, but is a job at ${job.address}`,
+      );
+      for (const delivery of job.deliveries) {
+        this.judgeAttempt(delivery);
+        this.judgeTime(delivery);
+        this.judgeEnded(delivery);
+      }
+    }
+    let held: Delivery[] = [];
+    for (const [at, delivery] of this.current.entries()) {
+      held = held.filter((other) => this.attempts.heldUntilMs(other) > delivery.receivedMs);
+      this.judgeSuccession(delivery);
+      this.judgeLimits(delivery, held, at);
+      this.judgeOrder(delivery, held);
+      held.push(delivery);
+    }
+  }
+
+  /** Returns whether a job may have been finished or dead at some time up to `atMs`. */
+  mayHaveEnded(job: Job, atMs: number): boolean {
+    const isDone = ({ outcome, reportedMs }: Delivery) => outcome === "done" && reportedMs <= atMs;
+    return job.deliveries.some(isDone) || this.mayBeCancelled(job, atMs) ||
+      this.mayHaveExpired(job, atMs) || this.attempts.mayBeDead(job, atMs);
+  }
+
+  mayBeCancelled(job: Job, atMs: number): boolean {
+    return this.ledger.commandsFor(job, "cancel_job").some(({ call }) => call.startMs <= atMs);
+  }
+
+  mayHaveExpired({ plan, message: { call } }: Job, atMs: number): boolean {
+    if (plan?.expiresInMs === undefined) return false;
+    return call.startMs + (plan.delayMs ?? 0) + plan.expiresInMs - TOLERANCE_MS <= atMs ||
+      this.hasDoubtfulTime(call.startMs, atMs);
+  }
+
+  /** A minority of wrong clocks changes nothing only while the other servers hear each other. */
+  private hasDoubtfulTime(fromMs: number, toMs: number): boolean {
+    const { history, plan } = this.ledger.world;
+    const kinds = this.ledger.faultsBetween(0, toMs).map(({ kind }) => kind);
+    const hasLasting = plan.events.some(({ kind }) => kind === "lasting_clock");
+    const clocks = kinds.filter((kind) => kind.startsWith("clock")).length + Number(hasLasting);
+    return clocks > 0 && kinds.length > 1 ||
+      history.periodsBetween(["sleep"], 0, fromMs).length > 0;
+  }
+
+  private judgeAttempt(delivery: Delivery): void {
+    const { ledger, attempts } = this;
+    const { job, attempt, receivedMs, poll } = delivery;
+    const spent = attempts.spentBy(job, receivedMs, delivery);
+    ledger.require(
+      [job],
+      attempt <= spent + 1,
+      "A job loses no attempt unless its handler was called or it may have crashed its worker",
+      () => `reached ${poll.session.name} as attempt ${attempt}, after at most ${spent} failures`,
+    );
+    const retries = ledger.groupLosses().length > 0
+      ? Infinity
+      : Math.max(...ledger.valuesOf("retries", job.message.call.startMs, receivedMs));
+    // A job whose worker dies may be spared once, and an early delivery may never be recorded.
+    const repeats = job.deliveries.filter((other) =>
+      other.attempt === attempt && other.value !== null && other.outcome !== "release" &&
+      !other.isUnconfirmed
+    );
+    const isRevived = ledger.commandsFor(job, "retry_job", "dead").length > 0;
+    ledger.require(
+      [job],
+      attempt <= retries + 1 && (repeats.length <= 2 || isRevived),
+      "A job runs at most once more than its retries allow",
+      () => `ran attempt ${attempt} ${repeats.length} times, with ${retries} retries`,
+    );
+  }
+
+  private judgeTime({ job, poll, receivedMs }: Delivery): void {
+    const { delayMs = 0, expiresInMs = Infinity } = job.plan ?? {};
+    const { startMs, effectUntilMs } = job.message.call;
+    const earlyMs = startMs + delayMs - receivedMs;
+    const isLate = poll.sentMs > effectUntilMs + delayMs + expiresInMs + ROUNDING_MS;
+    const isStarted = this.ledger.commandsFor(job, "retry_job", "delayed")
+      .some(({ call }) => call.startMs <= receivedMs);
+    if ((earlyMs <= TOLERANCE_MS || isStarted) && !isLate) return;
+    this.ledger.world.judge.requireExcuse(
+      this.hasDoubtfulTime(isLate ? receivedMs : startMs, receivedMs) ? "wrong_clocks" : null,
+      "A job is delivered only between its due time and its expiry",
+      () => `job ${job.message.id} with ${JSON.stringify(job.plan)} arrived at ${receivedMs} ms`,
+    );
+  }
+
+  /** Checks a delivery against what was acknowledged before it was requested. */
+  private judgeEnded({ job, poll }: Delivery): void {
+    const { ledger } = this;
+    const isCancelled = ledger.commandsFor(job, "cancel_job").some(({ call, selection }) =>
+      selection.address === job.address && call.value === 1 && call.endMs < poll.sentMs &&
+      call.startMs > job.message.call.effectUntilMs
+    );
+    // A group without order accepts a result even after the lease has expired.
+    const isDone = !ledger.valuesOf("ordered").includes(true) &&
+      job.deliveries.some(({ outcome, acknowledgedMs, poll: { kind } }) =>
+        outcome === "done" && kind === "library" && acknowledgedMs < poll.sentMs
+      );
+    ledger.require(
+      [job],
+      !isCancelled && !isDone,
+      "A finished job does not run again",
+      () => `was ${isDone ? "done" : "cancelled"}, but reached ${poll.session.name}`,
+    );
+  }
+
+  /** Compares a delivery with the previous one of its job. */
+  private judgeSuccession(delivery: Delivery): void {
+    const { ledger, attempts } = this;
+    const { job, attempt, poll, receivedMs } = delivery;
+    const before = job.deliveries.slice(0, job.deliveries.indexOf(delivery))
+      .findLast((other) => attempts.isCurrent(other));
+    if (before === undefined) return;
+    ledger.require(
+      [job],
+      attempts.heldUntilMs(before) <= receivedMs,
+      "A job does not start again while the lease of its worker lasts",
+      () => `is leased to both ${before.poll.session.name} and ${poll.session.name}`,
+    );
+    const outcome = attempts.isInTime(before) ? before.outcome : null;
+    const isRevived = ledger.commandsFor(job, "retry_job", "dead").length > 0;
+    ledger.require(
+      [job],
+      outcome !== "done" && (outcome !== "reject" || isRevived),
+      "A finished job does not run again",
+      () => `had the outcome ${outcome}, but reached ${poll.session.name}`,
+    );
+    const { isPrefetched, isUnconfirmed } = before;
+    const hasCrashed = before.outcome === null && before.value !== null && !isPrefetched &&
+      !isUnconfirmed && ledger.valuesOf("timeoutMs").every((timeoutMs) => timeoutMs === 0) &&
+      ledger.failoversBetween(before.poll.sentMs, receivedMs) === 0;
+    const least = before.attempt + Number(outcome === "retry" || hasCrashed);
+    ledger.require(
+      [job],
+      attempt >= least || isRevived || isUnconfirmed,
+      "Each failure of a job counts as an attempt",
+      () => `has attempt ${attempt} after attempt ${before.attempt} has failed`,
+    );
+  }
+
+  private judgeLimits(delivery: Delivery, held: readonly Delivery[], at: number): void {
+    const { ledger } = this;
+    const { job, poll, receivedMs } = delivery;
+    const limits = ledger.valuesOf("concurrency", poll.sentMs, receivedMs);
+    const limit = Math.max(...limits.map((one) => one ?? Infinity));
+    ledger.require(
+      [job, ...held.map((other) => other.job)],
+      held.length < limit,
+      "A group runs no more jobs than its limit, and none while it is paused",
+      () => `was delivered beside ${held.length} others, but the limit is ${limit}`,
+    );
+    const [rate] = ledger.valuesOf("rate", poll.sentMs, receivedMs);
+    const first = rate === null ? undefined : this.current[at - rate.limit];
+    if (rate === null || first === undefined) return;
+    const fromMs = first.poll.sentMs;
+    // A fault may hold a response back, and a new coordinator does not know the earlier starts.
+    const isSteady = ledger.valuesOf("rate", fromMs, receivedMs).every((other) => other === rate) &&
+      ledger.world.history.periodsBetween(null, fromMs, receivedMs).length === 0 &&
+      ledger.failoversBetween(fromMs, receivedMs) === 0 &&
+      ledger.world.plan.cluster.links.loss === 0;
+    ledger.require(
+      [job],
+      !isSteady || receivedMs - first.receivedMs > rate.periodMs - TOLERANCE_MS,
+      "A group starts no more jobs than its rate allows",
+      () => `started ${receivedMs - first.receivedMs} ms after ${first.job.message.id}`,
+    );
+  }
+
+  private judgeOrder({ job, receivedMs }: Delivery, held: readonly Delivery[]): void {
+    const { ledger } = this;
+    if (job.message.key === null) return;
+    const [partition, offset] = positionOf(job);
+    const keepsClaims = firstLevelOf(ledger.world.plan.cluster) >= KEY_CLAIMS_LEVEL;
+    for (const other of ledger.jobs) {
+      if (other === job || other.message.key !== job.message.key) continue;
+      const [otherPartition, otherOffset] = positionOf(other);
+      const fromMs = Math.min(job.message.call.startMs, other.message.call.startMs);
+      if (otherPartition !== partition) continue;
+      if (ledger.valuesOf("ordered", fromMs, receivedMs).includes(false)) continue;
+      const isEarlier = otherOffset < offset && other.plan !== null && !other.plan.delayMs;
+      const hasStarted = keepsClaims &&
+        other.deliveries.some((delivery) =>
+          delivery.receivedMs < receivedMs && delivery.value !== null &&
+          this.attempts.isCurrent(delivery)
+        );
+      const isRunning = held.some((delivery) => delivery.job === other);
+      ledger.require(
+        [job, other],
+        !isRunning && (!(isEarlier || hasStarted) || this.mayHaveEnded(other, receivedMs)),
+        "The jobs of a key run one at a time, in order",
+        () => `was delivered at ${receivedMs} ms, before ${other.message.id} had ended`,
+      );
+    }
+  }
+}
+
+function positionOf({ address }: Job): number[] {
+  return address.split("/").slice(1).map(Number);
+}

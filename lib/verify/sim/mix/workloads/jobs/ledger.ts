@@ -1,0 +1,253 @@
+/**
+ * This module records the jobs of the workload `jobs`, and what its workers have asked for, received
+ * and reported. It also tells the judge which settings and commands may have applied at a time.
+ */
+
+import { raftGroupName } from "../../../../../queue/broker/replica_manifest.ts";
+import { coordinatorPartitionOf } from "../../../../../queue/client/coordinators.ts";
+import type { JobGroupSettings } from "../../../../../queue/client/job_types.ts";
+import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
+import type { ExcuseName } from "../../excuses.ts";
+import type { Call, Period } from "../../history.ts";
+import type { Message } from "../../messages.ts";
+import type { Session } from "../../session.ts";
+import type { MixWorld } from "../../world.ts";
+import type { Change, JobPlan, Settings, WorkerKind } from "./settings.ts";
+
+export type Outcome = "done" | "retry" | "reject" | "release";
+
+/** One stored copy of a message. */
+export interface Job {
+  readonly message: Message;
+  readonly address: string;
+  /** It is null for the message of another workload. */
+  readonly plan: JobPlan | null;
+  readonly deliveries: Delivery[];
+}
+
+/** One request for jobs. */
+export interface Poll {
+  readonly session: Session;
+  readonly kind: WorkerKind;
+  readonly sentMs: number;
+  /** The time from which the worker knew the jobs of this request, or had disowned them. */
+  resolvedMs: number;
+  hasFailed: boolean;
+}
+
+export interface Delivery {
+  readonly job: Job;
+  readonly poll: Poll;
+  readonly attempt: number;
+  readonly receivedMs: number;
+  readonly isPrefetched: boolean;
+  /** Whether it was delivered early, and no coordinator has confirmed it since. */
+  isUnconfirmed: boolean;
+  /** Whether the coordinator must assume at a timeout that the job has been waiting in its worker. */
+  readonly mayWait: boolean;
+  /** The time at which the last request that certainly renewed its lease was sent. */
+  renewedMs: number;
+  /** A Kafka consumer loses its jobs with its connection, which it knows to have lasted until then. */
+  connectedMs: number;
+  /** The value with which the handler ends, or null until the handler has been called. */
+  value: string | null;
+  outcome: Outcome | null;
+  /** These times are infinite until the event has happened. */
+  reportedMs: number;
+  acknowledgedMs: number;
+  lostMs: number;
+}
+
+export type Receipt =
+  & Pick<Delivery, "attempt">
+  & Partial<Pick<Delivery, "isPrefetched" | "isUnconfirmed" | "mayWait" | "connectedMs">>;
+
+/** The jobs that a command names. Without an address and an id, it has a filter. */
+export interface Selection {
+  readonly address?: string;
+  readonly id?: string;
+  readonly state?: "ready" | "delayed" | "blocked" | "running" | "dead";
+  readonly freeId?: boolean;
+}
+
+/** The settings of a group that a worker has created. Kafka's default has the fewest retries. */
+const DEFAULTS: Change = {
+  ...{ retries: 4, leaseMs: 30_000, timeoutMs: 0, ordered: false, deadLetters: null },
+  ...{ keepResultsMs: 0, earlyDelivery: false, concurrency: null, rate: null },
+};
+
+export class JobLedger {
+  readonly plans = new Map<Message, JobPlan>();
+  readonly polls: Poll[] = [];
+  /** The calls that have changed settings, each with the new values in its details. */
+  readonly changes: Call[] = [];
+  readonly commands: { readonly call: Call<number>; readonly selection: Selection }[] = [];
+  private readonly jobsByName = new Map<string, Job>();
+  private readonly terms: { readonly atMs: number; readonly term: number }[] = [];
+
+  constructor(readonly world: MixWorld, readonly settings: Settings) {}
+
+  get jobs(): Job[] {
+    return [...this.jobsByName.values()];
+  }
+
+  /** Returns the job with a body and an address, or null if no workload has recorded that body. */
+  jobOf(body: string | Uint8Array | null, address: string): Job | null {
+    const message = this.world.messages.identify(body);
+    if (message === null) return null;
+    const job = { message, address, plan: this.plans.get(message) ?? null, deliveries: [] };
+    return this.jobsByName.getOrInsert(`${message.id} ${address}`, job);
+  }
+
+  startPoll(session: Session, kind: WorkerKind): Poll {
+    this.recordTerm();
+    const sentMs = this.world.nowMs;
+    const poll = { session, kind, sentMs, resolvedMs: Infinity, hasFailed: false };
+    this.polls.push(poll);
+    return poll;
+  }
+
+  receive(poll: Poll, body: string | Uint8Array | null, address: string, receipt: Receipt) {
+    const { world } = this;
+    this.recordTerm();
+    const job = this.jobOf(body, address) ?? unknownJob(address);
+    const delivery: Delivery = {
+      ...{ job, poll, receivedMs: world.nowMs, renewedMs: poll.sentMs, connectedMs: Infinity },
+      ...{ isPrefetched: false, isUnconfirmed: false, mayWait: false, value: null, outcome: null },
+      ...{ reportedMs: Infinity, acknowledgedMs: Infinity, lostMs: Infinity, ...receipt },
+    };
+    job.deliveries.push(delivery);
+    world.operations.add("jobs");
+    world.scheduler.addTraceLine(
+      `${poll.session.name} receives ${job.message.id} at ${address}, attempt ${receipt.attempt}`,
+    );
+    return delivery;
+  }
+
+  report(delivery: Delivery, outcome: Outcome): void {
+    if (delivery.outcome !== null) return;
+    delivery.outcome = outcome;
+    delivery.reportedMs = this.world.nowMs;
+  }
+
+  recordTerm(): void {
+    const { deployment, nowMs: atMs } = this.world;
+    const partition = deployment.metadata?.topics.get(COORDINATOR_TOPIC)
+      ?.partitions[coordinatorPartitionOf(this.settings.group)];
+    const term = partition && deployment.leader(raftGroupName(partition))?.replica.raft.term;
+    if (term !== undefined) this.terms.push({ atMs, term });
+  }
+
+  /** Returns how often the coordinator may have changed between two times. */
+  failoversBetween(fromMs: number, toMs: number): number {
+    const before = this.terms.findLast(({ atMs }) => atMs <= fromMs)?.term ?? 0;
+    const after = this.terms.find(({ atMs }) => atMs >= toMs) ?? this.terms.at(-1);
+    return Math.abs((after?.term ?? 0) - before);
+  }
+
+  /** Returns the faults of servers and of the network that overlap two times. */
+  faultsBetween(fromMs: number, toMs: number): Period[] {
+    return this.world.history.periodsBetween(null, fromMs, toMs)
+      .filter(({ kind }) => !kind.endsWith("_program"));
+  }
+
+  /** Returns the values that a setting may have had between two times. */
+  valuesOf<Name extends keyof JobGroupSettings>(
+    name: Name,
+    fromMs = 0,
+    toMs = Infinity,
+  ): JobGroupSettings[Name][] {
+    const { group, topic, declared } = this.settings;
+    const changes = this.changes.filter(({ details, outcome, startMs }) =>
+      name in details! && outcome !== "refused" && startMs <= toMs
+    );
+    const isLost = this.groupLosses().some(({ cause }) => cause.startMs <= toMs);
+    const replacedMs = Math.max(
+      ...changes.filter(({ outcome, endMs }) => outcome === "done" && endMs < fromMs)
+        .map(({ startMs }) => startMs),
+    );
+    // A request that the library has repeated may still be on its way while a fault lasts.
+    const isCurrent = ({ startMs, effectUntilMs }: Call) =>
+      isLost || effectUntilMs >= replacedMs ||
+      this.faultsBetween(startMs, effectUntilMs).length > 0;
+    const values = [
+      ...changes.filter(isCurrent).map(({ details }) => details![name]),
+      // The worker of a queue applies its settings again whenever it starts.
+      ...group === topic && name in declared ? [declared[name]] : [],
+      ...isLost || changes.length === 0 ? [DEFAULTS[name]] : [],
+    ];
+    return values as JobGroupSettings[Name][];
+  }
+
+  /** Returns the events that may have taken the group's settings, with the states of its jobs. */
+  groupLosses(): { excuse: ExcuseName; cause: Message["call"] }[] {
+    const { history } = this.world;
+    const { group } = this.settings;
+    const own = coordinatorPartitionOf(group);
+    const deletions = history.possibleCalls(["delete_group"], group);
+    return [
+      ...history.losses.filter(({ topic, partition, cause }) =>
+        cause.outcome !== "refused" &&
+        (topic === null || topic === this.settings.topic && partition === null ||
+          topic === COORDINATOR_TOPIC && (partition ?? own) === own)
+      ),
+      ...deletions.map((cause) => ({ excuse: "deleted_group" as const, cause })),
+    ];
+  }
+
+  /** Returns the reason why the state of a message's job may have vanished or gone back, or null. */
+  excuseOf(message: Message): ExcuseName | null {
+    const { history, messages } = this.world;
+    const { startMs } = message.call;
+    const loss = this.groupLosses().find(({ cause }) => cause.effectUntilMs >= startMs);
+    const resets = history.possibleCalls(["reset_group"], this.settings.group, startMs);
+    return loss?.excuse ?? (resets.length > 0 ? "reset" : messages.excuseForLoss(message));
+  }
+
+  /** Fails the run unless a promise holds, or one of the jobs has been hit by a loss. */
+  require(jobs: readonly Job[], holds: boolean, promise: string, evidence: () => string): void {
+    if (holds) return;
+    const excuse = jobs.map(({ message }) => this.excuseOf(message)).find((one) => one !== null);
+    const [{ message, address }] = jobs;
+    const text = () => `job ${message.id} at ${address} ${evidence()}`;
+    this.world.judge.requireExcuse(excuse ?? null, promise, text);
+  }
+
+  /** Returns the commands of a kind that may have changed a job, in a state if one is given. */
+  commandsFor(
+    { message, address, plan }: Job,
+    kind: "cancel_job" | "retry_job",
+    state?: Selection["state"],
+  ): JobLedger["commands"] {
+    return this.commands.filter(({ call, selection }) => {
+      if (call.kind !== kind) return false;
+      const isDisturbed = this.faultsBetween(call.startMs, call.effectUntilMs).length > 0;
+      if (call.effectUntilMs < message.call.startMs && !isDisturbed) return false;
+      if (selection.address === undefined && selection.id === undefined) {
+        return (selection.state ?? state) === (state ?? selection.state);
+      }
+      const isNamed = selection.address === address ||
+        selection.id !== undefined && selection.id === plan?.id;
+      return isNamed && this.mayHaveChangedJob(call);
+    });
+  }
+
+  private mayHaveChangedJob({ outcome, value, error, startMs, endMs }: Call<number>): boolean {
+    if (outcome === "refused") return error!.message.includes("which is now finished");
+    if (outcome === "unknown" || value! > 0) return true;
+    // The repetition of a request whose response was lost finds the job changed already.
+    return this.faultsBetween(startMs, endMs).some(({ kind, fromMs }) =>
+      fromMs >= startMs || !["crash", "power", "restart"].includes(kind)
+    );
+  }
+}
+
+/** A shared topic also holds messages that no workload has recorded, such as dead letters. */
+function unknownJob(address: string): Job {
+  const call = { startMs: 0, effectUntilMs: Infinity, outcome: "unknown" } as const;
+  const message = {
+    ...{ id: "?", topic: "", key: null, body: "", data: null, sender: null, call },
+    ...{ address: null, mayRepeat: null, mayBeMissing: null },
+  };
+  return { message, address, plan: null, deliveries: [] };
+}

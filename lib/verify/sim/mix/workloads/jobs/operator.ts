@@ -1,0 +1,93 @@
+/** This module manages the group of the workload `jobs`, through the library and HTTP. */
+
+import type { JobGroup } from "../../../../../queue/client/job_group.ts";
+import { describeWork, resetWorkTo } from "../../../../../queue/client/work_groups.ts";
+import type { Call } from "../../history.ts";
+import type { Session } from "../../session.ts";
+import type { JobLedger, Selection } from "./ledger.ts";
+import { type Change, HOUR_MS, type Via } from "./settings.ts";
+
+export class JobOperator {
+  constructor(private readonly ledger: JobLedger) {}
+
+  private get session(): Session {
+    return this.ledger.world.operator;
+  }
+
+  private get group(): JobGroup {
+    return this.session.client.jobs(this.ledger.settings.group);
+  }
+
+  /** Creates the group if it is missing, and undoes the settings that would hold back its jobs. */
+  async open(): Promise<void> {
+    const { world, settings: { declared } } = this.ledger;
+    const settings = { ...declared, concurrency: null, rate: null };
+    while ((await this.configure(settings)).outcome !== "done") await world.sleep(200);
+  }
+
+  configure(change: Change): Promise<Call> {
+    const topics = [this.ledger.settings.topic];
+    return this.change(
+      "configure_group",
+      change,
+      () => this.group.configure({ ...change, topics }),
+    );
+  }
+
+  /** A group that resumes gets its earlier limit back, which the judge takes for no limit. */
+  setPaused(isPaused: boolean, via: Via): Promise<Call> {
+    const verb = isPaused ? "pause" : "resume";
+    const route = `POST /groups/${this.ledger.settings.group}/${verb}`;
+    const send = () => via === "http" ? this.session.http(route, {}) : this.group[verb]();
+    return this.change(`${verb}_group`, { concurrency: isPaused ? 0 : null }, send);
+  }
+
+  /** Retries or cancels jobs, and resolves with a call whose value is their number. */
+  act(verb: "retry" | "cancel", selection: Selection, via: Via, session = this.session) {
+    const { commands, settings: { group, topic } } = this.ledger;
+    const { freeId, ...named } = selection;
+    const target = Object.keys(named).length > 0 ? named : { topic };
+    const needs = [["consume", topic]] as const;
+    const description = { kind: `${verb}_job`, subject: group, via, needs, details: { ...target } };
+    return session.call<number>(description, async (call) => {
+      commands.push({ call: call as Call<number>, selection });
+      if (via === "http") {
+        const route = `POST /groups/${group}/jobs/${verb}`;
+        return (await session.http<{ count: number }>(route, { ...target, free_id: freeId })).count;
+      }
+      const jobs = named.address ?? (named.id === undefined ? target : { id: named.id });
+      return await session.client.jobs(group)[verb](jobs, freeId === undefined ? {} : { freeId });
+    });
+  }
+
+  reset(kind: "earliest" | "latest"): Promise<Call> {
+    const { session, ledger: { settings: { group, topic } } } = this;
+    return session.call({ kind: "reset_group", subject: group, details: { kind } }, async () => {
+      const described = await describeWork(session.client, group);
+      if (described !== null) await resetWorkTo(session.client, described, topic, { kind }, null);
+    });
+  }
+
+  delete(): Promise<Call> {
+    const description = { kind: "delete_group", subject: this.ledger.settings.group };
+    return this.session.call(description, () => this.group.delete());
+  }
+
+  /** Starts the jobs that were added with a long delay. */
+  async startDelayed(): Promise<void> {
+    const page = await this.group.list({ state: "delayed", limit: 1_000 }).catch(() => null);
+    const jobs = (page?.jobs ?? []).map(({ value, address }) => this.ledger.jobOf(value, address));
+    await Promise.all(
+      jobs.filter((job) => job?.plan?.delayMs === HOUR_MS)
+        .map((job) => this.act("retry", { address: job!.address }, "library")),
+    );
+  }
+
+  private change(kind: string, change: Change, send: () => Promise<unknown>): Promise<Call> {
+    const { changes, settings: { group } } = this.ledger;
+    return this.session.call({ kind, subject: group, details: { ...change } }, (call) => {
+      changes.push(call);
+      return send();
+    });
+  }
+}

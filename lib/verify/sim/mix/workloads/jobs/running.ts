@@ -1,0 +1,123 @@
+/** This module runs the workload `jobs`: it supervises the workers, and brings all jobs to an end. */
+
+import type { Call } from "../../history.ts";
+import type { WorkloadPlan } from "../../plan.ts";
+import type { Program } from "../../programs.ts";
+import type { Session } from "../../session.ts";
+import type { RunningWorkload } from "../../workload.ts";
+import type { MixWorld } from "../../world.ts";
+import { backlogOf } from "../steps/backlog.ts";
+import { JobAdder } from "./adding.ts";
+import { auditJobs } from "./audit.ts";
+import { EarlyDeliveries } from "./early_deliveries.ts";
+import { RESTART_MS } from "./handler.ts";
+import { type Job, JobLedger } from "./ledger.ts";
+import { LibraryWorker } from "./library_worker.ts";
+import { JobOperator } from "./operator.ts";
+import { HttpWorker, ShareConsumer } from "./polling_workers.ts";
+import { HOUR_MS, type Settings, type WorkerKind } from "./settings.ts";
+import { JobViews } from "./views.ts";
+
+export class RunningJobs implements RunningWorkload {
+  readonly ledger: JobLedger;
+  readonly adder: JobAdder;
+  readonly operator: JobOperator;
+  readonly views: JobViews;
+  readonly early: EarlyDeliveries;
+  private workers: Program[] = [];
+  private isAssisting = false;
+
+  constructor(readonly world: MixWorld, private readonly plan: WorkloadPlan<Settings>) {
+    this.ledger = new JobLedger(world, plan.settings);
+    this.adder = new JobAdder(this.ledger, () => this.session);
+    this.operator = new JobOperator(this.ledger);
+    this.views = new JobViews(this.ledger);
+    this.early = new EarlyDeliveries(world.deployment, plan.settings.group);
+    world.atHealing(() => this.early.disarm());
+  }
+
+  get session(): Session {
+    return this.world.session(this.plan.user);
+  }
+
+  async setUp(): Promise<void> {
+    await this.operator.open();
+    this.workers = this.plan.settings.workers.map((kind, at) => this.startWorker(kind, at + 1));
+  }
+
+  /** Each partition gets a job, because a lasting fault may stop only one of them. */
+  async probe(): Promise<void> {
+    const { world } = this;
+    await this.operator.open();
+    if (!this.isAssisting) world.judge.watch(this.assist());
+    await Promise.all(["p0", "p1", "p2", "p3"].map(async (key) => {
+      for (;; await world.sleep(300)) {
+        const { value } = await this.adder.add([{ key, runs: ["done"] }], "library");
+        if (value === undefined) continue;
+        const job = this.ledger.jobs.find(({ message }) => message === value[0])!;
+        // A fault that has just healed may have cost the job its only attempt.
+        const hasEnded = () => job.deliveries.length > 0 || this.pending().length === 0;
+        while (!hasEnded()) await world.sleep(200);
+        return;
+      }
+    }));
+  }
+
+  pending(): string[] {
+    const { group, topic, declared } = this.plan.settings;
+    return backlogOf(this.world.deployment, group, topic)
+      .filter((reason) => declared.deadLetters !== null || !reason.endsWith("dead jobs"));
+  }
+
+  async audit(): Promise<void> {
+    this.isAssisting = false;
+    await auditJobs(this.ledger, this.views);
+    this.adder.judge();
+    if (!this.plan.settings.declared.earlyDelivery) return;
+    for (const [name, count] of Object.entries(this.early.counts)) {
+      this.world.operations.add(name, count);
+    }
+  }
+
+  /** Returns a job, counted from the newest, and prefers those that no worker has completed. */
+  pick(number: number): Job | null {
+    const { jobs } = this.ledger;
+    const open = jobs.filter((job) => job.deliveries.every(({ outcome }) => outcome !== "done"));
+    const among = open.length > 0 && number % 4 < 3 ? open : jobs;
+    return among.at(-1 - number % among.length) ?? null;
+  }
+
+  /** Stops the workers for a command, and starts them again after `forMs`. */
+  async withoutWorkers(forMs: number, command: () => Promise<Call>): Promise<Call> {
+    await Promise.all(this.workers.map((worker) => worker.stop(forMs)));
+    this.world.during("stop_program", this.plan.settings.group, forMs);
+    return await command();
+  }
+
+  private startWorker(kind: WorkerKind, number: number): Program {
+    const { ledger, world, early } = this;
+    const program: Program = world.startProgram({
+      name: `${kind}-worker${number}`,
+      user: this.plan.user,
+      role: "worker",
+      launch(session) {
+        const exit = () => {
+          world.during("kill_program", session.name, RESTART_MS);
+          if (program.session === session) program.kill(RESTART_MS);
+        };
+        const context = { ledger, exit };
+        if (kind === "library") return new LibraryWorker(session, context, early);
+        if (kind === "kafka") return new ShareConsumer(session, context).start();
+        return new HttpWorker(session, context, kind === "http").start();
+      },
+    });
+    return program;
+  }
+
+  private async assist(): Promise<void> {
+    const hasLongDelays = this.ledger.plans.values().some(({ delayMs }) => delayMs === HOUR_MS);
+    for (this.isAssisting = hasLongDelays; this.isAssisting; await this.world.sleep(500)) {
+      if (this.pending().length > 0) await this.operator.startDelayed();
+    }
+  }
+}
