@@ -63,6 +63,8 @@ Deno.test("a result survives if the disk fills up just after its report was admi
     space.requireBestLeader = (...request) => {
       admit(...request);
       disk.fill(0);
+      // The round follows at once, and would reuse the reading of the free space.
+      broker.space.recentRoom.atMs = -Infinity;
     };
   }
   const jobs = await cluster.settle(Promise.all(queues.map((queue) => queue.add(1))));
