@@ -16,7 +16,7 @@ export const firstBatchMutants: readonly Mutant[] = [
     put: "",
     breaks: "Below feature level 4, a refused first batch is reported as delivered.",
     killers,
-    seeds: [{ system: "producers", first: 1, count: 8 }],
+    seeds: [{ system: "producers", first: 1, count: 60 }],
   },
   {
     name: "machine-lets-first-batch-be-overtaken",
@@ -25,7 +25,7 @@ export const firstBatchMutants: readonly Mutant[] = [
     put: "",
     breaks: "At feature level 4, a refused first batch is reported as delivered.",
     killers,
-    seeds: [{ system: "producers", first: 2, count: 8 }],
+    seeds: [{ system: "producers", first: 1, count: 60 }],
   },
   {
     name: "idle-producer-counts-as-known",
@@ -66,7 +66,7 @@ export const firstBatchMutants: readonly Mutant[] = [
     put: "thrown",
     breaks: "After a short outage, librdkafka raises its epoch and stores a batch twice.",
     killers: gapKillers,
-    seeds: [{ system: "producers", first: 5, count: 6 }],
+    seeds: [{ system: "producers", first: 1, count: 60 }],
   },
   {
     name: "gap-never-ends",

@@ -22,9 +22,7 @@ import {
   MACHINE_FAULTS,
   type SystemName,
 } from "../../verify/sim/options.ts";
-import { TRANSACTION_FAULT_KINDS } from "../../verify/sim/transactions/options.ts";
 import { CLOCK_FAULT_KINDS } from "../../verify/sim/clocks/options.ts";
-import { PRODUCER_FAULT_KINDS } from "../../verify/sim/producers/options.ts";
 import { shrink } from "../../verify/sim/shrink.ts";
 import {
   mixPlanOf,
@@ -208,8 +206,6 @@ function kindOf(name: string): string {
   const kind = [
     ...FAULT_KINDS,
     ...DEPLOYMENT_FAULT_KINDS,
-    ...TRANSACTION_FAULT_KINDS,
-    ...PRODUCER_FAULT_KINDS,
     ...CLOCK_FAULT_KINDS,
     ...ACTIONS.keys(),
   ]

@@ -46,6 +46,8 @@ export class SimDisk implements Disk {
   private readonly random: Prng;
   private readonly syncMs: readonly [number, number];
   private capacityBytes: number | null;
+  /** The capacity to which the disk returns when its faults end. */
+  private healthyCapacityBytes: number | null = null;
   private directoryTree = new DirectoryTree();
   private locks = new Set<string>();
   /**
@@ -178,6 +180,12 @@ export class SimDisk implements Disk {
     this.capacityBytes = this.directoryTree.sizeBytes() + freeBytes;
   }
 
+  /** Like {@link fill}, but the disk stays that small when its faults end. */
+  shrink(freeBytes: number): void {
+    this.fill(freeBytes);
+    this.healthyCapacityBytes = this.capacityBytes;
+  }
+
   /** Adds a delay to each sync. The value 0 removes the delay. */
   setSlow(extraMs: number): void {
     this.extraSyncMs = extraMs;
@@ -201,7 +209,7 @@ export class SimDisk implements Disk {
 
   /** Removes the capacity limit, the sync delay, and all pending sync and read errors. */
   heal(): void {
-    this.capacityBytes = null;
+    this.capacityBytes = this.healthyCapacityBytes;
     this.extraSyncMs = this.failingSyncs = this.failingReads = 0;
   }
 

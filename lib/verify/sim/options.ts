@@ -14,7 +14,7 @@ export type GroupSystemName = typeof GROUP_SYSTEMS[number];
 
 /**
  * All systems. All but the first three run complete managers and brokers; see `deployment/`,
- * `transactions/`, `producers/`, `clocks/`, `disks/` and `mix/`.
+ * `clocks/` and `mix/`.
  */
 export const SYSTEMS = [
   ...GROUP_SYSTEMS,

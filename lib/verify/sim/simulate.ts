@@ -16,21 +16,16 @@ import {
   serverOptionsOf,
 } from "./deployment/options.ts";
 import { DeploymentSimulation } from "./deployment/simulation.ts";
-import {
-  DISK_SIM_FAULT_KINDS,
-  type DiskSimFault,
-  diskSimOptionsOf,
-  diskSimScheduleOf,
-} from "./disks/options.ts";
-import { DiskSimulation } from "./disks/simulation.ts";
 import { type Fault, scheduleOf } from "./faults.ts";
 import { GroupSimulation } from "./group_simulation.ts";
 import type { Reach } from "./mix/coverage.ts";
 import { drawPlan } from "./mix/generator.ts";
 import type { Plan as MixPlan } from "./mix/plan.ts";
-import { PRESETS } from "./mix/presets.ts";
+import { isPreset, PRESETS } from "./mix/presets.ts";
 import { MixSimulation } from "./mix/simulation.ts";
 import type { LockFaultKind } from "./mix/workloads/locks/mod.ts";
+import type { ProducerFaultKind } from "./mix/workloads/streams/producers/mod.ts";
+import type { TransactionFaultKind } from "./mix/workloads/streams/transactions/mod.ts";
 import {
   FAULT_KINDS,
   type FaultKind,
@@ -39,26 +34,12 @@ import {
   type SystemName,
 } from "./options.ts";
 import { BrokenInvariant } from "./oracle.ts";
-import { type ProducerFault, producerScheduleOf } from "./producers/faults.ts";
-import {
-  PRODUCER_FAULT_KINDS,
-  type ProducerFaultKind,
-  producerOptionsOf,
-} from "./producers/options.ts";
-import { ProducerSimulation } from "./producers/simulation.ts";
 import { Rejections } from "./rejections.ts";
 import { Scheduler } from "./scheduler.ts";
 import { optionsOf } from "./seed_options.ts";
 import { NoProgress, type Simulation } from "./simulation.ts";
 import type { Operations } from "./system.ts";
 import type { TlaWriter } from "./tla_trace.ts";
-import { type TransactionFault, transactionScheduleOf } from "./transactions/faults.ts";
-import {
-  TRANSACTION_FAULT_KINDS,
-  type TransactionFaultKind,
-  transactionOptionsOf,
-} from "./transactions/options.ts";
-import { TransactionSimulation } from "./transactions/simulation.ts";
 
 export interface SimResult {
   readonly seed: number;
@@ -87,8 +68,6 @@ export interface SimResult {
 export type AnyFault =
   | Fault
   | DeploymentFault
-  | TransactionFault
-  | ProducerFault
   | ClockFault;
 export type AnyFaultKind =
   | FaultKind
@@ -145,28 +124,6 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
     ...(faultsMs === undefined ? {} : { faultsMs }),
     ...(faultEveryMs === undefined ? {} : { faultEveryMs }),
   };
-  if (system === "transactions") {
-    const options = transactionOptionsOf(seed, {
-      ...timing,
-      ...selectKinds(TRANSACTION_FAULT_KINDS),
-      ...(level === undefined ? {} : { level }),
-    });
-    const schedule = faults as TransactionFault[] ?? transactionScheduleOf(seed, options);
-    const start = () =>
-      new TransactionSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
-    return { ...options, faults: schedule, start };
-  }
-  if (system === "producers") {
-    const options = producerOptionsOf(seed, {
-      ...timing,
-      ...selectKinds(PRODUCER_FAULT_KINDS),
-      ...(level === undefined ? {} : { level }),
-    });
-    const schedule = faults as ProducerFault[] ?? producerScheduleOf(seed, options);
-    const start = () =>
-      new ProducerSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
-    return { ...options, faults: schedule, start };
-  }
   if (system === "clocks") {
     const options = clockOptionsOf(seed, { ...timing, ...selectKinds(CLOCK_FAULT_KINDS) });
     const schedule = faults as ClockFault[] ?? clockScheduleOf(seed, options);
@@ -174,13 +131,7 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
       new ClockSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
     return { ...options, faults: schedule, start };
   }
-  if (system === "disks") {
-    const options = diskSimOptionsOf(seed, { ...timing, ...selectKinds(DISK_SIM_FAULT_KINDS) });
-    const schedule = faults as DiskSimFault[] ?? diskSimScheduleOf(seed, options);
-    const start = () => new DiskSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
-    return { ...options, faults: schedule, start };
-  }
-  if (system === "mix" || system === "locks" || system === "steps") {
+  if (isPreset(system)) {
     throw new Error("mixPlanOf returns the plans of the mix");
   }
   if (isDeployment(system)) {

@@ -1,15 +1,23 @@
 /** This test checks that the system `producers` passes, and that its runs exercise what they check. */
 
 import { assert, assertEquals } from "@std/assert";
-import { PRODUCER_FAULT_KINDS } from "../../../lib/verify/sim/producers/options.ts";
-import { cleanRuns, seedsFrom } from "./clean_run.ts";
+import { PRODUCER_FAULT_KINDS } from "../../../lib/verify/sim/mix/workloads/streams/producers/mod.ts";
+import { sweepSize } from "../../sweeps.ts";
+import { cleanSweep, seedsFrom } from "./clean_run.ts";
 
-const SEEDS = 8;
+const SEEDS = 30;
 
-Deno.test(`${SEEDS} seeds of producers store every delivered batch once and in order`, async () => {
-  const { faultsFired, operations } = await cleanRuns(seedsFrom(1, SEEDS), { system: "producers" });
-  const missing = PRODUCER_FAULT_KINDS.filter((kind) => !faultsFired[kind]);
-  assertEquals(missing, [], "every kind of fault must really have happened");
-  const { acknowledged, producers } = operations;
-  assert(acknowledged > 100 * SEEDS && producers > 10 * SEEDS, JSON.stringify(operations));
+Deno.test("seeds of producers store every delivered batch once and in order", async () => {
+  const count = sweepSize({ sample: 6, full: SEEDS });
+  await cleanSweep(
+    seedsFrom(1, SEEDS),
+    count,
+    { system: "producers" },
+    ({ faultsFired, operations }, runs) => {
+      const missing = PRODUCER_FAULT_KINDS.filter((kind) => !faultsFired[kind]);
+      assertEquals(missing, [], "every kind of fault must really have happened");
+      const { acknowledged, producers } = operations;
+      assert(acknowledged > 100 * runs && producers > 3 * runs, JSON.stringify(operations));
+    },
+  );
 });

@@ -13,7 +13,6 @@ import type { AnyFaultKind } from "../../../lib/verify/sim/simulate.ts";
 import { MUTANTS } from "../../mutants/mutants.ts";
 import { copyOfTree, mutated } from "../../mutants/tree.ts";
 import { runDeno } from "../../programs.ts";
-import { TRANSACTION_MISTAKES } from "./transaction_mistakes.ts";
 
 interface Mistake {
   readonly system: SystemName;
@@ -53,11 +52,6 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
   "new-leader-answers-unconfirmed": { system: "kv", faults: ["diverge", "transfer"] },
   "leader-lets-first-batch-be-overtaken": { system: "producers", faults: ["refuse"], seed: 1 },
   "machine-lets-first-batch-be-overtaken": { system: "producers", faults: ["refuse"], seed: 2 },
-  ...Object.fromEntries(
-    TRANSACTION_MISTAKES.map((
-      { mutant, ...rest },
-    ) => [mutant, { system: "transactions", ...rest }]),
-  ),
 };
 
 /** The wall-clock timeout is long, because a search is limited by its CPU time. */

@@ -43,13 +43,6 @@ const SEEDS: Partial<Record<SystemName, Record<number, string>>> = {
     1: "one leader of three whose clock was ahead for seconds silenced a schedule",
     2: "a single server sent no ticks for an hour after an outage",
   },
-  disks: {
-    3: "a follower that restarted on a full disk never reached the trim that would free it",
-    8: "no round of compaction ran on a full disk",
-    9: "an until-done topic freed nothing on a full disk, even when all its jobs were done",
-    10: "delayed jobs kept the finished ones on a full disk",
-    29: "a copied job kept a lower size limit from freeing space on a disk without a spare file",
-  },
   cluster: {
     1206: "a member that died before its coordinator took over kept its partitions for a minute",
   },

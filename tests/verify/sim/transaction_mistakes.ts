@@ -1,32 +1,42 @@
 /**
  * This module lists bugs that transactions once had. Each entry names the mutant that undoes the
- * fix, and a seed of the system `transactions` that then fails. Any change to a message or a timer
- * changes what a seed does, so a search begins at the listed seed and continues from there.
+ * fix, and the features of the seeds of the system `transactions` that can then fail. As a script, it
+ * hunts the mutants that its arguments name, or all of them. `--seconds` limits each hunt.
  */
 
-import type { TransactionFaultKind } from "../../../lib/verify/sim/transactions/options.ts";
+import { parseArgs } from "@std/cli/parse-args";
+import { hunt } from "./mix/hunt.ts";
 
-export interface TransactionMistake {
-  readonly mutant: string;
-  readonly seed: number;
-  /** The kinds of faults to which the run is restricted. */
-  readonly faults: readonly TransactionFaultKind[];
+const KAFKA = "transactions.kafka_writer";
+const LIBRARY = "transactions.library_writer";
+
+const TRANSACTION_MISTAKES: Readonly<Record<string, readonly string[]>> = {
+  "late-end-accepted": [KAFKA, "hold_request"],
+  "forwarded-without-ticket": [KAFKA, "hold_forwarded"],
+  "late-offsets-accepted": [KAFKA, "hold_request"],
+  "late-batch-accepted": [KAFKA, "hold_request"],
+  "aborted-transaction-goes-on-sending": [LIBRARY, "transactions.large"],
+  "offsets-apply-in-commit-order": ["transactions.library_copier", "hold_decision"],
+  "fenced-client-forgets-its-identity": [LIBRARY, "successor"],
+  "refused-retry-means-aborted": [LIBRARY, "hold_answer", "successor"],
+  "stale-member-epoch-accepted": ["transactions.kafka_member"],
+  "batch-of-librdkafka-rejected": [KAFKA],
+  "new-connection-inherits-no-ticket": [KAFKA],
+  "retried-offsets-reordered": [KAFKA],
+  "epoch-of-the-entry": ["transactions.compacted", "crash"],
+  "late-init-fences-its-producer": ["transactions.librdkafka2", "hold_request"],
+};
+
+const flags = parseArgs(Deno.args, { string: ["seconds"] });
+const limits = { seconds: Number(flags.seconds ?? 300), from: 1 };
+for (const [mutant, features] of Object.entries(TRANSACTION_MISTAKES)) {
+  if (flags._.length > 0 && !flags._.includes(mutant)) continue;
+  const { seed, runs, failure } = await hunt({
+    mutant,
+    features,
+    system: "transactions",
+    ...limits,
+  });
+  console.log(`${mutant}: ${runs} runs up to seed ${seed}: ${failure ?? "not found"}`);
+  if (failure === null) Deno.exitCode = 1;
 }
-
-export const TRANSACTION_MISTAKES: readonly TransactionMistake[] = [
-  { mutant: "late-end-accepted", seed: 16, faults: ["hold_request"] },
-  { mutant: "forwarded-without-ticket", seed: 28, faults: ["hold_forwarded"] },
-  { mutant: "late-offsets-accepted", seed: 32, faults: ["hold_request"] },
-  { mutant: "late-batch-accepted", seed: 4, faults: ["hold_request"] },
-  { mutant: "aborted-transaction-goes-on-sending", seed: 2, faults: ["hold_forwarded"] },
-  { mutant: "offsets-apply-in-commit-order", seed: 27, faults: ["hold_decision"] },
-  { mutant: "fenced-client-forgets-its-identity", seed: 2, faults: ["successor"] },
-  { mutant: "refused-retry-means-aborted", seed: 38, faults: ["hold_answer"] },
-  // Kafka's programs have no successors, so these runs have no faults.
-  { mutant: "stale-member-epoch-accepted", seed: 25, faults: ["successor"] },
-  { mutant: "batch-of-librdkafka-rejected", seed: 4, faults: ["successor"] },
-  { mutant: "new-connection-inherits-no-ticket", seed: 4, faults: ["successor"] },
-  { mutant: "retried-offsets-reordered", seed: 4, faults: ["successor"] },
-  { mutant: "epoch-of-the-entry", seed: 26, faults: ["crash"] },
-  { mutant: "late-init-fences-its-producer", seed: 10_024, faults: ["hold_request"] },
-];

@@ -1,25 +1,22 @@
 /**
  * This script runs seeds of one simulated system until a seed fails. Run it as `until_found.ts
- * SYSTEM FIRST COUNT SECONDS [FAULTS...]`. If faults are given, only those kinds are injected, and
- * a search in `transactions` keeps the workload of its first seed. The search ends after COUNT
- * seeds or SECONDS of CPU time. It prints its result as JSON, and exits with status 1 if a seed
- * failed.
+ * SYSTEM FIRST COUNT SECONDS [FAULTS...]`. If faults are given, only those kinds are injected. The
+ * search ends after COUNT seeds or SECONDS of CPU time. It prints its result as JSON, and exits with
+ * status 1 if a seed failed.
  */
 
 import type { FaultKind, SystemName } from "../../../lib/verify/sim/options.ts";
 import { simulate } from "../../../lib/verify/sim/simulate.ts";
-import { WORKLOADS } from "../../../lib/verify/sim/transactions/options.ts";
 import { processorMs } from "../../processor_time.ts";
 
 const [system, first, count, seconds, ...faults] = Deno.args;
 const kinds = faults.length === 0 ? {} : { kinds: faults as FaultKind[] };
 const options = { system: system as SystemName, ...kinds };
-const step = system === "transactions" && faults.length > 0 ? WORKLOADS.length : 1;
 
-for (let seed = Number(first);; seed += step) {
+for (let seed = Number(first);; seed += 1) {
   const { outcome, detail } = await simulate(seed, { options });
   const spent = processorMs() / 1_000;
-  const goesOn = seed + step < Number(first) + step * Number(count) && spent < Number(seconds);
+  const goesOn = seed + 1 < Number(first) + Number(count) && spent < Number(seconds);
   if (outcome === "ok" && goesOn) continue;
   const found = outcome === "ok" ? null : `${outcome}: ${detail.split("\n")[0]}`;
   console.log(JSON.stringify({ seed, seconds: spent, found }));

@@ -21,6 +21,11 @@ import { tenants } from "./workloads/tenants.ts";
 import { sqs } from "./workloads/sqs/mod.ts";
 import { steps } from "./workloads/steps/mod.ts";
 import { store } from "./workloads/store/mod.ts";
+import { consumers } from "./workloads/streams/consumers/mod.ts";
+import { deleteRecords } from "./workloads/streams/delete_records.ts";
+import { disks } from "./workloads/streams/disks/mod.ts";
+import { producers } from "./workloads/streams/producers/mod.ts";
+import { transactions } from "./workloads/streams/transactions/mod.ts";
 import { messages } from "./workloads/streams/messages.ts";
 
 /** A workload that can use the topics of others comes after them, because they plan in this order. */
@@ -31,6 +36,10 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   tenants,
   messages,
   jobs,
+  consumers,
+  producers,
+  transactions,
+  disks,
   steps,
 ];
 
@@ -49,6 +58,7 @@ export const SHARED_ACTIONS: Readonly<Record<string, AnyAction>> = {
   ...TOPIC_COMMANDS,
   ...ACCOUNT_COMMANDS,
   ...SERVER_COMMANDS,
+  delete_records: deleteRecords,
 };
 
 export interface CatalogEntry {

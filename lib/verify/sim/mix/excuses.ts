@@ -81,6 +81,27 @@ export const EXCUSES = {
     page: "store/README.md",
     sentence: "Revisions never repeat, provided that the servers' clocks are correct.",
   },
+  deleted_records: {
+    page: "streams/retention.md",
+    sentence: "Kafka's `DeleteRecords` deletes the messages of a partition before a given offset.",
+  },
+  forgotten_producer: {
+    page: "kafka/producers.md",
+    sentence: "and does not know the producers of a deleted topic or of a restored backup",
+  },
+  forgotten_transactional_id: {
+    page: "reference/limits.md",
+    sentence: "The least recently used idle ids are forgotten early.",
+  },
+  partial_transaction: {
+    page: "operations/lost-majority.md",
+    sentence: "If the survivor has missed an abort, the producer's next commit may also deliver " +
+      "the aborted messages. Restart the programs that use transactions.",
+  },
+  consumer_reset: {
+    page: "streams/consumer-groups.md",
+    sentence: "stop all its members and reset its offsets",
+  },
   unclean_recovery: {
     page: "operations/lost-majority.md",
     sentence: "This can lose acknowledged messages, and it cannot be undone.",

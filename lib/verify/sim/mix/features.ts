@@ -16,7 +16,7 @@ const CLUSTER_FEATURES: Readonly<Record<string, (plan: Plan) => boolean>> = {
 
 /** The columns of the table of pairs. */
 export const MAIN_FEATURES: readonly string[] = [
-  ...WORKLOADS.map(({ name }) => name),
+  ...WORKLOADS.filter(({ weight }) => weight !== 0).map(({ name }) => name),
   "users",
   "limits",
   "upgrade",

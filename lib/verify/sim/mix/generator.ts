@@ -33,6 +33,8 @@ export interface Selection {
   readonly kinds?: readonly string[];
   /** The feature level, which then stays the same throughout the run. */
   readonly level?: number;
+  /** The levels among which the seed chooses if `level` is absent. */
+  readonly levels?: readonly number[];
   readonly loadMs?: number;
 }
 
@@ -54,7 +56,10 @@ export function drawPlan(seed: number, selection: Selection = {}): Plan {
   const declared = setting.workloads.map(({ name }) => workloadNamed(name)!);
   const drawing = {
     ...setting,
-    requests: declared.flatMap(({ requests = [] }) => requests),
+    requests: declared.flatMap(({ requests = [], requestsOf }, at) => [
+      ...requests,
+      ...requestsOf?.(setting.workloads[at].settings) ?? [],
+    ]),
     programs: declared.flatMap(({ programs = [] }) => programs),
   };
   const choices = chooseActions(random.fork(), drawing, selection);
@@ -68,7 +73,7 @@ function drawSetting(seed: number, random: Prng, selection: Selection): Setting 
   const names = selection.workloads?.(random) ?? drawWorkloads(random, selection.level);
   const chosen = WORKLOADS.filter(({ name }) => names.includes(name));
   const minLevel = Math.max(1, ...chosen.map(({ minLevel }) => minLevel));
-  const { level } = selection;
+  const { levels, level = levels && random.pick(levels) } = selection;
   const cluster = {
     ...drawCluster(random.fork(), minLevel, selection.shape?.(random)),
     ...level !== undefined && { isUpgraded: false, oldLevel: level, newLevel: level },

@@ -40,6 +40,9 @@ export type MessageOptions = Partial<Pick<Message, "key" | "data" | "sender">> &
   readonly bytes?: number;
 };
 
+/** The outcome of one message of a call, which its sender updates. */
+export type Sending = { -readonly [Field in keyof Message["call"]]: Message["call"][Field] };
+
 /** The settings under which a topic deletes messages. */
 export type Cleanup = Pick<TopicPlan, "retentionBytes" | "retentionMs" | "untilDone" | "compact">;
 
@@ -94,15 +97,8 @@ export class MessageLedger {
    * null if it must still exist.
    */
   excuseForLoss(message: Message): ExcuseName | null {
-    const { topic, address, call: { startMs, effectUntilMs } } = message;
-    const { history } = this.world;
-    const { partition = null, offset = null } = address ?? {};
-    const loss = history.lossOf(topic, partition, [startMs, effectUntilMs], Infinity, offset);
-    if (message.mayBeMissing !== null || loss !== null) return message.mayBeMissing ?? loss!.excuse;
-    const isCompacted = this.cleanups.get(topic)?.some(({ compact }) => compact);
-    const mayBeGone = this.mayHaveExpired(topic, startMs) ||
-      (isCompacted && this.maySucceed(message));
-    return mayBeGone ? "retention" : null;
+    const isReplaced = () => this.successorsOf(message).length > 0;
+    return this.excuseForDeletion(message) ?? (isReplaced() ? "retention" : null);
   }
 
   /** Returns whether a retention limit may have deleted a message that was sent at `sentAtMs`. */
@@ -162,7 +158,7 @@ export class MessageLedger {
       // The workload of a topic that deletes finished jobs checks that each job has run.
       if (outcome !== "done" || places.includes(place) || deletesFinished) continue;
       judge.requireExcuse(
-        this.excuseForLoss(message),
+        this.excuseInLog(message, partitions, stored),
         "An acknowledged message is durable",
         () => `${where()}, but was acknowledged${address === null ? "" : ` at ${place}`}`,
       );
@@ -185,12 +181,49 @@ export class MessageLedger {
     }
   }
 
-  /** Returns whether a later message with the same key may have replaced a message. */
-  private maySucceed(message: Message): boolean {
-    return message.key === null ||
-      this.sentTo(message.topic).some((other) =>
-        other !== message && other.key === message.key && other.call.outcome !== "refused" &&
-        other.call.effectUntilMs >= message.call.startMs
-      );
+  /**
+   * Like {@link excuseForLoss}, but a retention limit must have deleted all earlier messages too, and
+   * the message that has replaced another must be stored.
+   */
+  private excuseInLog(
+    message: Message,
+    partitions: readonly StoredPartition[],
+    stored: ReadonlyMap<Message, unknown>,
+  ): ExcuseName | null {
+    const excuseOf = (one: Message) => {
+      const { address } = one;
+      const excuse = this.excuseForDeletion(one);
+      const start = partitions[address?.partition ?? 0]?.startOffset ?? 0;
+      const isBehindStart = address !== null && address.offset >= start;
+      return excuse === "retention" && isBehindStart ? null : excuse;
+    };
+    const isReplaced = () =>
+      this.successorsOf(message).some((other) => stored.has(other) || excuseOf(other) !== null);
+    return excuseOf(message) ?? (isReplaced() ? "retention" : null);
+  }
+
+  /** Returns the reason why a message may be gone, apart from its replacement by compaction. */
+  private excuseForDeletion(message: Message): ExcuseName | null {
+    const { topic, address, call: { startMs, effectUntilMs } } = message;
+    const { history } = this.world;
+    const { partition = null, offset = null } = address ?? {};
+    const loss = history.lossOf(topic, partition, [startMs, effectUntilMs], Infinity, offset);
+    return message.mayBeMissing ?? loss?.excuse ??
+      (this.mayHaveExpired(topic, startMs) ? "retention" : null);
+  }
+
+  /** Returns the messages for which compaction may have removed a message. */
+  private successorsOf(message: Message): Message[] {
+    const { topic, key, address, call: { startMs } } = message;
+    if (!this.cleanups.get(topic)?.some(({ compact }) => compact)) return [];
+    const mayFollow = (other: Message) =>
+      address === null || other.address === null
+        ? other.call.effectUntilMs >= startMs
+        : other.address.partition === address.partition && other.address.offset > address.offset;
+    // Compaction needs no successor to remove a message without a key.
+    if (key === null) return this.sentTo(topic);
+    return this.sentTo(topic).filter((other) =>
+      other !== message && other.key === key && other.call.outcome !== "refused" && mayFollow(other)
+    );
   }
 }

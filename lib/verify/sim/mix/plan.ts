@@ -31,6 +31,8 @@ export interface TopicPlan {
    * any message of the ledger (`messages.ts`).
    */
   readonly isShared?: boolean;
+  /** Whether it is a stream, whose oldest messages the operator may delete. */
+  readonly isStream?: boolean;
 }
 
 export interface WorkloadPlan<Settings = unknown> {

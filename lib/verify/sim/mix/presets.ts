@@ -1,12 +1,49 @@
 /** This module defines the systems that the mix runs. All but `mix` itself narrow its choices. */
 
+import { FIRST_SEQUENCE_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
+import { goodLinks } from "../links.ts";
 import { separate } from "./cluster_plan.ts";
 import type { Selection } from "./generator.ts";
 import { LOCK_FAULT_KINDS } from "./workloads/locks/mod.ts";
 import { STEP_COMMAND_KINDS, STEP_FAULT_KINDS } from "./workloads/steps/mod.ts";
+import { DISK_SIM_FAULT_KINDS } from "./workloads/streams/disks/mod.ts";
+import { PRODUCER_FAULT_KINDS } from "./workloads/streams/producers/mod.ts";
+import { TRANSACTION_FAULT_KINDS } from "./workloads/streams/transactions/mod.ts";
+
+type PresetName = "mix" | "transactions" | "producers" | "disks" | "locks" | "steps";
+
+export function isPreset(system: string): system is PresetName {
+  return system in PRESETS;
+}
 
 export const PRESETS: Readonly<Record<string, Selection>> = {
   mix: {},
+  transactions: {
+    workloads: () => ["transactions"],
+    shape: () => separate(1, 3),
+    candidates: TRANSACTION_FAULT_KINDS,
+    loadMs: 12_000,
+  },
+  producers: {
+    workloads: () => ["producers"],
+    shape: () => separate(1, 3),
+    candidates: PRODUCER_FAULT_KINDS,
+    levels: [
+      FIRST_SEQUENCE_LEVEL - 1,
+      FIRST_SEQUENCE_LEVEL - 1,
+      FIRST_SEQUENCE_LEVEL,
+      HIGHEST_LEVEL,
+    ],
+    loadMs: 6_000,
+  },
+  disks: {
+    workloads: () => ["disks"],
+    shape: () => separate(1, 3),
+    cluster: { links: goodLinks, syncMs: [0.5, 3], limits: {}, hasOracles: false },
+    candidates: DISK_SIM_FAULT_KINDS,
+    levels: [HIGHEST_LEVEL],
+    loadMs: 4_000,
+  },
   locks: {
     workloads: () => ["locks"],
     shape: () => separate(1, 3),

@@ -155,6 +155,7 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     const { action, workload } = ACTIONS.get(event.kind)!;
     const target = workload === null ? world : this.workloads.get(workload.name);
     const effect = action.run(event, target);
+    world.isDisturbed ||= action.role !== "client" && effect !== false;
     if (!(effect instanceof Promise)) return this.record(event, effect);
     this.unfinished.set(event, action.outlivesSessions ? Infinity : world.sessionRestarts);
     world.judge.watch(effect.then((result) => {

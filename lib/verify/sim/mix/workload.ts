@@ -85,12 +85,14 @@ export interface Workload<Settings = unknown, Running extends RunningWorkload = 
   readonly summary: string;
   /** The feature level that it needs from the start. */
   readonly minLevel: number;
-  /** How often seeds draw it beside the others. The default is 1. */
+  /** How often seeds draw it beside the others. The default is 1. With 0, only a preset runs it. */
   readonly weight?: number;
   /** The roles of its programs, which decide the faults that can hit them. */
   readonly programs?: readonly ProgramRole[];
   /** The names of the requests at which holds may aim (`faults/requests.ts`). */
   readonly requests?: readonly string[];
+  /** Further such names, which depend on its settings. */
+  requestsOf?(settings: Settings): readonly string[];
   /** The actions that its judge cannot follow. They appear as gaps in the table of pairs. */
   readonly excludes?: readonly string[];
   /** Draws its settings as plain data, and declares its topics. */

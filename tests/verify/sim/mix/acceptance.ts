@@ -236,19 +236,19 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "5d04ff34",
     mutant: "open-transaction-read-behind-gap",
     class: "gap",
-    features: ["transactions", "readers", "unclean recoveries"],
+    features: ["transactions.long", "recover"],
   },
   {
     commit: "e245d45b",
     mutant: "salvage-leaves-transactions-open",
     class: "gap",
-    features: ["transactions", "readers", "salvages"],
+    features: ["transactions", "salvage", "one_server"],
   },
   {
     commit: "a93ca562",
     mutant: "open-batch-compacted-after-deletion",
     class: "gap",
-    features: ["transactions", "compacted topics", "deletions of records"],
+    features: ["transactions.compacted", "transactions.long", "delete_records", "one_server"],
   },
 ];
 
@@ -258,6 +258,6 @@ export const RELEASED_FAULTS: readonly KnownFault[] = [
     commit: "cd3f78c7",
     mutant: "gap-is-reported-at-once",
     class: "single",
-    features: ["producers"],
+    features: ["producers.librdkafka", "pause|partition|transfer|crash"],
   },
 ];

@@ -19,6 +19,11 @@ export interface Aim {
   /** The number of matching requests that pass first. */
   readonly skip: number;
   readonly forMs: number;
+  /**
+   * A held request arrives early, when its sender has opened this many further transactions. A late
+   * request does most harm while the next transaction is open.
+   */
+  readonly openings?: number;
 }
 
 type Sender = "client" | "server" | "any";
@@ -29,13 +34,15 @@ const DURATIONS_MS: readonly (readonly [number, number])[] = [[5, 200], [200, 3_
   9_000,
 ]];
 
-export function drawAim(random: Prng, { requests }: DrawingSetting): Aim {
+export function drawAim(random: Prng, { requests, workloads }: DrawingSetting): Aim {
   const request = requests.length > 0 && random.chance(0.5) ? random.pick(requests) : null;
   return {
     request,
     maxRecent: request === null ? random.pick([0, 1, 3, 10, 1_000]) : 1_000,
     skip: random.below(random.pick([1, 1, 4])),
     forMs: random.between(...random.pick(DURATIONS_MS)),
+    ...workloads.some(({ name }) => name === "transactions") && random.chance(0.6) &&
+      { forMs: 8_000, openings: random.pick([1, 1, 2, 3]) },
   };
 }
 
@@ -73,8 +80,14 @@ export function aimed(
   });
 }
 
-function holdRequest({ socket }: SeenRequest, { forMs }: Aim, world: MixWorld): void {
-  world.during("hold", socket.process.name, forMs, socket.hold());
+export function holdRequest({ socket, isFromServer }: SeenRequest, aim: Aim, world: MixWorld) {
+  const { name } = socket.process;
+  const release = socket.hold();
+  world.during("hold", name, aim.forMs, release);
+  if (aim.openings === undefined) return;
+  world.requests.afterOpenings(isFromServer ? null : name, aim.openings, () => {
+    world.scheduler.after(world.newRandom("hold").below(20), "hold ends", release);
+  });
 }
 
 /** The time after which a lost response has normally been written. */

@@ -23,6 +23,11 @@ export class Injector extends FaultInjector<SharedFault, Machine> {
     super.heal();
   }
 
+  /** Counts a fault that a workload has applied by itself. */
+  count(kind: string): void {
+    this.fired.add(kind);
+  }
+
   override inject(fault: SharedFault): boolean {
     return this.injectShared(fault);
   }

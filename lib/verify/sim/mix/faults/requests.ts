@@ -35,6 +35,7 @@ export type Trigger = (request: SeenRequest) => boolean;
 
 export class RequestWatch {
   private readonly triggers = new Set<Trigger>();
+  private readonly waiters = new Set<{ program: string | null; left: number; run(): void }>();
   private readonly recentTimes = new Map<string, number[]>();
 
   constructor(private readonly deployment: Deployment) {
@@ -49,6 +50,20 @@ export class RequestWatch {
 
   disarm(): void {
     this.triggers.clear();
+  }
+
+  /** Calls `run` when a program, or any if that is null, has opened `count` more transactions. */
+  afterOpenings(program: string | null, count: number, run: () => void): void {
+    this.waiters.add({ program, left: count, run });
+  }
+
+  /** Records that a program has opened a transaction and has more to write in it. */
+  recordOpening(program: string): void {
+    for (const waiter of this.waiters) {
+      if ((waiter.program ?? program) !== program || --waiter.left > 0) continue;
+      this.waiters.delete(waiter);
+      waiter.run();
+    }
   }
 
   private see(name: string, socket: SimSocket): void {

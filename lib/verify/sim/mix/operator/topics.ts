@@ -21,7 +21,7 @@ export function drawTopic(random: Prng, { topics }: Setting): string {
 
 /** Creates a topic of the plan unless it exists, and retries until that has succeeded. */
 export async function createTopic({ operator }: MixWorld, topic: TopicPlan): Promise<void> {
-  const { name, isCreatedByWorkload: _, isShared: __, ...options } = topic;
+  const { name, isCreatedByWorkload: _, isShared: __, isStream: ___, ...options } = topic;
   await operator.retried(() =>
     operator.client.createTopic(name, { ...options, ifNotExists: true })
   );

@@ -1,30 +1,44 @@
 /** This module declares the workload `messages`, in which programs send messages to topics. */
 
-import { FIRST_LEVEL } from "../../../../../base/levels.ts";
+import { COMPACTION_LEVEL, FIRST_LEVEL } from "../../../../../base/levels.ts";
+import type { Prng } from "../../../../../base/prng.ts";
 import { counted } from "../../../../../base/units.ts";
-import type { Producer } from "../../../../../queue/client/producer.ts";
-import type { Call } from "../../history.ts";
-import type { WorkloadPlan } from "../../plan.ts";
-import type { Session } from "../../session.ts";
+import type { Draft } from "../../draft.ts";
+import { firstLevelOf, type TopicPlan, type WorkloadPlan } from "../../plan.ts";
 import { actionsOf, type RunningWorkload, type Workload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
+import { type HttpSend, HttpSender } from "./http_sender.ts";
+import { Sender } from "./sender.ts";
+import { leaveRoomForProducers } from "./support.ts";
+
+const HOUR_MS = 3_600_000;
 
 interface Settings {
   readonly topic: string;
   readonly batchBytes: number;
   readonly deliveryMs: number;
   readonly lingerMs: number;
+  readonly hasHttp?: boolean;
 }
 
 class Messages implements RunningWorkload {
-  private readonly producers = new WeakMap<Session, Producer>();
+  readonly library: Sender;
+  readonly http: HttpSender;
 
-  constructor(private readonly world: MixWorld, private readonly plan: WorkloadPlan<Settings>) {}
+  constructor(private readonly world: MixWorld, private readonly plan: WorkloadPlan<Settings>) {
+    const { user, settings: { topic, hasHttp: _, ...options } } = plan;
+    this.library = new Sender(world, user, topic, "messages", options);
+    this.http = new HttpSender(world, user, topic);
+  }
 
   async setUp(): Promise<void> {}
 
   async probe(): Promise<void> {
-    while ((await this.send(null, 0)).outcome !== "done") await this.world.sleep(200);
+    await this.library.sendOne();
+    if (!this.plan.settings.hasHttp) return;
+    // A full table of request ids rightly refuses further ones for a minute.
+    const send = () => this.http.sendBatch([{ key: "probe" }], { attempts: 0, timeoutMs: 5_000 });
+    while ((await send()).outcome !== "done") await this.world.sleep(200);
   }
 
   pending(): string[] {
@@ -32,21 +46,33 @@ class Messages implements RunningWorkload {
   }
 
   /** The ledger audits the messages of all workloads. */
-  async audit(): Promise<void> {}
-
-  send(key: string | null, bytes: number): Promise<Call> {
-    const { world, plan: { user, settings: { topic, ...options } } } = this;
-    const session = world.session(user);
-    const producer = this.producers.get(session) ?? session.client.producer(options);
-    this.producers.set(session, producer);
-    const needs = [["produce", topic]] as const;
-    return session.call({ kind: "send", subject: topic, via: "library", needs }, async (call) => {
-      const message = world.messages.create(topic, call, { key, bytes, sender: session.name });
-      const { partition, offset } = await producer.send(topic, { key, value: message.body });
-      message.address = { partition, offset };
-      world.operations.add("acknowledged");
-    });
+  audit(): Promise<void> {
+    return Promise.resolve(this.http.excuseRepetitions());
   }
+}
+
+/** Returns a shared topic, or declares a stream with a random cleanup policy. */
+export function drawStream(random: Prng, draft: Draft): TopicPlan {
+  leaveRoomForProducers(draft);
+  const canCompact = firstLevelOf(draft.cluster) >= COMPACTION_LEVEL;
+  const compact = canCompact && random.chance(0.2);
+  return draft.sharedTopicOr(random, {
+    name: "events",
+    partitions: random.between(1, 3),
+    ...random.pick([{}, {}, { retentionBytes: 3_000 }, { retentionMs: 6 * HOUR_MS }]),
+    compact,
+    // Other workloads send messages without keys.
+    isShared: !compact,
+    isStream: true,
+  });
+}
+
+export function drawContent(random: Prng) {
+  return { key: random.chance(0.7) ? `k${random.below(5)}` : null, bytes: random.below(200) };
+}
+
+function drawHttpSend(random: Prng): HttpSend {
+  return { attempts: random.pick([0, 1, 4, 4]), timeoutMs: random.pick([1_000, 3_000, 6_000]) };
 }
 
 const action = actionsOf<Settings, Messages>();
@@ -56,31 +82,44 @@ export const messages: Workload<Settings, Messages> = {
   summary: "programs send messages to a topic",
   minLevel: FIRST_LEVEL,
   requests: ["broker.produce"],
+  requestsOf: ({ hasHttp }) => hasHttp ? ["POST messages", "POST produce"] : [],
   plan: (random, draft) => ({
-    topic: draft.sharedTopicOr(random, {
-      name: "events",
-      partitions: random.between(1, 3),
-      retentionBytes: random.pick([0, 0, 3_000]),
-      isShared: true,
-    }).name,
+    topic: drawStream(random, draft).name,
     batchBytes: random.pick([200, 2_000, 65_536]),
     deliveryMs: random.pick([3_000, 30_000]),
     lingerMs: random.pick([0, 5]),
+    hasHttp: draft.frontEnds.includes("http"),
   }),
-  describe: ({ topic }) => `a producer sends messages to ${topic}`,
+  describe: ({ topic }) => `programs send messages to ${topic}`,
+  traits: ({ hasHttp }) => hasHttp ? ["http"] : [],
   start: (world, plan) => new Messages(world, plan),
   actions: {
     send: action({
       role: "client",
       summary: "a program sends messages",
-      draw: (random) => ({
-        count: random.between(1, 4),
-        key: random.chance(0.5) ? `k${random.below(5)}` : null,
-        bytes: random.below(200),
-      }),
+      draw: (random) => ({ count: random.between(1, 4), ...drawContent(random) }),
       describe: ({ count }) => `the producer sends ${counted(count, "message")}`,
-      run: async ({ count, key, bytes }, running) =>
-        (await Promise.all(Array.from({ length: count }, () => running.send(key, bytes)))).at(-1),
+      run: ({ count, key, bytes }, { library }) => library.sendMany(count, { key, bytes }),
+    }),
+    post_batch: action({
+      role: "client",
+      summary: "a program sends a batch of messages over HTTP",
+      appliesTo: (_, { hasHttp = false }) => hasHttp,
+      draw: (random) => ({
+        batch: Array.from({ length: random.between(1, 5) }, () => drawContent(random)),
+        how: drawHttpSend(random),
+      }),
+      describe: ({ batch }) => `a program sends ${counted(batch.length, "message")} over HTTP`,
+      run: ({ batch, how }, { http }) => http.sendBatch(batch, how),
+    }),
+    post_registered: action({
+      role: "client",
+      summary: "a registered producer sends a message over HTTP",
+      weight: 0.5,
+      appliesTo: (_, { hasHttp = false }) => hasHttp,
+      draw: (random) => ({ bytes: random.below(200), how: drawHttpSend(random) }),
+      describe: () => "a registered producer sends a message over HTTP",
+      run: ({ bytes, how }, { http }) => http.sendAsRegistered(bytes, how),
     }),
   },
 };

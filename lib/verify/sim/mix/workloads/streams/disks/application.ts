@@ -1,16 +1,16 @@
 /**
- * This module simulates the application of the system `disks`. It creates the topic, writes to it,
+ * This module simulates the application of the workload `disks`. It creates the topic, writes to it,
  * starts the cleanup, and knows which of its messages the cluster must still hold.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
-import { toTrilogError } from "../../../base/errors.ts";
-import type { Prng } from "../../../base/prng.ts";
-import { withJobHeaders } from "../../../queue/client/job_message.ts";
-import { createConfiguredTopicMethod } from "../../../queue/protocol/mod.ts";
-import { ClientProcess } from "../deployment/clients.ts";
-import type { Deployment } from "../deployment/deployment.ts";
-import { type DiskSimOptions, TOPIC } from "./options.ts";
+import { utf8 } from "../../../../../../base/bytes.ts";
+import { toTrilogError } from "../../../../../../base/errors.ts";
+import type { Producer } from "../../../../../../queue/client/producer.ts";
+import { withJobHeaders } from "../../../../../../queue/client/job_message.ts";
+import { createConfiguredTopicMethod } from "../../../../../../queue/protocol/mod.ts";
+import type { Counts } from "../../../../counts.ts";
+import type { Session } from "../../../session.ts";
+import { type Settings, TOPIC } from "./settings.ts";
 
 export const MESSAGE_BYTES = 16 * 1024;
 /** The size limit that the operator sets, for all partitions together. */
@@ -30,16 +30,20 @@ export interface StoredMessage {
   readonly isDelayed: boolean;
 }
 
-export class Application extends ClientProcess {
+export class Application {
   readonly acknowledged: StoredMessage[] = [];
   /** The partitions and offsets of the jobs that the worker has received. */
   private readonly handled = new Set<string>();
-  private readonly producer = this.client.producer({ deliveryMs: 2_000, lingerMs: 0 });
+  private readonly producer: Producer;
   private attempts = 0;
   private worker: { stop(): Promise<unknown> } | null = null;
 
-  constructor(deployment: Deployment, private readonly options: DiskSimOptions, random: Prng) {
-    super(deployment, "application", random);
+  constructor(
+    private readonly session: Session,
+    private readonly options: Settings,
+    private readonly operations: Counts,
+  ) {
+    this.producer = session.client.producer({ deliveryMs: 2_000, lingerMs: 0 });
   }
 
   get hasJobs(): boolean {
@@ -47,7 +51,7 @@ export class Application extends ClientProcess {
   }
 
   async createTopic(): Promise<void> {
-    const { client, options: { cleanup, partitions } } = this;
+    const { session: { client }, options: { cleanup, partitions } } = this;
     if (cleanup !== "compact") {
       return void await client.createTopic(TOPIC, { partitions, untilDone: this.hasJobs });
     }
@@ -68,6 +72,7 @@ export class Application extends ClientProcess {
     for (let written = 0; written < bytes; written += MESSAGE_BYTES) {
       try {
         this.acknowledged.push(await this.send());
+        this.operations.add("acknowledged");
       } catch (thrown) {
         const error = toTrilogError(thrown);
         if (error.retryable || error.outcomeUnknown) return false;
@@ -87,7 +92,7 @@ export class Application extends ClientProcess {
       : cleanup === "delete_behind_job" && number === 0;
     const headers = withJobHeaders(
       [],
-      isDelayed ? { dueAtMs: this.clock.wallMs() + DELAY_MS } : {},
+      isDelayed ? { dueAtMs: this.session.clock.wallMs() + DELAY_MS } : {},
     );
     const message = { key: utf8(key), value, headers, partition: number % partitions };
     const { partition, offset } = await this.producer.send(TOPIC, message);
@@ -95,9 +100,13 @@ export class Application extends ClientProcess {
   }
 
   startWorker(): void {
-    this.worker = this.client.process(TOPIC, { group: "workers" }, ({ partition, offset }) => {
-      this.handled.add(`${partition}/${offset}`);
-    });
+    this.worker = this.session.client.process(
+      TOPIC,
+      { group: "workers" },
+      ({ partition, offset }) => {
+        this.handled.add(`${partition}/${offset}`);
+      },
+    );
   }
 
   async stopWorker(): Promise<void> {
@@ -116,7 +125,7 @@ export class Application extends ClientProcess {
     const { cleanup } = this.options;
     if (cleanup === "until_done" || cleanup === "delayed_job") this.startWorker();
     else if (cleanup !== "compact") {
-      await this.client.alterTopic(TOPIC, { retentionBytes: this.retentionBytes });
+      await this.session.client.alterTopic(TOPIC, { retentionBytes: this.retentionBytes });
     }
   }
 

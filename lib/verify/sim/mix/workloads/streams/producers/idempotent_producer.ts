@@ -4,14 +4,13 @@
  * all unacknowledged batches again, which the partition then cannot recognise as duplicates.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
-import { type Clock, sleep } from "../../../base/clock.ts";
-import { limits } from "../../../base/limits.ts";
-import { BatchBuilder } from "../../../queue/batch/batch_writer.ts";
-import { kafkaError } from "../../../queue/kafka/error_codes.ts";
-import type { ProducerIdentity } from "../../../queue/protocol/mod.ts";
-import { BrokenInvariant } from "../oracle.ts";
-import { BACKOFF_MS, RETRIABLE } from "../transactions/kafka_session.ts";
+import { utf8 } from "../../../../../../base/bytes.ts";
+import { type Clock } from "../../../../../../base/clock.ts";
+import { limits } from "../../../../../../base/limits.ts";
+import { BatchBuilder } from "../../../../../../queue/batch/batch_writer.ts";
+import { kafkaError } from "../../../../../../queue/kafka/error_codes.ts";
+import type { ProducerIdentity } from "../../../../../../queue/protocol/mod.ts";
+import { RETRIABLE } from "../kafka/session.ts";
 
 /**
  * The client that a producer imitates.
@@ -29,21 +28,22 @@ export type KafkaClientKind = "librdkafka" | "java";
 export interface ProducerConnection {
   /** Sends a batch once. Resolves with the error code, or with null if no response arrived. */
   produce(batch: Uint8Array): Promise<number | null>;
-  /** Looks up the leader again. */
-  refresh(): Promise<unknown>;
+  /** Waits briefly, and looks up the leader again. */
+  backOff(): Promise<unknown>;
 }
 
 interface Batch {
   /** The position among all batches of the producer, which a new epoch does not change. */
   readonly number: number;
+  readonly value: string;
+  readonly onDelivered: () => void;
   state: "unsent" | "in_flight" | "failed";
 }
 
 export class IdempotentProducer {
-  /** The number of batches that were added. Each has one message, `NAME NUMBER`. */
-  added = 0;
-  /** The error that the real client would have reported to its application. */
-  failure: Error | null = null;
+  /** The error code that the real client would have reported to its application. */
+  failure: number | null = null;
+  private added = 0;
   private pending: Batch[] = [];
   /** The number of the batch that has the sequence number 0 in the current epoch. */
   private firstOfEpoch = 0;
@@ -55,24 +55,19 @@ export class IdempotentProducer {
   private needsEpoch = false;
 
   constructor(
-    readonly name: string,
     private readonly client: KafkaClientKind,
     private identity: ProducerIdentity,
     private readonly connection: ProducerConnection,
     private readonly clock: Clock,
   ) {}
 
-  get pendingCount(): number {
-    return this.pending.length;
+  get isIdle(): boolean {
+    return this.pending.length === 0 || this.failure !== null;
   }
 
-  /** The number of batches that the producer has reported as delivered. */
-  get delivered(): number {
-    return this.added - this.pending.length;
-  }
-
-  add(): void {
-    this.pending.push({ number: this.added++, state: "unsent" });
+  /** Sends a batch of one message. */
+  add(value: string, onDelivered: () => void): void {
+    this.pending.push({ number: this.added++, value, onDelivered, state: "unsent" });
     this.sendMore();
   }
 
@@ -93,8 +88,7 @@ export class IdempotentProducer {
   private async backOff(): Promise<void> {
     this.isBackingOff = true;
     this.needsBackoff = false;
-    await sleep(this.clock, BACKOFF_MS);
-    await this.connection.refresh();
+    await this.connection.backOff();
     this.isBackingOff = false;
     this.sendMore();
   }
@@ -109,7 +103,7 @@ export class IdempotentProducer {
   private async attempt(batch: Batch): Promise<void> {
     const { identity } = this;
     const builder = new BatchBuilder();
-    builder.add(null, utf8(`${this.name} ${batch.number}`), this.clock.wallMs());
+    builder.add(null, utf8(batch.value), this.clock.wallMs());
     const baseSequence = batch.number - this.firstOfEpoch;
     batch.state = "in_flight";
     this.inFlight += 1;
@@ -127,9 +121,10 @@ export class IdempotentProducer {
 
   private acknowledge({ number }: Batch): void {
     this.nextToAcknowledge = Math.max(this.nextToAcknowledge, number + 1);
-    this.pending = this.pending.filter((other) =>
-      this.client === "librdkafka" ? other.number > number : other.number !== number
-    );
+    const isDelivered = (other: Batch) =>
+      this.client === "librdkafka" ? other.number <= number : other.number === number;
+    for (const { onDelivered } of this.pending.filter(isDelivered)) onDelivered();
+    this.pending = this.pending.filter((other) => !isDelivered(other));
   }
 
   private handleError({ number }: Batch, code: number | null, isCurrentEpoch: boolean): void {
@@ -143,7 +138,6 @@ export class IdempotentProducer {
       this.needsEpoch = true;
       if (!isNext) return;
     }
-    const message = `producers: batch ${number} of ${this.name} got the fatal error ${code}`;
-    this.failure ??= new BrokenInvariant(message);
+    this.failure ??= code;
   }
 }

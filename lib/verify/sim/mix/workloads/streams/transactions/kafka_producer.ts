@@ -5,15 +5,25 @@
  * each abort. The producer reports the responses that would harm the real client.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
-import { BatchBuilder } from "../../../queue/batch/batch_writer.ts";
-import { kafkaError } from "../../../queue/kafka/error_codes.ts";
-import type { DecodedKafkaResponse, KafkaRequestInput } from "../../../queue/kafka/messages/mod.ts";
-import type { ProducerIdentity } from "../../../queue/protocol/mod.ts";
-import type { ClientProcess } from "../deployment/clients.ts";
-import { type CoordinatorKey, KafkaSession, responseOrNull, RETRIABLE } from "./kafka_session.ts";
-import type { Ledger } from "./ledger.ts";
-import { INPUT, OUTPUT } from "./options.ts";
+import { utf8 } from "../../../../../../base/bytes.ts";
+import { BatchBuilder } from "../../../../../../queue/batch/batch_writer.ts";
+import { kafkaError } from "../../../../../../queue/kafka/error_codes.ts";
+import type {
+  DecodedKafkaResponse,
+  KafkaRequestInput,
+} from "../../../../../../queue/kafka/messages/mod.ts";
+import type { ProducerIdentity } from "../../../../../../queue/protocol/mod.ts";
+import type { Message } from "../../../messages.ts";
+import {
+  type CoordinatorKey,
+  KafkaSession,
+  responseOrNull,
+  RETRIABLE,
+  SOFTWARE,
+} from "../kafka/session.ts";
+import type { TransactionLedger } from "./ledger.ts";
+import type { ProcessContext } from "./program.ts";
+import { INPUT, OUTPUT } from "./settings.ts";
 
 /**
  * The consumer whose offsets a transaction commits. A consumer that uses no group protocol has the
@@ -26,14 +36,13 @@ export interface GroupMetadata {
 }
 
 interface Batch {
-  readonly baseSequence: number;
+  readonly nextSequence: number;
   readonly bytes: Uint8Array;
 }
 
 const NO_IDENTITY: ProducerIdentity = { producerId: -1, producerEpoch: -1 };
 const PRODUCE_VERSIONS = { java: 11, librdkafka: 10 } as const;
 const MAX_RANDOM_BACKOFF_MS = 60;
-const LIBRDKAFKA_2 = { softwareName: "librdkafka", softwareVersion: "2.16.0" };
 const FENCED: readonly number[] = [kafkaError.producerFenced, kafkaError.invalidProducerEpoch];
 const SEQUENCE_ERRORS: readonly number[] = [
   kafkaError.outOfOrderSequenceNumber,
@@ -68,18 +77,23 @@ export class KafkaTransactionalProducer {
   private readonly added = new Set<number>();
   private beganAtMs = 0;
   /** Whether a copy of an InitProducerId without a former epoch may still be in the network. */
-  private mayFenceItself = false;
+  private mayFenceItself: boolean;
+  private readonly ledger: TransactionLedger;
+  private readonly transactionalId: string;
+  private readonly isLibrdkafka2: boolean;
+  private readonly sinceMs: number;
 
-  constructor(
-    private readonly process: ClientProcess,
-    private readonly ledger: Ledger,
-    private readonly transactionalId: string,
-    private readonly isLibrdkafka2: boolean,
-  ) {
+  constructor(private readonly context: ProcessContext) {
+    const { world, ledger, slot, settings: { isLibrdkafka2 }, session: process } = context;
+    const transactionalId = this.transactionalId = `id-${slot.name}`;
+    this.ledger = ledger;
+    this.isLibrdkafka2 = isLibrdkafka2;
+    this.sinceMs = world.nowMs;
+    this.mayFenceItself = slot.processes.length > 0;
     const { random } = process;
     const timeoutMs = random.pick([MIN_REQUEST_TIMEOUT_MS, 1_000, 3_000, 10_000]);
-    const onDisturbance = () => ledger.isUndisturbed = false;
-    const software = isLibrdkafka2 ? LIBRDKAFKA_2 : undefined;
+    const onDisturbance = () => ledger.recordDisturbance();
+    const software = isLibrdkafka2 ? SOFTWARE.librdkafka : undefined;
     this.session = new KafkaSession(process, timeoutMs, onDisturbance, software);
     this.coordinator = { key: transactionalId, keyType: 1 };
     this.transactionTimeoutMs = random.pick([3_000, 20_000, 20_000]);
@@ -95,16 +109,16 @@ export class KafkaTransactionalProducer {
 
   /** Obtains a new epoch, unless the current one is still usable after the last transaction. */
   async begin(): Promise<void> {
-    const { transactionalId, transactionTimeoutMs, coordinator, session, process: { clock } } =
+    const { transactionalId, transactionTimeoutMs, coordinator, session, context: { world } } =
       this;
     this.added.clear();
     while (this.needsEpoch) {
       const request = { transactionalId, transactionTimeoutMs, ...this.identity };
-      const startMs = clock.monotonicMs();
+      const startMs = world.nowMs;
       const { code, response: { producerId, producerEpoch } } = await session
         .callCoordinator(coordinator, "InitProducerId", 4, request, ({ errorCode }) => errorCode);
       this.mayFenceItself ||= this.identity === NO_IDENTITY && !this.ledger.isUndisturbed &&
-        clock.monotonicMs() - startMs >= MIN_REQUEST_TIMEOUT_MS;
+        world.nowMs - startMs >= MIN_REQUEST_TIMEOUT_MS;
       if (FENCED.includes(code)) this.checkFencing();
       // A producer can be fenced by its own late InitProducerId. The application then creates a new
       // producer.
@@ -113,20 +127,23 @@ export class KafkaTransactionalProducer {
       this.sequences.clear();
       await session.backOff();
     }
-    this.beganAtMs = clock.monotonicMs();
+    this.beganAtMs = world.nowMs;
   }
 
-  /** Writes one batch for each key to a partition of the output. */
-  async produce(partition: number, keys: readonly string[]): Promise<boolean> {
+  /** Writes batches to a partition of the output. */
+  async produce(partition: number, contents: readonly (readonly Message[])[]): Promise<boolean> {
     if (!await this.addPartition(partition)) return false;
-    const first = this.sequences.get(partition) ?? 0;
-    const batches = keys.map((key, at) => this.batchOf(key, first + at));
+    const batches: Batch[] = [];
+    for (const messages of contents) {
+      const sequence = batches.at(-1)?.nextSequence ?? this.sequences.get(partition) ?? 0;
+      batches.push(this.batchOf(messages, sequence));
+    }
     for (let timeouts = 0; batches.length > 0;) {
       const sent = batches.slice(0, this.maxInFlight).map((batch) => this.send(partition, batch));
       const codes = await Promise.all(sent);
       while (codes[0] === kafkaError.none) {
         codes.shift();
-        this.sequences.set(partition, batches.shift()!.baseSequence + 1);
+        this.sequences.set(partition, batches.shift()!.nextSequence);
       }
       if (codes.length === 0) continue;
       const [code] = codes;
@@ -153,7 +170,8 @@ export class KafkaTransactionalProducer {
     partitionIndex: number,
     offsets: readonly number[],
   ): Promise<boolean> {
-    const { transactionalId, identity, coordinator, session, process: { random } } = this;
+    const { transactionalId, identity, coordinator, session } = this;
+    const { random } = this.context.session;
     const common = { transactionalId, ...identity, ...group };
     const added = await session
       .callCoordinator(coordinator, "AddOffsetsToTxn", 3, common, ({ errorCode }) => errorCode);
@@ -187,7 +205,7 @@ export class KafkaTransactionalProducer {
     await this.callOnce("AddPartitionsToTxn", this.addPartitionRequest(partition));
     if (disconnects) await this.disconnect();
     const isAborted = await this.end(false);
-    this.ledger.assertWhileUndisturbed(isAborted, `the abort of ${this.transactionalId} is fatal`);
+    this.ledger.requireWhileUndisturbed(isAborted, `the abort of ${this.transactionalId} is fatal`);
   }
 
   /** Makes one attempt to commit, and resolves with whether it is known to have succeeded. */
@@ -203,7 +221,7 @@ export class KafkaTransactionalProducer {
       .callCoordinator(coordinator, "EndTxn", 3, request, ({ errorCode }) => errorCode);
     const isOk = this.check(code);
     if (committed || !this.isLibrdkafka2) return isOk;
-    this.ledger.assertInvariant(!isOk, `the abort of ${transactionalId} has kept its epoch`);
+    this.require(!isOk, "An abort gives librdkafka 2 a new epoch", "has kept its epoch");
     return code === kafkaError.unknownProducerId;
   }
 
@@ -238,7 +256,7 @@ export class KafkaTransactionalProducer {
   ): Promise<DecodedKafkaResponse<Name> | null> {
     const address = await this.session.addressOf(this.coordinator);
     const response = await responseOrNull(this.session.cluster.callAt(address, name, 3, request));
-    this.ledger.isUndisturbed &&= response !== null;
+    if (response === null) this.ledger.recordDisturbance();
     return response;
   }
 
@@ -247,23 +265,28 @@ export class KafkaTransactionalProducer {
     const { ledger, transactionalId: id } = this;
     // The first batch is sent before the leaders are known.
     if (this.session.cluster.id === null) return;
-    ledger.isUndisturbed &&= code !== null && code !== kafkaError.notLeaderOrFollower;
+    if (code === null || code === kafkaError.notLeaderOrFollower) ledger.recordDisturbance();
     if (this.client !== "librdkafka") return;
     const isFatal = code === kafkaError.outOfOrderSequenceNumber ||
       (code === kafkaError.unknownProducerId && later.includes(kafkaError.none));
-    ledger.assertInvariant(!isFatal, `error ${code} for a batch is fatal to ${id}`);
+    this.require(
+      !isFatal,
+      "No error is fatal to a Kafka producer",
+      `got error ${code} for a batch`,
+    );
     const isRejected = code === kafkaError.notEnoughReplicas;
-    ledger.assertWhileUndisturbed(
+    ledger.requireWhileUndisturbed(
       !isRejected,
       `a rejected batch would make an abort of ${id} hang`,
     );
   }
 
-  private batchOf(key: string, baseSequence: number): Batch {
+  private batchOf(messages: readonly Message[], baseSequence: number): Batch {
     const builder = new BatchBuilder();
-    builder.add(utf8(key), utf8(key), this.process.clock.wallMs());
+    const nowMs = this.context.session.clock.wallMs();
+    for (const { key, body } of messages) builder.add(utf8(key!), utf8(body), nowMs);
     const bytes = builder.finish({ ...this.identity, baseSequence, isTransactional: true });
-    return { baseSequence, bytes };
+    return { nextSequence: baseSequence + messages.length, bytes };
   }
 
   /**
@@ -290,7 +313,7 @@ export class KafkaTransactionalProducer {
   private check(code: number): boolean {
     this.needsEpoch ||= code !== kafkaError.none;
     const mayHaveTimedOut =
-      this.process.clock.monotonicMs() - this.beganAtMs > this.transactionTimeoutMs / 2;
+      this.context.world.nowMs - this.beganAtMs > this.transactionTimeoutMs / 2;
     if (FENCED.includes(code) && !mayHaveTimedOut) this.checkFencing();
     return code === kafkaError.none;
   }
@@ -298,6 +321,11 @@ export class KafkaTransactionalProducer {
   /** A delayed copy of the InitProducerId that follows each abort must not fence librdkafka 2. */
   private checkFencing(): void {
     const isExpected = !this.isLibrdkafka2 || this.mayFenceItself;
-    this.ledger.assertInvariant(isExpected, `${this.transactionalId} is fenced without a cause`);
+    this.require(isExpected, "No producer is fenced without a cause", "is fenced");
+  }
+
+  private require(holds: boolean, promise: string, evidence: string): void {
+    const { ledger, sinceMs, transactionalId } = this;
+    ledger.requireOfProducer(holds, sinceMs, promise, `${transactionalId} ${evidence}`);
   }
 }

@@ -5,11 +5,11 @@
  * then raised again by the next commit.
  */
 
-import { coordinatorPartitionOf } from "../../../queue/client/coordinators.ts";
-import { COORDINATOR_TOPIC } from "../../../queue/protocol/mod.ts";
-import type { Deployment } from "../deployment/deployment.ts";
-import { type Ledger, offsetKeyOf } from "./ledger.ts";
-import { CoordinatorPartition } from "../../../queue/coordinator/service/coordinator_partition.ts";
+import { coordinatorPartitionOf } from "../../../../../../queue/client/coordinators.ts";
+import { COORDINATOR_TOPIC } from "../../../../../../queue/protocol/mod.ts";
+import type { Deployment } from "../../../../deployment/deployment.ts";
+import { offsetKeyOf, type TransactionLedger } from "./ledger.ts";
+import { CoordinatorPartition } from "../../../../../../queue/coordinator/service/coordinator_partition.ts";
 
 export class OffsetWatch {
   /**
@@ -21,7 +21,7 @@ export class OffsetWatch {
 
   constructor(
     private readonly deployment: Deployment,
-    private readonly ledger: Ledger,
+    private readonly ledger: TransactionLedger,
     private readonly group: string,
   ) {}
 

@@ -3,17 +3,17 @@
  * that all Kafka clients make.
  */
 
-import { sleep } from "../../../base/clock.ts";
-import { toTrilogError } from "../../../base/errors.ts";
-import { formatAddress } from "../../../consensus/net/address.ts";
-import { kafkaError } from "../../../queue/kafka/error_codes.ts";
+import { sleep } from "../../../../../../base/clock.ts";
+import { toTrilogError } from "../../../../../../base/errors.ts";
+import { formatAddress } from "../../../../../../consensus/net/address.ts";
+import { kafkaError } from "../../../../../../queue/kafka/error_codes.ts";
 import type {
   ApiName,
   DecodedKafkaResponse,
   KafkaRequestInput,
-} from "../../../queue/kafka/messages/mod.ts";
-import { RemoteCluster } from "../../../queue/kafka/remote/cluster.ts";
-import type { ClientProcess } from "../deployment/clients.ts";
+} from "../../../../../../queue/kafka/messages/mod.ts";
+import { RemoteCluster } from "../../../../../../queue/kafka/remote/cluster.ts";
+import type { Session } from "../../../session.ts";
 
 /** The error codes after which a client looks up the coordinator again. */
 const COORDINATOR_MOVED: readonly number[] = [
@@ -33,7 +33,21 @@ export const RETRIABLE: readonly number[] = [
   kafkaError.concurrentTransactions,
   kafkaError.unstableOffsetCommit,
 ];
-export const BACKOFF_MS = 20;
+/** The error codes that report a missing permission. */
+export const DENIED: readonly number[] = [
+  kafkaError.topicAuthorizationFailed,
+  kafkaError.groupAuthorizationFailed,
+  kafkaError.clusterAuthorizationFailed,
+  kafkaError.transactionalIdAuthorizationFailed,
+];
+export const SOFTWARE = {
+  librdkafka: { softwareName: "librdkafka", softwareVersion: "2.16.0" },
+  java: { softwareName: "apache-kafka-java", softwareVersion: "4.1.0" },
+};
+const BACKOFF_MS = 20;
+/** The delay grows while failures follow each other closely, as with `retry.backoff.max.ms`. */
+const MAX_BACKOFF_MS = 400;
+const BACKOFF_GROWTH = 1.2;
 const UNKNOWN_SOFTWARE = { softwareName: "trilog-sim", softwareVersion: "1" };
 
 /** A transactional id or a group id, for which a coordinator can be looked up. */
@@ -46,22 +60,23 @@ export class KafkaSession {
   readonly cluster: RemoteCluster;
   /** The address of the coordinator for each key. */
   private readonly coordinators = new Map<string, string>();
+  private lastBackoff = { forMs: 0, untilMs: -Infinity };
 
   /**
    * If a request gets no response within `timeoutMs`, its connection is closed and the request is
    * retried on a new one. `onDisturbance` is called then, and when a coordinator has moved.
    */
   constructor(
-    readonly process: ClientProcess,
+    readonly process: Session,
     timeoutMs: number,
     private readonly onDisturbance: () => void = () => {},
     software = UNKNOWN_SOFTWARE,
   ) {
     const { deployment, clock, sockets } = process;
     const bootstrap = deployment.brokers.map(({ address }) => address);
-    const anonymous = { user: null, newNonce: () => "", ...software };
+    const identity = { user: process.kafkaUser, newNonce: () => "nonce", ...software };
     const options = { bootstrap, clock, sockets, attemptTimeoutMs: timeoutMs, isPipelined: true };
-    this.cluster = new RemoteCluster({ ...options, ...anonymous });
+    this.cluster = new RemoteCluster({ ...options, ...identity });
   }
 
   /** Closes all connections while they are idle, as a load balancer does. */
@@ -72,7 +87,7 @@ export class KafkaSession {
 
   /** Returns the address of a coordinator, and looks it up if it is not known. */
   async addressOf(coordinator: CoordinatorKey): Promise<string> {
-    for (;; await sleep(this.process.clock, BACKOFF_MS)) {
+    for (;; await this.pause()) {
       const address = this.coordinators.get(coordinator.key) ??
         await this.findCoordinator(coordinator);
       if (address === null) continue;
@@ -93,7 +108,7 @@ export class KafkaSession {
     codeOf: (response: DecodedKafkaResponse<Name>) => number,
     backoffMs = BACKOFF_MS,
   ): Promise<{ readonly code: number; readonly response: DecodedKafkaResponse<NoInfer<Name>> }> {
-    for (;; await sleep(this.process.clock, backoffMs)) {
+    for (;; await this.pause(backoffMs)) {
       const address = await this.addressOf(coordinator);
       const response = await responseOrNull(this.cluster.callAt(address, name, version, request));
       if (response === null || COORDINATOR_MOVED.includes(codeOf(response))) {
@@ -105,12 +120,21 @@ export class KafkaSession {
 
   /** Waits briefly, and then refreshes the partition leaders if a broker responds. */
   async backOff(): Promise<void> {
-    await sleep(this.process.clock, BACKOFF_MS);
+    await this.pause();
     await responseOrNull(this.cluster.refresh());
   }
 
+  async pause(minMs = BACKOFF_MS): Promise<void> {
+    const { lastBackoff: last, process: { clock } } = this;
+    const isRepeated = clock.monotonicMs() - last.untilMs < 2 * BACKOFF_MS;
+    const grownMs = isRepeated ? Math.min(MAX_BACKOFF_MS, BACKOFF_GROWTH * last.forMs) : 0;
+    const forMs = Math.max(minMs, grownMs);
+    this.lastBackoff = { forMs, untilMs: clock.monotonicMs() + forMs };
+    await sleep(clock, forMs);
+  }
+
   private async findCoordinator(coordinator: CoordinatorKey): Promise<string | null> {
-    const { address } = this.process.random.pick(this.process.deployment.brokers);
+    const address = this.process.random.pick(this.process.addresses);
     const found = await responseOrNull(
       this.cluster.callAt(address, "FindCoordinator", 2, coordinator),
     );
@@ -119,10 +143,11 @@ export class KafkaSession {
   }
 }
 
-/** Resolves with the response, or with null if the connection failed or timed out. */
+/** Resolves with the response, or with null if the connection or its login failed. */
 export function responseOrNull<T>(response: Promise<T>): Promise<T | null> {
   return response.catch((thrown) => {
-    if (!toTrilogError(thrown).retryable) throw thrown;
+    const { retryable, code } = toTrilogError(thrown);
+    if (!retryable && code !== "unauthorized") throw thrown;
     return null;
   });
 }
