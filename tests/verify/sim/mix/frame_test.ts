@@ -93,7 +93,9 @@ Deno.test("mix: requests are recognised in every protocol, and other frames are 
     long,
   ]);
   assertEquals(requestNames(framed(Uint8Array.of(0, 26, 0, 3, 0, 0, 0, 1))), ["EndTxn"]);
-  assertEquals(requestNames(utf8("POST /topics/a/groups/b/take?max=1 HTTP/1.1\r\n")), ["POST take"]);
+  assertEquals(requestNames(utf8("POST /topics/a/groups/b/take?max=1 HTTP/1.1\r\n")), [
+    "POST take",
+  ]);
   const sqs = "POST / HTTP/1.1\r\nx-amz-target: AmazonSQS.PurgeQueue\r\n";
   assertEquals(requestNames(utf8(sqs)), ["PurgeQueue"]);
 });
