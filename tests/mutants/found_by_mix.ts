@@ -9,6 +9,13 @@ const PLANS = "tests/verify/sim/mix/plans_slow_test.ts";
 
 const FAULTS: readonly Omit<Mutant, "killers" | "filter">[] = [
   {
+    name: "repeated-step-counted-twice",
+    file: "lib/queue/coordinator/work_groups/steps/step_tracker.ts",
+    find: "if (other === name) continue;",
+    put: "",
+    breaks: "A job at its limit of steps dies if a request and its repetition share a round.",
+  },
+  {
     name: "child-hides-holders-at-blocked-limit",
     file: "lib/queue/coordinator/work_groups/dispatch/ordered_jobs.ts",
     find: "isFresh && room <= 0",

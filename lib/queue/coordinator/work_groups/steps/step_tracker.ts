@@ -41,8 +41,8 @@ export interface StepTrackerOptions extends CoordinatorLeadership {
 
 /** What the writes of one round add to a record, which the table does not show yet. */
 interface Growth {
-  steps: number;
-  bytes: number;
+  /** What each step adds, by its name, because a request and its repetition may share a round. */
+  readonly steps: Map<string, { readonly count: number; readonly bytes: number }>;
   signals: number;
   signalBytes: number;
 }
@@ -186,8 +186,7 @@ export class StepTracker {
   private growthOf({ sharePartition, offset }: StepRequest | SignalWrite, round: Round): Growth {
     return this.growth.getOrInsertComputed(round, () => new Map())
       .getOrInsert(`${sharePartition}/${offset}`, {
-        steps: 0,
-        bytes: 0,
+        steps: new Map(),
         signals: 0,
         signalBytes: 0,
       });
@@ -224,19 +223,31 @@ export class StepTracker {
     const stored = stepNamed(record, name);
     if (stored !== undefined && kind !== "cursor") return null;
     const children = kind === "children" ? messages : [];
-    const growth = this.growthOf(request, round);
-    growth.steps += stored === undefined ? 1 : 0;
-    growth.bytes += children.reduce(
-      (sum, { childGroup, topic }) => sum + bytesOfChild({ group: childGroup!, topic }),
-      bytesOfStep(request) - (stored === undefined ? 0 : bytesOfStep(stored)),
-    );
+    const added = {
+      count: stored === undefined ? 1 : 0,
+      bytes: children.reduce(
+        (sum, { childGroup, topic }) => sum + bytesOfChild({ group: childGroup!, topic }),
+        bytesOfStep(request) - (stored === undefined ? 0 : bytesOfStep(stored)),
+      ),
+    };
+    const { steps } = this.growthOf(request, round);
+    let count = (record?.steps.length ?? 0) + added.count;
+    let bytes = (record?.bytes ?? 0) + added.bytes;
+    for (const [other, step] of steps) {
+      if (other === name) continue;
+      count += step.count;
+      bytes += step.bytes;
+    }
     const { stepsPerJob, stepBytesPerJob } = round.limits;
     const advice = "Divide the work among child jobs";
-    if ((record?.steps.length ?? 0) + growth.steps > stepsPerJob) {
+    if (count > stepsPerJob) {
       return `a job has at most ${groupedNumber(stepsPerJob)} steps. ${advice}`;
     }
-    if ((record?.bytes ?? 0) + growth.bytes <= stepBytesPerJob) return null;
-    return `the steps of a job have at most ${groupedNumber(stepBytesPerJob)} bytes. ${advice}`;
+    if (bytes > stepBytesPerJob) {
+      return `the steps of a job have at most ${groupedNumber(stepBytesPerJob)} bytes. ${advice}`;
+    }
+    steps.set(name, added);
+    return null;
   }
 
   private problemOfSignal(signal: SignalWrite, round: Round): string | null {
