@@ -141,7 +141,8 @@ export class Application {
   private mayBeReplaced({ plan }: JobLife, namedAtMs: number): boolean {
     const { history } = this.world;
     const identifiedMs = namedAtMs + IDENTIFICATION_MS;
-    return history.periodsBetween(null, namedAtMs - RECOVERY_MS, identifiedMs).length > 0 ||
+    const faults = history.periodsBetween(null, namedAtMs - RECOVERY_MS, identifiedMs);
+    return faults.some(({ kind }) => !kind.endsWith("_program")) ||
       history.losses.some(({ topic, cause }) =>
         topic !== plan.queue ? topic === null : cause.startMs <= identifiedMs
       );

@@ -16,6 +16,7 @@ const action = actionsOf<Settings, RunningSteps>();
 
 const TINY_RECORDS_BYTES = 4_096;
 const TINY_STEPS = 4;
+const LONG_LEASE_MS = 10_000;
 
 /** The choice of a job, counted from the newest, and of the way in which a call names it. */
 interface Target extends Route {
@@ -89,7 +90,7 @@ const CLIENT_ACTIONS = {
     atMost: 12,
     draw: (random, _, settings) => ({
       ...drawTarget(random, settings),
-      timeoutMs: random.pick([0, 500, 5_000, 5_000, 25_000]),
+      timeoutMs: settings.hasLongWaits ? 25_000 : random.pick([0, 500, 5_000]),
     }),
     describe: ({ by, timeoutMs }) =>
       `a program waits up to ${formatDuration(timeoutMs)} for the result of a job, by its ${by}`,
@@ -212,7 +213,7 @@ const QUEUE_COMMANDS = {
     summary: "the workers of a queue with steps are stopped, and the queue is deleted",
     atMost: 2,
     draw: (random, _, settings) => ({
-      queue: drawQueue(random, settings),
+      queue: random.chance(0.5) ? settings.queues.at(-1)!.name : drawQueue(random, settings),
       forMs: random.pick([10, 300, 3_000, 8_000]),
     }),
     describe: ({ queue, forMs }) =>
@@ -252,7 +253,10 @@ export const steps: Workload<Settings, RunningSteps> = {
       `${name} (${counted(workers, "worker")}${isOrdered ? ", ordered" : ""}` +
       `${hasRetries ? "" : ", no retries"})`
     ).join(", "),
-  traits: ({ queues, targets, kinds, limits, shares }) => [
+  traits: ({ queues, targets, kinds, limits, shares, leaseMs, hasChildQueue, hasLongWaits }) => [
+    ...hasChildQueue ? ["child_queue"] : [],
+    ...hasLongWaits ? ["long_waits"] : [],
+    ...leaseMs > LONG_LEASE_MS ? ["long_lease"] : [],
     ...new Set(kinds.filter((kind) => kind !== "steps")),
     ...queues.some(({ isOrdered }) => isOrdered) ? ["ordered"] : [],
     ...targets.some(({ isCompacted }) => isCompacted) && shares.send > 0 ? ["compacted"] : [],

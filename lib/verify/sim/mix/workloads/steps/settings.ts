@@ -21,6 +21,8 @@ export interface Settings {
   readonly queues: readonly QueuePlan[];
   /** Whether only children go to the last queue, so that no other program creates it again. */
   readonly hasChildQueue?: boolean;
+  /** Whether the waits for results outlast a long poll. */
+  readonly hasLongWaits?: boolean;
   readonly frontEnds: readonly ("library" | "http")[];
   /** The topics to which jobs send messages. */
   readonly targets: readonly { readonly name: string; readonly isCompacted: boolean }[];
@@ -61,13 +63,15 @@ export function drawSettings(random: Prng, draft: Draft): Settings {
     draft.sharedTopicOr(random, receipts),
     ...random.chance(0.4) ? [draft.topic({ name: "balances", partitions: 1, compact: true })] : [],
   ];
+  const kinds = Array.from({ length: random.pick([2, 4, 12]) }, () => random.pick(PART_KINDS));
   return {
     queues,
-    hasChildQueue: queues.length > 1 && random.chance(0.4),
+    hasChildQueue: queues.length > 1 && kinds.includes("children") && random.chance(0.5),
+    hasLongWaits: random.chance(0.2),
     frontEnds: draft.frontEndsAmong(["library", "http"]),
     targets: targets.map(({ name, compact = false }) => ({ name, isCompacted: compact })),
     leaseMs: random.pick([1_000, 3_000, 12_000]),
-    kinds: Array.from({ length: random.pick([2, 4, 12]) }, () => random.pick(PART_KINDS)),
+    kinds,
     keys: ["a", "b", "c"].slice(0, random.between(1, 3)),
     maxValueBytes: random.pick([0, 300, 1_500]),
     shares: {
