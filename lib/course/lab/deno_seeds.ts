@@ -22,7 +22,6 @@ import {
   MACHINE_FAULTS,
   type SystemName,
 } from "../../verify/sim/options.ts";
-import { CLOCK_FAULT_KINDS } from "../../verify/sim/clocks/options.ts";
 import { shrink } from "../../verify/sim/shrink.ts";
 import {
   mixPlanOf,
@@ -206,7 +205,6 @@ function kindOf(name: string): string {
   const kind = [
     ...FAULT_KINDS,
     ...DEPLOYMENT_FAULT_KINDS,
-    ...CLOCK_FAULT_KINDS,
     ...ACTIONS.keys(),
   ]
     .find((kind) => kind === name);

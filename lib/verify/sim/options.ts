@@ -13,8 +13,8 @@ const GROUP_SYSTEMS = ["atm", "kv", "queue"] as const;
 export type GroupSystemName = typeof GROUP_SYSTEMS[number];
 
 /**
- * All systems. All but the first three run complete managers and brokers; see `deployment/`,
- * `clocks/` and `mix/`.
+ * All systems. All but the first three run complete managers and brokers; see `deployment/`
+ * and `mix/`.
  */
 export const SYSTEMS = [
   ...GROUP_SYSTEMS,

@@ -4,9 +4,6 @@
  * run. See DESIGN.md.
  */
 
-import { type ClockFault, clockScheduleOf } from "./clocks/faults.ts";
-import { CLOCK_FAULT_KINDS, type ClockFaultKind, clockOptionsOf } from "./clocks/options.ts";
-import { ClockSimulation } from "./clocks/simulation.ts";
 import { MICROTASK_TURNS } from "./deployment/deployment.ts";
 import { type DeploymentFault, deploymentScheduleOf } from "./deployment/faults.ts";
 import {
@@ -24,6 +21,7 @@ import type { Plan as MixPlan } from "./mix/plan.ts";
 import { isPreset, PRESETS } from "./mix/presets.ts";
 import { MixSimulation } from "./mix/simulation.ts";
 import type { LockFaultKind } from "./mix/workloads/locks/mod.ts";
+import type { ClockFaultKind } from "./mix/workloads/schedules/mod.ts";
 import type { ProducerFaultKind } from "./mix/workloads/streams/producers/mod.ts";
 import type { TransactionFaultKind } from "./mix/workloads/streams/transactions/mod.ts";
 import {
@@ -67,8 +65,7 @@ export interface SimResult {
 
 export type AnyFault =
   | Fault
-  | DeploymentFault
-  | ClockFault;
+  | DeploymentFault;
 export type AnyFaultKind =
   | FaultKind
   | DeploymentFaultKind
@@ -124,13 +121,6 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
     ...(faultsMs === undefined ? {} : { faultsMs }),
     ...(faultEveryMs === undefined ? {} : { faultEveryMs }),
   };
-  if (system === "clocks") {
-    const options = clockOptionsOf(seed, { ...timing, ...selectKinds(CLOCK_FAULT_KINDS) });
-    const schedule = faults as ClockFault[] ?? clockScheduleOf(seed, options);
-    const start = () =>
-      new ClockSimulation(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
-    return { ...options, faults: schedule, start };
-  }
   if (isPreset(system)) {
     throw new Error("mixPlanOf returns the plans of the mix");
   }

@@ -39,10 +39,6 @@ const SEEDS: Partial<Record<SystemName, Record<number, string>>> = {
     9600333: "the messages of a removed, diverged replica were audited",
     10110098: "the audit mistook the messages before a corrupt entry for the whole log",
   },
-  clocks: {
-    1: "one leader of three whose clock was ahead for seconds silenced a schedule",
-    2: "a single server sent no ticks for an hour after an outage",
-  },
   cluster: {
     1206: "a member that died before its coordinator took over kept its partitions for a minute",
   },

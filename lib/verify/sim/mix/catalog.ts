@@ -18,6 +18,7 @@ import type { AnyAction, AnyWorkload } from "./workload.ts";
 import { jobs } from "./workloads/jobs/mod.ts";
 import { locks } from "./workloads/locks/mod.ts";
 import { tenants } from "./workloads/tenants.ts";
+import { schedules } from "./workloads/schedules/mod.ts";
 import { sqs } from "./workloads/sqs/mod.ts";
 import { steps } from "./workloads/steps/mod.ts";
 import { store } from "./workloads/store/mod.ts";
@@ -41,6 +42,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   transactions,
   disks,
   steps,
+  schedules,
 ];
 
 export const SHARED_ACTIONS: Readonly<Record<string, AnyAction>> = {

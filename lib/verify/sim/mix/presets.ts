@@ -2,15 +2,16 @@
 
 import { FIRST_SEQUENCE_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
 import { goodLinks } from "../links.ts";
-import { separate } from "./cluster_plan.ts";
+import { separate, servers } from "./cluster_plan.ts";
 import type { Selection } from "./generator.ts";
 import { LOCK_FAULT_KINDS } from "./workloads/locks/mod.ts";
+import { CLOCK_FAULT_KINDS } from "./workloads/schedules/mod.ts";
 import { STEP_COMMAND_KINDS, STEP_FAULT_KINDS } from "./workloads/steps/mod.ts";
 import { DISK_SIM_FAULT_KINDS } from "./workloads/streams/disks/mod.ts";
 import { PRODUCER_FAULT_KINDS } from "./workloads/streams/producers/mod.ts";
 import { TRANSACTION_FAULT_KINDS } from "./workloads/streams/transactions/mod.ts";
 
-type PresetName = "mix" | "transactions" | "producers" | "disks" | "locks" | "steps";
+type PresetName = "mix" | "transactions" | "producers" | "disks" | "clocks" | "locks" | "steps";
 
 export function isPreset(system: string): system is PresetName {
   return system in PRESETS;
@@ -43,6 +44,12 @@ export const PRESETS: Readonly<Record<string, Selection>> = {
     candidates: DISK_SIM_FAULT_KINDS,
     levels: [HIGHEST_LEVEL],
     loadMs: 4_000,
+  },
+  clocks: {
+    workloads: () => ["schedules"],
+    shape: (random) => servers(random.pick([1, 3, 3, 5])),
+    kinds: CLOCK_FAULT_KINDS,
+    loadMs: 12_000,
   },
   locks: {
     workloads: () => ["locks"],

@@ -35,10 +35,11 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
   private readonly performed = new Counts();
   private readonly workloads: ReadonlyMap<string, RunningWorkload>;
   /**
-   * The events whose actions have not ended, each with the world's `sessionRestarts` at its start.
+   * The events whose actions have not ended, each with a function that says whether its session may
+   * have been killed since.
    * An action never ends if its session is killed.
    */
-  private readonly unfinished = new Map<PlannedEvent, number>();
+  private readonly unfinished = new Map<PlannedEvent, () => boolean>();
 
   constructor(plan: Plan, scheduler: Scheduler) {
     super(plan, plan.events, scheduler);
@@ -157,7 +158,9 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     const effect = action.run(event, target);
     world.isDisturbed ||= action.role !== "client" && effect !== false;
     if (!(effect instanceof Promise)) return this.record(event, effect);
-    this.unfinished.set(event, action.outlivesSessions ? Infinity : world.sessionRestarts);
+    const restarts = () => workload === null ? world.operatorRestarts : world.sessionRestarts;
+    const atStart = restarts();
+    this.unfinished.set(event, () => !action.outlivesSessions && restarts() > atStart);
     world.judge.watch(effect.then((result) => {
       this.unfinished.delete(event);
       this.record(event, result);
@@ -175,7 +178,7 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
   }
 
   private unfinishedEvents(): string[] {
-    return [...this.unfinished].filter(([, restarts]) => restarts >= this.world.sessionRestarts)
+    return [...this.unfinished].filter(([, mayBeKilled]) => !mayBeKilled())
       .map(([{ kind, atMs }]) => `the event ${kind} at ${atMs} ms has not ended`);
   }
 

@@ -51,6 +51,8 @@ export class MixWorld {
   readonly finalChecks: (() => void)[] = [];
   /** The number of calls of {@link restartSessions}. */
   sessionRestarts = 0;
+  /** The number of those calls that have killed the operator's session too. */
+  operatorRestarts = 0;
   /** The processes that may still be alive. */
   private sessions: Session[] = [];
   private readonly sharedSessions = new Map<string, Session>();
@@ -140,6 +142,7 @@ export class MixWorld {
   restartSessions(user?: string): void {
     this.sessionRestarts += 1;
     const isChosen = (one: { readonly user: string }) => one.user === (user ?? one.user);
+    if (isChosen({ user: this.users.administrator })) this.operatorRestarts += 1;
     for (const program of this.programs) if (isChosen(program.definition)) program.kill(0);
     for (const session of this.sessions) if (isChosen(session)) session.process.kill();
   }

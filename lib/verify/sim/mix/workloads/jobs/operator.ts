@@ -22,7 +22,10 @@ export class JobOperator {
   async open(): Promise<void> {
     const { world, settings: { declared } } = this.ledger;
     const settings = { ...declared, concurrency: null, rate: null };
-    while ((await this.configure(settings)).outcome !== "done") await world.sleep(200);
+    const isOpen = async () =>
+      (await this.configure(settings)).outcome === "done" &&
+      (await this.setPaused(false, "library")).outcome === "done";
+    while (!await isOpen()) await world.sleep(200);
   }
 
   configure(change: Change): Promise<Call> {
