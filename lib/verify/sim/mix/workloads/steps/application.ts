@@ -32,7 +32,7 @@ export class Application {
     this.world = ledger.world;
   }
 
-  add(plan: JobPlan, via: Via, delayMs = 0): Promise<Call<JobLife>> {
+  add(plan: JobPlan, via: Via, delayMs = 0, hasId = true): Promise<Call<JobLife>> {
     const { ledger } = this;
     const session = this.session();
     const { queue, key } = plan;
@@ -41,12 +41,12 @@ export class Application {
       const job = ledger.addWorkflow(plan, call);
       const { name: id } = job;
       if (via === "http") {
-        const fields = { json: id, id, key, delay_seconds: delayMs / 1_000 };
+        const fields = { json: id, ...hasId && { id }, key, delay_seconds: delayMs / 1_000 };
         const route = `POST /topics/${queue}/messages`;
         const { address } = await session.http<{ address: string }>(route, fields);
         return ledger.recordAddress(id, address);
       }
-      const handle = await this.queueOf(session, job).add(id, { id, key, delayMs });
+      const handle = await this.queueOf(session, job).add(id, { key, delayMs, ...hasId && { id } });
       this.handles.getOrInsertComputed(session, () => new Map()).set(job, handle);
       return ledger.recordAddress(id, handle.address);
     });

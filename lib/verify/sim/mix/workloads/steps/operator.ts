@@ -69,6 +69,7 @@ export class QueueOperator {
   async open(name: string): Promise<void> {
     const settings = { steps: true, outcomes: OUTCOMES_TOPIC, concurrency: null };
     while ((await this.configure(name, settings)).outcome !== "done") await this.world.sleep(200);
+    while ((await this.setPaused(name, false)).outcome !== "done") await this.world.sleep(200);
   }
 
   /** Ends the waits that would last for long, and retries or cancels the dead jobs. */

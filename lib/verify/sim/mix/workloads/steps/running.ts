@@ -109,8 +109,8 @@ export class RunningSteps implements RunningWorkload {
     const parts = [{ kind: "steps", count: 1, bytes: 0, topic: null }] as const;
     const plan: JobPlan = { queue, key: null, parts, rejections: 0, topic: null, resultBytes: 0 };
     for (;; await world.sleep(500)) {
-      // With a tiny limit on ids, a job without room for its id is refused.
-      const { value: job } = await application.add(plan, "library");
+      // The job has no id, because a partition at its limit on ids would refuse it for an hour.
+      const { value: job } = await application.add(plan, "library", 0, false);
       if (job === undefined) continue;
       let call;
       do call = await application.awaitResult(job, "handle", PROBE_WAIT_MS); while (
