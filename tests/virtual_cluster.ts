@@ -21,7 +21,6 @@ const DEFAULT_OPTIONS: Partial<DeploymentOptions> = {
   brokers: 3,
   spares: 0,
   racks: 0,
-  kinds: [],
   heartbeatMs: 50,
   electionTimeoutMs: 300,
   links: goodLinks,

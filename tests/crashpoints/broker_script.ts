@@ -5,11 +5,13 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import type { CrashKind } from "../../lib/verify/sim/disk.ts";
-import { deploymentOptionsOf } from "../../lib/verify/sim/deployment/options.ts";
 import { MICROTASK_TURNS } from "../../lib/verify/sim/deployment/deployment.ts";
-import { DeploymentSimulation } from "../../lib/verify/sim/deployment/simulation.ts";
 import { goodLinks } from "../../lib/verify/sim/links.ts";
+import { separate } from "../../lib/verify/sim/mix/cluster_plan.ts";
+import { drawPlan } from "../../lib/verify/sim/mix/generator.ts";
+import { MixSimulation } from "../../lib/verify/sim/mix/simulation.ts";
 import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
 import { PAGE_BYTES } from "../../lib/consensus/storage/journal_batch.ts";
 import { type Attempt, DiskErrors, type ErrorPlan } from "./disk_errors.ts";
@@ -20,14 +22,10 @@ const VICTIM = 1;
 const SEED = 1;
 const RESTART_MS = 50;
 
-const OPTIONS = deploymentOptionsOf(SEED, {
-  managers: 1,
-  brokers: 3,
-  spares: 0,
+const CLUSTER = {
   racks: 0,
-  topics: [{ name: "t1", partitions: 1, retentionBytes: 1_500 }],
-  producers: 1,
-  consumers: 1,
+  limits: {},
+  hasOracles: true,
   heartbeatMs: 50,
   electionTimeoutMs: 300,
   liveness: { intervalMs: 300, timeToDeadMs: 2_000, takeoverMs: 10_000 },
@@ -40,13 +38,25 @@ const OPTIONS = deploymentOptionsOf(SEED, {
   managerSegmentBytes: 65_536,
   journalBytes: 8 * PAGE_BYTES,
   retentionEveryMs: 200,
-  messageEveryMs: 60,
-  burstMs: 5_000,
-  maxIdleMs: 0,
-  faultsMs: 1_450,
-  faultEveryMs: null,
+} as const;
+
+const DRAWN = drawPlan(SEED, {
+  workloads: () => ["messages", "consumers"],
+  shape: () => separate(1, 3),
+  cluster: CLUSTER,
+  level: HIGHEST_LEVEL,
   kinds: [],
+  loadMs: 900,
 });
+const SEND = DRAWN.events.find(({ kind }) => kind === "send")!;
+/** Messages arrive steadily in one small partition, so that retention deletes some segments. */
+const PLAN = {
+  ...DRAWN,
+  users: [],
+  workloads: DRAWN.workloads.map((workload) => ({ ...workload, user: "" })),
+  topics: DRAWN.topics.map(({ name }) => ({ name, partitions: 1, retentionBytes: 1_500 })),
+  events: Array.from({ length: 14 }, (_, at) => ({ ...SEND, count: 2, bytes: 150, atMs: 45 * at })),
+};
 
 const STAGES = [
   "broker: registration",
@@ -70,8 +80,8 @@ async function play(
   error: ErrorPlan | null = null,
 ): Promise<Played> {
   const scheduler = new Scheduler(MICROTASK_TURNS);
-  const simulation = new DeploymentSimulation(SEED, OPTIONS, [], scheduler);
-  const { deployment } = simulation;
+  const simulation = new MixSimulation(PLAN, scheduler);
+  const { world, world: { deployment } } = simulation;
   const victim = deployment.brokers[VICTIM];
   const operations: Operation[] = [];
   let stage = 0;
@@ -79,13 +89,13 @@ async function play(
   const errors = new DiskErrors(victim, error, {
     scheduler,
     get stage() {
-      return scheduler.nowMs < OPTIONS.faultsMs ? STAGES[stage] : PROOF;
+      return world.isHealed ? PROOF : STAGES[stage];
     },
     crash: (kind) => deployment.crash(victim, kind, RESTART_MS),
   });
   victim.onOperation = (operation, path) => {
     if (stage === 0 && path.startsWith("groups/")) stage = 1;
-    if (scheduler.nowMs < OPTIONS.faultsMs) {
+    if (!world.isHealed) {
       operations.push({ stage: STAGES[stage], operation, path });
     }
     // The identity file lists the replica last.
@@ -94,7 +104,7 @@ async function play(
     if (count === after) deployment.crash(victim, how, RESTART_MS);
   };
   // If few operations follow an error, the crash happens at the end of the script.
-  scheduler.after(OPTIONS.faultsMs, "the script ends", () => errors.crashNow());
+  world.atHealing(() => errors.crashNow());
   await simulation.run();
   assert(after === null || count > after, `the crash after operation ${after} happened`);
   for (const machine of deployment.machines) {

@@ -105,6 +105,7 @@ export class CrashWorld implements DeploymentContext {
   readonly scheduler = new Scheduler(MICROTASK_TURNS);
   readonly oracles = new Oracles();
   readonly options = deploymentOptionsOf(1, {
+    isUpgraded: true,
     heartbeatMs: 50,
     electionTimeoutMs: 300,
     links: goodLinks,

@@ -9,12 +9,13 @@ import { HIGHEST_LEVEL, SECOND_LEVEL } from "../../lib/base/levels.ts";
 import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
 import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
 import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
+import { runSeed } from "../queue/job_model/random_run.ts";
 import { sweepSize } from "../sweeps.ts";
 import { seedsFrom } from "../verify/sim/clean_run.ts";
 import { hasSources, LEVEL_2_RELEASE } from "./builds.ts";
 import { simulateCluster, Twins } from "./twins.ts";
 
-const ALL_SEEDS = 4;
+const ALL_SEEDS = 8;
 const SEEDS = sweepSize({ sample: 2, full: ALL_SEEDS });
 
 const MACHINES = [
@@ -35,24 +36,18 @@ Deno.test(
     // The length of a seed's run changes with the product, so the sample grows until it suffices.
     for (const seed of seedsFrom(1, ALL_SEEDS)) {
       if (seed > SEEDS && rarelyCompared().length === 0) break;
-      await simulateCluster(seed, {
-        isUpgraded: false,
-        newLevel: SECOND_LEVEL,
-        copiers: 1 + seed % 2,
-      });
+      await simulateCluster(seed, SECOND_LEVEL);
       assertEquals(twins.differences.slice(0, 5), [], `seed ${seed}`);
     }
+    // The workload `jobs` of the mix needs a later level.
+    await runSeed(2, [SECOND_LEVEL, SECOND_LEVEL]);
+    assertEquals(twins.differences.slice(0, 5), [], "the job model");
     assertEquals(rarelyCompared(), []);
   },
 );
 
-Deno.test("simulated clusters upgrade from feature level 2 under faults, transactions and jobs", async () => {
+Deno.test("simulated clusters upgrade from feature level 2 under faults and transactions", async () => {
   for (const seed of seedsFrom(5, SEEDS)) {
-    await simulateCluster(seed, {
-      isUpgraded: true,
-      oldLevel: SECOND_LEVEL,
-      newLevel: HIGHEST_LEVEL,
-      copiers: 2,
-    });
+    await simulateCluster(seed, SECOND_LEVEL, HIGHEST_LEVEL);
   }
 });

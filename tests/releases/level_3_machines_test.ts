@@ -4,7 +4,7 @@
  */
 
 import { StorePartitionMachine } from "../../lib/apps/kv/partition_machine.ts";
-import { THIRD_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../lib/base/levels.ts";
 import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
 import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
 import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
@@ -21,7 +21,7 @@ declareComparisons(level, LEVEL_3_RELEASE, [
   [
     "a cluster under faults",
     MetadataMachine,
-    () => simulateCluster(1, { isUpgraded: false, newLevel: level, copiers: 2 }),
+    () => simulateCluster(1, level),
   ],
   ["transactions", PartitionMachine, () => cleanRuns([1], { system: "transactions", level })],
   ["jobs", GroupMachine, () => runSeed(2, [level, level])],
@@ -32,5 +32,5 @@ declareComparisons(level, LEVEL_3_RELEASE, [
 ]);
 
 Deno.test("a simulated cluster upgrades from feature level 3 under faults, transactions and jobs", async () => {
-  await simulateCluster(2, { isUpgraded: true, oldLevel: level, copiers: 2 });
+  await simulateCluster(2, level, HIGHEST_LEVEL);
 });

@@ -12,14 +12,9 @@ import { restoreState } from "../../lib/consensus/multiraft/state_stream.ts";
 import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
 import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
 import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
-import { deploymentScheduleOf } from "../../lib/verify/sim/deployment/faults.ts";
-import {
-  type DeploymentOptions,
-  deploymentOptionsOf,
-} from "../../lib/verify/sim/deployment/options.ts";
-import { MICROTASK_TURNS } from "../../lib/verify/sim/deployment/deployment.ts";
-import { DeploymentSimulation } from "../../lib/verify/sim/deployment/simulation.ts";
-import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
+import { drawPlan } from "../../lib/verify/sim/mix/generator.ts";
+import { PRESETS } from "../../lib/verify/sim/mix/presets.ts";
+import { simulate } from "../../lib/verify/sim/simulate.ts";
 import { hasSources, sourcesOf } from "./builds.ts";
 
 /** A class of this build, and the file below `lib` in which the release has it. */
@@ -137,14 +132,18 @@ export function declareComparisons(level: number, release: string, loads: readon
   }
 }
 
-/** Simulates a cluster with producers, consumers, workers and faults. */
-export async function simulateCluster(
-  seed: number,
-  overrides: Partial<DeploymentOptions>,
-): Promise<void> {
-  const drawn = deploymentOptionsOf(seed, { faultsMs: 10_000, hasOtherClients: true });
-  const kinds = [...new Set([...drawn.kinds, "worker" as const])];
-  const options = deploymentOptionsOf(seed, { ...drawn, kinds, ...overrides });
-  const faults = deploymentScheduleOf(seed, options);
-  await new DeploymentSimulation(seed, options, faults, new Scheduler(MICROTASK_TURNS)).run();
+/**
+ * Simulates a cluster with producers, consumers, workers, transactions and faults. It has the real
+ * limits, as the twins do.
+ */
+export async function simulateCluster(seed: number, oldLevel: number, newLevel = oldLevel) {
+  const plan = drawPlan(seed, {
+    ...PRESETS.cluster,
+    workloads: () => ["messages", "consumers", "jobs", "transactions"],
+    cluster: { isUpgraded: newLevel > oldLevel, oldLevel, newLevel, limits: {}, hasOracles: true },
+    level: oldLevel,
+    loadMs: 10_000,
+  });
+  const { outcome, detail } = await simulate(seed, { plan });
+  assertEquals({ seed, outcome, detail }, { seed, outcome: "ok", detail: "" });
 }

@@ -24,7 +24,7 @@ import { VirtualCluster } from "../virtual_cluster.ts";
 
 const INNER = ["s1:7000", "s2:7000", "s3:7000"];
 const OUTER = ["localhost:19001", "localhost:19002", "localhost:19003"];
-const THREE = { initialMembers: 3, joinsAtMs: [], secondIsLostAtMs: null };
+const THREE = { initialMembers: 3 };
 const PARTITIONS = [0, 1, 2];
 
 async function threeServers(more: Partial<DeploymentOptions> = {}): Promise<VirtualCluster> {

@@ -15,7 +15,7 @@ export function serversOptions(initialMembers: number, spares = 0): Partial<Depl
   return {
     managers: 0,
     spares,
-    growth: { initialMembers, joinsAtMs: [], secondIsLostAtMs: null },
+    growth: { initialMembers },
     liveness: { intervalMs: 1_000, timeToDeadMs: 10_000, takeoverMs: 60_000 },
   };
 }

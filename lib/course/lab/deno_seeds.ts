@@ -15,7 +15,6 @@ import { Series } from "./series.ts";
 import { linkText } from "./engine/link.ts";
 import { DEFAULT_PLAN, type LabSystem, type RunPlan } from "./engine/run_plan.ts";
 import { Session } from "./engine/session.ts";
-import { DEPLOYMENT_FAULT_KINDS } from "../../verify/sim/deployment/options.ts";
 import {
   FAULT_KINDS,
   isDeployment,
@@ -204,7 +203,6 @@ function overridesOf(flags: SimFlags, runs: number): SimOverrides {
 function kindOf(name: string): string {
   const kind = [
     ...FAULT_KINDS,
-    ...DEPLOYMENT_FAULT_KINDS,
     ...ACTIONS.keys(),
   ]
     .find((kind) => kind === name);

@@ -40,7 +40,7 @@ export abstract class SimMachine {
   constructor(
     readonly name: string,
     private readonly machineWorld: MachineWorld<SimMachine>,
-    private readonly options: WorldOptions,
+    private readonly options: Pick<WorldOptions, "clockError" | "syncMs" | "turnMs">,
     protected readonly random: Prng,
   ) {
     const { clockError, syncMs } = options;

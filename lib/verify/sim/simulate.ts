@@ -5,20 +5,12 @@
  */
 
 import { MICROTASK_TURNS } from "./deployment/deployment.ts";
-import { type DeploymentFault, deploymentScheduleOf } from "./deployment/faults.ts";
-import {
-  DEPLOYMENT_FAULT_KINDS,
-  type DeploymentFaultKind,
-  deploymentOptionsOf,
-  serverOptionsOf,
-} from "./deployment/options.ts";
-import { DeploymentSimulation } from "./deployment/simulation.ts";
 import { type Fault, scheduleOf } from "./faults.ts";
 import { GroupSimulation } from "./group_simulation.ts";
 import type { Reach } from "./mix/coverage.ts";
 import { drawPlan } from "./mix/generator.ts";
 import type { Plan as MixPlan } from "./mix/plan.ts";
-import { isPreset, PRESETS } from "./mix/presets.ts";
+import { PRESETS } from "./mix/presets.ts";
 import { MixSimulation } from "./mix/simulation.ts";
 import type { LockFaultKind } from "./mix/workloads/locks/mod.ts";
 import type { ClockFaultKind } from "./mix/workloads/schedules/mod.ts";
@@ -63,12 +55,9 @@ export interface SimResult {
   readonly effects?: readonly string[];
 }
 
-export type AnyFault =
-  | Fault
-  | DeploymentFault;
+export type AnyFault = Fault;
 export type AnyFaultKind =
   | FaultKind
-  | DeploymentFaultKind
   | TransactionFaultKind
   | LockFaultKind
   | ClockFaultKind
@@ -104,35 +93,12 @@ export interface Plan {
   readonly start: () => Simulation<unknown, unknown>;
 }
 
-const CLUSTER = { supported: DEPLOYMENT_FAULT_KINDS, Run: DeploymentSimulation };
-/** The systems that share the options and the faults of `deployment/`. */
-const DEPLOYMENTS = {
-  cluster: { ...CLUSTER, derive: deploymentOptionsOf },
-  servers: { ...CLUSTER, derive: serverOptionsOf },
-};
-
 /** Returns the plan of a seed. */
 export function planOf(seed: number, { options: requested = {}, faults }: SimOverrides = {}): Plan {
-  const { system = "atm", kinds, level, ...otherOptions } = requested;
+  const { system = "atm", kinds, level: _, ...otherOptions } = requested;
   const selectKinds = <Kind extends AnyFaultKind>(supported: readonly Kind[]) =>
     kinds && { kinds: supported.filter((kind) => kinds.includes(kind)) };
-  const { faultsMs, faultEveryMs } = otherOptions;
-  const timing = {
-    ...(faultsMs === undefined ? {} : { faultsMs }),
-    ...(faultEveryMs === undefined ? {} : { faultEveryMs }),
-  };
-  if (isPreset(system)) {
-    throw new Error("mixPlanOf returns the plans of the mix");
-  }
-  if (isDeployment(system)) {
-    const { derive, supported, Run } = DEPLOYMENTS[system];
-    const drawn = derive(seed, { ...timing, ...selectKinds<DeploymentFaultKind>(supported) });
-    const newLevel = level ?? drawn.newLevel;
-    const options = { ...drawn, oldLevel: Math.min(drawn.oldLevel, newLevel), newLevel };
-    const schedule = faults as DeploymentFault[] ?? deploymentScheduleOf(seed, options);
-    const start = () => new Run(seed, options, schedule, new Scheduler(MICROTASK_TURNS));
-    return { ...options, faults: schedule, start };
-  }
+  if (isDeployment(system)) throw new Error("mixPlanOf returns the plans of the mix");
   const options = optionsOf(seed, { ...otherOptions, system, ...selectKinds(FAULT_KINDS) });
   const schedule = faults as Fault[] ?? scheduleOf(seed, options);
   const start = () => new GroupSimulation(seed, options, schedule, new Scheduler());

@@ -63,7 +63,7 @@ Deno.test("a user cannot join a new classic group while a member with a foreign 
   }));
 
 Deno.test("without users, a work group is configured while it is being deleted", async () => {
-  const growth = { initialMembers: 1, joinsAtMs: [], secondIsLostAtMs: null };
+  const growth = { initialMembers: 1 };
   const cluster = await VirtualCluster.start(1, { managers: 0, brokers: 1, growth });
   const { client, clock } = cluster.program;
   await cluster.settle(cluster.createTopic("t"));

@@ -157,7 +157,7 @@ export class SecuredCluster {
    * time meanwhile.
    */
   static async run(test: (cluster: SecuredCluster) => Promise<void>) {
-    const growth = { initialMembers: 1, joinsAtMs: [], secondIsLostAtMs: null };
+    const growth = { initialMembers: 1 };
     const time = await VirtualCluster.start(1, { managers: 0, brokers: 1, growth });
     const cluster = new SecuredCluster(time);
     await time.settle(cluster.fill());

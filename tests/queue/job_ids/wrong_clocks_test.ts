@@ -24,7 +24,7 @@ import { VirtualCluster } from "../../virtual_cluster.ts";
 const HOUR_MS = 3_600_000;
 
 async function startServers(count: number) {
-  const growth = { initialMembers: count, joinsAtMs: [], secondIsLostAtMs: null };
+  const growth = { initialMembers: count };
   const timing = { heartbeatMs: 250, electionTimeoutMs: 1_000 };
   const options = { ...timing, managers: 0, brokers: count, growth, isUpgraded: false };
   const cluster = await VirtualCluster.start(1, options);

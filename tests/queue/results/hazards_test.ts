@@ -8,7 +8,7 @@ import { failure } from "./scenario.ts";
 const HOUR_MS = 3_600_000;
 
 async function startServer() {
-  const growth = { initialMembers: 1, joinsAtMs: [], secondIsLostAtMs: null };
+  const growth = { initialMembers: 1 };
   const timing = { heartbeatMs: 250, electionTimeoutMs: 1_000 };
   const options = { ...timing, managers: 0, brokers: 1, growth, isUpgraded: false };
   const cluster = await VirtualCluster.start(1, options);

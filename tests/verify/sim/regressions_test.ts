@@ -3,9 +3,9 @@
  * if the bug is reintroduced.
  */
 
-import { assertEquals } from "@std/assert";
+import { assert } from "@std/assert";
 import { type SystemName, SYSTEMS } from "../../../lib/verify/sim/options.ts";
-import { cleanRun } from "./clean_run.ts";
+import { cleanRun, cleanSweep, seedsFrom } from "./clean_run.ts";
 
 const SEEDS: Partial<Record<SystemName, Record<number, string>>> = {
   atm: {
@@ -52,11 +52,10 @@ for (const system of SYSTEMS) {
   }
 }
 
-Deno.test("seed 19 of cluster is clean: a broker that was paused for hours stayed idle for as long again", async () => {
-  const { faultsFired } = await cleanRun(19, {
-    system: "cluster",
-    kinds: ["pause_all"],
-    faultsMs: 2_000,
-  });
-  assertEquals(faultsFired.pause_all, 1);
-});
+Deno.test("cluster: a broker that was paused for hours does not stay idle for as long again", () =>
+  cleanSweep(
+    seedsFrom(1, 6),
+    1,
+    { system: "cluster", kinds: ["pause_all"], faultsMs: 2_000 },
+    ({ faultsFired }) => assert(faultsFired.pause_all > 0),
+  ));

@@ -9,7 +9,6 @@ import type { MetadataView } from "../../../queue/metadata/state.ts";
 import type { NodeInfo } from "../../../consensus/raft/types.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { Links } from "../links.ts";
-import type { SimProcess } from "../process.ts";
 import type { Scheduler } from "../scheduler.ts";
 import { SimStreams } from "../streams.ts";
 import { World } from "../world.ts";
@@ -18,7 +17,6 @@ import type { DeploymentOptions, GrowthPlan } from "./options.ts";
 import { BrokerMachine, ManagerMachine, ServerMachine } from "./servers.ts";
 import { Oracles } from "./watched_host.ts";
 import { BrokenInvariant } from "../oracle.ts";
-import { Reference } from "./reference.ts";
 import { Marks } from "../../../base/marks.ts";
 import type { WorkGroupCoordinator } from "../../../queue/coordinator/work_groups/coordinator.ts";
 
@@ -41,16 +39,12 @@ export class Deployment extends World<Machine> implements DeploymentContext {
   readonly oracles = new Oracles();
   /** The rare branches that the servers have reached. */
   readonly marks = new Marks();
-  /** The record of the clients' requests and the responses that they received. */
-  readonly reference = new Reference();
   /** The initial managers. */
   readonly managers: readonly (ManagerMachine | ServerMachine)[];
   /** The managers that are replacing, or have replaced, other managers. */
   readonly newManagers: ManagerMachine[] = [];
   readonly brokers: readonly BrokerMachine[];
 
-  /** The processes of all clients that have been started. */
-  readonly clientProcesses: SimProcess[] = [];
   /** The Raft groups in which a fault may have damaged a replica. */
   readonly damagedGroups = new Set<string>();
   /** The Raft groups that have had at least three voters. */

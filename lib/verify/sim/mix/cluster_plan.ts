@@ -13,7 +13,7 @@ export type Shape = Pick<ClusterPlan, "growth" | "managers" | "brokers" | "spare
 
 /** Returns the shape of `count` processes of `trilog server` that start together. */
 export function servers(count: number, spares = 0): Shape {
-  const growth = { initialMembers: count, joinsAtMs: [], secondIsLostAtMs: null };
+  const growth = { initialMembers: count };
   return { growth, managers: 0, brokers: count, spares };
 }
 
@@ -46,7 +46,7 @@ export function drawCluster(random: Prng, minLevel: number, given?: Shape): Clus
   const heartbeatMs = random.pick([100, 200, 200]);
   const intervalMs = random.pick([500, 1_000, 1_000]);
   return {
-    ...deploymentOptionsOf(0, { kinds: [], topics: [] }),
+    ...deploymentOptionsOf(0),
     ...given ?? shape,
     ...drawLevels(random, minLevel),
     racks: random.pick([0, 0, 2, 3]),

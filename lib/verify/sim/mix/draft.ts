@@ -14,6 +14,8 @@ export class Draft {
     readonly frontEnds: readonly FrontEnd[],
     /** The names of all workloads of the plan, in the order in which they are drawn. */
     readonly workloads: readonly string[],
+    /** The faults that the caller has selected, some of which need a certain setting. */
+    readonly kinds: readonly string[] = [],
   ) {}
 
   /** Declares a topic unless one of that name exists, and returns the one that the plan has. */

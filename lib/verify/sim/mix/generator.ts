@@ -24,7 +24,7 @@ import type { AnyWorkload } from "./workload.ts";
 /** Choices that replace those of the seed. */
 export interface Selection {
   /** Returns the names of the workloads. */
-  readonly workloads?: (random: Prng) => readonly string[];
+  readonly workloads?: (random: Prng, kinds?: readonly string[]) => readonly string[];
   readonly shape?: (random: Prng) => Shape;
   readonly cluster?: Partial<ClusterPlan>;
   /** The faults and commands among which the seed chooses. By default it chooses among all. */
@@ -70,8 +70,10 @@ export function drawPlan(seed: number, selection: Selection = {}): Plan {
 }
 
 function drawSetting(seed: number, random: Prng, selection: Selection): Setting {
-  const names = selection.workloads?.(random) ?? drawWorkloads(random, selection.level);
-  const chosen = WORKLOADS.filter(({ name }) => names.includes(name));
+  const names = selection.workloads?.(random, selection.kinds) ??
+    drawWorkloads(random, selection.level);
+  const chosen = WORKLOADS.filter(({ name }) => names.includes(name))
+    .filter(({ minLevel }) => minLevel <= (selection.level ?? Infinity));
   const minLevel = Math.max(1, ...chosen.map(({ minLevel }) => minLevel));
   const { levels, level = levels && random.pick(levels) } = selection;
   const cluster = {
@@ -80,7 +82,13 @@ function drawSetting(seed: number, random: Prng, selection: Selection): Setting 
     ...selection.cluster,
   };
   const frontEnds = FRONT_ENDS.filter(() => random.chance(0.6));
-  const draft = new Draft(cluster, drawUsers(random.fork(), names), frontEnds, names);
+  const draft = new Draft(
+    cluster,
+    drawUsers(random.fork(), names),
+    frontEnds,
+    names,
+    selection.kinds,
+  );
   const workloads = chosen.map((workload) => ({
     name: workload.name,
     user: userOfWorkload(random, draft.users),

@@ -1,8 +1,9 @@
 /** This module defines the systems that the mix runs. All but `mix` itself narrow its choices. */
 
 import { FIRST_SEQUENCE_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
+import type { Prng } from "../../../base/prng.ts";
 import { goodLinks } from "../links.ts";
-import { separate, servers } from "./cluster_plan.ts";
+import { growing, separate, servers } from "./cluster_plan.ts";
 import type { Selection } from "./generator.ts";
 import { LOCK_FAULT_KINDS } from "./workloads/locks/mod.ts";
 import { CLOCK_FAULT_KINDS } from "./workloads/schedules/mod.ts";
@@ -11,14 +12,34 @@ import { DISK_SIM_FAULT_KINDS } from "./workloads/streams/disks/mod.ts";
 import { PRODUCER_FAULT_KINDS } from "./workloads/streams/producers/mod.ts";
 import { TRANSACTION_FAULT_KINDS } from "./workloads/streams/transactions/mod.ts";
 
-type PresetName = "mix" | "transactions" | "producers" | "disks" | "clocks" | "locks" | "steps";
-
-export function isPreset(system: string): system is PresetName {
-  return system in PRESETS;
+/** Selected faults of workers need the workload that has some. */
+function streamsAndJobs(random: Prng, kinds: readonly string[] = []): string[] {
+  const hasJobs = random.chance(0.4) || kinds.includes("worker") || kinds.includes("early_loss");
+  const hasTransactions = random.chance(0.3);
+  return [
+    "messages",
+    "consumers",
+    ...hasJobs ? ["jobs"] : [],
+    ...hasTransactions ? ["transactions"] : [],
+  ];
 }
 
 export const PRESETS: Readonly<Record<string, Selection>> = {
   mix: {},
+  cluster: {
+    workloads: streamsAndJobs,
+    shape: (random) =>
+      separate(random.pick([1, 3, 3, 3, 5]), random.pick([3, 3, 4, 5]), random.pick([0, 1, 2])),
+    cluster: { hasOracles: true },
+  },
+  servers: {
+    workloads: streamsAndJobs,
+    shape(random) {
+      const spares = random.pick([0, 0, 1]);
+      return random.chance(0.2) ? servers(3, spares) : growing(spares);
+    },
+    cluster: { hasOracles: true },
+  },
   transactions: {
     workloads: () => ["transactions"],
     shape: () => separate(1, 3),

@@ -53,7 +53,8 @@ export function drawSettings(random: Prng, draft: Draft): Settings {
     : draft.sharedTopicOr(random, { ...own, isShared: true });
   const frontEnds = draft.frontEndsAmong(["library", "http", "kafka"]);
   const hasFourthLevel = firstLevelOf(draft.cluster) >= FOURTH_LEVEL;
-  const earlyDelivery = hasFourthLevel && random.chance(0.3);
+  const earlyDelivery = hasFourthLevel &&
+    (random.chance(0.3) || draft.kinds.includes("early_loss"));
   const hasLetters = random.chance(0.35);
   if (hasLetters) draft.topic({ name: DEAD_LETTERS, partitions: 1 });
   const kinds = frontEnds.flatMap((via): WorkerKind[] =>
