@@ -88,6 +88,14 @@ export const workerMutants: readonly Mutant[] = [
     killers: ["tests/queue/work_groups/handler_levels_test.ts"],
   },
   {
+    name: "first-reported-crash-waits-for-the-backoff",
+    file: "lib/queue/coordinator/work_groups/failures/retries.ts",
+    find: "delayMs: result.delayMs ?? 0",
+    put: "delayMs: result.delayMs",
+    breaks: "The jobs beside one that crashes a Python worker wait for the queue's backoff.",
+    killers: ["tests/queue/http/identified_workers_test.ts"],
+  },
+  {
     name: "abandoned-job-returns-at-once",
     file: "lib/queue/coordinator/work_groups/failures/retries.ts",
     find: "delayMs: backoffAfter(settings, job.attempts)",

@@ -200,6 +200,16 @@ for (const isReported of [false, true]) {
   });
 }
 
+const PATIENT = { retries: 3, backoff_seconds: 600 };
+test("only a job's second crash makes it wait for the backoff", PATIENT, async (world, worker) => {
+  const crash = ({ job }: Fields) => world.ok(`POST ${WORK}/retry`, { job, abandoned: true });
+  await crash(await sendAndTake(world, worker, "one"));
+  const suspects = await worker.take();
+  assertEquals(attemptsOf(suspects), ["one 2"]);
+  await crash(suspects[0]);
+  assertEquals(await worker.take(), []);
+});
+
 test("a stored error names the worker", { lease_seconds: 1 }, async (world, worker) => {
   const { job } = await sendAndTake(world, worker, "failed");
   await world.ok(`POST ${WORK}/retry`, { job, error: "it broke" });

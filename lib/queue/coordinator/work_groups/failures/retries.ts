@@ -75,6 +75,8 @@ export function resolveAbandoned(
   const { sharePartition, offset, delivery, outcome, isAbandoned } = result;
   if (!isAbandoned || job?.state !== "leased" || job.deliveryId !== delivery) return result;
   if (!job.isSuspect) changes.add(sharePartition, "suspect", offset, offset + 1, { delivery });
+  // As after an expiry, only a job that was a suspect already waits for the backoff.
+  if (outcome === "retry" && !job.isSuspect) return { ...result, delayMs: result.delayMs ?? 0 };
   if (outcome !== "release") return result;
   // A job that is abandoned for the first time has not failed, because the cause may be an ordinary
   // `break`.
