@@ -38,6 +38,14 @@ export const eventLoopMutants: readonly Mutant[] = [
     killers: ["tests/queue/client/busy_loops_test.ts"],
   },
   {
+    name: "late-job-starts-behind-a-blocking-handler",
+    file: "lib/queue/client/running_jobs.ts",
+    find: "sinceMs: this.clock.monotonicMs(),",
+    put: "sinceMs: Infinity,",
+    breaks: "A worker starts a job that has timed out while another handler blocked it.",
+    killers: ["tests/queue/client/busy_loops_test.ts"],
+  },
+  {
     name: "concurrent-handlers-never-yield",
     file: "lib/queue/client/job_processor.ts",
     find: "this.running.size > 1 &&",

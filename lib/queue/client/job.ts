@@ -124,11 +124,11 @@ export class Job {
    */
   onTimeout: (() => void) | null = null;
   /**
-   * The timer of the group's timeout, or null if the group has none.
+   * The timer of the group's timeout, or null if the group has none. `sinceMs` is its first start.
    *
    * @internal
    */
-  timeout: { cancel(): void; restart(): void } | null = null;
+  timeout: { readonly sinceMs: number; cancel(): void; restart(): void } | null = null;
   /** @internal */
   observer: FailureObserver | null = null;
   /**

@@ -273,16 +273,17 @@ export class JobProcessor {
    */
   private async handle(job: Job): Promise<void> {
     // Jobs that arrive together start in one turn, so their handlers' times would add up.
-    let waitEndMs: number | null = null;
+    let hasWaited = false;
     for (let turn; this.running.size > 1 && (turn = this.clock.yieldIfBusy?.());) {
       job.timeout?.cancel();
-      waitEndMs ??= this.clock.monotonicMs() + RELEASE_UNSTARTED_AFTER_MS;
+      hasWaited = true;
       await turn;
       // The coordinator counts the timeout from the delivery, and allows only for a short wait.
-      const isLate = job.timeout !== null && this.clock.monotonicMs() >= waitEndMs;
+      const isLate = job.timeout !== null &&
+        this.clock.monotonicMs() - job.timeout.sinceMs >= RELEASE_UNSTARTED_AFTER_MS;
       if (isLate || job.isAborted) return void job.release().catch(() => {});
     }
-    if (waitEndMs !== null) job.timeout?.restart();
+    if (hasWaited) job.timeout?.restart();
     let reported: Promise<void>;
     try {
       reported = job.reportMovedOn(await this.handler(job));

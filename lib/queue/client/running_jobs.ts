@@ -24,6 +24,7 @@ export class RunningJobs {
     if (timeoutMs === 0) return;
     let timer = this.startTimeout(job, timeoutMs);
     job.timeout = {
+      sinceMs: this.clock.monotonicMs(),
       cancel: () => timer.cancel(),
       restart: () => {
         timer.cancel();

@@ -127,3 +127,21 @@ Deno.test("a consumer that is expelled again and again at one offset reports tha
   assertMatch(error.message, /^Cannot consume t\/0 for group g: .* 3 times .* sessionTimeoutMs/);
   assertEquals((await cluster.settle(consumer.next()))?.offset, 0, "the consumer can continue");
 });
+
+Deno.test("a job that has timed out behind a blocking handler does not start there too", async () => {
+  const { cluster, client } = await start();
+  await cluster.settle(cluster.createTopic("pair"));
+  const producer = client.producer();
+  const sent = ["blocks", "waits"].map((value) => producer.send("pair", { value }));
+  await cluster.settle(Promise.all(sent));
+  const jobs = client.jobs("g");
+  await cluster.settle(jobs.configure({ topics: ["pair"], timeoutMs: 1_000, retries: 0 }));
+  const runs: number[] = [];
+  client.process("pair", { group: "g", concurrency: 2 }, async ({ offset }) => {
+    if (runs.push(offset) === 1) cluster.program.process.block(5_000);
+    else await sleep(client.clock, 500);
+  });
+  await cluster.run(15_000);
+  assertEquals(runs.filter((offset) => offset === 1).length, 1);
+  assertEquals((await cluster.settle(jobs.counts())).completed, 2);
+});
