@@ -9,7 +9,8 @@ from collections.abc import Callable
 
 from .._errors import TrilogError
 from .channel import Channel
-from .leases import Leases
+from .leases import START_SECONDS, Leases
+from .turns import Turns
 
 #: How long the process tries to report the last outcomes once its worker has ended or died.
 FLUSH_SECONDS = 10
@@ -19,8 +20,9 @@ def main() -> None:
     channel = Channel.to_worker()
     messages = channel.receive()
     parent, plans = next(messages, (0, []))
+    turns = Turns(START_SECONDS)
     queues = [
-        Leases(**plan, tell=functools.partial(channel.send, number))
+        Leases(**plan, tell=functools.partial(channel.send, number), turns=turns)
         for number, plan in enumerate(plans)
     ]
     ended = threading.Event()

@@ -17,13 +17,14 @@ from .._options import Fields
 from .._requests import RESPONSE_TIMEOUT, Request, is_outage
 from .._transport import Transport
 from .identity import MAX_HELD, REFUSALS, Identity
+from .turns import Turns
 
 #: The coordinator of an idle queue rests while all polls last this long.
 _LONG_POLL_SECONDS = 10
 #: A stop must wait for a poll without an identity, and one that only prefetches is soon outdated.
 _SHORT_POLL_SECONDS = 1
 #: A job that has not started after this time goes back, so that another worker can run it.
-_START_SECONDS = 1
+START_SECONDS = 1
 #: The time in which this process reads what the worker has written to the pipe.
 _PIPE_SECONDS = 0.25
 _PROGRESS_INTERVAL = 0.25
@@ -57,6 +58,7 @@ class Leases:
         name: str,
         has_hooks: bool,
         tell: Callable[..., None],
+        turns: Turns,
     ) -> None:
         self._name = name
         self._has_hooks = has_hooks
@@ -65,6 +67,8 @@ class Leases:
         self._concurrency = concurrency
         self._prefetch = prefetch
         self._tell = tell
+        self._turns = turns
+        self._paused_until = 0.0
         self._lock = threading.Lock()
         self._has_room = threading.Condition(self._lock)
         self._has_outcomes = threading.Condition(self._lock)
@@ -79,6 +83,8 @@ class Leases:
         self._unstarted: dict[str, float] = {}
         #: The jobs that were released at their deadlines, until the worker has dropped them too.
         self._overdue: set[str] = set()
+        #: The jobs that the worker had room for when they arrived, until it has ended them.
+        self._immediate: set[str] = set()
         self._progress: dict[str, Any] = {}
         self._outcomes: list[tuple[str, Fields]] = []
         self._lease_seconds = 1.0
@@ -102,7 +108,17 @@ class Leases:
             if name not in self._overdue or route not in (None, "release"):
                 self._close(name, route, fields)
             self._overdue.discard(name)
+            self._take_turns(name, run_seconds)
             self._has_room.notify()
+
+    def _take_turns(self, name: str, run_seconds: float) -> None:
+        now = time.monotonic()
+        if run_seconds == math.inf:
+            if name in self._immediate:
+                self._turns.record_missed_start(self, now)
+        elif now >= self._paused_until:
+            self._paused_until = now + self._turns.pause_after(self, run_seconds, now)
+        self._immediate.discard(name)
 
     def _close(self, name: str, route: str | None, fields: Fields) -> None:
         self._open.discard(name)
@@ -206,10 +222,13 @@ class Leases:
         with self._lock:
             self._is_polling = False
             while not self._is_stopping:
-                if demand := self._demand() or (_NO_JOBS if self._identity.must_list else None):
+                if (pause := self._paused_until - time.monotonic()) > 0:
+                    self._has_room.wait(pause)
+                elif demand := self._demand() or (_NO_JOBS if self._identity.must_list else None):
                     self._is_polling = True
                     return demand
-                self._has_room.wait()
+                else:
+                    self._has_room.wait()
         return None
 
     def _demand(self) -> Fields | None:
@@ -237,12 +256,13 @@ class Leases:
         self._failed_polls = 0
         if response is None:
             return
-        jobs, deadline = response.pop("jobs"), time.monotonic() + _START_SECONDS
+        jobs, deadline = response.pop("jobs"), time.monotonic() + START_SECONDS
         names = [job["job"] for job in jobs]
         with self._lock:
             self._may_prefetch = response["may_prefetch"]
             self._open.update(names)
             self._leased.update(names)
+            self._immediate.update(names[: demand["immediate"]])
             self._unstarted.update(dict.fromkeys(names, deadline))
             self._has_unstarted.notify()
             if response["lease_seconds"] < self._lease_seconds:
