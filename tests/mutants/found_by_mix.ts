@@ -9,25 +9,11 @@ const PLANS = "tests/verify/sim/mix/plans_slow_test.ts";
 
 const FAULTS: readonly Omit<Mutant, "killers" | "filter">[] = [
   {
-    name: "repeated-step-counted-twice",
-    file: "lib/queue/coordinator/work_groups/steps/step_tracker.ts",
-    find: "if (other === name) continue;",
-    put: "",
-    breaks: "A job at its limit of steps dies if a request and its repetition share a round.",
-  },
-  {
     name: "child-hides-holders-at-blocked-limit",
     file: "lib/queue/coordinator/work_groups/dispatch/ordered_jobs.ts",
     find: "isFresh && room <= 0",
     put: "room <= 0",
     breaks: "At the limit on blocked jobs, a child keeps an ordered group from running any job.",
-  },
-  {
-    name: "partial-deletion-reported-as-refused",
-    file: "lib/queue/client/queue.ts",
-    find: "if (!hadTopic) throw thrown;",
-    put: "throw thrown;",
-    breaks: "The deletion of a queue is refused although it has deleted all jobs.",
   },
   {
     name: "restore-refused-by-restarted-broker",

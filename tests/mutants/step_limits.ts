@@ -80,4 +80,22 @@ export const stepLimitMutants: readonly Mutant[] = [
     breaks: "A delayed save moves a cursor back, so that saved work is repeated.",
     killers: ["tests/queue/steps/changes_test.ts"],
   },
+  {
+    name: "repeated-step-counted-twice",
+    file: "lib/queue/coordinator/work_groups/steps/step_tracker.ts",
+    find: "if (other === name) continue;",
+    put: "",
+    breaks: "A job at its limit of steps dies if a request and its repetition share a round.",
+    killers: ["tests/queue/steps/changes_test.ts"],
+    filter: "its repetition shares its round",
+  },
+  {
+    name: "partial-deletion-reported-as-refused",
+    file: "lib/queue/client/queue.ts",
+    find: "if (!hadTopic) throw thrown;",
+    put: "throw thrown;",
+    breaks: "The deletion of a queue is refused although it has deleted all jobs.",
+    killers: ["tests/queue/steps/changes_test.ts"],
+    filter: "a new worker interrupts",
+  },
 ];

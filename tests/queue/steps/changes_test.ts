@@ -189,3 +189,38 @@ for (const isRecreated of [false, true]) {
       await worker.stop();
     }));
 }
+
+Deno.test("a step counts once towards the limits if its repetition shares its round", () =>
+  scenario(async ({ client }) => {
+    const queue = client.queue("q", { steps: true });
+    const send = client.partitionRequest.bind(client);
+    client.partitionRequest = async (topic, partition, method, request, ...others) => {
+      const isStep = method.name === "groups.store_steps";
+      const sent = isStep ? { ...request, steps: [...request.steps, ...request.steps] } : request;
+      const response = await send(topic, partition, method, sent, ...others);
+      return isStep ? { steps: response.steps.slice(0, request.steps.length) } : response;
+    };
+    const worker = queue.process(async (job) => {
+      for (let at = 0; at < 8; at += 1) await job.step(`${at}`, () => "x".repeat(60_000));
+      return "stored";
+    });
+    assertEquals(await (await queue.add(1)).result(), "stored");
+    await worker.stop();
+  }));
+
+Deno.test("a deletion that a new worker interrupts has an unknown outcome", () =>
+  scenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { steps: true });
+    await queue.add(1);
+    const deleteTopic = client.deleteTopic.bind(client);
+    let worker;
+    client.deleteTopic = async (name) => {
+      const existed = await deleteTopic(name);
+      await wait(1_000);
+      worker = queue.process(() => {});
+      while ((await client.jobs("q").describe()).workers.length === 0) await wait(100);
+      return existed;
+    };
+    await failure(queue.delete(), "outcome_unknown", "its jobs are deleted");
+    await worker.stop();
+  }));
