@@ -1,15 +1,16 @@
 /**
- * This module shrinks a failing simulation. It omits faults, first many at a time and then one by
+ * This module shrinks a failing simulation of bare Raft groups. It omits faults, first many at a time and then one by
  * one, and keeps each schedule that still fails in the same way. The result is the shortest
  * schedule that was found.
  */
 
-import { type AnyFault, planOf, type SimOverrides, type SimResult, simulate } from "./simulate.ts";
+import type { Fault } from "./faults.ts";
+import { planOf, type SimOverrides, type SimResult, simulate } from "./simulate.ts";
 
 export interface ShrinkResult {
   readonly result: SimResult;
   /** The faults that are needed for the failure. */
-  readonly faults: readonly AnyFault[];
+  readonly faults: readonly Fault[];
   /** The shortest duration of the fault phase that was found to be sufficient. */
   readonly faultsMs: number;
   /** The number of simulations that were run. */
@@ -28,7 +29,7 @@ export async function shrink(
 ): Promise<ShrinkResult | null> {
   let { faults, faultsMs } = planOf(seed, overrides);
   let runs = 0;
-  const attempt = (faults: readonly AnyFault[], faultsMs: number): Promise<SimResult> => {
+  const attempt = (faults: readonly Fault[], faultsMs: number): Promise<SimResult> => {
     runs += 1;
     return run(seed, { options: { ...overrides.options, faultsMs }, faults });
   };

@@ -12,10 +12,6 @@ import { drawPlan } from "./mix/generator.ts";
 import type { Plan as MixPlan } from "./mix/plan.ts";
 import { PRESETS } from "./mix/presets.ts";
 import { MixSimulation } from "./mix/simulation.ts";
-import type { LockFaultKind } from "./mix/workloads/locks/mod.ts";
-import type { ClockFaultKind } from "./mix/workloads/schedules/mod.ts";
-import type { ProducerFaultKind } from "./mix/workloads/streams/producers/mod.ts";
-import type { TransactionFaultKind } from "./mix/workloads/streams/transactions/mod.ts";
 import {
   FAULT_KINDS,
   type FaultKind,
@@ -55,23 +51,15 @@ export interface SimResult {
   readonly effects?: readonly string[];
 }
 
-export type AnyFault = Fault;
-export type AnyFaultKind =
-  | FaultKind
-  | TransactionFaultKind
-  | LockFaultKind
-  | ClockFaultKind
-  | ProducerFaultKind;
-
 export interface SimOverrides {
   readonly options?: Partial<Omit<SimOptions, "system" | "kinds">> & {
     readonly system?: SystemName;
     readonly kinds?: readonly string[];
-    /** The highest feature level of the deployments, `transactions`, `locks` and `producers`. */
+    /** The highest feature level of the servers, in the mix and its presets. */
     readonly level?: number;
   };
-  /** A schedule that replaces the one that the seed would generate. */
-  readonly faults?: readonly AnyFault[];
+  /** A schedule that replaces the one that the seed would generate for bare Raft groups. */
+  readonly faults?: readonly Fault[];
   /** A plan of the mix, which replaces the seed and all other options. */
   readonly plan?: MixPlan;
   /** Called for every event, with its virtual time and its description. */
@@ -83,24 +71,23 @@ export interface SimOverrides {
   readonly onTla?: TlaWriter;
 }
 
-/** The choices that a seed makes before the run begins, in the form that all systems share. */
+/** The choices that a seed of `atm`, `kv` or `queue` makes before the run begins. */
 export interface Plan {
-  readonly faults: readonly AnyFault[];
+  readonly faults: readonly Fault[];
   /** The virtual time during which faults are injected. */
   readonly faultsMs: number;
   /** The kinds of faults that are enabled. */
-  readonly kinds: readonly AnyFaultKind[];
+  readonly kinds: readonly FaultKind[];
   readonly start: () => Simulation<unknown, unknown>;
 }
 
-/** Returns the plan of a seed. */
+/** Returns the plan of a seed for bare Raft groups. */
 export function planOf(seed: number, { options: requested = {}, faults }: SimOverrides = {}): Plan {
   const { system = "atm", kinds, level: _, ...otherOptions } = requested;
-  const selectKinds = <Kind extends AnyFaultKind>(supported: readonly Kind[]) =>
-    kinds && { kinds: supported.filter((kind) => kinds.includes(kind)) };
+  const selection = kinds && { kinds: FAULT_KINDS.filter((kind) => kinds.includes(kind)) };
   if (isDeployment(system)) throw new Error("mixPlanOf returns the plans of the mix");
-  const options = optionsOf(seed, { ...otherOptions, system, ...selectKinds(FAULT_KINDS) });
-  const schedule = faults as Fault[] ?? scheduleOf(seed, options);
+  const options = optionsOf(seed, { ...otherOptions, system, ...selection });
+  const schedule = faults ?? scheduleOf(seed, options);
   const start = () => new GroupSimulation(seed, options, schedule, new Scheduler());
   return { ...options, faults: schedule, start };
 }

@@ -9,7 +9,6 @@
 import { parseArgs } from "@std/cli/parse-args";
 import type { SystemName } from "../../../lib/verify/sim/options.ts";
 import { DENSE_FROM } from "../../../lib/verify/sim/seed_options.ts";
-import type { AnyFaultKind } from "../../../lib/verify/sim/simulate.ts";
 import { MUTANTS } from "../../mutants/mutants.ts";
 import { copyOfTree, mutated } from "../../mutants/tree.ts";
 import { runDeno } from "../../programs.ts";
@@ -20,7 +19,7 @@ interface Mistake {
    * Restricts the dense seeds to these kinds of faults, for a bug that the seeds' own faults rarely
    * reveal.
    */
-  readonly faults?: readonly AnyFaultKind[];
+  readonly faults?: readonly string[];
   /** The first seed of the search with those faults, in a system that has no dense seeds. */
   readonly seed?: number;
 }

@@ -53,6 +53,8 @@ interface StoredPartition {
 }
 
 export class MessageLedger {
+  /** The number of messages that the audit has read. */
+  scanned = 0;
   private readonly messages = new Map<string, Message>();
   /** Every cleanup policy that each topic may have had. */
   private readonly cleanups = new Map<string, Cleanup[]>();
@@ -121,6 +123,7 @@ export class MessageLedger {
       for (let partition = 0; partition < count; partition += 1) {
         const text = ({ value }: { value: Uint8Array | null }) => this.identify(value)?.id ?? "";
         const { startOffset, values } = await readAll(session, name, partition, text);
+        this.scanned += values.size;
         const found = [...values].map(([at, id]) => [at, this.messages.get(id) ?? null] as const);
         partitions.push({ startOffset, messages: new Map(found) });
       }

@@ -26,6 +26,9 @@ const POLL_MS = 100;
 /** The time within which the requests that were held until the faults healed arrive. */
 const SETTLE_MS = 500;
 
+/** The keys of `operations` that are present even if nothing was counted, because scripts read them. */
+const OPTIONAL_COUNTS = ["aborted", "fenced", "jobs", "letters", "locks", "transactions", "usedUp"];
+
 export class MixSimulation extends Simulation<Plan, PlannedEvent> {
   readonly world: MixWorld;
   readonly injector = { report: () => this.report() };
@@ -77,7 +80,14 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
   }
 
   override get operations(): Operations {
-    return { acknowledged: 0, reads: 0, ...Object.fromEntries(this.world.operations) };
+    const { history, messages, operations } = this.world;
+    const byOthers =
+      history.calls.filter(({ kind, via, outcome }) =>
+        kind === "send" && via !== "library" && outcome === "done"
+      ).length;
+    const zeros = Object.fromEntries(OPTIONAL_COUNTS.map((name) => [name, 0]));
+    const common = { acknowledged: 0, reads: 0, byOthers, scanned: messages.scanned };
+    return { ...common, ...zeros, ...Object.fromEntries(operations) };
   }
 
   /** The kinds of the plan's faults and commands. */

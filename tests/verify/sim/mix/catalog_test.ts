@@ -8,7 +8,7 @@ import { drawPlan } from "../../../../lib/verify/sim/mix/generator.ts";
 import { describePlan, parsePlan, planJson } from "../../../../lib/verify/sim/mix/plan_text.ts";
 
 const DOCS = join(import.meta.dirname!, "../../../../docs");
-const PLANS = Array.from({ length: 300 }, (_, seed) => drawPlan(seed));
+const PLANS = Array.from({ length: 1_500 }, (_, seed) => drawPlan(seed));
 
 Deno.test("mix: the manual has the sentence that allows each excuse", () => {
   const flat = (text: string) => text.replaceAll(/\s+/g, " ");
@@ -24,8 +24,15 @@ Deno.test("mix: no two actions have the same kind, and workloads exclude only kn
   assertEquals(excluded.filter((kind) => !ACTIONS.has(kind)), []);
 });
 
+Deno.test("mix: the seeds draw every workload and every action", () => {
+  const drawn = new Set(PLANS.flatMap(({ events }) => events.map(({ kind }) => kind)));
+  const workloads = new Set(PLANS.flatMap((plan) => plan.workloads.map(({ name }) => name)));
+  assertEquals([...ACTIONS.keys()].filter((kind) => !drawn.has(kind)), []);
+  assertEquals(workloads.size, WORKLOADS.length);
+});
+
 Deno.test("mix: a plan is equal after it was stored, and each event has a sentence", () => {
-  for (const plan of PLANS) {
+  for (const plan of PLANS.slice(0, 300)) {
     assertEquals(parsePlan(planJson(plan), "plan"), plan);
     for (const line of describePlan(plan)) assert(!/undefined|NaN|\[object/.test(line), line);
   }

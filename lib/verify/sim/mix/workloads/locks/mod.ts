@@ -25,7 +25,6 @@ export const LOCK_FAULT_KINDS = [
   "recover",
   "restore",
 ] as const;
-export type LockFaultKind = typeof LOCK_FAULT_KINDS[number];
 
 class Locks implements RunningWorkload, LockExcuses {
   private readonly ledger: LockLedger;

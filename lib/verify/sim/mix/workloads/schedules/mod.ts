@@ -16,7 +16,6 @@ import { NAMES, RunningSchedules, type Settings } from "./running.ts";
 
 /** The faults of the system `clocks`. */
 export const CLOCK_FAULT_KINDS = ["wrong_clock", "outage"] as const;
-export type ClockFaultKind = typeof CLOCK_FAULT_KINDS[number];
 
 const ERRORS_MS = [HOUR_MS / 6, 2 * HOUR_MS, 2 * HOUR_MS, 9_000 * HOUR_MS, -2 * HOUR_MS];
 /** The time that restarted servers get to reconnect. */

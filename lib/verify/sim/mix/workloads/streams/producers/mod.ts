@@ -17,7 +17,6 @@ import { Refusals, STAGES } from "./refusals.ts";
 
 /** The faults of the system `producers`. */
 export const PRODUCER_FAULT_KINDS = ["refuse", "idle", "crash", "pause", "partition"] as const;
-export type ProducerFaultKind = typeof PRODUCER_FAULT_KINDS[number];
 
 const HOUR_MS = 3_600_000;
 /** A partition forgets an idle producer after a day. */

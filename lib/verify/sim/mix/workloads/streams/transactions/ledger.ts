@@ -104,6 +104,7 @@ export class TransactionLedger {
     transaction.outcome = "committed";
     transaction.sending.effectUntilMs = this.world.nowMs;
     this.world.operations.add("acknowledged");
+    this.world.operations.add("transactions");
   }
 
   recordAborted(transaction: RecordedTransaction): void {

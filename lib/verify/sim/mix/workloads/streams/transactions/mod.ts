@@ -34,7 +34,6 @@ export const TRANSACTION_FAULT_KINDS = [
   "partition",
   "crash",
 ] as const;
-export type TransactionFaultKind = typeof TRANSACTION_FAULT_KINDS[number];
 
 /** The requests of the library, which brokers also forward for Kafka's clients. */
 const METHODS = [
