@@ -1,6 +1,6 @@
 /**
  * This module keeps the wall clocks of the servers at the true time, as NTP does, except for the
- * errors that faults have set. The clocks of clients always show the true time.
+ * errors that faults have set. The clocks of clients show the true time, apart from its jumps.
  */
 
 import { WALL_START_MS } from "../clock.ts";
@@ -10,13 +10,23 @@ import type { Machine } from "../deployment/machine.ts";
 export class Clocks {
   private readonly errorsMs = new Map<Machine, number>();
 
+  /** The times at which the true date has jumped, as it does for machines that were suspended. */
+  private readonly jumps: { readonly atMs: number; readonly byMs: number }[] = [];
+
   constructor(private readonly deployment: Deployment) {
     this.synchronize();
   }
 
   /** Returns the true date at a time of the scheduler. */
   dateAt(atMs: number): number {
-    return WALL_START_MS + Math.floor(atMs);
+    const jumpedMs = this.jumps.reduce((sum, jump) => jump.atMs <= atMs ? sum + jump.byMs : sum, 0);
+    return WALL_START_MS + Math.floor(atMs) + jumpedMs;
+  }
+
+  /** Moves the true date and all servers' wall clocks forward, but no monotonic clock. */
+  jump(byMs: number): void {
+    this.jumps.push({ atMs: this.deployment.scheduler.nowMs, byMs });
+    for (const machine of this.deployment.machines) machine.jumpClock(byMs);
   }
 
   /** The machines whose clocks a fault has made wrong. */

@@ -6,6 +6,7 @@
 
 import { displayText } from "../../../base/bytes.ts";
 import { readAll } from "../deployment/clients.ts";
+import type { Clocks } from "./clocks.ts";
 import type { ExcuseName } from "./excuses.ts";
 import type { Call, History } from "./history.ts";
 import type { Judge } from "./judge.ts";
@@ -52,6 +53,13 @@ interface StoredPartition {
   readonly messages: ReadonlyMap<number, Message | null>;
 }
 
+interface LedgerContext {
+  readonly history: History;
+  readonly judge: Judge;
+  readonly clocks: Clocks;
+  readonly nowMs: number;
+}
+
 export class MessageLedger {
   /** The number of messages that the audit has read. */
   scanned = 0;
@@ -60,7 +68,7 @@ export class MessageLedger {
   private readonly cleanups = new Map<string, Cleanup[]>();
 
   constructor(
-    private readonly world: { readonly history: History; readonly judge: Judge; nowMs: number },
+    private readonly world: LedgerContext,
     private readonly topics: readonly TopicPlan[],
   ) {
     for (const topic of topics) this.addCleanup(topic.name, topic);
@@ -105,7 +113,8 @@ export class MessageLedger {
 
   /** Returns whether a retention limit may have deleted a message that was sent at `sentAtMs`. */
   mayHaveExpired(topic: string, sentAtMs: number): boolean {
-    const ageMs = this.world.nowMs - sentAtMs + AGE_TOLERANCE_MS;
+    const { clocks, nowMs } = this.world;
+    const ageMs = clocks.dateAt(nowMs) - clocks.dateAt(sentAtMs - 1) + AGE_TOLERANCE_MS;
     return (this.cleanups.get(topic) ?? []).some(({ retentionBytes = 0, retentionMs = 0 }) =>
       retentionBytes > 0 || (retentionMs > 0 && ageMs > retentionMs)
     );

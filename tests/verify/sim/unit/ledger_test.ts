@@ -14,6 +14,7 @@ class Run {
   readonly operations = new Counts();
   readonly messages: MessageLedger;
   readonly ledger: TransactionLedger;
+  readonly clocks = { dateAt: (atMs: number) => atMs };
   nowMs = 0;
 
   constructor(cleanup = {}) {

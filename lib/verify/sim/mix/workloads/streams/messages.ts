@@ -2,7 +2,7 @@
 
 import { COMPACTION_LEVEL, FIRST_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
-import { counted } from "../../../../../base/units.ts";
+import { counted, formatDuration } from "../../../../../base/units.ts";
 import type { Draft } from "../../draft.ts";
 import { firstLevelOf, type TopicPlan, type WorkloadPlan } from "../../plan.ts";
 import { actionsOf, type RunningWorkload, type Workload } from "../../workload.ts";
@@ -19,14 +19,15 @@ interface Settings {
   readonly deliveryMs: number;
   readonly lingerMs: number;
   readonly hasHttp?: boolean;
+  readonly hasTimeLimit?: boolean;
 }
 
 class Messages implements RunningWorkload {
   readonly library: Sender;
   readonly http: HttpSender;
 
-  constructor(private readonly world: MixWorld, private readonly plan: WorkloadPlan<Settings>) {
-    const { user, settings: { topic, hasHttp: _, ...options } } = plan;
+  constructor(readonly world: MixWorld, private readonly plan: WorkloadPlan<Settings>) {
+    const { user, settings: { topic, hasHttp: _, hasTimeLimit: __, ...options } } = plan;
     this.library = new Sender(world, user, topic, "messages", options);
     this.http = new HttpSender(world, user, topic);
   }
@@ -59,7 +60,9 @@ export function drawStream(random: Prng, draft: Draft): TopicPlan {
   return draft.sharedTopicOr(random, {
     name: "events",
     partitions: random.between(1, 3),
-    ...random.pick([{}, {}, { retentionBytes: 3_000 }, { retentionMs: 6 * HOUR_MS }]),
+    ...random.pick([{}, {}, { retentionBytes: 3_000 }, {
+      retentionMs: random.pick([6, 48]) * HOUR_MS,
+    }]),
     compact,
     // Other workloads send messages without keys.
     isShared: !compact,
@@ -89,9 +92,12 @@ export const messages: Workload<Settings, Messages> = {
     deliveryMs: random.pick([3_000, 30_000]),
     lingerMs: random.pick([0, 5]),
     hasHttp: draft.frontEnds.includes("http"),
+    hasTimeLimit: draft.topics.some(({ isStream, retentionMs }) => isStream && retentionMs),
   }),
   describe: ({ topic }) => `programs send messages to ${topic}`,
-  traits: ({ hasHttp }) => hasHttp ? ["http"] : [],
+  traits: (
+    { hasHttp, hasTimeLimit },
+  ) => [...hasHttp ? ["http"] : [], ...hasTimeLimit ? ["time_limit"] : []],
   start: (world, plan) => new Messages(world, plan),
   actions: {
     send: action({
@@ -111,6 +117,17 @@ export const messages: Workload<Settings, Messages> = {
       }),
       describe: ({ batch }) => `a program sends ${counted(batch.length, "message")} over HTTP`,
       run: ({ batch, how }, { http }) => http.sendBatch(batch, how),
+    }),
+    clock_jump: action({
+      role: "fault",
+      summary: "the wall clocks of all servers jump forward, and are right from then on",
+      atMost: 1,
+      // The judges of other workloads measure ages by the time of the scheduler.
+      appliesTo: ({ workloads }) =>
+        workloads.every(({ name }) => name === "messages" || name === "consumers"),
+      draw: (random) => ({ byMs: random.pick([0.3, 8, 96, 96]) * HOUR_MS }),
+      describe: ({ byMs }) => `the clocks of all servers jump forward by ${formatDuration(byMs)}`,
+      run: ({ byMs }, { world }) => world.clocks.jump(byMs),
     }),
     post_registered: action({
       role: "client",

@@ -45,8 +45,6 @@ export const SOFTWARE = {
   java: { softwareName: "apache-kafka-java", softwareVersion: "4.1.0" },
 };
 const BACKOFF_MS = 20;
-/** The delay grows while failures follow each other closely, as with `retry.backoff.max.ms`. */
-const MAX_BACKOFF_MS = 400;
 const BACKOFF_GROWTH = 1.2;
 const UNKNOWN_SOFTWARE = { softwareName: "trilog-sim", softwareVersion: "1" };
 
@@ -58,6 +56,8 @@ export interface CoordinatorKey {
 
 export class KafkaSession {
   readonly cluster: RemoteCluster;
+  /** The delay grows up to this while failures follow each other closely (`retry.backoff.max.ms`). */
+  maxBackoffMs = 400;
   /** The address of the coordinator for each key. */
   private readonly coordinators = new Map<string, string>();
   private lastBackoff = { forMs: 0, untilMs: -Infinity };
@@ -127,7 +127,7 @@ export class KafkaSession {
   async pause(minMs = BACKOFF_MS): Promise<void> {
     const { lastBackoff: last, process: { clock } } = this;
     const isRepeated = clock.monotonicMs() - last.untilMs < 2 * BACKOFF_MS;
-    const grownMs = isRepeated ? Math.min(MAX_BACKOFF_MS, BACKOFF_GROWTH * last.forMs) : 0;
+    const grownMs = isRepeated ? Math.min(this.maxBackoffMs, BACKOFF_GROWTH * last.forMs) : 0;
     const forMs = Math.max(minMs, grownMs);
     this.lastBackoff = { forMs, untilMs: clock.monotonicMs() + forMs };
     await sleep(clock, forMs);

@@ -120,7 +120,7 @@ export const producers: Workload<Settings, Producers> = {
       summary: "an idempotent Kafka producer sends batches without waiting for responses",
       atLeast: () => 10,
       draw(random, _, { clients }) {
-        const maxPauseMs = random.pick([1, 30, 200, 400]);
+        const maxPauseMs = random.pick([1, 1, 30, 200, 1_000]);
         return {
           number: random.below(clients.length),
           pausesMs: Array.from({ length: random.between(1, 10) }, () => random.below(maxPauseMs)),
@@ -133,16 +133,18 @@ export const producers: Workload<Settings, Producers> = {
     }),
     refuse: action({
       role: "fault",
-      summary: "the leader refuses some batches at one stage of their way into the log",
+      summary: "the leader refuses some batches on their way into the log",
       weight: 3,
       draw: (random) => ({
-        stage: random.pick(STAGES),
+        stages: random.shuffled(STAGES).slice(0, random.between(1, 3)),
         probability: random.pick([0.1, 0.3, 0.6]),
         batches: random.between(5, 200),
       }),
-      describe: ({ stage, probability, batches }) =>
-        `${100 * probability} % of the next ${batches} batches fail at the stage "${stage}"`,
-      run: (refusal, { refusals }) => refusals.start(refusal),
+      describe: ({ stages, probability, batches }) =>
+        `${100 * probability} % of the next ${batches} batches fail at ${stages.join(" and at ")}`,
+      run({ stages, ...refusal }, { refusals }) {
+        for (const stage of stages) refusals.start({ stage, ...refusal });
+      },
     }),
     idle: action({
       role: "fault",

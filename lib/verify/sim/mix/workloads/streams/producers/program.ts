@@ -41,8 +41,9 @@ export class ProducingProgram {
     readonly session: Session,
     private readonly client: KafkaClientKind,
   ) {
-    const timeoutMs = session.random.pick([300, 1_000, 3_000]);
+    const timeoutMs = session.random.pick([300, 1_000, 3_000, 10_000]);
     this.kafka = new KafkaSession(session, timeoutMs, undefined, SOFTWARE[client]);
+    this.kafka.maxBackoffMs = session.random.pick([20, 20, 400]);
   }
 
   /** Resolves when the producer has delivered all its batches, or has failed. */
