@@ -252,6 +252,12 @@ export const RELEASED_FAULTS: readonly KnownFault[] = [
     commit: "cd3f78c7",
     mutant: "gap-is-reported-at-once",
     class: "single",
-    features: ["producers.librdkafka", "pause|partition|transfer|crash"],
+    features: ["producers.librdkafka", "crash_on_answer|lose_answer|crash|partition"],
+  },
+  {
+    commit: "996be52c",
+    mutant: "retention-ignores-time-steps",
+    class: "single",
+    features: ["messages.time_limit", "clock_jump", "sleep"],
   },
 ];
