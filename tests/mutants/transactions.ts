@@ -61,4 +61,13 @@ export const transactionMutants: readonly Mutant[] = [
     breaks: "After an unclean recovery, readers receive the first batch of an open transaction.",
     killers: ["tests/queue/broker/offset_gaps_test.ts"],
   },
+  {
+    name: "waiting-fetch-ignores-deletion",
+    file: "lib/queue/broker/fetching.ts",
+    find: "reader.requireInRange();\n        if (isFull",
+    put: "if (reader.offset > reader.partition.machine.endOffset) reader.requireInRange();\n" +
+      "        if (isFull",
+    breaks: "After DeleteRecords, a waiting reader receives the messages of an open transaction.",
+    killers: ["tests/queue/broker/offset_gaps_test.ts"],
+  },
 ];

@@ -108,6 +108,7 @@ export class FetchService {
     // More messages may have arrived since the last read. They must be included, because a client
     // takes an empty response to mean that the partition has no further messages.
     if (reader.bytes === 0) {
+      reader.requireInRange();
       reader.readAvailable();
       this.budget.charge(reader.bytes + reader.omittedBytes);
       if (reader.deferredBytes > 0) await this.readDeferred(reader, fetchLimits);
@@ -148,7 +149,6 @@ export class FetchService {
         }
         for (; prepared < readers.length; prepared += 1) {
           if (path !== undefined) readers[prepared].deferLargeBatch();
-          readers[prepared].attempt(requireInRange);
         }
         const isEnough = this.readAvailable(readers, maxBytes) >= Math.min(minBytes, maxBytes);
         if (isEnough || isCancelled || unopened?.hasErrors || readers.some(endsWaiting)) break;
@@ -205,6 +205,8 @@ export class FetchService {
       if (reader.failure !== null) continue;
       try {
         reader.partition.requireLeader("fetch from");
+        // A deletion during a wait can move the last stable offset past an open transaction's batch.
+        reader.requireInRange();
         if (isFull || !reader.partition.replica.divergence.mayExposeState) continue;
         const otherBytes = bytes - reader.bytes;
         reader.readAvailable(otherBytes === 0 ? null : maxBytes - otherBytes);
@@ -251,7 +253,6 @@ export function needsReadBarrier(partition: ServedPartition, offset: number): bo
   return offset > partition.machine.endOffset || !partition.replica.divergence.mayExposeState;
 }
 
-const requireInRange = (reader: BatchReader) => reader.requireInRange();
 const restart = (reader: BatchReader) => reader.restart();
 const hasDiscardedBatches = (reader: BatchReader) => reader.hasDiscardedBatches;
 const endsWaiting = ({ isComplete, failure }: BatchReader) => isComplete || failure !== null;

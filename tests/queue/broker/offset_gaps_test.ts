@@ -1,8 +1,9 @@
-/** These tests check reads of the offsets that an unclean recovery has skipped. */
+/** These tests check reads of the offsets that an unclean recovery has skipped, or that are deleted. */
 
 import { assertEquals } from "@std/assert";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { endOffsetOf } from "../../../lib/queue/batch/batch_reader.ts";
+import { BatchReader, FetchService } from "../../../lib/queue/broker/fetching.ts";
 import { fetchRanges } from "../../../lib/queue/broker/range_fetching.ts";
 import { rangeForDequeue, readableFrom } from "../../../lib/queue/broker/readable_offsets.ts";
 import { CompactionWorld } from "./compaction_world.ts";
@@ -52,4 +53,20 @@ Deno.test("the search for the next message finds none in a gap at the readable e
     const range = await rangeForDequeue(world.partition, () => Promise.resolve({ next: 2 }));
     assertEquals([range.endOffset, range.missing.at(-1)], [GAP_END, { from: 2, to: GAP_END }]);
   }
+});
+
+Deno.test("a waiting fetch gets no open transaction whose first messages are deleted", async () => {
+  const world = new CompactionWorld();
+  const producer = { producerId: 7, producerEpoch: 0, baseSequence: 0, isTransactional: true };
+  world.produce([...MESSAGE, ...MESSAGE], producer);
+  const reader = new BatchReader(world.partition, 0, 10_000);
+  const fetched = new FetchService(systemClock).readUntilEnough([reader], {
+    minBytes: 1,
+    maxBytes: 10_000,
+    maxWaitMs: 20,
+    signal: () => new AbortController().signal,
+  });
+  world.command({ kind: "delete_before", offset: 1 });
+  await fetched;
+  assertEquals([reader.batches, reader.failure?.code], [[], "offset_out_of_range"]);
 });
