@@ -6,9 +6,14 @@ import { ACTIONS, ALL_ACTIONS, WORKLOADS } from "../../../../lib/verify/sim/mix/
 import { EXCUSES } from "../../../../lib/verify/sim/mix/excuses.ts";
 import { drawPlan } from "../../../../lib/verify/sim/mix/generator.ts";
 import { describePlan, parsePlan, planJson } from "../../../../lib/verify/sim/mix/plan_text.ts";
+import { PRESETS } from "../../../../lib/verify/sim/mix/presets.ts";
 
 const DOCS = join(import.meta.dirname!, "../../../../docs");
-const PLANS = Array.from({ length: 1_500 }, (_, seed) => drawPlan(seed));
+/** The workload `disks` fills the disks for all others, so only its preset draws it. */
+const PLANS = [
+  drawPlan(1, PRESETS.disks),
+  ...Array.from({ length: 1_500 }, (_, seed) => drawPlan(seed)),
+];
 
 Deno.test("mix: the manual has the sentence that allows each excuse", () => {
   const flat = (text: string) => text.replaceAll(/\s+/g, " ");
