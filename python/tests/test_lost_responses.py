@@ -15,6 +15,7 @@ import trilog
 from trilog import _handle
 from trilog._requests import Pause
 from trilog._worker import identity
+from trilog._worker import worker as worker_module
 from trilog.testing import run_job
 
 
@@ -147,6 +148,55 @@ def test_a_stop_ends_a_long_poll_and_releases_the_jobs_of_its_lost_response(prox
     assert (job.status().state, job.status().attempts) == ("ready", 0)
     assert client.queue(name).describe()["workers"] == []
     assert len({poll["sequence"] for poll in polls}) == len(polls)
+
+
+@pytest.mark.parametrize("route", ["POST take", "POST topics"])
+@pytest.mark.parametrize("signals", [1, 2])
+def test_a_stop_does_not_wait_for_a_server_that_hangs(proxy, name, monkeypatch, route, signals):
+    queue, hanging, resume = trilog.Client(proxy.address).queue(name), [], threading.Event()
+    queue.handler(lambda job: None)
+    # No request times out, and with two signals only the second can end the wait.
+    patient = "import trilog._requests as r; r.RESPONSE_TIMEOUT = 3600\nfrom trilog"
+    program = worker_module._LEASE_PROGRAM.replace("from trilog", patient)
+    monkeypatch.setattr(worker_module, "_LEASE_PROGRAM", program)
+    if signals == 2:
+        monkeypatch.setattr(worker_module, "_LAST_POLL_SECONDS", 3600)
+
+    def hang(body, forward):
+        hanging.append(body)
+        resume.wait()
+
+    proxy.rules[route] = hang
+    working = proxy.work(queue)
+    try:
+        eventually(lambda: hanging)
+        for grace in [None, 0][:signals]:
+            proxy.workers[0].stop(grace)
+        working.result(PATIENCE)
+    finally:
+        resume.set()
+
+
+def test_a_stop_releases_the_jobs_in_a_hung_server_through_another(proxy, server, client, name):
+    queue = trilog.Client([proxy.address, server.address]).queue(name, retries=0)
+    queue.handler(lambda job: None)
+    job, taken, resume = client.queue(name, retries=0).add(1), [], threading.Event()
+
+    def hang(body, forward):
+        if not taken:
+            taken.extend(forward()[1]["jobs"])
+        resume.wait()
+
+    proxy.rules["POST take"] = hang
+    working = proxy.work(queue)
+    try:
+        eventually(lambda: taken)
+        proxy.workers[0].stop()
+        working.result(PATIENCE)
+        eventually(lambda: job.status().state != "running")
+        assert (job.status().state, job.status().attempts) == ("ready", 0)
+    finally:
+        resume.set()
 
 
 @pytest.mark.parametrize("code", ["invalid_argument", "unsupported_version"])

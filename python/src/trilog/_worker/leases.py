@@ -94,6 +94,7 @@ class Leases:
         self._failed_polls = 0
         self._is_polling = False
         self._is_ending = False
+        self._has_abandoned_poll = False
 
     def start(self, name: str) -> None:
         with self._lock:
@@ -162,10 +163,19 @@ class Leases:
             self._has_room.notify()
 
     def _end_poll(self) -> None:
-        """The request is repeated, because it may overtake the poll."""
+        """The request is repeated, because it may overtake the poll.
+
+        If the poll's server hangs, the request must reach another one before the worker exits.
+        """
         while not self._is_drained.is_set():
-            self._list_jobs()
+            self._list_jobs(response_timeout=_SHORT_POLL_SECONDS)
             self._is_drained.wait(_SHORT_POLL_SECONDS)
+
+    def abandon_poll(self) -> None:
+        """Lets `report` return although a server has not responded to the last poll."""
+        with self._lock:
+            self._has_abandoned_poll = not self._is_drained.is_set()
+            self._is_drained.set()
 
     def finish(self) -> None:
         """Makes `report` return once it has sent all outcomes. The worker has ended or died."""
@@ -273,13 +283,18 @@ class Leases:
         if jobs:
             self._tell("jobs", jobs, {**response, "start_deadline": deadline})
 
-    def _list_jobs(self) -> None:
+    def _list_jobs(self, response_timeout: float | None = None) -> None:
         """Ends a waiting poll, and releases the jobs that this process does not know of."""
         with contextlib.suppress(TrilogError):
             if self._identity.is_offered:
-                self._send_take(_NO_JOBS, None)
+                self._send_take(_NO_JOBS, None, response_timeout)
 
-    def _send_take(self, demand: Fields, is_obsolete: Callable[[], bool] | None) -> Fields | None:
+    def _send_take(
+        self,
+        demand: Fields,
+        is_obsolete: Callable[[], bool] | None,
+        response_timeout: float | None = None,
+    ) -> Fields | None:
         """Returns None if the cluster has refused the identity."""
         wait_seconds = self._poll_seconds(demand)
         demand = {**demand, "wait_seconds": wait_seconds, "worker_name": self._name}
@@ -293,7 +308,8 @@ class Leases:
                 fields = self._identity.next_request(demand, self._leased)
             return fields
 
-        path, limit = self._queue.work_path("take"), RESPONSE_TIMEOUT + wait_seconds
+        path = self._queue.work_path("take")
+        limit = response_timeout or RESPONSE_TIMEOUT + wait_seconds
         request = Request(
             "POST", path, fields, limit, _OUTAGE_SECONDS / 2, is_obsolete, next_fields=after_failure
         )
@@ -391,7 +407,8 @@ class Leases:
 
     def _leave(self) -> None:
         """The group would otherwise list the worker until its lease expires."""
-        if self._identity.is_accepted and not self._identity.has_left:
+        is_listed = self._identity.is_accepted and not self._identity.has_left
+        if is_listed and not self._has_abandoned_poll:
             # The worker must not fail because of a server that hangs.
             leaving = threading.Thread(target=self._list_jobs, daemon=True)
             leaving.start()

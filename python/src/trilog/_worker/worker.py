@@ -32,6 +32,10 @@ _TICK_SECONDS = 0.05
 _GRACE_SECONDS = 30
 #: Kubernetes kills a container 30 seconds after SIGTERM, and the jobs must be released before that.
 _KUBERNETES_GRACE_SECONDS = 25
+#: A stop waits this long for the end of its polls, whose responses may have jobs to release.
+_LAST_POLL_SECONDS = 3.0
+#: After a second signal, it waits only for the round trip to a healthy server.
+_ROUND_TRIP_SECONDS = 0.25
 #: The hooks get this long for the last failures, even if the time to stop is over.
 _LAST_HOOK_SECONDS = 1
 #: The client's timeout in the lease process, after which it says that it waits for the cluster.
@@ -90,10 +94,12 @@ class Worker:
             grace = _KUBERNETES_GRACE_SECONDS if is_in_pod else _GRACE_SECONDS
         self._grace = seconds_of("grace", grace)
         self._abort_at = math.inf
+        self._abandon_polls_at = math.inf
         self._failure: TrilogError | None = None
         self._preparing = set(range(len(queues)))
         self._taking = set(range(len(queues)))
         self._has_run = False
+        self._is_exiting = False
         self._has_announced_stop = False
         #: Is set once all queues exist and have their settings, so that the worker receives jobs.
         self.ready = threading.Event()
@@ -123,7 +129,11 @@ class Worker:
         Jobs that are still running after `grace` return to their queue, and lose no attempt.
         """
         seconds = self._grace if grace is None else seconds_of("grace", grace)
-        self._abort_at = min(self._abort_at, time.monotonic() + seconds)
+        now = time.monotonic()
+        is_urgent = seconds == 0 and self._abort_at < math.inf
+        poll_seconds = _ROUND_TRIP_SECONDS if is_urgent else _LAST_POLL_SECONDS
+        self._abandon_polls_at = min(self._abandon_polls_at, now + poll_seconds)
+        self._abort_at = min(self._abort_at, now + seconds)
 
     def _run(self, loop: asyncio.AbstractEventLoop | None) -> None:
         if self._has_run:
@@ -144,6 +154,9 @@ class Worker:
             self._supervise()
             raise
         finally:
+            self._is_exiting = True
+            for number in self._taking.copy():
+                channel.send(number, "abandon_poll")
             channel.send(0, "exit")
             has_reported = process.wait() == 0
             listener.join()
@@ -196,7 +209,8 @@ class Worker:
             channel.await_greeting()
             self._handle_events(channel)
         finally:
-            if self._taking or not all(dispatcher.is_idle for dispatcher in self._dispatchers):
+            is_busy = self._taking or not all(one.is_idle for one in self._dispatchers)
+            if is_busy and not self._is_exiting:
                 reason = "it has lost the process that renews its leases"
                 self._fail(TrilogError("internal", f"Cannot continue the worker: {reason}"))
             self._taking.clear()
@@ -231,7 +245,7 @@ class Worker:
         self.stop(0)
 
     def _supervise(self) -> None:
-        """Returns once the worker is stopping, gets no more jobs, and holds none."""
+        """Returns once the worker is stopping, waits for no more jobs, and holds none."""
         is_stopping = False
         while True:
             if self._abort_at < math.inf and not is_stopping:
@@ -241,7 +255,7 @@ class Worker:
                 if not self._has_announced_stop:
                     self._has_announced_stop = True
                     log.info("The worker is stopping")
-            is_drained = not self._taking
+            is_drained = not self._taking or time.monotonic() >= self._abandon_polls_at
             for dispatcher, runner in zip(self._dispatchers, self._runners, strict=True):
                 if time.monotonic() >= self._abort_at:
                     dispatcher.abort_all()
