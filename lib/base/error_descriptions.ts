@@ -247,9 +247,9 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
     fenced: [
       "Another process has taken over. A consumer's partition or instance id belongs to " +
       "another member, a job was cancelled or lost its lease, or the lock that a write names " +
-      "as its fence is no longer held.",
+      "as its fence is no longer held. For `take`, the worker has already sent a higher sequence.",
       "Stop working on that partition, job or lock, because its new owner repeats the work. " +
-      "Give each process its own instance id.",
+      "Give each process its own instance id, and an HTTP worker a new id at each start.",
     ],
     no_such_job: [
       "The work group has no job with this address, or no longer remembers this id. Calls that " +

@@ -150,6 +150,34 @@ def test_a_stop_ends_a_long_poll_and_releases_the_jobs_of_its_lost_response(prox
     assert len({poll["sequence"] for poll in polls}) == len(polls)
 
 
+def test_a_stop_may_overtake_its_poll(proxy, name):
+    queue, polls, codes = trilog.Client(proxy.address).queue(name), [], []
+    overtaken = threading.Event()
+    # The coordinator remembers the sequence number only while the worker is in the group.
+    queue.handler(concurrency=2)(lambda job: eventually(lambda: codes))
+    job = queue.add(None)
+
+    def delay(body, forward):
+        if body["max"] == 0:
+            response = forward()
+            overtaken.set()
+            return response
+        if job.status().state != "running":
+            return forward()
+        polls.append(body)
+        overtaken.wait(PATIENCE)
+        response = forward()
+        codes.append(response[1].get("code"))
+        return response
+
+    proxy.rules["POST take"] = delay
+    working = proxy.work(queue)
+    eventually(lambda: polls)
+    proxy.workers[0].stop()
+    working.result(PATIENCE)
+    assert (codes, job.status().state) == (["fenced"], "done")
+
+
 @pytest.mark.parametrize("route", ["POST take", "POST topics"])
 @pytest.mark.parametrize("signals", [1, 2])
 def test_a_stop_does_not_wait_for_a_server_that_hangs(proxy, name, monkeypatch, route, signals):

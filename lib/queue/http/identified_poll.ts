@@ -7,7 +7,7 @@
  * which leaves such a number between any two of them.
  */
 
-import { toTrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { every } from "../../base/periodic.ts";
 import type { Delivery, WorkJob, WorkResponse } from "../protocol/mod.ts";
 import type { Exchange, Queue } from "./exchange.ts";
@@ -47,8 +47,23 @@ export class IdentifiedPoll {
       .map(({ delivery }) => delivery) ?? null;
   }
 
-  /** Waits for up to `maxJobs` jobs. Rejects with `cancelled` if the client disconnects. */
+  /**
+   * Waits for up to `maxJobs` jobs. Rejects with `cancelled` if the client disconnects, and with
+   * `fenced` if it had already sent a higher sequence number.
+   */
   async take(maxJobs: number, waitMs: number): Promise<WorkResponse> {
+    const response = await this.poll(maxJobs, waitMs);
+    const [own, highest] = [this.sequence / 2, Math.floor(response.highestSequence / 2)];
+    if (highest <= own) return response;
+    // Any jobs are those of an earlier response, which the worker may be running.
+    throw new TrilogError(
+      "fenced",
+      `Cannot take jobs with sequence ${own}: this worker has already sent sequence ${highest}. ` +
+        "Choose a new worker id at each start, and a higher sequence in each request",
+    );
+  }
+
+  private async poll(maxJobs: number, waitMs: number): Promise<WorkResponse> {
     const { queue, exchange, worker, sequence, leased, immediate } = this;
     const { clock } = queue;
     requireReceiver(exchange);

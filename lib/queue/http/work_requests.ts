@@ -8,6 +8,7 @@ import { delegatedPartitions } from "../access/delegation.ts";
 import { callCoordinatorPartition, coordinatorPartitionOf } from "../client/coordinators.ts";
 import {
   type Delivery,
+  IDENTIFIED_PREFIX,
   identifiedWorkMethod,
   UNCHANGED_SETTINGS,
   workMethod,
@@ -18,8 +19,6 @@ import { JOB_NAME } from "./declarations/workers.ts";
 import { type Exchange, type Queue, topicOf } from "./exchange.ts";
 
 const MAX_RESPONSE_BYTES = 1024 * 1024;
-/** Marks the ids that clients have chosen. The others start with a hexadecimal number. */
-const IDENTIFIED_PREFIX = "id-";
 
 type WorkFields =
   & Pick<WorkRequest, "worker">

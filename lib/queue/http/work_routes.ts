@@ -76,6 +76,7 @@ export function workHandlers(queue: Queue): Handlers<typeof WORKER_ROUTES> {
         lease_seconds: response.leaseMs / 1_000,
         timeout_seconds: response.timeoutMs / 1_000,
         keeps_results: response.keepsResults,
+        ...response.highestSequence > 0 && { repeated: true },
         ...immediate !== null && { may_prefetch: response.mayPrefetch },
         ...response.jobs.some(({ steps }) => steps !== null) && { retries },
       });

@@ -367,9 +367,17 @@ export const workMethod = omittingLaterFields(method("groups.work", {
    * {@link EARLY_REPORT_MS}, in `results` or `leased`, because the next coordinator may not know them.
    */
   isEarly: t.since(EARLY_DELIVERY_LEVEL, t.flag, false),
+  /**
+   * The worker's highest sequence number before this request, if the request's own is not higher,
+   * and otherwise 0. Only identified workers get it, because older clients cannot decode it.
+   */
+  highestSequence: t.since(WORKER_IDENTITY_LEVEL, t.whole, 0),
 }, WORK));
 export type WorkRequest = RequestOf<typeof workMethod>;
 export type WorkResponse = ResponseOf<typeof workMethod>;
+
+/** Marks the worker ids that HTTP clients have chosen. The others start with a hexadecimal number. */
+export const IDENTIFIED_PREFIX = "id-";
 
 /**
  * The same request for an HTTP worker with an identity. It is refused until the cluster has the

@@ -93,7 +93,9 @@ for (const hasFailover of [false, true]) {
       await worker.take({ held: [running.job] });
     }
     await world.ok(SEND, { text: "next" });
-    for (const max of [1, 0]) assertEquals(await worker.take({ sequence: 3, held: [], max }), []);
+    for (const max of [1, 0]) {
+      assertEquals((await worker.ask({ sequence: 3, held: [], max })).code, "fenced");
+    }
     assert(await isRunning(world, running));
     assertEquals(attemptsOf(await worker.take()), ["next 1"]);
   });
@@ -111,6 +113,35 @@ test(
     assertEquals(namesOf(await worker.take(request)), [jobs[1].job]);
   },
 );
+
+test("a worker that keeps its id across a restart is told", {}, async (world, worker) => {
+  worker.sequence = 499;
+  await world.ok(`POST ${WORK}/done`, { job: (await sendAndTake(world, worker, "one")).job });
+  await world.ok(SEND, { text: "two" });
+  const { http, code, message } = await new Worker(world).ask({ held: [] });
+  assertEquals([http, code], [400, "fenced"]);
+  assertMatch(message, /sequence 1: .* sequence 500\. Choose a new worker id/);
+  const same = await worker.ask({ sequence: 500 });
+  assertEquals([same.http, same.jobs, same.repeated], [200, [], true]);
+  const next = await worker.ask();
+  assertEquals([attemptsOf(next.jobs), next.repeated], [["two 1"], undefined]);
+});
+
+test("a repetition succeeds after a server has ended the first poll", {}, async (world, worker) => {
+  const balancer = new AbortController();
+  const first = worker.ask({ wait_seconds: 20 }, { signal: balancer.signal });
+  await world.sleep(100).then(() => balancer.abort());
+  await first;
+  const { http, jobs, repeated } = await worker.ask({ sequence: 1 });
+  assertEquals([http, jobs, repeated], [200, [], true]);
+});
+
+test("a delayed copy of an answered poll leaves its jobs running", {}, async (world, worker) => {
+  const running = await sendAndTake(world, worker, "running");
+  await worker.take({ max: 0, held: [running.job] });
+  assertEquals((await worker.ask({ sequence: 1, held: [] })).code, "fenced");
+  assert(await isRunning(world, running));
+});
 
 test("an outcome does not end the poll that waits beside it", {}, async (world, worker) => {
   const { job } = await sendAndTake(world, worker, "one");
@@ -224,9 +255,9 @@ test("an identity must be complete, and may list 10,000 jobs", {}, async (world,
   const { id } = worker;
   const longest = { worker: "w".repeat(40), worker_name: "n".repeat(100), sequence: 2 ** 52 - 1 };
   await world.ok(SEND, { text: "one" });
-  const [{ job }] = await worker.take(longest);
+  const [{ job }] = await worker.take({ ...longest, sequence: longest.sequence - 1 });
   const held = new Array(10_000).fill(job);
-  assertEquals(await worker.take({ ...longest, sequence: 1, held }), []);
+  assertEquals(await worker.take({ ...longest, max: 0, held }), []);
   const invalid = [
     ...[{ worker: id }, { sequence: 1 }, { held: [] }, { worker: "host-1", sequence: 1 }],
     ...[0, 2 ** 52].map((sequence) => ({ worker: id, sequence })),

@@ -66,6 +66,7 @@ Deno.test("a retried request is answered with the current lease length", async (
     timeoutMs: 0,
     mayPrefetch: true,
     ...{ dead: null, keepsResults: false, retries: 12, refused: null, isEarly: false },
+    highestSequence: 0,
   });
 });
 

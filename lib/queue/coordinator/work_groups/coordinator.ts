@@ -471,6 +471,7 @@ export class WorkGroupCoordinator {
       nowMs,
       () => this.waitingWorker(key) ?? new Worker(id, group, client, host, request.acceptsEarly),
     );
+    const highestSequence = worker.sequenceReaching(request);
     if (sequence > 0 && worker.lastResponse?.sequence === sequence) {
       this.options.marks?.reach("work_request_repeated");
       const cached = await worker.lastResponse.response;
@@ -478,7 +479,7 @@ export class WorkGroupCoordinator {
       const jobs = cached.jobs.filter((job) =>
         this.workers.leaseOf(job)?.delivery === job.delivery
       );
-      return { ...cached, jobs, leaseMs: this.announceLease(worker) };
+      return { ...cached, jobs, leaseMs: this.announceLease(worker), highestSequence };
     }
     worker.recordSequence(request);
     const response = this.enqueueRequest(this.results.validated(request), worker, isCancelled);
@@ -486,7 +487,7 @@ export class WorkGroupCoordinator {
       worker.lastResponse = { sequence, response };
     }
     try {
-      return await response;
+      return highestSequence === 0 ? await response : { ...await response, highestSequence };
     } catch (thrown) {
       // A failed response is not cached, so a retry is processed again.
       if (worker.lastResponse?.response === response) worker.lastResponse = null;
@@ -903,6 +904,7 @@ export class WorkGroupCoordinator {
       dead: this.results.deadAmong(request),
       refused: null,
       isEarly,
+      highestSequence: 0,
     });
   }
 

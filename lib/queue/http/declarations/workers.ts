@@ -100,7 +100,7 @@ const identity = {
   ),
   sequence: optional(
     integer(1, MAX_SEQUENCE),
-    "A number that is higher in each request of the worker, also in a repetition. It ends the earlier requests.",
+    "A number that is higher in each request of the worker, also in a repetition. It ends the earlier requests. A lower one fails with `fenced`.",
   ),
   held: optional(
     list(jobName, MAX_HELD_JOBS, 0),
@@ -172,6 +172,10 @@ export const WORKER_ROUTES = {
       lease_seconds: leaseSeconds,
       timeout_seconds: required(seconds(), "How long each job may run, or 0 without a limit."),
       keeps_results: required(flag, "Whether the group stores the `result` that done takes."),
+      repeated: optional(
+        flag,
+        "True if the worker's last request had the same `sequence`. The jobs are then those of the first response that the worker still holds.",
+      ),
       may_prefetch: optional(
         flag,
         "With `immediate`, whether the next request may ask for more jobs than start at once.",

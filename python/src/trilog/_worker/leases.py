@@ -295,7 +295,7 @@ class Leases:
         is_obsolete: Callable[[], bool] | None,
         response_timeout: float | None = None,
     ) -> Fields | None:
-        """Returns None if the cluster has refused the identity."""
+        """Returns None if the identity is refused, or a later request has overtaken this one."""
         wait_seconds = self._poll_seconds(demand)
         demand = {**demand, "wait_seconds": wait_seconds, "worker_name": self._name}
         with self._lock:
@@ -321,6 +321,8 @@ class Leases:
                     self._identity.record_refusal()
                     return None
                 self._identity.record_forgotten_jobs()
+            if error.code == "fenced":
+                return None
             raise
         with self._lock:
             self._identity.record_success(fields)

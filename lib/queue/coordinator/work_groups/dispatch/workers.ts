@@ -11,7 +11,7 @@
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import type { Delivery, WorkJob, WorkRequest, WorkResponse } from "../../../protocol/work.ts";
 import type { SharePartition } from "../../machine.ts";
-import type { Receiver } from "../../../protocol/mod.ts";
+import { IDENTIFIED_PREFIX, type Receiver } from "../../../protocol/mod.ts";
 import { assert } from "../../../../base/assert.ts";
 
 export interface LeasedJob extends Delivery {
@@ -64,6 +64,12 @@ export class Worker {
     if (sequence <= this.highestSequence) return;
     this.highestSequence = sequence;
     if (maxJobs > 0) this.hasLeft = false;
+  }
+
+  /** Returns the response's `highestSequence`, for a request that has not been recorded yet. */
+  sequenceReaching({ sequence }: WorkRequest): number {
+    const isUsed = sequence > 0 && sequence <= this.highestSequence;
+    return isUsed && this.id.startsWith(IDENTIFIED_PREFIX) ? this.highestSequence : 0;
   }
 
   /**
