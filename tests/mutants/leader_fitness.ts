@@ -5,6 +5,7 @@ import type { Mutant } from "./mutant.ts";
 const FITNESS = "lib/consensus/multiraft/leader_fitness.ts";
 const SPACE = "lib/queue/coordinator/service/step_space.ts";
 const linkKillers = ["tests/server/broken_link_slow_test.ts"];
+const transferKillers = ["tests/server/needless_transfers_slow_test.ts"];
 const diskKillers = ["tests/server/unfit_disk_slow_test.ts"];
 
 export const leaderFitnessMutants: readonly Mutant[] = [
@@ -115,5 +116,41 @@ export const leaderFitnessMutants: readonly Mutant[] = [
     breaks: "A server with a slow disk loses and regains its leaderships over and over.",
     killers: diskKillers,
     filter: "very slow",
+  },
+  {
+    name: "slow-majority-moves-leaderships",
+    file: FITNESS,
+    find: "Number(isFast(id))",
+    put: "1",
+    breaks: "A server gives up its leaderships although no other could commit faster.",
+    killers: transferKillers,
+    filter: "needs its disk",
+  },
+  {
+    name: "shared-broken-link-moves-leaderships",
+    file: FITNESS,
+    find: "Math.max(Number(isEnd), sharedCount)",
+    put: "Number(isEnd)",
+    breaks: "Healthy servers trade their leaderships while a third cannot be dialled.",
+    killers: transferKillers,
+    filter: "cannot be dialled",
+  },
+  {
+    name: "stop-ignores-penalties",
+    file: FITNESS,
+    find: "transferToLowest(replica, connected, rankOf)",
+    put: "transferToLowest(replica, connected, () => 0)",
+    breaks: "A rolling restart gives leaderships back to a server with a full or slow disk.",
+    killers: transferKillers,
+    filter: "that stops",
+  },
+  {
+    name: "prediction-ignores-broken-links",
+    file: "lib/monitor/explain/fitness_findings.ts",
+    find: "from === to || !links",
+    put: "true || !links",
+    breaks: "`explain --if-down` allows stopping the only server that both ends of a link reach.",
+    killers: ["tests/monitor/explain/explain_test.ts"],
+    filter: "counts broken links",
   },
 ];

@@ -16,7 +16,7 @@ import { quorumValue } from "../raft/quorum.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import type { SyncTimes } from "../storage/timed_disk.ts";
 import { BrokenLinks } from "./broken_links.ts";
-import { transferLeaderships } from "./leadership_transfer.ts";
+import { type LeadershipTransfer, transferLeaderships } from "./leadership_transfer.ts";
 import type { Replica } from "./replica.ts";
 import { SlowDisk } from "./slow_disk.ts";
 
@@ -33,6 +33,14 @@ const TRANSFER_RETRY_MS = 5_000;
 /** The time for which a link that another process has reported counts as broken. */
 const REPORTED_LINK_MS = 10_000;
 
+const HEALTHY: FitnessReport = {
+  penalty: 0,
+  missing: [],
+  reached: [],
+  linkEnds: [],
+  hasSlowSyncs: false,
+};
+
 /** What the role of a process contributes. */
 export interface FitnessHooks {
   readonly nameOf: (peer: ReplicaId) => string;
@@ -44,7 +52,10 @@ export interface FitnessHooks {
 }
 
 export interface LeaderFitnessOptions extends FitnessHooks {
-  readonly peers: Pick<TcpPeers, "self" | "linkStates" | "linkState" | "diskOf" | "pingAll">;
+  readonly peers: Pick<
+    TcpPeers,
+    "self" | "isConnected" | "linkStates" | "linkState" | "diskOf" | "pingAll"
+  >;
   readonly replicas: () => Iterable<Replica>;
   readonly diskReport: () => DiskReport;
   readonly syncTimes: SyncTimes | undefined;
@@ -59,7 +70,7 @@ export class LeaderFitness {
   otherLinks: Pick<BrokenLinks, "names"> | null = null;
   private readonly links: BrokenLinks;
   private readonly disk: SlowDisk | null;
-  private latest: FitnessReport = { penalty: 0, missing: [], reached: [], linkEnds: [] };
+  private latest = HEALTHY;
   /** The processes that the peers' reports place at an end of a broken link. */
   private endsKnownToPeers = new Set<ReplicaId>();
   /** The arguments of {@link recordLinkEnd}, with the times at which they expire. */
@@ -97,6 +108,17 @@ export class LeaderFitness {
     return !this.options.peers.diskOf(peer).isFull && this.penaltyOf(peer) <= this.latest.penalty;
   }
 
+  /** Starts transferring all leaderships, each to the healthiest voter that can take over. */
+  transferAll(): LeadershipTransfer[] {
+    const { peers, replicas } = this.options;
+    const rankOf = (id: ReplicaId) =>
+      this.penaltyOf(id) + (peers.diskOf(id).isFull ? PENALTY.fullDisk : 0);
+    return [...replicas()].filter(({ isLeader }) => isLeader).flatMap((replica) => {
+      const connected = replica.raft.membership.voters.filter((id) => peers.isConnected(id));
+      return transferToLowest(replica, connected, rankOf);
+    });
+  }
+
   /**
    * Returns whether to ignore a leader's request to take over. A leader of an earlier release does
    * not know the penalties, and would return every leadership to its preferred leader.
@@ -114,6 +136,21 @@ export class LeaderFitness {
     ];
   }
 
+  /** The processes whose faults count for this one. */
+  private get parts(): LeaderFitness[] {
+    return this.sibling === null ? [this] : [this, this.sibling];
+  }
+
+  /** A penalty outlasts its fault by ten seconds, during which a transfer would gain nothing. */
+  private get isDiskStillSlow(): boolean {
+    return this.disk !== null && this.disk.isSlow && this.disk.fault.isFailing;
+  }
+
+  private get isLinkStillBroken(): boolean {
+    return this.links.peers.some((peer) => this.latest.missing.includes(peer)) ||
+      this.isLinkEnd(this.options.peers.self);
+  }
+
   private check(): void {
     const { peers, logger } = this.options;
     const links = this.checkLinks();
@@ -121,10 +158,11 @@ export class LeaderFitness {
     this.space = this.options.diskReport();
     const previous = this.latest.penalty;
     const penalty = Math.max(this.nextPenalty(), this.sibling?.latest.penalty ?? 0);
-    this.latest = { ...links, penalty };
+    const hasSlowSyncs = this.parts.some(({ disk }) => disk?.fault.isSuspected);
+    this.latest = { ...links, penalty, hasSlowSyncs };
     if (penalty !== previous) peers.pingAll();
     if (penalty > 0 && previous === 0) {
-      logger.warn("giving leaderships to healthier servers", {
+      logger.warn("giving leaderships to healthier servers, if there are any", {
         links: this.links.names.join(","),
         fullDisk: this.space.isFull,
         slowDisk: this.disk?.isSlow ?? false,
@@ -133,7 +171,7 @@ export class LeaderFitness {
     if (penalty > PENALTY.recovering || this.space.isFull) this.transferLeaderships();
   }
 
-  private checkLinks(): Omit<FitnessReport, "penalty"> {
+  private checkLinks(): Pick<FitnessReport, "missing" | "reached" | "linkEnds"> {
     const { peers, clock, runningAmong } = this.options;
     const links = peers.linkStates();
     const reported = (field: "missing" | "reached" | "linkEnds") =>
@@ -147,10 +185,12 @@ export class LeaderFitness {
       if (clock.monotonicMs() >= untilMs) this.recordedEnds.delete(end);
     }
     const missedByOthers = reported("missing");
+    // A link that works again is not reported, or its other end would take it for a new fault.
+    const unrepaired = this.links.peers.filter((peer) => missing.includes(peer));
     return {
       missing,
       reached: peersWith(({ peer, isWorking }) => isWorking && missedByOthers.has(peer)),
-      linkEnds: [...this.links.peers, ...this.recordedEnds.keys()],
+      linkEnds: [...unrepaired, ...this.recordedEnds.keys()],
     };
   }
 
@@ -177,11 +217,15 @@ export class LeaderFitness {
     return this.endsKnownToPeers.has(id) || this.recordedEnds.has(id);
   }
 
-  /** A peer of an earlier release reports nothing, but the other end of its broken link does. */
+  /**
+   * A peer of an earlier release reports nothing, but the other end of its broken link does. A peer
+   * that misses the same running process as this one may not have counted that link yet.
+   */
   private penaltyOf(peer: ReplicaId): number {
-    const reported = this.options.peers.linkState(peer)?.report?.penalty ?? 0;
+    const { penalty, missing } = this.options.peers.linkState(peer)?.report ?? HEALTHY;
     const isEnd = this.isLinkEnd(peer) || this.latest.linkEnds.includes(peer);
-    return Math.max(reported, isEnd ? PENALTY.brokenLink : 0);
+    const sharedCount = missing.filter((id) => this.latest.linkEnds.includes(id)).length;
+    return Math.max(penalty, Math.max(Number(isEnd), sharedCount) * PENALTY.brokenLink);
   }
 
   private transferLeaderships(): void {
@@ -208,16 +252,31 @@ export class LeaderFitness {
     // Without a majority that has room, no other leader could accept new data either.
     const isInFullMinority = this.space.isFull &&
       quorumValue(membership, roomOf) >= this.space.roomBytes + SIGNIFICANT_ROOM_BYTES;
+    // The same holds for speed: any leader has to wait for the disks of a majority.
+    const isFast = (id: ReplicaId) => isLinked(id) && !peers.linkState(id)?.report?.hasSlowSyncs;
+    const isInSlowMinority = this.parts.some(({ isDiskStillSlow }) => isDiskStillSlow) &&
+      quorumValue(membership, (id) => Number(isFast(id))) === 1;
+    const hasBrokenLink = this.parts.some(({ isLinkStillBroken }) => isLinkStillBroken);
+    if (!isInFullMinority && !isInSlowMinority && !hasBrokenLink) return false;
     const own = this.latest.penalty + (isInFullMinority ? PENALTY.fullDisk : 0);
-    if (own <= PENALTY.recovering) return false;
-    const candidates = membership.voters.filter(hasSpace);
-    const lower = candidates.map((id) => this.penaltyOf(id)).filter((penalty) => penalty < own);
-    if (lower.length === 0) return false;
+    const healthier = membership.voters.filter((id) => hasSpace(id) && this.penaltyOf(id) < own);
+    if (healthier.length === 0) return false;
     const { readReady, transferTo } = replica.status();
     if (!readReady || transferTo !== null) return false;
-    return lower.sort((left, right) => left - right).some((penalty) => {
-      const isChosen = (id: ReplicaId) => candidates.includes(id) && this.penaltyOf(id) === penalty;
-      return transferLeaderships([replica], isChosen).length > 0;
-    });
+    return transferToLowest(replica, healthier, (id) => this.penaltyOf(id)).length > 0;
   }
+}
+
+/** Starts a transfer to the candidate with the lowest rank among those that are up to date. */
+function transferToLowest(
+  replica: Replica,
+  candidates: readonly ReplicaId[],
+  rankOf: (id: ReplicaId) => number,
+): LeadershipTransfer[] {
+  for (const rank of [...new Set(candidates.map(rankOf))].sort((left, right) => left - right)) {
+    const isChosen = (id: ReplicaId) => candidates.includes(id) && rankOf(id) === rank;
+    const started = transferLeaderships([replica], isChosen);
+    if (started.length > 0) return started;
+  }
+  return [];
 }

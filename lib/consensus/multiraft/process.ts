@@ -319,7 +319,8 @@ export class ServerProcess {
 
   /** Starts transferring all leaderships of this process without waiting. */
   startLeadershipTransfers(): LeadershipTransfer[] {
-    return transferLeaderships(this.host.replicas(), (id) => this.peers.isConnected(id));
+    return this.fitness?.transferAll() ??
+      transferLeaderships(this.host.replicas(), (id) => this.peers.isConnected(id));
   }
 
   /** Closes groups, connections and the data directory, in that order. */

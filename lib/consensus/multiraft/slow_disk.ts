@@ -12,7 +12,7 @@ const FIRST_SLOW_BUCKET = LATENCY_BOUNDS_SECONDS.findIndex((bound) =>
 const MAX_IDLE_CHECKS = 10;
 
 export class SlowDisk {
-  private readonly fault = new LastingFault();
+  readonly fault = new LastingFault();
   private last = { fast: 0, slow: 0, isRunning: false };
   private idleChecks = 0;
 

@@ -16,20 +16,23 @@ export interface FitnessReport {
   readonly reached: readonly ReplicaId[];
   /** The peers that are known to be at one end of a broken link. */
   readonly linkEnds: readonly ReplicaId[];
+  /** Whether the disk has been slow recently, even if not for long enough to get a penalty. */
+  readonly hasSlowSyncs: boolean;
 }
 
 export function encodeFitnessReport(report: FitnessReport): Packable {
-  return [report.penalty, report.missing, report.reached, report.linkEnds];
+  return [report.penalty, report.missing, report.reached, report.linkEnds, report.hasSlowSyncs];
 }
 
 /** Throws `malformed`. Further fields are ignored, so that a later release can add some. */
 export function decodeFitnessReport(packed: Packable | undefined): FitnessReport | null {
   if (packed === undefined) return null;
-  const [penalty, missing, reached, linkEnds] = asFrame(packed);
+  const [penalty, missing, reached, linkEnds, hasSlowSyncs] = asFrame(packed);
   return {
     penalty: asCount(penalty),
     missing: asFrame(missing).map(asText),
     reached: asFrame(reached).map(asText),
     linkEnds: asFrame(linkEnds).map(asText),
+    hasSlowSyncs: hasSlowSyncs === true,
   };
 }

@@ -33,6 +33,13 @@ export function brokenLinksOf({ contacts }: Pick<Evidence, "contacts">): BrokenL
     .map(([, same]) => ({ ends: same[0].ends, reporters: same.map(({ id }) => id).sort() }));
 }
 
+/** Returns the largest number of these servers that one of them reaches, including itself. */
+export function largestReach(servers: readonly string[], links: readonly BrokenLink[]): number {
+  const reaches = (from: string, to: string) =>
+    from === to || !links.some(({ ends }) => ends.includes(from) && ends.includes(to));
+  return Math.max(0, ...servers.map((from) => servers.filter((to) => reaches(from, to)).length));
+}
+
 /** Returns the findings about the links of `server`, or about all links if that is undefined. */
 export function explainLinks(evidence: Evidence, server?: string): Finding[] {
   return brokenLinksOf(evidence).filter(({ ends }) => server === undefined || ends.includes(server))
@@ -51,11 +58,16 @@ export function explainLinks(evidence: Evidence, server?: string): Finding[] {
 }
 
 export function explainSlowDisks({ contacts }: Evidence): Finding[] {
-  return [...contacts].filter(([, { hasSlowDisk }]) => hasSlowDisk).map(([id, { ageMs }]) => ({
+  const slow = [...contacts].filter(([, { hasSlowDisk }]) => hasSlowDisk);
+  const fast = [...contacts.values()].filter(({ hasSlowDisk }) => hasSlowDisk === false);
+  const consequence = fast.length > slow.length
+    ? ". Its leaderships move to servers with faster disks"
+    : "";
+  return slow.map(([id, { ageMs }]) => ({
     ...codeAndLevel("disk_slow"),
     subject: id,
-    text: `The disk of ${id} is slow: every sync takes more than ${limits.slowSyncMs} ms. Its ` +
-      "leaderships move to servers with faster disks",
+    text: `The disk of ${id} is slow: every sync takes more than ${limits.slowSyncMs} ms` +
+      consequence,
     fact: `${id} reported this in its metrics`,
     ageMs,
     advice: "Check the disk, its throughput limit, and what else writes to it",
