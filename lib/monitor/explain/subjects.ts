@@ -27,6 +27,7 @@ import {
 import { isUserPartition, lowReplicationOf, neededBrokers } from "./cluster_state.ts";
 import { explainServerMetrics, explainTopicMetrics } from "./diagnoses.ts";
 import { bySeverity, type Evidence, type Finding, orHealthy } from "./evidence.ts";
+import { brokenLinksOf, explainLinks, largestReach } from "./fitness_findings.ts";
 import { serverOf } from "./growth.ts";
 import { describeQueues, explainJobs } from "./job_findings.ts";
 import { explainGroups } from "./missed_messages.ts";
@@ -222,20 +223,15 @@ export function explainLoss(servers: readonly string[], evidence: Evidence): Fin
   const coreBrokers = status.brokers.filter((broker) => servers.includes(serverOf(broker, status)));
   const names = [...servers, ...coreBrokers.map(({ id }) => id)];
   const managers = explainManagerLoss(names, evidence);
-  const withoutMajority: PartitionStatus[] = [];
-  const needingElection: PartitionStatus[] = [];
-  for (const partition of status.partitions) {
-    const down = partition.voters.filter((id) => isDown(id, partition, names, evidence));
-    if (2 * (partition.voters.length - down.length) <= partition.voters.length) {
-      withoutMajority.push(partition);
-    } else if (partition.leader !== null && down.includes(partition.leader)) {
-      needingElection.push(partition);
-    }
-  }
+  const { withoutMajority, withoutSpace, needingElection } = affectedPartitions(names, evidence);
   const total = status.partitions.filter(isUserPartition).length;
   const fact = `${leaderName(status)}'s metadata of ${counted(total, "partition")} shows this`;
   const brokers = names.filter((name) => status.brokers.some(({ id }) => id === name));
   const findings = [...managers];
+  // A broken link may be the reason why the remaining servers are no majority.
+  if (withoutMajority.length > 0 || managers.some(({ level }) => level !== "fine")) {
+    findings.push(...explainLinks(evidence));
+  }
   const addFinding = (code: FindingCode, text: string, advice: string | null = null) =>
     findings.push({
       ...codeAndLevel(code),
@@ -263,8 +259,13 @@ export function explainLoss(servers: readonly string[], evidence: Evidence): Fin
         `${STORE_NAME} would stop, and programs would lose their locks`,
       );
     }
-  } else if (brokers.length > 0) {
+  } else if (brokers.length > 0 && withoutSpace.length === 0) {
     addFinding("healthy", "Every partition would keep a majority and stay available");
+  }
+  if (withoutSpace.length > 0) {
+    const text = `${countedPartitions(withoutSpace, total)} would refuse new data, because no ` +
+      "majority of the replicas would have disk space";
+    addFinding("would_lose_majority", text, "Free some disk space first");
   }
   if (needingElection.length > 0) {
     addFinding(
@@ -273,6 +274,27 @@ export function explainLoss(servers: readonly string[], evidence: Evidence): Fin
     );
   }
   return bySeverity(findings);
+}
+
+/** Sorts the partitions by what the loss of the named brokers would do to them. */
+function affectedPartitions(names: readonly string[], evidence: Evidence) {
+  const { status, contacts } = evidence;
+  const links = brokenLinksOf(evidence);
+  const nameOf = new Map(status.brokers.map(({ replicaId, id }) => [replicaId, id]));
+  const withoutMajority: PartitionStatus[] = [];
+  const withoutSpace: PartitionStatus[] = [];
+  const needingElection: PartitionStatus[] = [];
+  for (const partition of status.partitions) {
+    const { voters, leader } = partition;
+    const down = voters.filter((id) => isDown(id, partition, names, evidence));
+    const remaining = voters.filter((id) => !down.includes(id)).map((id) => nameOf.get(id)!);
+    const withSpace = remaining.filter((name) => !contacts.get(name)?.disk?.isFull);
+    const isMajority = (servers: string[]) => 2 * largestReach(servers, links) > voters.length;
+    if (!isMajority(remaining)) withoutMajority.push(partition);
+    else if (!isMajority(withSpace)) withoutSpace.push(partition);
+    else if (leader !== null && down.includes(leader)) needingElection.push(partition);
+  }
+  return { withoutMajority, withoutSpace, needingElection };
 }
 
 /** Counts the users' partitions, out of `total` if it is given, and the internal ones separately. */
@@ -296,10 +318,14 @@ function explainManagerLoss(names: readonly string[], evidence: Evidence): Findi
   const remainingVoters = voters.filter((manager) =>
     !names.includes(manager.id) && explainManager(manager, evidence).length === 0
   );
-  const hasMajority = 2 * remainingVoters.length > voters.length;
+  const reach = largestReach(remainingVoters.map(({ id }) => id), brokenLinksOf(evidence));
+  const hasMajority = 2 * reach > voters.length;
+  const lack = 2 * remainingVoters.length > voters.length
+    ? "but no majority could reach each other"
+    : "which is not a majority";
   const effect = hasMajority
     ? "which is still a majority"
-    : "which is not a majority: topics, groups and replica placement could not change";
+    : `${lack}: topics, groups and replica placement could not change`;
   return [{
     ...codeAndLevel(hasMajority ? "healthy" : "would_lose_majority"),
     subject: "cluster",

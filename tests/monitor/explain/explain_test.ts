@@ -383,6 +383,20 @@ Deno.test("the effect of stopping servers is predicted", () => {
   assertThrows(() => explainLoss(["b9"], found), Error, "b9");
 });
 
+Deno.test("the prediction counts broken links and full disks", () => {
+  const codes = (name: string, servers: Record<string, Partial<Contact>>) =>
+    explainLoss([name], evidence({}, { contacts: contactsOf(servers) }))
+      .filter(({ level }) => level === "trouble").map(({ code }) => code).sort();
+  for (const [first, second, third] of [["b1", "b2", "b3"], ["m1", "m2", "m3"]]) {
+    const servers = { [first]: { brokenLinks: [second] } };
+    assertEquals(codes(third, servers), ["link_broken", "would_lose_majority"]);
+    assertEquals(codes(second, servers), []);
+  }
+  const full = { b1: { disk: { isFull: true, usedRatio: 1 } } };
+  assertEquals(codes("b3", full), ["would_lose_majority"]);
+  assertEquals(codes("b1", full), []);
+});
+
 Deno.test("unknown subjects are refused by name, and lines fit the width", () => {
   assertThrows(() => explainSubject("logs/7", evidence()), Error, "logs/7");
   assertThrows(() => explainSubject("b9", evidence()), Error, "b9");
