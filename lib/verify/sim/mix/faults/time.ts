@@ -59,4 +59,22 @@ const sleep = sharedAction({
   },
 });
 
-export const TIME_FAULTS = { clock, sleep };
+/** The workloads whose judges allow for the minute and the hour in which a jump is distrusted. */
+const JUMP_WORKLOADS: readonly string[] = ["jobs", "schedules", "messages"];
+
+/** Unlike in a `sleep`, the servers' monotonic clocks stand still, so their wall clocks jump. */
+const suspend = sharedAction({
+  role: "fault",
+  summary: "all machines sleep, and the servers notice only a jump of their wall clocks",
+  atMost: 1,
+  appliesTo: ({ workloads }) => workloads.every(({ name }) => JUMP_WORKLOADS.includes(name)),
+  draw: (random) => ({ forMs: random.pick([0.5, 25, 25, 60]) * HOUR_MS }),
+  describe: ({ forMs }) =>
+    `all machines sleep for ${formatDuration(forMs)}, while the servers' monotonic clocks stop`,
+  run(fault, world) {
+    for (const machine of world.deployment.machines) machine.skipTime(-fault.forMs);
+    return sleep.run(fault, world);
+  },
+});
+
+export const TIME_FAULTS = { clock, sleep, suspend };

@@ -8,7 +8,7 @@ import { hasThreeMachines } from "../../faults/time.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import type { Isolation } from "./early_deliveries.ts";
 import { RunningJobs } from "./running.ts";
-import { drawChange, drawJob, drawSettings, type Settings, type Via } from "./settings.ts";
+import { drawChange, drawJob, drawSettings, HOUR_MS, type Settings, type Via } from "./settings.ts";
 import { VIEWS } from "./views.ts";
 
 const action = actionsOf<Settings, RunningJobs>();
@@ -235,11 +235,12 @@ export const jobs: Workload<Settings, RunningJobs> = {
   describe: ({ group, topic, workers, declared }) =>
     `the group ${group} with ${JSON.stringify(declared)} runs the jobs of ${topic} ` +
     `in ${counted(workers.length, "worker")} (${workers.join(", ")})`,
-  traits: ({ group, topic, declared, workers, shares, behaviours }) => [
+  traits: ({ group, topic, declared, workers, shares, behaviours, uniqueForMs }) => [
     ...new Set([...workers, ...behaviours.filter((one) => one !== "done")]),
     ...Object.entries({
       queue: group === topic,
       ids: shares.id > 0,
+      long_ids: shares.id > 0.5 && uniqueForMs > HOUR_MS,
       no_retries: declared.retries === 0,
       timeouts: declared.timeoutMs > 0,
       ordered: declared.ordered,

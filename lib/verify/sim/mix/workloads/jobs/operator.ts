@@ -1,6 +1,7 @@
 /** This module manages the group of the workload `jobs`, through the library and HTTP. */
 
 import type { JobGroup } from "../../../../../queue/client/job_group.ts";
+import type { JobPage } from "../../../../../queue/client/job_types.ts";
 import { describeWork, resetWorkTo } from "../../../../../queue/client/work_groups.ts";
 import type { Call } from "../../history.ts";
 import type { Session } from "../../session.ts";
@@ -76,14 +77,27 @@ export class JobOperator {
     return this.session.call(description, () => this.group.delete());
   }
 
-  /** Starts the jobs that were added with a long delay. */
-  async startDelayed(): Promise<void> {
-    const page = await this.group.list({ state: "delayed", limit: 1_000 }).catch(() => null);
-    const jobs = (page?.jobs ?? []).map(({ value, address }) => this.ledger.jobOf(value, address));
-    await Promise.all(
-      jobs.filter((job) => job?.plan?.delayMs === HOUR_MS)
-        .map((job) => this.act("retry", { address: job!.address }, "library")),
-    );
+  /**
+   * Starts the jobs that were added with a long delay. After an outage it also cancels those with an
+   * expiry, which a server that distrusts its clock neither runs nor discards for an hour.
+   */
+  async assist(): Promise<void> {
+    const { ledger } = this;
+    const { history, nowMs } = ledger.world;
+    let after: string | null = null;
+    do {
+      const page: JobPage | null = await this.group.list({ after, limit: 1_000 }).catch(() => null);
+      await Promise.all((page?.jobs ?? []).map(({ value, address, state }) => {
+        const job = ledger.jobOf(value, address);
+        if (job === null || job.plan === null || state === "dead") return null;
+        const isHeld = job.plan.expiresInMs !== undefined &&
+          history.periodsBetween(["sleep"], job.message.call.startMs, nowMs).length > 0;
+        if (isHeld) return this.act("cancel", { address }, "library");
+        const isLong = state === "delayed" && job.plan.delayMs === HOUR_MS;
+        return isLong ? this.act("retry", { address }, "library") : null;
+      }));
+      after = page?.next ?? null;
+    } while (after !== null);
   }
 
   private change(kind: string, change: Change, send: () => Promise<unknown>): Promise<Call> {

@@ -15,7 +15,7 @@ import { type Job, JobLedger } from "./ledger.ts";
 import { LibraryWorker } from "./library_worker.ts";
 import { JobOperator } from "./operator.ts";
 import { HttpWorker, ShareConsumer } from "./polling_workers.ts";
-import { HOUR_MS, type Settings, type WorkerKind } from "./settings.ts";
+import type { Settings, WorkerKind } from "./settings.ts";
 import { JobViews } from "./views.ts";
 
 export class RunningJobs implements RunningWorkload {
@@ -115,9 +115,8 @@ export class RunningJobs implements RunningWorkload {
   }
 
   private async assist(): Promise<void> {
-    const hasLongDelays = this.ledger.plans.values().some(({ delayMs }) => delayMs === HOUR_MS);
-    for (this.isAssisting = hasLongDelays; this.isAssisting; await this.world.sleep(500)) {
-      if (this.pending().length > 0) await this.operator.startDelayed();
+    for (this.isAssisting = true; this.isAssisting; await this.world.sleep(1_000)) {
+      if (this.pending().some((reason) => reason.includes("waiting"))) await this.operator.assist();
     }
   }
 }

@@ -32,6 +32,8 @@ export interface Settings {
   readonly behaviours: readonly Behaviour[];
   /** The probabilities that a job has an id, a key, a delay and an expiry. */
   readonly shares: Readonly<Record<"id" | "key" | "delay" | "expiry", number>>;
+  /** The lifetime of most ids. */
+  readonly uniqueForMs: number;
 }
 
 export interface JobPlan {
@@ -84,18 +86,18 @@ export function drawSettings(random: Prng, draft: Draft): Settings {
       ...BEHAVIOURS.filter(() => random.chance(0.35)),
     ],
     shares: { id: share(), key: share(), delay: share() / 2, expiry: share() / 2 },
+    uniqueForMs: random.pick([1, 20]) * HOUR_MS,
   };
 }
 
-export function drawJob(random: Prng, { shares, behaviours }: Settings): JobPlan {
+export function drawJob(random: Prng, { shares, behaviours, uniqueForMs }: Settings): JobPlan {
   // An id must always have the same key.
   const number = random.below(random.pick([3, 40]));
   const hasId = random.chance(shares.id);
   const hasKey = hasId ? number % 5 < 5 * shares.key : random.chance(shares.key);
   const runs = Array.from({ length: random.between(1, 3) }, () => random.pick(behaviours));
   return {
-    ...hasId && { id: `id${number}` },
-    ...hasId && random.chance(0.15) && { uniqueForMs: 2_000 },
+    ...hasId && { id: `id${number}`, uniqueForMs: random.chance(0.15) ? 2_000 : uniqueForMs },
     ...hasKey && { key: `k${number % 3}` },
     ...random.chance(shares.delay) && { delayMs: random.pick([300, 2_000, 2_000, HOUR_MS]) },
     ...random.chance(shares.expiry) && { expiresInMs: random.pick([200, 2_000, HOUR_MS]) },
