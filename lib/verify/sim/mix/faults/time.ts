@@ -72,8 +72,14 @@ const suspend = sharedAction({
   describe: ({ forMs }) =>
     `all machines sleep for ${formatDuration(forMs)}, while the servers' monotonic clocks stop`,
   run(fault, world) {
-    for (const machine of world.deployment.machines) machine.skipTime(-fault.forMs);
-    return sleep.run(fault, world);
+    const { machines } = world.deployment;
+    const readings = machines.map(({ clock }) => clock.monotonicMs());
+    sleep.run(fault, world);
+    for (const [at, machine] of machines.entries()) {
+      // The extra millisecond keeps rounding from turning the clock back.
+      machine.skipTime(readings[at] + 1 - machine.clock.monotonicMs());
+    }
+    world.clocks.synchronize();
   },
 });
 

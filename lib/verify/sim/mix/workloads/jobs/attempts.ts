@@ -12,6 +12,11 @@ const EARLY_LEASE_MS = 2_000;
 const TIMEOUT_GRACE_MS = 2_000;
 /** The clocks of the servers may run this much faster than the true time. */
 const CLOCK_RATE = 1.005;
+/** The time within which a server notices that a client has gone, unless a fault hides that. */
+const DISCONNECT_MS = 1_000;
+const LONGEST_POLL_MS = 30_000;
+/** The faults that end requests, but delay none. */
+const ENDING_FAULTS: readonly string[] = ["crash", "restart", "reset", "transfer"];
 
 export class Attempts {
   private readonly leaseMs: number;
@@ -22,12 +27,12 @@ export class Attempts {
     this.leaseMs = Math.min(...ledger.valuesOf("leaseMs")) / CLOCK_RATE;
     const timeouts = ledger.valuesOf("timeoutMs").map((timeoutMs) => timeoutMs || Infinity);
     this.timeoutMs = (Math.min(...timeouts) + TIMEOUT_GRACE_MS) / CLOCK_RATE;
-    this.doubtfulPolls = ledger.polls.filter((poll) => this.unseenDeliveriesOf(poll) > 0);
+    this.doubtfulPolls = ledger.polls.filter((poll) => this.unseenDeliveriesOf(poll, 0) > 0);
   }
 
   /** Returns the time until which a worker certainly held its job, unless it had reported. */
   leaseEndMs(delivery: Delivery): number {
-    const { job, poll, renewedMs, connectedMs, isUnconfirmed } = delivery;
+    const { job, earliestMs, renewedMs, connectedMs, isUnconfirmed } = delivery;
     const lateReports = job.deliveries
       .filter((other) => other !== delivery && other.outcome === "done")
       .filter(({ receivedMs }) => receivedMs <= delivery.receivedMs)
@@ -35,7 +40,7 @@ export class Attempts {
     return Math.min(
       renewedMs + Math.min(this.leaseMs, isUnconfirmed ? EARLY_LEASE_MS / CLOCK_RATE : Infinity),
       connectedMs,
-      poll.sentMs + this.timeoutMs,
+      earliestMs + this.timeoutMs,
       ...this.ledger.commandsFor(job, "cancel_job").map(({ call }) => call.startMs),
       ...lateReports.map(({ reportedMs }) => reportedMs),
     );
@@ -51,10 +56,12 @@ export class Attempts {
   }
 
   /** Returns whether the coordinator had a report before the lease could have expired. */
-  isInTime({ poll, renewedMs, connectedMs, isUnconfirmed, acknowledgedMs }: Delivery): boolean {
+  isInTime(
+    { earliestMs, renewedMs, connectedMs, isUnconfirmed, acknowledgedMs }: Delivery,
+  ): boolean {
     const leaseMs = Math.min(this.leaseMs, isUnconfirmed ? EARLY_LEASE_MS / CLOCK_RATE : Infinity);
     return acknowledgedMs <= connectedMs &&
-      acknowledgedMs < Math.min(renewedMs + leaseMs, poll.sentMs + this.timeoutMs);
+      acknowledgedMs < Math.min(renewedMs + leaseMs, earliestMs + this.timeoutMs);
   }
 
   /** Returns the most attempts that a job may have lost by a time, apart from one delivery. */
@@ -62,7 +69,8 @@ export class Attempts {
     const { startMs } = job.message.call;
     let [failed, unreported] = [0, 0];
     // These deliveries may not have started, so the first of them only makes the job a suspect.
-    let spared = this.ledger.failoversBetween(startMs, atMs);
+    // An orphan waits for a lease, so a quick series of failovers ends only one delivery.
+    let spared = this.ledger.failoversBetween(startMs, atMs, this.leaseMs);
     for (const delivery of job.deliveries) {
       const { poll, receivedMs, outcome, value } = delivery;
       if (delivery === except || poll.sentMs > atMs) continue;
@@ -75,7 +83,7 @@ export class Attempts {
     }
     for (const poll of this.doubtfulPolls) {
       if (poll.sentMs > atMs || this.endOf(poll) < startMs) continue;
-      unreported += this.unseenDeliveriesOf(poll);
+      unreported += this.unseenDeliveriesOf(poll, startMs);
     }
     return failed + unreported + (unreported > 0 ? spared : Math.max(0, spared - 1));
   }
@@ -91,10 +99,19 @@ export class Attempts {
     return isPrefetched || (mayWait && lostMs < renewedMs + this.leaseMs);
   }
 
-  /** Returns how often a poll may have leased one job to a worker that then stayed silent. */
-  private unseenDeliveriesOf({ session, kind, sentMs, resolvedMs, hasFailed }: Poll): number {
-    if (resolvedMs === Infinity) return Number(hasFailed || !session.process.alive);
-    const leases = Math.floor((resolvedMs - sentMs) / Math.min(this.leaseMs, this.timeoutMs));
+  /** Returns how often a poll may have leased a job from `sinceMs` to a worker that stayed silent. */
+  private unseenDeliveriesOf(
+    { kind, sentMs, resolvedMs, failedMs }: Poll,
+    sinceMs: number,
+  ): number {
+    if (resolvedMs === Infinity) return Number(failedMs < Infinity);
+    // A failover makes the job an orphan, unless a fault has kept the request for the successor.
+    const mayBeHeld = this.ledger.faultsBetween(sentMs, failedMs).some(({ kind }) =>
+      !ENDING_FAULTS.includes(kind)
+    );
+    const endMs = Math.min(resolvedMs, mayBeHeld ? Infinity : this.ledger.nextFailoverMs(failedMs));
+    const silentMs = Math.max(0, endMs - Math.max(sentMs, sinceMs));
+    const leases = Math.floor(silentMs / Math.min(this.leaseMs, this.timeoutMs));
     // The server that these clients use may itself lose a response, and cannot disown its jobs.
     const hasIdentity = kind === "library" || kind === "http";
     const isDisturbed = !hasIdentity && this.ledger.faultsBetween(sentMs, resolvedMs).length > 0;
@@ -102,10 +119,9 @@ export class Attempts {
   }
 
   /** Returns the last time at which a poll may have leased a job. A fault may delay its request. */
-  private endOf({ sentMs, resolvedMs }: Poll): number {
-    const waitMs = Math.max(...this.ledger.valuesOf("leaseMs"));
-    const endMs = resolvedMs === Infinity ? sentMs + waitMs : resolvedMs;
+  private endOf({ sentMs, resolvedMs, failedMs }: Poll): number {
+    const endMs = resolvedMs === Infinity ? failedMs + DISCONNECT_MS : resolvedMs;
     const faults = this.ledger.faultsBetween(sentMs, endMs);
-    return Math.max(endMs, ...faults.map(({ toMs }) => toMs + waitMs));
+    return Math.max(endMs, ...faults.map(({ toMs }) => toMs + LONGEST_POLL_MS));
   }
 }

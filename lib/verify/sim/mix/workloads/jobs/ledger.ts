@@ -3,6 +3,7 @@
  * and reported. It also tells the judge which settings and commands may have applied at a time.
  */
 
+import { TrilogError } from "../../../../../base/errors.ts";
 import { raftGroupName } from "../../../../../queue/broker/replica_manifest.ts";
 import { coordinatorPartitionOf } from "../../../../../queue/client/coordinators.ts";
 import type { JobGroupSettings } from "../../../../../queue/client/job_types.ts";
@@ -32,13 +33,16 @@ export interface Poll {
   readonly sentMs: number;
   /** The time from which the worker knew the jobs of this request, or had disowned them. */
   resolvedMs: number;
-  hasFailed: boolean;
+  /** The time at which the request failed or its process died, or infinity. */
+  failedMs: number;
 }
 
 export interface Delivery {
   readonly job: Job;
   readonly poll: Poll;
   readonly attempt: number;
+  /** The earliest time at which the coordinator may have delivered it. */
+  readonly earliestMs: number;
   readonly receivedMs: number;
   readonly isPrefetched: boolean;
   /** Whether it was delivered early, and no coordinator has confirmed it since. */
@@ -82,6 +86,8 @@ export class JobLedger {
   /** The calls that have changed settings, each with the new values in its details. */
   readonly changes: Call[] = [];
   readonly commands: { readonly call: Call<number>; readonly selection: Selection }[] = [];
+  /** Is called instead of the worker with the next response that has jobs. */
+  onDelivery: (() => void) | null = null;
   private readonly jobsByName = new Map<string, Job>();
   private readonly terms: { readonly atMs: number; readonly term: number }[] = [];
 
@@ -102,7 +108,8 @@ export class JobLedger {
   startPoll(session: Session, kind: WorkerKind): Poll {
     this.recordTerm();
     const sentMs = this.world.nowMs;
-    const poll = { session, kind, sentMs, resolvedMs: Infinity, hasFailed: false };
+    const poll = { session, kind, sentMs, resolvedMs: Infinity, failedMs: Infinity };
+    session.process.onKill(() => poll.failedMs = Math.min(poll.failedMs, this.world.nowMs));
     this.polls.push(poll);
     return poll;
   }
@@ -111,8 +118,16 @@ export class JobLedger {
     const { world } = this;
     this.recordTerm();
     const job = this.jobOf(body, address) ?? unknownJob(address);
+    const earliestMs = Math.max(poll.sentMs, job.message.call.startMs);
     const delivery: Delivery = {
-      ...{ job, poll, receivedMs: world.nowMs, renewedMs: poll.sentMs, connectedMs: Infinity },
+      ...{
+        job,
+        poll,
+        earliestMs,
+        receivedMs: world.nowMs,
+        renewedMs: earliestMs,
+        connectedMs: Infinity,
+      },
       ...{ isPrefetched: false, isUnconfirmed: false, mayWait: false, value: null, outcome: null },
       ...{ reportedMs: Infinity, acknowledgedMs: Infinity, lostMs: Infinity, ...receipt },
     };
@@ -138,11 +153,35 @@ export class JobLedger {
     if (term !== undefined) this.terms.push({ atMs, term });
   }
 
-  /** Returns how often the coordinator may have changed between two times. */
-  failoversBetween(fromMs: number, toMs: number): number {
-    const before = this.terms.findLast(({ atMs }) => atMs <= fromMs)?.term ?? 0;
-    const after = this.terms.find(({ atMs }) => atMs >= toMs) ?? this.terms.at(-1);
-    return Math.abs((after?.term ?? 0) - before);
+  /** Returns how often the coordinator may have changed between two times, at least `apartMs` apart. */
+  failoversBetween(fromMs: number, toMs: number, apartMs = 0): number {
+    const { terms } = this;
+    const first = terms.findLast(({ atMs }) => atMs <= fromMs)?.term ?? 0;
+    const last = (terms.find(({ atMs }) => atMs >= toMs) ?? terms.at(-1))?.term ?? 0;
+    if (last <= first) return first - last;
+    const spanMs = terms.find(({ term }) => term === last)!.atMs -
+      (terms.findLast(({ term }) => term === first)?.atMs ?? 0);
+    return Math.min(last - first, 1 + Math.floor(Math.abs(spanMs) / apartMs));
+  }
+
+  /** Returns the time by which the coordinator of a time had certainly been replaced. */
+  nextFailoverMs(atMs: number): number {
+    const term = this.terms.findLast((one) => one.atMs <= atMs)?.term ?? Infinity;
+    return this.terms.find((one) => one.atMs >= atMs && one.term > term)?.atMs ?? Infinity;
+  }
+
+  recordFailure(poll: Poll): void {
+    this.recordTerm();
+    poll.failedMs = Math.min(poll.failedMs, this.world.nowMs);
+  }
+
+  /** Throws as if the response to a poll had been lost, if a fault is waiting for one with jobs. */
+  interceptResponse(jobCount: number): void {
+    const { onDelivery } = this;
+    if (jobCount === 0 || onDelivery === null) return;
+    this.onDelivery = null;
+    onDelivery();
+    throw new TrilogError("connection_closed", "Cannot get jobs: the connection was reset");
   }
 
   /** Returns the faults of servers and of the network that overlap two times. */

@@ -77,11 +77,12 @@ export class LibraryWorker {
       const poll = this.recordRequest(request);
       try {
         const response = await askLeader(route, method, ...rest);
+        this.context.ledger.interceptResponse((response as WorkResponse).jobs.length);
         this.recordResponse(poll, request, response as WorkResponse);
         return response;
       } catch (thrown) {
-        poll.hasFailed = true;
-        if (!toTrilogError(thrown).outcomeUnknown) this.resolve(poll);
+        this.context.ledger.recordFailure(poll);
+        if (!toTrilogError(thrown).outcomeUnknown) this.resolve(poll, poll.sentMs);
         throw thrown;
       }
     };
@@ -114,11 +115,13 @@ export class LibraryWorker {
       one.renewedMs = Math.max(one.renewedMs, poll.sentMs);
       one.isUnconfirmed = false;
     }
+    // The response of the coordinator itself names every job of its request.
+    this.resolve(poll, poll.sentMs);
     for (const [earlier, sequence] of this.openPolls) {
       // A deposed coordinator may still answer a repetition, but without jobs.
       const isRepeated = request.sequence === sequence && jobs.length > 0;
       const isDisowned = request.sequence > sequence && request.leased !== null;
-      if (earlier === poll || isRepeated || isDisowned) this.resolve(earlier);
+      if (isRepeated || isDisowned) this.resolve(earlier, nowMs);
     }
     for (const [at, job] of jobs.entries()) {
       if (this.deliveries.has(keyOf(job))) continue;
@@ -132,8 +135,8 @@ export class LibraryWorker {
     this.early.observe(this.session.name, response);
   }
 
-  private resolve(poll: Poll): void {
-    if (this.openPolls.delete(poll)) poll.resolvedMs = this.context.ledger.world.nowMs;
+  private resolve(poll: Poll, atMs: number): void {
+    if (this.openPolls.delete(poll)) poll.resolvedMs = atMs;
   }
 }
 

@@ -217,6 +217,31 @@ const earlyLoss = action({
   },
 });
 
+/** The holds cannot aim at these responses, because their polls were sent long before. */
+const lostDelivery = action({
+  role: "fault",
+  summary: "a response with jobs is lost, and its coordinator may be killed",
+  weight: 2,
+  precedesEvent: true,
+  atMost: 3,
+  draw: (random) => ({ kills: random.chance(0.6), forMs: drawDuration(random) }),
+  describe: ({ kills, forMs }) =>
+    "the next response with jobs is lost" +
+    (kills ? `, because the coordinator is killed for ${formatDuration(forMs)}` : ""),
+  run({ kills, forMs }, { ledger, early, world }) {
+    ledger.onDelivery = () => {
+      const machine = kills ? early.leader()?.machine : undefined;
+      if (machine === undefined) return void world.during("reset", "", 0);
+      world.during("crash", machine.name, forMs);
+      world.scheduler.after(
+        0,
+        "lost delivery",
+        () => world.deployment.crash(machine, "kill", forMs),
+      );
+    };
+  },
+});
+
 export const jobs: Workload<Settings, RunningJobs> = {
   name: "jobs",
   summary: "workers of the library, HTTP and Kafka run jobs that fail, hang and crash",
@@ -250,5 +275,5 @@ export const jobs: Workload<Settings, RunningJobs> = {
     }).flatMap(([name, isUsed]) => isUsed ? [name] : []),
   ],
   start: (world, plan) => new RunningJobs(world, plan),
-  actions: { ...CLIENT_ACTIONS, ...COMMANDS, early_loss: earlyLoss },
+  actions: { ...CLIENT_ACTIONS, ...COMMANDS, early_loss: earlyLoss, lost_delivery: lostDelivery },
 };

@@ -60,7 +60,7 @@ abstract class PollingWorker {
       poll.resolvedMs = this.context.ledger.world.nowMs;
       return response;
     } catch (thrown) {
-      poll.hasFailed = true;
+      this.context.ledger.recordFailure(poll);
       throw thrown;
     }
   }
@@ -129,7 +129,11 @@ export class HttpWorker extends PollingWorker {
     const { hasIdentity } = this;
     const poll = ledger.startPoll(this.session, hasIdentity ? "http" : "anonymous");
     if (hasIdentity) this.unresolved.push(poll);
-    const { jobs } = await this.polled(poll, this.request(this.batchSize)).catch((thrown) => {
+    const taking = this.request(this.batchSize).then((response) => {
+      ledger.interceptResponse(response.jobs.length);
+      return response;
+    });
+    const { jobs } = await this.polled(poll, taking).catch((thrown) => {
       const { code, outcomeUnknown } = toTrilogError(thrown);
       if (code === "unsupported_version") this.hasIdentity = false;
       if (!outcomeUnknown) poll.resolvedMs = ledger.world.nowMs;

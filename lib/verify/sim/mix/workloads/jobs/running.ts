@@ -33,7 +33,10 @@ export class RunningJobs implements RunningWorkload {
     this.operator = new JobOperator(this.ledger);
     this.views = new JobViews(this.ledger);
     this.early = new EarlyDeliveries(world.deployment, plan.settings.group);
-    world.atHealing(() => this.early.disarm());
+    world.atHealing(() => {
+      this.early.disarm();
+      this.ledger.onDelivery = null;
+    });
   }
 
   get session(): Session {
@@ -42,6 +45,7 @@ export class RunningJobs implements RunningWorkload {
 
   async setUp(): Promise<void> {
     await this.operator.open();
+    this.world.judge.watch(this.watchCoordinator());
     this.workers = this.plan.settings.workers.map((kind, at) => this.startWorker(kind, at + 1));
   }
 
@@ -112,6 +116,10 @@ export class RunningJobs implements RunningWorkload {
       },
     });
     return program;
+  }
+
+  private async watchCoordinator(): Promise<void> {
+    for (; !this.world.isHealed; await this.world.sleep(200)) this.ledger.recordTerm();
   }
 
   private async assist(): Promise<void> {
