@@ -3,6 +3,7 @@
 import { utf8 } from "../../../../../base/bytes.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../../../../base/errors.ts";
 import { BatchBuilder } from "../../../../../queue/batch/batch_writer.ts";
+
 import type { Enqueued } from "../../../../../queue/client/enqueue_options.ts";
 import { parseJobAddress } from "../../../../../queue/client/job_address.ts";
 import { AddManyError } from "../../../../../queue/client/queue_batches.ts";
@@ -14,6 +15,8 @@ import { kafkaClientOf, queueOf, requireSuccess } from "./front_ends.ts";
 import { TOLERANCE_MS } from "./judge.ts";
 import type { Job, JobLedger } from "./ledger.ts";
 import { HOUR_MS, type JobPlan, type Via } from "./settings.ts";
+
+const APPENDS: readonly string[] = ["broker.produce", "broker.append_unique"];
 
 /** One job of a call. */
 interface Addition {
@@ -45,6 +48,23 @@ export class JobAdder {
       else await this.addByKafka(session, additions);
       return additions.map(({ message }) => message);
     });
+  }
+
+  /** Loses every response to the library's appends to one partition, until `task` has ended. */
+  async loseAcknowledgements(partition: number, task: Promise<void>): Promise<void> {
+    const { client } = this.session();
+    const { world, settings: { topic } } = this.ledger;
+    const askLeader = client.askLeader.bind(client);
+    let isLosing = true;
+    client.askLeader = async (route, method, request, ...rest) => {
+      const response = await askLeader(route, method, request, ...rest);
+      if (!isLosing || !APPENDS.includes(method.name)) return response;
+      const target = world.deployment.metadata?.topics.get(topic)?.partitions[partition];
+      if (route.raftGroupId !== target?.raftGroupId) return response;
+      throw new TrilogError("connection_closed", "Cannot add jobs: the connection was reset");
+    };
+    await task;
+    isLosing = false;
   }
 
   /** Checks the ids of all jobs, and tells the ledger which messages may be stored twice. */

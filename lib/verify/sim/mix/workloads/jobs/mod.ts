@@ -37,7 +37,7 @@ const CLIENT_ACTIONS = {
     weight: 5,
     atMost: 25,
     draw: (random, _, settings) => ({
-      jobs: Array.from({ length: random.pick([1, 1, 1, 2, 5]) }, () => drawJob(random, settings)),
+      jobs: Array.from({ length: random.pick([1, 1, 2, 5]) }, () => drawJob(random, settings)),
       via: random.pick(settings.frontEnds),
       repeats: random.chance(0.5),
     }),
@@ -242,6 +242,23 @@ const lostDelivery = action({
   },
 });
 
+/** The longest duration outlasts the retries of the library, and may last beyond the healing. */
+const lostAcknowledgements = action({
+  role: "fault",
+  summary: "one partition stores the jobs of the library, but all its responses are lost",
+  precedesEvent: true,
+  outlivesSessions: true,
+  atMost: 2,
+  draw: (random) => ({
+    partition: random.below(random.between(1, 3)),
+    forMs: random.pick([500, 3_000, 36_000]),
+  }),
+  describe: ({ partition, forMs }) =>
+    `the responses of partition ${partition} to new jobs are lost for ${formatDuration(forMs)}`,
+  run: ({ partition, forMs }, { adder, world }) =>
+    world.throughout("reset", "", () => adder.loseAcknowledgements(partition, world.sleep(forMs))),
+});
+
 export const jobs: Workload<Settings, RunningJobs> = {
   name: "jobs",
   summary: "workers of the library, HTTP and Kafka run jobs that fail, hang and crash",
@@ -260,11 +277,14 @@ export const jobs: Workload<Settings, RunningJobs> = {
   describe: ({ group, topic, workers, declared }) =>
     `the group ${group} with ${JSON.stringify(declared)} runs the jobs of ${topic} ` +
     `in ${counted(workers.length, "worker")} (${workers.join(", ")})`,
-  traits: ({ group, topic, declared, workers, shares, behaviours, uniqueForMs }) => [
+  traits: ({ group, topic, declared, workers, shares, behaviours, uniqueForMs, ...rest }) => [
     ...new Set([...workers, ...behaviours.filter((one) => one !== "done")]),
     ...Object.entries({
       queue: group === topic,
+      partitions: rest.partitions > 1,
+      delays: shares.delay > 0.2,
       ids: shares.id > 0,
+      few_ids: shares.id > 0.5 && rest.hasFewIds,
       long_ids: shares.id > 0.5 && uniqueForMs > HOUR_MS,
       no_retries: declared.retries === 0,
       timeouts: declared.timeoutMs > 0,
@@ -275,5 +295,11 @@ export const jobs: Workload<Settings, RunningJobs> = {
     }).flatMap(([name, isUsed]) => isUsed ? [name] : []),
   ],
   start: (world, plan) => new RunningJobs(world, plan),
-  actions: { ...CLIENT_ACTIONS, ...COMMANDS, early_loss: earlyLoss, lost_delivery: lostDelivery },
+  actions: {
+    ...CLIENT_ACTIONS,
+    ...COMMANDS,
+    early_loss: earlyLoss,
+    lost_delivery: lostDelivery,
+    lost_acknowledgements: lostAcknowledgements,
+  },
 };

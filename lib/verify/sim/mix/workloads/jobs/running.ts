@@ -123,8 +123,14 @@ export class RunningJobs implements RunningWorkload {
   }
 
   private async assist(): Promise<void> {
+    let stuckSeconds = 0;
     for (this.isAssisting = true; this.isAssisting; await this.world.sleep(1_000)) {
-      if (this.pending().some((reason) => reason.includes("waiting"))) await this.operator.assist();
+      const pending = this.pending().join();
+      if (pending.includes("waiting")) await this.operator.assist();
+      // Dead jobs can fill a tiny table, which then has no room for later jobs.
+      const mayBeFull = this.world.plan.cluster.limits?.tableSpans !== undefined;
+      stuckSeconds = mayBeFull && pending.includes("unread") ? stuckSeconds + 1 : 0;
+      if (stuckSeconds > 3) await this.operator.act("cancel", { state: "dead" }, "library");
     }
   }
 }

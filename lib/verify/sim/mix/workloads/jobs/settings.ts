@@ -9,6 +9,8 @@ import { firstLevelOf } from "../../plan.ts";
 export const DEAD_LETTERS = "emails.dead";
 export const HOUR_MS = 3_600_000;
 
+const FEW_IDS = 4;
+
 export type Via = "library" | "http" | "kafka";
 /** An `http` worker has an identity, and an `anonymous` one uses HTTP without one. */
 export type WorkerKind = Via | "anonymous";
@@ -25,6 +27,9 @@ export interface Settings {
   readonly topic: string;
   /** If it equals the topic, programs use queue objects, which create both when they are missing. */
   readonly group: string;
+  readonly partitions: number;
+  /** Whether a partition remembers only a few ids, so that it soon refuses jobs. */
+  readonly hasFewIds: boolean;
   readonly frontEnds: readonly Via[];
   readonly workers: readonly WorkerKind[];
   readonly declared: Change & Pick<JobGroupSettings, "retries" | "leaseMs" | "timeoutMs">;
@@ -50,7 +55,7 @@ export interface JobPlan {
 export function drawSettings(random: Prng, draft: Draft): Settings {
   const isQueue = random.chance(0.65);
   const own = { name: "emails", partitions: random.pick([1, 1, 2, 3]) };
-  const { name: topic } = isQueue
+  const { name: topic, partitions } = isQueue
     ? draft.topic({ ...own, untilDone: true })
     : draft.sharedTopicOr(random, { ...own, isShared: true });
   const frontEnds = draft.frontEndsAmong(["library", "http", "kafka"]);
@@ -66,6 +71,8 @@ export function drawSettings(random: Prng, draft: Draft): Settings {
   return {
     topic,
     group: isQueue ? topic : "mailers",
+    partitions,
+    hasFewIds: (draft.cluster.limits?.jobIds ?? Infinity) <= FEW_IDS,
     frontEnds,
     workers: Array.from(
       { length: random.between(1, 3) },
