@@ -17,7 +17,6 @@ export const clockMutants: readonly Mutant[] = [
     put: "ownMs",
     breaks: "One leader whose clock is ahead runs delayed jobs and ticks early.",
     killers: [TIME_TEST],
-    seeds: [{ system: "clocks", first: 1, count: 1 }],
   },
   {
     name: "unheard-peers-do-not-count",
@@ -34,7 +33,6 @@ export const clockMutants: readonly Mutant[] = [
     put: "return dateMs;",
     breaks: "After a clock was corrected, new delayed jobs run at once.",
     killers: [TIME_TEST],
-    seeds: [{ system: "clocks", first: 2, count: 1 }],
   },
   {
     name: "skipped-expiry-discards",

@@ -13,7 +13,6 @@ export interface Seeds {
     | "locks"
     | "producers"
     | "disks"
-    | "clocks"
     | "steps";
   readonly first: number;
   readonly count: number;

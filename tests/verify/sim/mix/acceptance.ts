@@ -170,13 +170,19 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "fc7d6e3b",
     mutant: "refusal-hides-a-lost-response",
     class: "retry",
-    features: ["jobs", "lost responses", "users", "revocations"],
+    features: ["jobs", "via.library", "revoke", "hold_answer|lost_acknowledgements"],
   },
   {
     commit: "6386e32c",
     mutant: "add-many-hides-an-unknown-outcome",
     class: "retry",
-    features: ["jobs", "batches", "job ids", "small limit of ids", "lost responses"],
+    features: [
+      "jobs.queue",
+      "jobs.few_ids",
+      "jobs.partitions",
+      "via.library",
+      "lost_acknowledgements",
+    ],
   },
   {
     commit: "7c5cd8b0",
@@ -206,13 +212,20 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "dd3db916",
     mutant: "cancellation-outlasts-its-request",
     class: "retry",
-    features: ["jobs", "early delivery", "job ids", "cancellations", "failovers"],
+    features: [
+      "jobs.early",
+      "jobs.delays",
+      "cancel_job",
+      "slow_disk",
+      "crash|transfer|lost_delivery",
+    ],
   },
   {
     commit: "a8016458",
     mutant: "relay-sends-an-old-read",
     class: "retry",
-    features: ["the relay", "job ids", "long pauses"],
+    features: [],
+    outside: "No workload runs the relay, which needs a database.",
   },
   {
     commit: "fa534972",
@@ -224,7 +237,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "787167ea",
     mutant: "recovery-gap-counted-as-unscanned",
     class: "gap",
-    features: ["jobs", "counts", "unclean recoveries"],
+    features: ["jobs", "count_jobs", "recover|salvage"],
   },
   {
     commit: "5d04ff34",

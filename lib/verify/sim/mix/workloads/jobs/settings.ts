@@ -53,6 +53,10 @@ export interface JobPlan {
 }
 
 export function drawSettings(random: Prng, draft: Draft): Settings {
+  if (random.chance(0.2)) {
+    const limits = { ...draft.cluster.limits, jobIds: random.between(2, FEW_IDS) };
+    draft.cluster = { ...draft.cluster, limits };
+  }
   const isQueue = random.chance(0.65);
   const own = { name: "emails", partitions: random.pick([1, 1, 2, 3]) };
   const { name: topic, partitions } = isQueue
