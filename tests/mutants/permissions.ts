@@ -174,6 +174,14 @@ export const permissionMutants: readonly Mutant[] = [
     killers: [CONCURRENT],
   },
   {
+    name: "metadata-omits-revoked-topic",
+    file: "lib/queue/kafka/metadata.ts",
+    find: "results.getOrInsertComputed(name, () => !isVisible(peer, name))",
+    put: "!isVisible(peer, name)",
+    breaks: "A Metadata response omits a topic whose permission is revoked during the request.",
+    killers: ["tests/queue/kafka/metadata_test.ts"],
+  },
+  {
     name: "stream-begins-without-id",
     file: "lib/queue/http/streaming.ts",
     find: "${idField(cursor)}`, parts",

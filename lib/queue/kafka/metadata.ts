@@ -44,7 +44,7 @@ export function metadataHandler(
 ): Handler<"Metadata"> {
   const failoverWait = { fromMs: -Infinity };
   return async (request, { version, peer }) => {
-    const isHidden = (name: string) => !isVisible(peer, name);
+    const isHidden = hiddenTopicCheck(peer);
     const byId = [...new Set(request.topics?.filter(isById).map(({ topicId }) => topicId))];
     const existing = byId.length === 0 ? new Map<string, string>() : await view.namesOf(byId);
     const isKnown = (id: string) => existing.has(id) && !isHidden(existing.get(id)!);
@@ -106,6 +106,15 @@ export function metadataHandler(
       ],
     };
   };
+}
+
+/**
+ * Returns a check that keeps its first result for each topic. A revocation while a request waits
+ * would otherwise leave a requested topic out of the response.
+ */
+function hiddenTopicCheck(peer: KafkaPeer): (name: string) => boolean {
+  const results = new Map<string, boolean>();
+  return (name) => results.getOrInsertComputed(name, () => !isVisible(peer, name));
 }
 
 /**

@@ -85,6 +85,31 @@ Deno.test("metadata waits for a lost leader to be replaced, but not again after 
   assertEquals(await named(), { leaderId: 1, hasWaited: false });
 });
 
+Deno.test("a topic is reported although its permission is revoked while the request waits", async () => {
+  const nodes = [{ id: "b1", number: 1 }];
+  const brokers = [{ id: "b1", replicaId: "b1", address: "127.0.0.1:9", rack: "", alive: true }];
+  let isGranted = true;
+  const managers = {
+    request(_: unknown, request: { readonly topics?: readonly string[] }) {
+      isGranted = false;
+      const topics = request.topics?.map((name) => ({ name, partitions: [] }));
+      return Promise.resolve({ clusterId: "c", topics, brokers, nodes });
+    },
+  };
+  const clock = new VirtualClock();
+  const host = { ...HOST, clock, ...{ managers } as object };
+  const Metadata = metadataHandler(host, new ClusterView(host), new TopicConfigs(host));
+  const dispatcher = new Dispatcher({ Metadata });
+  const peer = { ...PEER, allows: () => isGranted };
+  const errorCodes = async () => {
+    const request = { topics: [{ name: "t" }], allowAutoTopicCreation: false };
+    const response = await clock.settle(dispatch(dispatcher, "Metadata", 8, request, peer));
+    return response.topics.map(({ errorCode }) => errorCode);
+  };
+  assertEquals(await errorCodes(), [kafkaError.none]);
+  assertEquals(await errorCodes(), [kafkaError.topicAuthorizationFailed]);
+});
+
 Deno.test("the epoch of a replica that awaits removal is not reported for the topic that replaces it", () => {
   const raft = { term: 9, leader: "old" };
   const served = () =>
