@@ -122,6 +122,12 @@ export interface ClientOptions {
    * @internal
    */
   readonly sockets?: Sockets;
+  /**
+   * Receives the warnings that workers otherwise print to the standard error.
+   *
+   * @internal
+   */
+  readonly warn?: (line: string) => void;
 }
 
 /** The timeout of an interactive request, in milliseconds. */
@@ -162,6 +168,8 @@ export class Client {
   /** @internal */
   readonly tracing: Tracing | undefined;
   /** @internal */
+  readonly warn: ((line: string) => void) | undefined;
+  /** @internal */
   readonly rpc: Caller;
   /** The connections that this client owns, or null if it uses those of a server. */
   private readonly connections: RpcClient | null;
@@ -184,6 +192,7 @@ export class Client {
     this.clock = options.clock ?? systemClock;
     this.random = options.random ?? systemRandom;
     this.newRequestId = options.newRequestId ?? randomIdentity;
+    this.warn = options.warn;
     const { openTelemetry } = options;
     this.tracing = openTelemetry === undefined ? undefined : new Tracing(openTelemetry);
     // Only trilog's own commands and servers can pass these internal options.

@@ -46,7 +46,7 @@ export function startWorker<Input, Output, Data, Result>(
     onDead: onDead && ((error: Error, job: Job) => onDead(error, viewOf(job))),
   };
   const defined = Object.entries(given).filter(([, value]) => value !== undefined);
-  const prepare = (signal: AbortSignal) => setup.prepareWorker(signal, printWarning);
+  const prepare = (signal: AbortSignal) => setup.prepareWorker(signal, client.warn ?? printWarning);
   return new JobProcessor(
     client,
     [name],

@@ -48,4 +48,6 @@ export interface WorkAccess extends PartitionRequests {
   readonly managers: Managers;
   readonly newRequestId: () => string;
   readonly tracing?: Tracing | undefined;
+  /** Receives a worker's warnings instead of the standard error. */
+  readonly warn?: ((line: string) => void) | undefined;
 }

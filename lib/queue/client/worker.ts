@@ -17,6 +17,7 @@ import type { WorkAccess, WorkOptions } from "./work_options.ts";
  */
 export class Worker implements AsyncIterable<Job> {
   private readonly prefetcher: JobPrefetcher;
+  private readonly warn: (line: string) => void;
 
   /** @internal */
   constructor(
@@ -26,6 +27,7 @@ export class Worker implements AsyncIterable<Job> {
     onConnected?: () => void,
   ) {
     this.prefetcher = new JobPrefetcher(access, topics, options, onConnected);
+    this.warn = access.warn ?? printWarning;
   }
 
   /**
@@ -84,7 +86,7 @@ export class Worker implements AsyncIterable<Job> {
    * @internal
    */
   announceUnreported(
-    announce: (error: Error, job: Job) => void = (error) => printWarning(error.message),
+    announce: (error: Error, job: Job) => void = (error) => this.warn(error.message),
   ): void {
     for (const job of this.prefetcher.takeUnreported()) {
       announce(new UnreportedOutcomeError(job.address), job);

@@ -39,6 +39,7 @@ export class ClientProcess {
       random: random.fork(),
       newRequestId: () => identityFrom(random),
       sockets: this.sockets,
+      warn: (line) => scheduler.addTraceLine(`warning ${name} ${line}`),
       ...login,
     });
   }
