@@ -1,6 +1,7 @@
 /** This module holds the parts of a plan that workloads add to while they draw their settings. */
 
 import type { Prng } from "../../../base/prng.ts";
+import type { ServerLimits } from "../../../base/server_limits.ts";
 import type { ClusterPlan, FrontEnd, TopicPlan, UserPlan } from "./plan.ts";
 
 export class Draft {
@@ -17,6 +18,13 @@ export class Draft {
     /** The faults that the caller has selected, some of which need a certain setting. */
     readonly kinds: readonly string[] = [],
   ) {}
+
+  /** Raises a lowered limit at which the servers would rightly stop a workload. */
+  raiseLimit(name: keyof ServerLimits, minimum: number): void {
+    const { cluster, cluster: { limits } } = this;
+    if ((limits?.[name] ?? Infinity) >= minimum) return;
+    this.cluster = { ...cluster, limits: { ...limits, [name]: minimum } };
+  }
 
   /** Declares a topic unless one of that name exists, and returns the one that the plan has. */
   topic(topic: TopicPlan): TopicPlan {

@@ -20,6 +20,12 @@ export const CLOCK_FAULT_KINDS = ["wrong_clock", "outage"] as const;
 const ERRORS_MS = [HOUR_MS / 6, 2 * HOUR_MS, 2 * HOUR_MS, 9_000 * HOUR_MS, -2 * HOUR_MS];
 /** The time that restarted servers get to reconnect. */
 const RECONNECT_MS = 2_000;
+const MAX_TIMED_JOBS = 15;
+/**
+ * A full table rightly delivers no new jobs. A job that is delayed beyond the end of the run takes
+ * one span, and the finished jobs after it take another. The rest is for the probes and the ticks.
+ */
+const MIN_TABLE_SPANS = 2 * MAX_TIMED_JOBS + 10;
 
 const action = actionsOf<Settings, RunningSchedules>();
 
@@ -91,10 +97,13 @@ export const schedules: Workload<Settings, RunningSchedules> = {
   weight: 0.7,
   programs: ["worker"],
   requests: ["broker.append_tick", "groups.set_schedule", "groups.delete_schedule"],
-  plan: (random, draft) => ({
-    topic: draft.topic({ name: "ticks", partitions: random.between(1, 2) }).name,
-    frontEnds: draft.frontEndsAmong(["library", "http"]),
-  }),
+  plan(random, draft) {
+    draft.raiseLimit("tableSpans", MIN_TABLE_SPANS);
+    return {
+      topic: draft.topic({ name: "ticks", partitions: random.between(1, 2) }).name,
+      frontEnds: draft.frontEndsAmong(["library", "http"]),
+    };
+  },
   describe: ({ topic }) => `a schedule of ${topic} ticks every second`,
   start: (world, plan) => new RunningSchedules(world, plan),
   actions: {
@@ -143,7 +152,7 @@ export const schedules: Workload<Settings, RunningSchedules> = {
       role: "client",
       summary: "a program adds a job with a delay or an expiry",
       weight: 2,
-      atMost: 15,
+      atMost: MAX_TIMED_JOBS,
       draw: (random) => ({ timing: random.pick(TIMINGS) }),
       describe: ({ timing }) => `a program adds a job with ${JSON.stringify(timing)}`,
       run: ({ timing }, running) => running.add(timing),

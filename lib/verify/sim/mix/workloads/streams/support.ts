@@ -39,12 +39,7 @@ export async function restartAfterLosses(
 
 /** A partition whose table of producers is full rightly refuses new ones for ten minutes. */
 export function leaveRoomForProducers(draft: Draft): void {
-  const { cluster, cluster: { limits } } = draft;
-  if ((limits?.partitionProducersBytes ?? Infinity) >= MIN_PRODUCERS_BYTES) return;
-  draft.cluster = {
-    ...cluster,
-    limits: { ...limits, partitionProducersBytes: MIN_PRODUCERS_BYTES },
-  };
+  draft.raiseLimit("partitionProducersBytes", MIN_PRODUCERS_BYTES);
 }
 
 /** Returns the time for which all machines have slept in sleeps that overlap two times. */
