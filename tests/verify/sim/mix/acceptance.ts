@@ -243,7 +243,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "5d04ff34",
     mutant: "open-transaction-read-behind-gap",
     class: "gap",
-    features: ["transactions.long", "recover"],
+    features: ["transactions.kafka_writer", "transactions.reads", "recover"],
   },
   {
     commit: "e245d45b",
@@ -255,7 +255,13 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "a93ca562",
     mutant: "open-batch-compacted-after-deletion",
     class: "gap",
-    features: ["transactions.compacted", "transactions.long", "delete_records", "one_server"],
+    features: [
+      "transactions.kafka_writer",
+      "transactions.compacted",
+      "transactions.long",
+      "delete_records",
+      "one_server",
+    ],
   },
 ];
 

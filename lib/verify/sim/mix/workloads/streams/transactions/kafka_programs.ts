@@ -39,10 +39,10 @@ abstract class KafkaProcess extends TransactingProcess {
     transaction: RecordedTransaction,
     consumed: GroupOffset | null,
   ): Promise<boolean> {
-    const { producer, random, context: { ledger } } = this;
+    const { producer, random, context: { ledger, settings } } = this;
     const write = () => {
       const partition = random.pick(PARTITIONS);
-      const newMessage = () => ledger.newMessage(transaction, partition);
+      const newMessage = () => ledger.newMessage(transaction, partition, settings.messageBytes);
       const newBatch = () => Array.from({ length: random.pick([1, 1, 2, 5]) }, newMessage);
       return producer.produce(partition, Array.from({ length: random.between(1, 3) }, newBatch));
     };

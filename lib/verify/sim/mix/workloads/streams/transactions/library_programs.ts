@@ -80,7 +80,7 @@ abstract class LibraryProcess extends TransactingProcess {
       const { key, body: value } = ledger.newMessage(
         recorded,
         partition,
-        isLarge ? LARGE_BYTES : 0,
+        isLarge ? LARGE_BYTES : settings.messageBytes,
       );
       const added = transaction.produce(OUTPUT, { partition, key, value });
       if (awaitsEachProduce) await added;

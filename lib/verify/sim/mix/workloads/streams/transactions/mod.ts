@@ -86,6 +86,10 @@ export const transactions: Workload<Settings, Transactions> = {
   plan(random, draft) {
     const isCompacted = random.chance(0.4);
     leaveRoomForProducers(draft);
+    // Compaction leaves the newest segment alone, and runs only at the checks of retention.
+    if (isCompacted) {
+      draft.cluster = { ...draft.cluster, segmentBytes: 1_024, retentionEveryMs: 500 };
+    }
     draft.topic({ name: INPUT, partitions: PARTITIONS.length });
     draft.topic({
       name: OUTPUT,
@@ -99,15 +103,18 @@ export const transactions: Workload<Settings, Transactions> = {
       isCompacted,
       maxOpenMs: random.pick([60, 60, 1_000, 4_000]),
       largeShare: random.pick([0, 0, 0.03, 0.15]),
+      messageBytes: random.pick([0, 300]),
+      readsOutput: random.chance(0.5),
     };
   },
   describe: ({ programs, isCompacted, maxOpenMs }) =>
     `programs (${programs.join(", ")}) write to ${isCompacted ? "a compacted" : "a"} topic in ` +
     `transactions that stay open for up to ${formatDuration(maxOpenMs)}`,
-  traits: ({ programs, isLibrdkafka2, isCompacted, maxOpenMs, largeShare }) => [
+  traits: ({ programs, isLibrdkafka2, isCompacted, maxOpenMs, largeShare, readsOutput }) => [
     ...new Set(programs),
     ...isLibrdkafka2 && programs.some(isKafka) ? ["librdkafka2"] : [],
     ...isCompacted ? ["compacted"] : [],
+    ...readsOutput ? ["reads"] : [],
     ...maxOpenMs >= 1_000 ? ["long"] : [],
     ...largeShare > 0 && !programs.every(isKafka) ? ["large"] : [],
   ],

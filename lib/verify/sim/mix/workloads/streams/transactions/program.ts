@@ -1,5 +1,6 @@
 /** This module defines what all transactional programs share, and what outlives their processes. */
 
+import { toTrilogError } from "../../../../../../base/errors.ts";
 import type { Prng } from "../../../../../../base/prng.ts";
 import type { Call } from "../../../history.ts";
 import type { FrontEnd } from "../../../plan.ts";
@@ -7,7 +8,7 @@ import type { Program } from "../../../programs.ts";
 import type { Session } from "../../../session.ts";
 import type { MixWorld } from "../../../world.ts";
 import type { Progress, RecordedTransaction, TransactionLedger } from "./ledger.ts";
-import { OUTPUT, type ProgramKind, type Settings } from "./settings.ts";
+import { OUTPUT, PARTITIONS, type ProgramKind, type Settings } from "./settings.ts";
 
 /** The usual maximum of the time that a program works between two steps of a transaction. */
 export const MAX_THINK_TIME_MS = 60;
@@ -25,6 +26,8 @@ export class Slot {
   commits = 0;
   /** The last offset that a writer has tried to commit. */
   offset = 0;
+  /** The offset of the last message that it has read in each partition of the output. */
+  readonly lastRead = [0, 0];
 
   constructor(readonly kind: ProgramKind, readonly number: number) {
     this.name = `p${number + 1}`;
@@ -100,10 +103,11 @@ export abstract class TransactingProcess {
   }
 
   /** Keeps a transaction open, sometimes for long. */
-  protected keepOpen(): Promise<void> {
+  protected async keepOpen(): Promise<void> {
     const { world, settings, slot } = this.context;
     world.requests.recordOpening(slot.name);
-    return this.simulateWork(this.misbehaves(0.3) ? settings.maxOpenMs : MAX_THINK_TIME_MS);
+    if (settings.readsOutput) await Promise.all(PARTITIONS.map((at) => this.readOutput(at)));
+    await this.simulateWork(this.misbehaves(0.3) ? settings.maxOpenMs : MAX_THINK_TIME_MS);
   }
 
   /** Records one transaction, which `perform` runs. It must reject unless it has committed. */
@@ -123,5 +127,20 @@ export abstract class TransactingProcess {
     ledger.recordCommitted(transaction);
     slot.commits += 1;
     return call;
+  }
+
+  /** Fetches once, from the last message that the program has read. */
+  private async readOutput(partition: number): Promise<void> {
+    const { ledger, slot: { lastRead }, session: { client } } = this.context;
+    const options = { onBehind: "earliest", maxWaitMs: 0, patienceMs: 200 } as const;
+    try {
+      const reader = client.reader(OUTPUT, partition, { from: lastRead[partition], ...options });
+      for (const { offset, value } of (await reader.next()).records) {
+        ledger.recordRead(partition, offset, value);
+        lastRead[partition] = offset;
+      }
+    } catch (thrown) {
+      if (toTrilogError(thrown).code === "internal") throw thrown;
+    }
   }
 }

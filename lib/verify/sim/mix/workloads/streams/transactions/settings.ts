@@ -17,4 +17,8 @@ export interface Settings {
   readonly maxOpenMs: number;
   /** The share of the library's transactions that send a batch before their function returns. */
   readonly largeShare: number;
+  /** The size of the other messages. */
+  readonly messageBytes?: number;
+  /** Whether programs read the output while their transactions are open. */
+  readonly readsOutput?: boolean;
 }
