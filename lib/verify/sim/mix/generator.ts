@@ -36,6 +36,8 @@ export interface Selection {
   /** The levels among which the seed chooses if `level` is absent. */
   readonly levels?: readonly number[];
   readonly loadMs?: number;
+  /** Whether there are many holds, nearly all of which aim at the requests of the workloads. */
+  readonly favoursHolds?: boolean;
 }
 
 /** An action that a seed has enabled. */
@@ -60,10 +62,11 @@ export function drawPlan(seed: number, selection: Selection = {}): Plan {
       ...requests,
       ...requestsOf?.(setting.workloads[at].settings) ?? [],
     ]),
+    ...selection.favoursHolds && { namedShare: 0.9 },
     programs: declared.flatMap(({ programs = [] }) => programs),
   };
   const choices = chooseActions(random.fork(), drawing, selection);
-  const events = drawEvents(random.fork(), drawing, choices);
+  const events = drawEvents(random.fork(), drawing, choices, selection);
   const damages = events.some(({ kind }) => ACTIONS.get(kind)!.action.damages);
   const cluster = damages ? { ...setting.cluster, hasOracles: true } : setting.cluster;
   return { ...setting, cluster, events };
@@ -144,6 +147,7 @@ function drawEvents(
   random: Prng,
   setting: DrawingSetting,
   choices: readonly Choice[],
+  { favoursHolds }: Selection,
 ): PlannedEvent[] {
   const events: PlannedEvent[] = [];
   const add = (among: readonly Choice[], counts: readonly number[]) => {
@@ -171,7 +175,10 @@ function drawEvents(
   }
   add(withRole("operator"), [3, 8, 20]);
   add(withRole("fault").filter(({ action }) => !action.precedesEvent), [1, 3, 8]);
-  add(withRole("fault").filter(({ action }) => action.precedesEvent), [2, 6, 15]);
+  add(
+    withRole("fault").filter(({ action }) => action.precedesEvent),
+    favoursHolds ? [8, 20] : [2, 6, 15],
+  );
   add(choices.filter(({ kind }) => kind in LASTING_FAULTS), [1]);
   return events.sort((left, right) =>
     Number(right.isEarly ?? 0) - Number(left.isEarly ?? 0) || left.atMs - right.atMs

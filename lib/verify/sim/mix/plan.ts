@@ -75,6 +75,8 @@ export type Setting = Omit<Plan, "events">;
 export interface DrawingSetting extends Setting {
   /** The names of the requests at which holds may aim. */
   readonly requests: readonly string[];
+  /** The share of the holds that aim at one of those names. The default is a half. */
+  readonly namedShare?: number;
   /** The roles of the programs. */
   readonly programs: readonly string[];
 }

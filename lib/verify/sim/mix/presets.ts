@@ -44,6 +44,8 @@ export const PRESETS: Readonly<Record<string, Selection>> = {
     workloads: () => ["transactions"],
     shape: () => separate(1, 3),
     candidates: TRANSACTION_FAULT_KINDS,
+    cluster: { limits: {}, hasOracles: false },
+    favoursHolds: true,
     loadMs: 12_000,
   },
   producers: {

@@ -271,7 +271,7 @@ export const RELEASED_FAULTS: readonly KnownFault[] = [
     commit: "cd3f78c7",
     mutant: "gap-is-reported-at-once",
     class: "single",
-    features: ["producers.librdkafka", "crash_on_answer|lose_answer|crash|partition"],
+    features: ["producers.librdkafka", "refuse"],
   },
   {
     commit: "996be52c",

@@ -34,8 +34,11 @@ const DURATIONS_MS: readonly (readonly [number, number])[] = [[5, 200], [200, 3_
   9_000,
 ]];
 
-export function drawAim(random: Prng, { requests, workloads }: DrawingSetting): Aim {
-  const request = requests.length > 0 && random.chance(0.5) ? random.pick(requests) : null;
+function drawAim(random: Prng, setting: DrawingSetting, sender: Sender): Aim {
+  const { workloads, namedShare = 0.5 } = setting;
+  // Servers speak only trilog's own protocol to each other, whose methods have a dot.
+  const requests = setting.requests.filter((name) => sender !== "server" || name.includes("."));
+  const request = requests.length > 0 && random.chance(namedShare) ? random.pick(requests) : null;
   return {
     request,
     maxRecent: request === null ? random.pick([0, 1, 3, 10, 1_000]) : 1_000,
@@ -58,7 +61,7 @@ export function aimed(
     role: "fault",
     summary,
     precedesEvent: true,
-    draw: drawAim,
+    draw: (random, setting) => drawAim(random, setting, sender),
     describe: ({ request, forMs }) =>
       describe(`a request ${request ?? whose}`.trim(), formatDuration(forMs)),
     run: (aim, world) =>

@@ -82,7 +82,10 @@ export const transactions: Workload<Settings, Transactions> = {
   summary: "programs commit and abort transactions, and readers follow their output",
   minLevel: TRANSACTIONS_LEVEL,
   programs: ["producer", "consumer"],
-  requestsOf: ({ programs }) => [...METHODS, ...programs.some(isKafka) ? KAFKA_REQUESTS : []],
+  // A request that is listed twice is hit more often.
+  requestsOf: (
+    { programs },
+  ) => [...METHODS, ...programs.some(isKafka) ? [...KAFKA_REQUESTS, ...KAFKA_REQUESTS] : []],
   plan(random, draft) {
     const isCompacted = random.chance(0.4);
     leaveRoomForProducers(draft);
