@@ -9,6 +9,8 @@ const CLUSTER_FEATURES: Readonly<Record<string, (plan: Plan) => boolean>> = {
   users: ({ users }) => users.length > 0,
   limits: ({ cluster }) => Object.keys(cluster.limits ?? {}).length > 0,
   upgrade: ({ cluster }) => cluster.isUpgraded,
+  no_faults: ({ events }) =>
+    events.every(({ kind }) => ACTIONS.get(kind)!.action.role === "client"),
   one_server: ({ cluster }) => cluster.brokers === 1,
   three_servers: ({ cluster }) => cluster.growth !== null && cluster.brokers > 1,
   separate_managers: ({ cluster }) => cluster.growth === null,

@@ -166,7 +166,8 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     const { action, workload } = ACTIONS.get(event.kind)!;
     const target = workload === null ? world : this.workloads.get(workload.name);
     const effect = action.run(event, target);
-    world.isDisturbed ||= action.role !== "client" && effect !== false;
+    // A hold disturbs nothing until it hits a request.
+    world.isDisturbed ||= action.role !== "client" && effect !== false && !action.precedesEvent;
     if (!(effect instanceof Promise)) return this.record(event, effect);
     const restarts = () => workload === null ? world.operatorRestarts : world.sessionRestarts;
     const atStart = restarts();

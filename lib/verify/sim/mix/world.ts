@@ -44,7 +44,7 @@ export class MixWorld {
   readonly operations = new Counts();
   /** Whether the faults have healed. From then on, programs no longer misbehave on purpose. */
   isHealed = false;
-  /** Whether a fault or a command of the operator has occurred. */
+  /** Whether a fault or a command has occurred. Holds count only as periods of the history. */
   isDisturbed = false;
   lastingFault: LastingFault | null = null;
   /** Checks of shared actions, which run after the audits. */

@@ -125,7 +125,8 @@ export class KafkaMember extends KafkaProcess {
     world.judge.watch(this.joinAndLeave());
     for (;; await this.simulateWork()) {
       while (!this.assigned[0]?.partitions.length) await session.sleep(HEARTBEAT_MS);
-      await this.awaitRequest();
+      // The other member is in the group only briefly, and works for all that time.
+      await this.awaitRequest(() => !this.isLongLived && !world.isHealed);
       this.running += 1;
       await this.processOne();
       this.running -= 1;

@@ -59,7 +59,8 @@ export class TransactionLedger {
   constructor(private readonly world: MixWorld, private readonly isCompacted: boolean) {}
 
   get isUndisturbed(): boolean {
-    return !this.hasClientFailed && !this.world.isDisturbed && !this.hasFewIds;
+    const { isDisturbed, history: { periods } } = this.world;
+    return !this.hasClientFailed && !isDisturbed && periods.length === 0 && !this.hasFewIds;
   }
 
   /** The reason why committed offsets may have been undone, or null if there is none. */
