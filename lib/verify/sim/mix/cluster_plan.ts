@@ -1,6 +1,6 @@
 /** This module draws the servers of a run of the mix: their number, timing, sizes and levels. */
 
-import { HIGHEST_LEVEL } from "../../../base/levels.ts";
+import { COMBINED_SERVERS_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
 import type { Prng } from "../../../base/prng.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
 import { deploymentOptionsOf } from "../deployment/options.ts";
@@ -43,12 +43,15 @@ const SHAPES: readonly (readonly [Shape, number])[] = [
 /** `minLevel` is the feature level that the workloads need from the start. */
 export function drawCluster(random: Prng, minLevel: number, given?: Shape): ClusterPlan {
   const [shape] = weightedPick(random, SHAPES, ([, weight]) => weight);
+  // At the first level, a cluster with fewer than three servers has no topics.
+  const isSmall = ((given ?? shape).growth?.initialMembers ?? 3) < 3;
+  const lowestLevel = isSmall ? Math.max(minLevel, COMBINED_SERVERS_LEVEL) : minLevel;
   const heartbeatMs = random.pick([100, 200, 200]);
   const intervalMs = random.pick([500, 1_000, 1_000]);
   return {
     ...deploymentOptionsOf(0),
     ...given ?? shape,
-    ...drawLevels(random, minLevel),
+    ...drawLevels(random, lowestLevel),
     racks: random.pick([0, 0, 2, 3]),
     heartbeatMs,
     electionTimeoutMs: heartbeatMs * random.between(4, 5),
