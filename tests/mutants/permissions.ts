@@ -13,6 +13,22 @@ const STREAM = "tests/queue/http/stream_reconnect_test.ts";
 
 export const permissionMutants: readonly Mutant[] = [
   {
+    name: "login-challenged-before-users-is-final",
+    file: "lib/consensus/net/accept_handshake.ts",
+    find: "this.isChallengeCurrent && ",
+    put: "",
+    breaks: "A server that receives the users during a valid login calls its password wrong.",
+    killers: ["tests/consensus/net/handshake_test.ts"],
+  },
+  {
+    name: "kafka-login-challenged-before-users-is-final",
+    file: "lib/queue/kafka/login.ts",
+    find: "this.wasUpToDate &&=",
+    put: "this.wasUpToDate =",
+    breaks: "A broker that receives the users during a valid SCRAM login calls its password wrong.",
+    killers: ["tests/queue/kafka/sasl_test.ts"],
+  },
+  {
     name: "worker-id-spans-groups",
     file: "lib/queue/coordinator/work_groups/dispatch/workers.ts",
     find: "return `${group} ${id}`;",

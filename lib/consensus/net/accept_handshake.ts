@@ -13,7 +13,7 @@ import { PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
 import { isValidName } from "../../base/limits.ts";
 import { type Packable } from "../../base/msgpack.ts";
 import { packStandard } from "../../base/standard_msgpack.ts";
-import { isCurrentVerifier, type Principal, type Verifier } from "./credentials.ts";
+import { isCurrentVerifier, isUpToDate, type Principal, type Verifier } from "./credentials.ts";
 import {
   badHandshake,
   checkSides,
@@ -54,6 +54,8 @@ export class AcceptHandshake {
   private claimedIdentity: ClaimedIdentity | null = null;
   /** Signs the final response. It is null until the other side has proved its identity. */
   private signer: ((message: Uint8Array) => Uint8Array) | null = null;
+  /** Whether the challenge came from a current list of users. Otherwise a valid login may fail. */
+  private isChallengeCurrent = false;
   /** Whether the other side is a client of the first release. */
   private isFirstRelease = false;
 
@@ -147,7 +149,9 @@ export class AcceptHandshake {
       (roleCode === 1 || user === null);
     if (!isWellFormed) throw badHandshake("a field is invalid");
     if (!isValidName(name)) throw badHandshake("the node name is malformed");
-    const verifier = user === null ? null : this.admission.users.find(user)?.["sha-256"] ?? null;
+    const { users } = this.admission;
+    this.isChallengeCurrent = isUpToDate(users);
+    const verifier = user === null ? null : users.find(user)?.["sha-256"] ?? null;
     const { salt, iterations } = verifier ?? this.fakeSalt(user);
     const challenge = [MAGIC, PROTOCOL_VERSION, null, nonceOf(this.policy), salt, iterations];
     this.transcript.push(payload.slice(), packStandard(challenge));
@@ -227,9 +231,9 @@ export class AcceptHandshake {
         isCurrentVerifier(users, name, "sha-256", verifier) &&
         isClientProof("sha-256", verifier, message, proof);
       if (!attempts.checkerFor(this.from)(name, isProofValid) || verifier === null) {
-        throw users.current === false
-          ? usersNotLoaded()
-          : unauthorized("the user or password is wrong");
+        throw this.isChallengeCurrent && isUpToDate(users)
+          ? unauthorized("the user or password is wrong")
+          : usersNotLoaded();
       }
       this.signer = (response) => serverSignature("sha-256", verifier, response);
       return { kind: "user", name };

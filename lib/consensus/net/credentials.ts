@@ -73,6 +73,11 @@ export interface UserDirectory {
  */
 export const noUsers: UserDirectory = { ready: true, required: false, find: () => null };
 
+/** Whether a failed login proves that the user or the password is wrong. */
+export function isUpToDate({ ready, current }: Pick<UserDirectory, "ready" | "current">): boolean {
+  return ready && current !== false;
+}
+
 /**
  * Whether a verifier is still the user's current one. The password may have changed during a login.
  */

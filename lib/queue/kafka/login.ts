@@ -6,6 +6,7 @@ import type { Clock } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
   AuthenticatedLogin,
+  isUpToDate,
   type Principal,
   type UserDirectory,
 } from "../../consensus/net/credentials.ts";
@@ -37,6 +38,8 @@ export interface LoginOptions extends SaslOptions {
 export class Login {
   private authenticatedLogin: AuthenticatedLogin | null = null;
   private exchange: SaslExchange | null = null;
+  /** Whether the list of users was up to date at every step of the exchange. */
+  private wasUpToDate = false;
   /**
    * Whether SASL messages arrive without Kafka request headers, as they do after SaslHandshake
    * version 0.
@@ -82,6 +85,7 @@ export class Login {
     if ((this.principal?.kind ?? "anonymous") !== "anonymous") return kafkaError.illegalSaslState;
     if (!this.mechanisms.includes(mechanism)) return kafkaError.unsupportedSaslMechanism;
     this.exchange = mechanisms[mechanism](this.options);
+    this.wasUpToDate = true;
     this.expectsRawSasl = isRawSasl;
     return kafkaError.none;
   }
@@ -105,11 +109,11 @@ export class Login {
    * reported as temporary, because some clients treat a wrong password as fatal.
    */
   private runStep(exchange: SaslExchange, message: Uint8Array): ReturnType<SaslExchange> {
+    this.wasUpToDate &&= isUpToDate(this.options.directory);
     try {
       return exchange(message);
     } catch (thrown) {
-      const { ready, current } = this.options.directory;
-      if (ready && current !== false) throw thrown;
+      if (this.wasUpToDate) throw thrown;
       const reason = "this broker has not received the list of users yet";
       throw new TrilogError("unavailable", `Cannot log in: ${reason}`);
     }

@@ -195,6 +195,20 @@ Deno.test("a server that is cut off from user updates refuses logins only tempor
   assertEquals(await login("bob", "who was added meanwhile"), "unavailable");
 });
 
+Deno.test("a login is refused only temporarily if the users arrive after its challenge", async () => {
+  const login = clientPolicy("me", userCredential("alice", "wonderland"));
+  for (const lack of [{ ready: false }, { current: false }]) {
+    const directory: UserDirectory = { ...users, ...lack, find: () => null };
+    const tamper = (payload: Uint8Array, step: number) => {
+      if (step === 1) Object.assign(directory, users, { current: true });
+      return payload;
+    };
+    const admission = { users: directory };
+    assertEquals(await verdict(login, { admission, tamper }), "unavailable");
+    assertEquals(await verdict(login, { admission }), null);
+  }
+});
+
 Deno.test("a newer password may be tried at a server that is cut off for as long as it takes", async () => {
   let current = false;
   const directory: UserDirectory = {

@@ -3,12 +3,15 @@
  * `tests/e2e`.
  */
 
-import { assertEquals, assertThrows } from "@std/assert";
+import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { displayText, utf8 } from "../../../lib/base/bytes.ts";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { PasswordKeys, type ScramHash, verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { kafkaError, KafkaRefusal } from "../../../lib/queue/kafka/error_codes.ts";
+import { Login } from "../../../lib/queue/kafka/login.ts";
 import { mechanisms, type SaslOptions } from "../../../lib/queue/kafka/sasl.ts";
+import { EagerClock } from "../../base/eager_clock.ts";
 
 const SALT = new Uint8Array(16).fill(7);
 const verifiers = verifiersOf("pencil", () => SALT);
@@ -48,6 +51,27 @@ for (const hash of ["sha-256", "sha-512"] as const) {
     refused(() => logIn(hash, "nobody", "pencil"));
   });
 }
+
+Deno.test("a login is refused only temporarily if the users arrive after its challenge", async () => {
+  const directory = { ready: false, required: true, find: () => null };
+  const login = new Login({
+    ...options,
+    users: directory,
+    directory,
+    clock: new EagerClock(),
+    allowsPlain: false,
+    principalOf: (name) => ({ kind: "user", name }),
+    admit() {},
+  });
+  const fail = async () => {
+    login.begin("SCRAM-SHA-256", false);
+    await login.response(utf8("n,,n=alice,r=client"));
+    directory.ready = true;
+    await login.response(utf8("c=biws,r=clientserver,p=AAAA"));
+  };
+  assertEquals((await assertRejects(fail, TrilogError)).code, "unavailable");
+  await assertRejects(fail, KafkaRefusal);
+});
 
 Deno.test("a user logs in by PLAIN", () => {
   const logIn = (message: string) => mechanisms["PLAIN"](options)(utf8(message)).user;
