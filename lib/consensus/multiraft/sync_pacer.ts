@@ -17,6 +17,8 @@ const LATEST_WEIGHT = 0.1;
 const SLOWEST_COUNTED_MS = 5;
 /** The time after which suspended blocking syncs are tried again. */
 const RETRY_AFTER_MS = 1_000;
+/** A sync that blocks for longer than this is about as long as an election timeout. */
+const STALL_MS = 1_000;
 /** The maximum fraction of each time window that may be spent in blocking syncs. */
 const MAX_BLOCKED_FRACTION = 0.5;
 const WINDOW_MS = 20;
@@ -27,12 +29,17 @@ export class SyncPacer {
   private averageMs = 0;
   private windowStartMs = -Infinity;
   private blockedMs = 0;
+  /**
+   * Whether a blocking sync has stalled the process, and no sync has been fast since. Trying again
+   * on such a disk would make the process look dead, so only background syncs test it.
+   */
+  private hasStalled = false;
 
   constructor(private readonly clock: Clock) {}
 
   maySyncNow(): boolean {
     const nowMs = this.clock.monotonicMs();
-    if (this.inFlight > 0 || nowMs < this.slowUntilMs) return false;
+    if (this.inFlight > 0 || this.hasStalled || nowMs < this.slowUntilMs) return false;
     if (nowMs - this.windowStartMs > WINDOW_MS) {
       this.windowStartMs = nowMs;
       this.blockedMs = 0;
@@ -46,6 +53,7 @@ export class SyncPacer {
     sync();
     const durationMs = this.clock.monotonicMs() - startMs;
     this.blockedMs += durationMs;
+    this.hasStalled = durationMs > STALL_MS;
     const cappedMs = Math.min(durationMs, SLOWEST_COUNTED_MS);
     this.averageMs += (cappedMs - this.averageMs) * LATEST_WEIGHT;
     if (this.averageMs <= QUICK_SYNC_MS) return;
@@ -58,6 +66,11 @@ export class SyncPacer {
     this.inFlight += 1;
     // A sync rejects only if an invariant is broken, and that must end the process.
     void sync.then(this.onFinished);
+    if (!this.hasStalled) return;
+    const startMs = this.clock.monotonicMs();
+    void sync.then(() => {
+      if (this.clock.monotonicMs() - startMs <= STALL_MS) this.hasStalled = false;
+    });
   }
 
   private readonly onFinished = (): void => {
