@@ -23,6 +23,11 @@ export const EXCUSES = {
     page: "security.md",
     sentence: "A broker that is cut off from the managers keeps the users that it last received",
   },
+  stalled_server: {
+    page: "operations/troubleshooting.md",
+    sentence: "If each sync takes seconds, the server itself stops responding while it starts or " +
+      "creates and deletes files",
+  },
   sqs_repeated_send: {
     page: "sqs.md",
     sentence: "a repeated `SendMessage` can store a message twice unless the queue is a FIFO queue",

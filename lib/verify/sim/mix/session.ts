@@ -21,6 +21,8 @@ export interface SessionContext {
   readonly deployment: Deployment;
   readonly history: History;
   readonly judge: Judge;
+  /** The servers to which a load balancer sends nothing, because they fail its health checks. */
+  readonly unhealthyServers: readonly string[];
 }
 
 /** A user and its password, or the cluster's token. A session without either does not log in. */
@@ -73,10 +75,11 @@ export class Session extends ClientProcess {
     return user === undefined ? {} : { authorization: `Basic ${btoa(`${user}:${password}`)}` };
   }
 
-  /** The addresses of the servers that belong to the cluster and have a broker. */
+  /** The addresses of the healthy servers that belong to the cluster and have a broker. */
   get addresses(): string[] {
     return this.deployment.brokers
       .filter(({ lifecycle }) => lifecycle === "member" || lifecycle === "leaving")
+      .filter(({ name }) => !this.context.unhealthyServers.includes(name))
       .map(({ address }) => address);
   }
 

@@ -28,6 +28,8 @@ export interface LastingFault {
   readonly codes: readonly string[];
   /** The servers that the finding must name. */
   readonly servers: readonly string[];
+  /** Whether those servers may not respond for a long time. */
+  readonly stallsServers?: boolean;
 }
 
 export class MixWorld {
@@ -89,6 +91,11 @@ export class MixWorld {
 
   get memberBrokers(): BrokerMachine[] {
     return this.deployment.brokers.filter(({ lifecycle }) => lifecycle === "member");
+  }
+
+  /** Until the other faults heal, clients also use a server that stalls. */
+  get unhealthyServers(): readonly string[] {
+    return this.isHealed && this.lastingFault?.stallsServers ? this.lastingFault.servers : [];
   }
 
   /** The session of the administrator, whose permissions and password never change. */
@@ -240,6 +247,7 @@ export class MixWorld {
     for (const run of this.healers.splice(0)) run();
     this.injector.heal();
     this.lastingFault?.apply();
+    if (this.unhealthyServers.length > 0) this.judge.excuse("stalled_server");
   }
 
   /** Records that no request of a call that has ended can still be in flight. */

@@ -79,6 +79,7 @@ export const LASTING_FAULTS = {
     apply: () => disk.setSlow(SLOW_SYNC_MS),
     end: () => disk.setSlow(0),
     codes: ["disk_slow", "server_unresponsive", "server_down"],
+    stallsServers: true,
   })),
   lasting_clock: lasting({
     summary: "one wall clock stays wrong",
