@@ -109,6 +109,15 @@ export const leaderFitnessMutants: readonly Mutant[] = [
     filter: "survives",
   },
   {
+    name: "full-coordinator-ignores-other-disks",
+    file: "lib/queue/broker/group_space.ts",
+    find: "return hasMoreRoom ? roomBytes",
+    put: "return false ? roomBytes",
+    breaks: "A coordinator with a full disk discards results until its leadership has moved.",
+    killers: ["tests/verify/sim/mix/plans_slow_test.ts"],
+    filter: "full-coordinator-ignores-other-disks",
+  },
+  {
     name: "slow-disk-keeps-leaderships",
     file: FITNESS,
     find: "? PENALTY.slowDisk : 0",

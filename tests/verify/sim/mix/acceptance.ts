@@ -225,7 +225,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     mutant: "relay-sends-an-old-read",
     class: "retry",
     features: [],
-    outside: "No workload runs the relay, which needs a database.",
+    outside: "no workload runs the relay, which needs a database",
   },
   {
     commit: "fa534972",
