@@ -8,7 +8,8 @@ import {
   MANAGER_LIST_PROPAGATION_MS,
 } from "../../../../queue/manager/change_managers.ts";
 import { clusterStatusMethod, removeBrokerMethod } from "../../../../queue/protocol/mod.ts";
-import type { Machine } from "../../deployment/machine.ts";
+import { type Machine, METADATA_GROUP } from "../../deployment/machine.ts";
+import { ServerMachine } from "../../deployment/servers.ts";
 import { drawDuration, drawTarget, targetText } from "../faults/machines.ts";
 import { machineNamesOf, type Setting } from "../plan.ts";
 import { sharedAction } from "../workload.ts";
@@ -144,6 +145,21 @@ const newManager = sharedAction({
   },
 });
 
+/** A manager that has started with an empty disk knows only the addresses in its flags. */
+function isJoining(machine: Machine): boolean {
+  const nodes = machine.replica(METADATA_GROUP)?.raft.membership.nodes ?? {};
+  return machine.running && !(machine.lastIdIn(METADATA_GROUP)! in nodes);
+}
+
+/** The operator also updates the `--join` lists for the next start, as the manual requires. */
+function changeAddress({ deployment }: MixWorld, machine: Machine): void {
+  const former = machine.address;
+  machine.changeAddress();
+  for (const server of deployment.machines.filter((one) => one instanceof ServerMachine)) {
+    server.join = server.join?.map((one) => one === former ? machine.address : one) ?? null;
+  }
+}
+
 const newAddress = sharedAction({
   role: "operator",
   summary: "a server is killed, and starts again at another address",
@@ -160,8 +176,9 @@ const newAddress = sharedAction({
   run({ node, how, forMs }, world) {
     const { deployment, injector } = world;
     const machine = injector.machineOf({ node });
-    if (!machine.running || machine === deployment.machines[0]) return false;
-    machine.changeAddress();
+    const [first] = deployment.machines;
+    if (!machine.running || machine === first || isJoining(first)) return false;
+    changeAddress(world, machine);
     world.during(how === "kill" ? "crash" : "power", machine.name, forMs);
     deployment.crash(machine, how, forMs);
     return machine.name;
