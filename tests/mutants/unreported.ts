@@ -66,7 +66,7 @@ export const unreportedMutants: readonly Mutant[] = [
   {
     name: "transfer-abandons-proposals",
     file: "lib/consensus/raft/replication.ts",
-    find: "  if (core.log.commit < core.log.last.index) return;\n",
+    find: "  if (core.log.commit < core.log.last.index && mayWait) return;\n",
     put: "",
     breaks: "A planned restart commits deliveries that no worker receives.",
     killers: ["tests/consensus/raft/paper_services_test.ts"],

@@ -124,6 +124,7 @@ export function tickLeader(core: Core, leadership: Leadership): void {
   if (!checkLeadership(core, leadership)) return;
   const { transfer } = leadership;
   if (transfer !== null && core.nowMs >= transfer.deadlineMs) leadership.transfer = null;
+  continueTransfer(core, leadership);
   if (core.log.commit < leadership.noop) advanceCommit(core, leadership);
   if (core.leadership === leadership && core.nowMs >= leadership.heartbeatDueMs) {
     broadcastHeartbeat(core, leadership, true);

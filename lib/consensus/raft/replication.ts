@@ -281,12 +281,14 @@ export function onHeartbeatResponse(core: Core, response: HeartbeatResponse): vo
 /**
  * Asks the target of a leadership transfer to campaign as soon as it has the whole log (thesis
  * 3.10) and that log is committed. The campaign deposes this leader, which could otherwise not
- * report the outcome of its last proposals.
+ * report the outcome of its last proposals. A leader that cannot commit, for example because its log
+ * is corrupt, waits only for half of the transfer's time.
  */
 export function continueTransfer(core: Core, { transfer, progress }: Leadership): void {
   if (transfer === null || transfer.requested) return;
   if (progress.get(transfer.to)?.match !== core.log.last.index) return;
-  if (core.log.commit < core.log.last.index) return;
+  const mayWait = core.nowMs < transfer.deadlineMs - core.options.electionTimeoutMs / 2;
+  if (core.log.commit < core.log.last.index && mayWait) return;
   transfer.requested = true;
   core.send({ kind: "timeout_now", from: core.id, to: transfer.to, term: core.term });
 }
