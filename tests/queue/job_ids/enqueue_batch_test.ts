@@ -105,7 +105,7 @@ Deno.test("enqueueBatch: no job without an id overtakes one that a full table of
   const world = await start();
   const { machine } = world.leaderOf("mail")!.served;
   for (const { broker } of world.cluster.deployment.brokers) {
-    broker.servedReplica("mail", 0).machine.ids.limits = { ids: 2, schedules: 1 };
+    broker.servedReplica("mail", 0).machine.ids.limits = { jobIds: 2, tickHistories: 1 };
   }
   assertEquals(
     await world.settle(send(world, jobsOf("b", "B", "c", "C"))),

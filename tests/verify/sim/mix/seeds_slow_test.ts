@@ -1,0 +1,17 @@
+/**
+ * These tests run fixed seeds of the mix, for about two minutes of processor time. Any change of the
+ * servers gives them other runs, so a failure here may be a fault that the change has only exposed.
+ */
+
+import { assertGreater } from "@std/assert";
+import { cleanRuns, seedsFrom } from "../clean_run.ts";
+
+const SEEDS_PER_TEST = 20;
+
+for (const first of [1, 21, 41, 61]) {
+  const last = first + SEEDS_PER_TEST - 1;
+  Deno.test(`the seeds ${first} to ${last} of the mix keep every promise`, async () => {
+    const { operations } = await cleanRuns(seedsFrom(first, SEEDS_PER_TEST), { system: "mix" });
+    assertGreater(operations.acknowledged, 0);
+  });
+}
