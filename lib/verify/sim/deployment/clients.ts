@@ -26,7 +26,7 @@ export class ClientProcess {
     readonly deployment: Deployment,
     readonly name: string,
     readonly random: Prng,
-    login: Pick<ClientOptions, "user" | "password" | "token"> = {},
+    options: Pick<ClientOptions, "user" | "password" | "token" | "warn"> = {},
   ) {
     const { scheduler, streams, options: { turnMs } } = deployment;
     this.process = new SimProcess(scheduler, name);
@@ -39,8 +39,7 @@ export class ClientProcess {
       random: random.fork(),
       newRequestId: () => identityFrom(random),
       sockets: this.sockets,
-      warn: (line) => scheduler.addTraceLine(`warning ${name} ${line}`),
-      ...login,
+      ...options,
     });
   }
 }

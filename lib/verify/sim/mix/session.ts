@@ -59,7 +59,8 @@ export class Session extends ClientProcess {
     random: Prng,
     readonly login: Login,
   ) {
-    super(context.deployment, name, random, login);
+    const warn = (line: string) => context.deployment.scheduler.addTraceLine(`log ${name} ${line}`);
+    super(context.deployment, name, random, { ...login, warn });
     this.user = login.user ?? "";
   }
 
