@@ -251,11 +251,11 @@ async function explain(
   overrides: SimOverrides,
 ): Promise<void> {
   const { terminal, flags } = context;
+  const sentence = await describeFailure(context, result);
+  if (sentence !== null) await terminal.print(sentence);
   await terminal.print(`repeat this run with: ${commandOf(flags, result)}`);
   const plan = mixPlanOf(result.seed, overrides);
   if (plan !== null) return await explainPlan(terminal, plan, result, flags.savePlan);
-  const sentence = await describeFailure(context, result);
-  if (sentence !== null) await terminal.print(sentence);
   printError(terminal, "shrinking the failure");
   const shrunk = await shrink(result.seed, overrides);
   if (shrunk === null) return;

@@ -41,11 +41,8 @@ function batch(baseSequence: number, { padding = 0, ...options } = {}): Uint8Arr
 
 /** Stops all processes for a while, which is quicker than running them, and lets them recover. */
 async function idle(time: VirtualCluster, durationMs: number): Promise<void> {
-  const { machines, clientProcesses } = time.deployment;
-  for (const process of [...machines.map(({ process }) => process), ...clientProcesses]) {
-    process.block(durationMs + 1_000);
-  }
-  await time.run(durationMs + 10_000);
+  time.scheduler.skip(durationMs + 1_000);
+  await time.run(9_000);
 }
 
 /** Starts a cluster whose partition has the feature level `level`. */

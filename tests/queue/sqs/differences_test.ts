@@ -131,6 +131,18 @@ const DIFFERENCES: Readonly<Record<string, Difference>> = {
       await assertUsable(sqs, QueueUrl);
     },
   },
+  "It frees the deduplication ids.": {
+    actions: ["PurgeQueue"],
+    async check(sqs) {
+      const Attributes = { FifoQueue: "true" };
+      const { QueueUrl } = await sqs.ok("CreateQueue", { QueueName: "orders.fifo", Attributes });
+      const message = { QueueUrl, MessageGroupId: "group", MessageDeduplicationId: "id" };
+      await sqs.ok("SendMessage", { ...message, MessageBody: "first" });
+      await sqs.ok("PurgeQueue", { QueueUrl });
+      await sqs.ok("SendMessage", { ...message, MessageBody: "second" });
+      assertEquals(await sqs.bodies(QueueUrl), ["second"]);
+    },
+  },
   "`DelaySeconds` may exceed 900 if it is below the retention period.": {
     actions: ["SendMessage", "SendMessageBatch"],
     async check(sqs, action) {

@@ -75,8 +75,6 @@ export class Site {
   }
 
   newProgram(name: string): ClientProcess {
-    const processes = this.deployment.clientProcesses;
-    processes.splice(0, Infinity, ...processes.filter(({ alive }) => alive));
     return new ClientProcess(this.deployment, name, this.cluster.random.fork());
   }
 
@@ -96,11 +94,9 @@ export class Site {
 
   /** Stops all servers and programs, while their wall clocks and monotonic clocks continue. */
   async suspend(forMs: number): Promise<void> {
-    const { machines, clientProcesses } = this.deployment;
-    for (const { process } of machines) process.block(forMs);
-    for (const process of clientProcesses) process.block(forMs);
+    this.cluster.scheduler.skip(forMs);
     this.suspendedMs += forMs;
-    await this.cluster.run(forMs);
+    await this.cluster.run(0);
   }
 
   /** Advances time until nothing is missing. */
