@@ -67,6 +67,7 @@ const PROTOCOL_MODULES = [
  * handle `unknown_method` from a server of an earlier release.
  */
 const OPTIONAL_METHODS = [
+  present.checkLinksMethod.name,
   present.deadLetterLagMethod.name,
   present.fetchRangesMethod.name,
   present.fetchWithoutZstdMethod.name,

@@ -58,7 +58,8 @@ Deno.test("the topics of an unfinished restore are closed to clients and retenti
   // A worker that starts early must neither begin at offset 0 nor determine the group's settings.
   const worker = client.work("t", { group: "workers" });
   const job = worker.next();
-  await world.cluster.run(5_000);
+  // The open topic rightly loses its old first message, so it is read between two rounds of retention.
+  await world.cluster.run(5_125);
 
   await world.settle(world.startRestore(file, ONE_BATCH).done);
   assertEquals(await world.values("t"), VALUES);

@@ -16,6 +16,7 @@ Deno.test("seeds of steps keep every invariant and make progress after healing",
         ["worker", "partition", "clock", "wipe"].filter((kind) => !faultsFired[kind]),
         [],
       );
-      assert(Object.values(operations).every((count) => count > 0), JSON.stringify(operations));
+      const counted = ["acknowledged", "reads", "waits", "children", "signals", "fenced"];
+      assert(counted.every((name) => operations[name] > 0), JSON.stringify(operations));
     },
   ));

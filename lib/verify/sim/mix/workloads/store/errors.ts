@@ -1,14 +1,14 @@
 /** This module says which failures of the store the other parts of a run explain. */
 
-import type { TrilogError } from "../../../../../base/errors.ts";
+import { isTemporary, type TrilogError } from "../../../../../base/errors.ts";
 import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../../../../queue/protocol/mod.ts";
 import type { History, Loss } from "../../history.ts";
 
 /** The codes of a closed client, of revoked permissions and of full disks. */
 const CODES: readonly string[] = ["cancelled", "unauthorized", "not_authorized", "storage_full"];
 
-export function mayFailAnyCall({ retryable, outcomeUnknown, code }: TrilogError): boolean {
-  return retryable || outcomeUnknown || CODES.includes(code);
+export function mayFailAnyCall(error: TrilogError): boolean {
+  return isTemporary(error) || error.outcomeUnknown || CODES.includes(error.code);
 }
 
 /** Returns the loss that may have undone a write to the store, as `History.lossOf` does. */
