@@ -56,14 +56,14 @@ export class Holder {
       this.isBusy = names.length > 0;
       if (this.isBusy) {
         const name = random.pick(names);
-        if (await this.holdOnce(session, name) && isProbe) wanted.delete(name);
+        if (await this.holdOnce(session, name, stopping) && isProbe) wanted.delete(name);
       }
       await session.sleep(random.between(10, MAX_WORK_MS));
     }
   }
 
   /** Takes a lock and works under it. Returns whether a fenced write was acknowledged. */
-  private async holdOnce(session: Session, name: string): Promise<boolean> {
+  private async holdOnce(session: Session, name: string, stopping: AbortSignal): Promise<boolean> {
     const { world, via, settings: { ttlMs } } = this;
     const { client, clock, random } = session;
     const needs = [["produce", `kv:locks/${name}`]] as const;
@@ -75,7 +75,9 @@ export class Holder {
           : client.lock(name, this.lockOptions(session)),
     );
     const lock = call.value;
-    this.requireKnownError(call, ["lock_taken", "revision_differs"]);
+    // Closing the client ends a wait for a lock with `unavailable`, which is then not retryable.
+    const closed = stopping.aborted ? ["unavailable"] : [];
+    this.requireKnownError(call, ["lock_taken", "revision_differs", ...closed]);
     if (lock === undefined) return false;
     this.ledger.recordGrant(lock, session.process, call.startMs);
     this.locks.push(lock);
