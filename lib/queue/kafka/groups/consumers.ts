@@ -51,7 +51,7 @@ const JOIN_EPOCH = 0;
 const LEAVE_EPOCH = -1;
 const STATIC_LEAVE_EPOCH = -2;
 /** Kafka's default session timeout for these groups. Members cannot change it. */
-const SESSION_TIMEOUT_MS = 45_000;
+export const SESSION_TIMEOUT_MS = 45_000;
 /**
  * Kafka's default. librdkafka also uses the interval as the timeout of a heartbeat, and then closes
  * the connection that carries its commits.

@@ -221,8 +221,13 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     for (const [name, workload] of this.workloads) {
       this.world.judge.watch(workload.probe().then(() => probes.delete(name)));
     }
-    const unfinished = () => [...probes].map((name) => `the probe of ${name} has not ended`);
-    await this.poll(`New work progresses ${when}`, unfinished, withinMs);
+    const promise = `New work progresses ${when}`;
+    const allowanceOf = (name: string) => this.workloads.get(name)!.probeAllowanceMs?.() ?? 0;
+    const describe = (name: string) => `the probe of ${name} has not ended`;
+    const prompt = () => [...probes].filter((name) => allowanceOf(name) === 0).map(describe);
+    await this.poll(promise, prompt, withinMs);
+    const allowanceMs = Math.max(0, ...[...probes].map(allowanceOf));
+    await this.poll(promise, () => [...probes].map(describe), withinMs + allowanceMs);
     const pending = () => [...this.workloads.values()].flatMap((workload) => workload.pending());
     await this.poll(`All work ends ${when}`, pending, 2 * PROGRESS_MS);
   }

@@ -73,6 +73,8 @@ export interface RunningWorkload {
    * lasts, it is called both before and after that fault ends.
    */
   probe(): Promise<void>;
+  /** Returns the time for which its killed programs may rightly block its probe. */
+  probeAllowanceMs?(): number;
   /** Describes the work that must still end. It is polled until it is empty. */
   pending(): readonly string[];
   /** Reads the final state through the front ends, and compares it with the history. */

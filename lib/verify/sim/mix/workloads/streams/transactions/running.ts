@@ -2,6 +2,7 @@
 
 import { ServedPartition } from "../../../../../../queue/broker/served_partition.ts";
 import { CoordinatorPartition } from "../../../../../../queue/coordinator/service/coordinator_partition.ts";
+import { SESSION_TIMEOUT_MS } from "../../../../../../queue/kafka/groups/consumers.ts";
 import { readAll } from "../../../../deployment/clients.ts";
 import type { Loss } from "../../../history.ts";
 import type { WorkloadPlan } from "../../../plan.ts";
@@ -78,6 +79,14 @@ export class Transactions implements RunningWorkload {
       }),
     );
     this.lastOffsets = await this.readOutput();
+  }
+
+  /** A killed member keeps its partitions until its session expires, as it does in Kafka. */
+  probeAllowanceMs(): number {
+    const hasKilledMember = this.slots.some(({ kind, processes }) =>
+      kind === "kafka_member" && processes.some(({ context }) => !context.session.process.alive)
+    );
+    return hasKilledMember ? SESSION_TIMEOUT_MS : 0;
   }
 
   pending(): string[] {
