@@ -225,9 +225,9 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     const allowanceOf = (name: string) => this.workloads.get(name)!.probeAllowanceMs?.() ?? 0;
     const describe = (name: string) => `the probe of ${name} has not ended`;
     const prompt = () => [...probes].filter((name) => allowanceOf(name) === 0).map(describe);
-    await this.poll(promise, prompt, withinMs);
+    const waitedMs = await this.poll(promise, prompt, withinMs);
     const allowanceMs = Math.max(0, ...[...probes].map(allowanceOf));
-    await this.poll(promise, () => [...probes].map(describe), withinMs + allowanceMs);
+    await this.poll(promise, () => [...probes].map(describe), withinMs + allowanceMs, waitedMs);
     const pending = () => [...this.workloads.values()].flatMap((workload) => workload.pending());
     await this.poll(`All work ends ${when}`, pending, 2 * PROGRESS_MS);
   }
@@ -246,14 +246,16 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     } else throw this.stalled(promise, withinMs, ["it had not happened"]);
   }
 
+  /** Resolves with the time that it has waited, including `waitedMs`. */
   private async poll(
     promise: string,
     missing: () => readonly string[],
     withinMs = PROGRESS_MS,
-  ): Promise<void> {
-    for (let waitedMs = 0;; waitedMs += POLL_MS) {
+    waitedMs = 0,
+  ): Promise<number> {
+    for (;; waitedMs += POLL_MS) {
       const reasons = missing();
-      if (reasons.length === 0) return;
+      if (reasons.length === 0) return waitedMs;
       if (waitedMs >= withinMs) throw this.stalled(promise, withinMs, reasons);
       await this.pass(POLL_MS);
     }
