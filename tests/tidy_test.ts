@@ -348,7 +348,7 @@ Deno.test("the rule can fail: files that a PURE file imports from its own folder
     { path: "lib/queue/metadata/c.ts", text: `import { rpc } from "../client/routing.ts";` },
   ];
   assertEquals(pureImports(files), [
-    "lib/queue/metadata/c.ts is pure and must not import lib/queue/client/routing.ts",
+    "lib/queue/metadata/c.ts is pure and must not import lib/queue/client/connection/routing.ts",
   ]);
 });
 

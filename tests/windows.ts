@@ -235,7 +235,7 @@ export const TESTED_LISTS: readonly TestedList[] = [
     ],
   },
   {
-    source: "queue/broker/replica_manifest.ts",
+    source: "queue/broker/replicas/replica_manifest.ts",
     title: "Crash windows, with the order",
     rows: [
       ["Creation", HOSTING, "an interrupted creation leaves either nothing"],

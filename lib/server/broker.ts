@@ -7,7 +7,7 @@ import { raftViewMethod, serveRaftView } from "../consensus/node/raft_view.ts";
 import { directoryOptionsOf } from "../consensus/multiraft/process.ts";
 import { replayBeforeOpen } from "../consensus/storage/identity.ts";
 import { Broker, type BrokerOptions } from "../queue/broker/broker.ts";
-import { requireKnownState } from "../queue/broker/replica_start.ts";
+import { requireKnownState } from "../queue/broker/replicas/replica_start.ts";
 import { KafkaGateway } from "../queue/kafka/gateway.ts";
 import type { KafkaHost } from "../queue/kafka/host.ts";
 import { PartitionMachine } from "../queue/partition/machine.ts";

@@ -11,7 +11,7 @@ import { LoginAttempts } from "../consensus/net/login_attempts.ts";
 import type { ServerProcess } from "../consensus/multiraft/process.ts";
 import type { Access } from "../queue/access/access.ts";
 import { Client } from "../queue/client/client.ts";
-import { Managers } from "../queue/client/managers.ts";
+import { Managers } from "../queue/client/connection/managers.ts";
 import { Admission } from "../queue/http/admission.ts";
 import { HttpApi } from "../queue/http/api.ts";
 import type { BodyRules, HttpRequest, HttpResponse, RequestHead } from "../queue/http/message.ts";

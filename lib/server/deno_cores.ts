@@ -12,7 +12,7 @@ import type { Logger } from "../base/logger.ts";
 import type { Random } from "../base/prng.ts";
 import { formatAddress, parseAddress } from "../consensus/net/address.ts";
 import { GROUPS_DIRECTORY, SET_ASIDE_DIRECTORY } from "../consensus/storage/layout.ts";
-import type { Managers } from "../queue/client/managers.ts";
+import type { Managers } from "../queue/client/connection/managers.ts";
 import {
   type BrokerStatus,
   clusterStatusMethod,

@@ -147,7 +147,7 @@ function diskReportOf(disk: Disk, node: Node): DiskReport {
   return { isFull: roomBytes < SIZES.spareBytes, roomBytes };
 }
 
-/** Serves the probes of `queue/broker/manager_probes.ts`. */
+/** Serves the probes of `queue/broker/links/manager_probes.ts`. */
 function serveLinkChecks({ process: { rpc, peers, fitness } }: Node): void {
   serve(rpc, checkLinksMethod, ({ broken }) => {
     for (const manager of broken) fitness!.recordLinkEnd(manager);

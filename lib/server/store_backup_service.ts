@@ -3,7 +3,7 @@
 import type { Call } from "../consensus/net/rpc.ts";
 import { type Access, CLUSTER } from "../queue/access/access.ts";
 import type { Broker } from "../queue/broker/broker.ts";
-import type { PartitionRequest } from "../queue/client/access.ts";
+import type { PartitionRequest } from "../queue/client/connection/access.ts";
 import { serve } from "../queue/protocol/calls.ts";
 import { restoreKeysMethod, saveKeysMethod } from "../queue/protocol/store_backups.ts";
 import type { StorePartition } from "./store_partition.ts";

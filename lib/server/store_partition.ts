@@ -16,7 +16,7 @@ import type { Packable } from "../base/msgpack.ts";
 import { TurnBudget } from "../base/turn_budget.ts";
 import type { Replica } from "../consensus/multiraft/replica.ts";
 import { TurnBatches } from "../consensus/node/turn_batches.ts";
-import type { StoreHosting } from "../queue/broker/store_hosting.ts";
+import type { StoreHosting } from "../queue/broker/replicas/store_hosting.ts";
 import {
   type RestoreOutcome,
   restoreOutcome,

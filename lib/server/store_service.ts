@@ -16,7 +16,7 @@ import { estimatedBytesOf } from "../consensus/node/query_runner.ts";
 import type { Outcome } from "../consensus/node/turn_batches.ts";
 import { type Access, CLUSTER, type Principal } from "../queue/access/access.ts";
 import type { Broker } from "../queue/broker/broker.ts";
-import type { PartitionRequest } from "../queue/client/access.ts";
+import type { PartitionRequest } from "../queue/client/connection/access.ts";
 import { serve } from "../queue/protocol/calls.ts";
 import {
   type RequestOf,

@@ -13,7 +13,7 @@ import type { CommandTable } from "../../lib/terminal/program.ts";
 import {
   manifestForLostReplica,
   writeReplicaManifest,
-} from "../../lib/queue/broker/replica_manifest.ts";
+} from "../../lib/queue/broker/replicas/replica_manifest.ts";
 import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
 import { openDataDirectory } from "../../lib/consensus/storage/identity.ts";
 import {

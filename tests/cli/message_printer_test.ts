@@ -6,7 +6,7 @@ import { parseTemplate, type Render } from "../../lib/cli/consume/message_templa
 import { displayText, utf8 } from "../../lib/base/bytes.ts";
 import type { BatchRecord } from "../../lib/queue/batch/batch_reader.ts";
 import { Progress } from "../../lib/terminal/progress.ts";
-import { OPEN_LINE } from "../../lib/queue/client/lines.ts";
+import { OPEN_LINE } from "../../lib/queue/client/producer/lines.ts";
 import { throwsWith } from "../refusals.ts";
 import { FakeTerminal } from "../terminal/fake_terminal.ts";
 import { VirtualClock } from "../virtual_time.ts";

@@ -9,7 +9,7 @@ import {
   withSchedule,
 } from "../../lib/cli/produce/message_readers.ts";
 import { textOf, utf8 } from "../../lib/base/bytes.ts";
-import { OPEN_LINE } from "../../lib/queue/client/lines.ts";
+import { OPEN_LINE } from "../../lib/queue/client/producer/lines.ts";
 import { throwsWith } from "../refusals.ts";
 
 const common = { headers: [{ key: "source", value: "web" }] };

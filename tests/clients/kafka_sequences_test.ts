@@ -8,7 +8,7 @@ import { join } from "@std/path";
 import { displayText } from "../../lib/base/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { recordsOf } from "../../lib/queue/batch/batch_reader.ts";
-import { batchAt } from "../../lib/queue/broker/fetching.ts";
+import { batchAt } from "../../lib/queue/broker/fetch/fetching.ts";
 import { produceResponse } from "../../lib/queue/partition/commands.ts";
 import { eventually, withHarness } from "../e2e/harness.ts";
 import { findPython } from "../programs.ts";

@@ -29,8 +29,8 @@ import {
   isSupported,
   readRequestBody,
   readRequestHeader,
-} from "../../lib/queue/kafka/frames.ts";
-import { WireReader } from "../../lib/queue/kafka/wire.ts";
+} from "../../lib/queue/kafka/wire/frames.ts";
+import { WireReader } from "../../lib/queue/kafka/wire/wire.ts";
 import * as partition from "../../lib/queue/partition/commands.ts";
 import * as methods from "../../lib/queue/protocol/mod.ts";
 import * as brokerRegistrations from "../../lib/queue/registrations/broker_methods.ts";

@@ -31,7 +31,7 @@ export const addressMutants: readonly Mutant[] = [
   },
   {
     name: "public-address-never-registered",
-    file: "lib/queue/broker/manager_link.ts",
+    file: "lib/queue/broker/links/manager_link.ts",
     find: "!this.registered || canPublish",
     put: "!this.registered",
     breaks: "A broker that started below feature level 3 has no public address until it is " +

@@ -59,7 +59,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: "compaction-ignores-pin",
-    file: "lib/queue/broker/backup_pins.ts",
+    file: "lib/queue/broker/recovery/backup_pins.ts",
     find: "return backups.isPinned;",
     put: "return false;",
     breaks: "A key that is overwritten during the copy is missing from the backup.",
@@ -68,7 +68,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: "expired-pin-unnoticed",
-    file: "lib/queue/broker/partition_backups.ts",
+    file: "lib/queue/broker/recovery/partition_backups.ts",
     find: "this.needsPin(partition) && !machine.backups.hasPin(backupId)",
     put: "false",
     breaks: "A backup succeeds although compaction has removed messages that it needed.",

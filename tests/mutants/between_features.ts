@@ -62,7 +62,7 @@ export const betweenFeatureMutants: readonly Mutant[] = [
   },
   {
     name: "deleted-child-queue-not-created",
-    file: "lib/queue/client/job_steps.ts",
+    file: "lib/queue/client/steps/job_steps.ts",
     find: "for (const { reset } of sources) reset();",
     put: "throw thrown;",
     breaks: "A worker fails every parent after the queue of its children has been deleted.",
@@ -79,7 +79,7 @@ export const betweenFeatureMutants: readonly Mutant[] = [
   },
   {
     name: "wait-follows-recreated-address",
-    file: "lib/queue/client/job_status_reader.ts",
+    file: "lib/queue/client/jobs/job_status_reader.ts",
     find: "!address?.raftGroupId && wait.timeoutMs > 0",
     put: "address === null && wait.timeoutMs > 0",
     breaks: "A wait turns to the job at the same address in a queue that was created again.",
@@ -105,7 +105,7 @@ export const betweenFeatureMutants: readonly Mutant[] = [
   },
   {
     name: "reader-fails-before-first-message",
-    file: "lib/queue/client/partition_reader.ts",
+    file: "lib/queue/client/consumer/partition_reader.ts",
     find: "await this.passLostRange(requestedOffset)",
     put: "false",
     breaks: "After a salvage has lost the oldest messages, readers fail instead of continuing.",
@@ -123,7 +123,7 @@ export const betweenFeatureMutants: readonly Mutant[] = [
   },
   {
     name: "open-batch-compacted-after-deletion",
-    file: "lib/queue/broker/compaction.ts",
+    file: "lib/queue/broker/retention/compaction.ts",
     find: "if (endOffsetOf(batch) > this.end) break;",
     put: "",
     breaks: "After a deletion into its batch, compaction copies an open transaction as committed.",

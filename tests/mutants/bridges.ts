@@ -3,7 +3,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const RELAY = "tests/queue/relay/relay_test.ts";
-const MOVER = "lib/queue/client/outbox_mover.ts";
+const MOVER = "lib/queue/client/relay/outbox_mover.ts";
 
 export const bridgeMutants: readonly Mutant[] = [
   {
@@ -40,7 +40,7 @@ export const bridgeMutants: readonly Mutant[] = [
   },
   {
     name: "relayed-row-has-no-stable-request-id",
-    file: "lib/queue/client/queue.ts",
+    file: "lib/queue/client/queues/queue.ts",
     find: "encoded, rows?.requestIds)",
     put: "encoded)",
     breaks: "A job that is cancelled by its id before its row is deleted comes back.",

@@ -76,7 +76,7 @@ export const clockMutants: readonly Mutant[] = [
   },
   {
     name: "retention-ignores-time-steps",
-    file: "lib/queue/broker/round_boundaries.ts",
+    file: "lib/queue/broker/retention/round_boundaries.ts",
     find: "time.settledSteps.corrected(timeMs)",
     put: "timeMs",
     breaks: "Messages that were written in the hour after a sleep are deleted as old.",

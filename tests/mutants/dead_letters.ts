@@ -37,7 +37,7 @@ export const deadLetterMutants: readonly Mutant[] = [
   },
   {
     name: "letter-without-room-for-headers",
-    file: "lib/queue/broker/large_batches.ts",
+    file: "lib/queue/broker/produce/large_batches.ts",
     find: "&& mayBeDeadLetter(batch)",
     put: "&& false",
     breaks: "The largest message of a topic never gets a dead letter.",

@@ -31,7 +31,7 @@ export const eventLoopMutants: readonly Mutant[] = [
   },
   {
     name: "busy-consumer-never-yields",
-    file: "lib/queue/client/consumer.ts",
+    file: "lib/queue/client/consumer/consumer.ts",
     find: "if (turn) await turn;",
     put: "",
     breaks: "A consumer with a backlog sends no heartbeat, and is expelled.",
@@ -39,7 +39,7 @@ export const eventLoopMutants: readonly Mutant[] = [
   },
   {
     name: "late-job-starts-behind-a-blocking-handler",
-    file: "lib/queue/client/running_jobs.ts",
+    file: "lib/queue/client/workers/running_jobs.ts",
     find: "sinceMs: this.clock.monotonicMs(),",
     put: "sinceMs: Infinity,",
     breaks: "A worker starts a job that has timed out while another handler blocked it.",
@@ -47,7 +47,7 @@ export const eventLoopMutants: readonly Mutant[] = [
   },
   {
     name: "concurrent-handlers-never-yield",
-    file: "lib/queue/client/job_processor.ts",
+    file: "lib/queue/client/workers/job_processor.ts",
     find: "this.running.size > 1 &&",
     put: "false &&",
     breaks: "The synchronous work of all concurrent handlers runs in one turn.",
@@ -55,7 +55,7 @@ export const eventLoopMutants: readonly Mutant[] = [
   },
   {
     name: "repeated-expulsion-is-silent",
-    file: "lib/queue/client/consumer.ts",
+    file: "lib/queue/client/consumer/consumer.ts",
     find: "if (error !== null) this.queueError(this.access.reword?.(error) ?? error);",
     put: "",
     breaks: "A consumer receives the same messages for ever, without an error.",

@@ -2,9 +2,9 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const LEADER = "lib/queue/broker/first_batches.ts";
-const ARRIVALS = "lib/queue/broker/arrivals.ts";
-const GAPS = "lib/queue/kafka/sequence_gaps.ts";
+const LEADER = "lib/queue/broker/produce/first_batches.ts";
+const ARRIVALS = "lib/queue/broker/produce/arrivals.ts";
+const GAPS = "lib/queue/kafka/produce/sequence_gaps.ts";
 const killers = ["tests/queue/kafka/first_batches_test.ts"];
 const gapKillers = ["tests/queue/kafka/sequence_gaps_test.ts"];
 
@@ -61,7 +61,7 @@ export const firstBatchMutants: readonly Mutant[] = [
   },
   {
     name: "gap-is-reported-at-once",
-    file: "lib/queue/kafka/producing.ts",
+    file: "lib/queue/kafka/produce/producing.ts",
     find: "gaps.recordRefusal(incoming, previous) ? earlierBatchFirst(header) : thrown",
     put: "thrown",
     breaks: "After a short outage, librdkafka raises its epoch and stores a batch twice.",
@@ -86,7 +86,7 @@ export const firstBatchMutants: readonly Mutant[] = [
   },
   {
     name: "overtaken-retry-is-out-of-order",
-    file: "lib/queue/kafka/producing.ts",
+    file: "lib/queue/kafka/produce/producing.ts",
     find: "if (isJava && partition",
     put: "if (false && partition",
     breaks: "The Java client retries a stored batch until it times out.",

@@ -17,7 +17,7 @@ const FAULTS: readonly Omit<Mutant, "killers" | "filter">[] = [
   },
   {
     name: "restore-refused-by-restarted-broker",
-    file: "lib/queue/broker/partition_backups.ts",
+    file: "lib/queue/broker/recovery/partition_backups.ts",
     find: "!partition.isRestoring() && !partition.isAssigned()",
     put: "false",
     breaks: "A restore fails if a broker restarts while its partition is still empty.",
@@ -31,7 +31,7 @@ const FAULTS: readonly Omit<Mutant, "killers" | "filter">[] = [
   },
   {
     name: "sqs-stored-message-reported-as-missing-queue",
-    file: "lib/queue/client/append_request.ts",
+    file: "lib/queue/client/connection/append_request.ts",
     find: 'error.code === "wrong_cluster"',
     put: '["wrong_cluster", "no_such_topic"].includes(error.code)',
     breaks: "A send gets QueueDoesNotExist, although its message was stored and received.",

@@ -3,8 +3,8 @@
 import type { Mutant } from "./mutant.ts";
 
 const SPARE = "lib/consensus/storage/spare_disk.ts";
-const GROUP = "lib/queue/broker/group_space.ts";
-const RETENTION = "lib/queue/broker/retention.ts";
+const GROUP = "lib/queue/broker/space/group_space.ts";
+const RETENTION = "lib/queue/broker/retention/retention.ts";
 const spareKillers = ["tests/consensus/storage/spare_disk_test.ts"];
 const killers = ["tests/queue/broker/disk_space_slow_test.ts"];
 const planKillers = ["tests/verify/sim/mix/plans_slow_test.ts"];
@@ -37,7 +37,7 @@ export const fullDiskMutants: readonly Mutant[] = [
   },
   {
     name: "burst-takes-spare-file",
-    file: "lib/queue/broker/disk_space.ts",
+    file: "lib/queue/broker/space/disk_space.ts",
     find: "this.unwrittenBytes += bytes;",
     put: "",
     breaks: "Batches that arrive together are all admitted for the same free space.",
@@ -55,7 +55,7 @@ export const fullDiskMutants: readonly Mutant[] = [
   },
   {
     name: "new-topic-starves-workers",
-    file: "lib/queue/broker/hosting.ts",
+    file: "lib/queue/broker/replicas/hosting.ts",
     find: 'space.local.disk.writeFor("data", create);',
     put: "create();",
     breaks: "A new topic takes the space that workers need to finish their jobs.",
@@ -91,7 +91,7 @@ export const fullDiskMutants: readonly Mutant[] = [
   },
   {
     name: "round-copies-more-than-fits",
-    file: "lib/queue/broker/round_boundaries.ts",
+    file: "lib/queue/broker/retention/round_boundaries.ts",
     find: "first.copiedBytes > roomBytes",
     put: "false",
     breaks: "A round of compaction uses up the spare file and frees nothing.",
@@ -110,7 +110,7 @@ export const fullDiskMutants: readonly Mutant[] = [
   },
   {
     name: "full-follower-waits-for-confirmation",
-    file: "lib/queue/broker/log_starts.ts",
+    file: "lib/queue/broker/retention/log_starts.ts",
     find: "replica.checkpoints.trimBehindLeader(firstIndex);",
     put: "",
     breaks: "A follower that restarts on a full disk never catches up.",

@@ -40,7 +40,7 @@ export const idleQueueMutants: readonly Mutant[] = [
   },
   {
     name: "overdue-poll-trusts-its-connection",
-    file: "lib/queue/client/leader_watch.ts",
+    file: "lib/queue/client/connection/leader_watch.ts",
     find: "this.testConnections(nowMs);",
     put: "",
     breaks: "A wait times out for a finished job after its coordinator has rebooted.",
@@ -48,7 +48,7 @@ export const idleQueueMutants: readonly Mutant[] = [
   },
   {
     name: "plain-jobs-overtake-refused-id",
-    file: "lib/queue/broker/job_ids.ts",
+    file: "lib/queue/broker/produce/job_ids.ts",
     find: "machine.ids.room < unappliedEntries + MAX_UNIQUE_MESSAGES",
     put: "false",
     breaks: "A job without an id is stored behind one that was refused, and is reported as failed.",

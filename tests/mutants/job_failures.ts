@@ -9,7 +9,7 @@ const LIMITS = ["tests/queue/work_groups/limits_test.ts"];
 export const jobFailureMutants: readonly Mutant[] = [
   {
     name: "failed-cancellation-frees-id",
-    file: "lib/queue/client/job_changes.ts",
+    file: "lib/queue/client/jobs/job_changes.ts",
     find: "(changed > 0 || options.freeFinishedId)",
     put: "true",
     breaks: "Cancelling a completed job frees its id, so the job can run again.",

@@ -35,7 +35,7 @@ export const jobIdMutants: readonly Mutant[] = [
   },
   {
     name: "idle-client-keeps-partition-count",
-    file: "lib/queue/client/metadata_cache.ts",
+    file: "lib/queue/client/connection/metadata_cache.ts",
     find: "if (isRecent || this.hasLastRefreshFailed || this.updating === null) return topic;",
     put: "return topic;",
     breaks: "An idle client sends an id to the wrong partition long after partitions were added.",

@@ -44,7 +44,7 @@ export const jobModelMutants: readonly Mutant[] = [
   },
   {
     name: "leaving-worker-keeps-jobs-in-flight",
-    file: "lib/queue/client/job_prefetcher.ts",
+    file: "lib/queue/client/workers/job_prefetcher.ts",
     find: "if (!this.isConnected && !this.isFetching) return;",
     put: "if (!this.isConnected) return;",
     breaks: "A job that is on its way to a stopping worker loses an attempt without running.",

@@ -2,7 +2,7 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const ROUNDS = "lib/queue/broker/open_job_compaction.ts";
+const ROUNDS = "lib/queue/broker/retention/open_job_compaction.ts";
 const ROUNDS_TEST = "tests/queue/broker/open_job_compaction_test.ts";
 const FINDINGS_TEST = "tests/monitor/explain/jobs_cluster_test.ts";
 
@@ -17,7 +17,7 @@ export const jobOperationMutants: readonly Mutant[] = [
   },
   {
     name: "one-coordinator-decides-what-is-finished",
-    file: "lib/queue/broker/finished_offsets.ts",
+    file: "lib/queue/broker/retention/finished_offsets.ts",
     find: "common.intersection(next)",
     put: "next",
     breaks: "A message is removed although a group of another coordinator still needs it.",
@@ -44,7 +44,7 @@ export const jobOperationMutants: readonly Mutant[] = [
   },
   {
     name: "no-deletion-after-a-round",
-    file: "lib/queue/broker/finished_messages.ts",
+    file: "lib/queue/broker/retention/finished_messages.ts",
     find: "partition.compaction() !== null && !machine",
     put: "!machine",
     breaks: "A partition never deletes a finished message again after its first round.",
@@ -53,7 +53,7 @@ export const jobOperationMutants: readonly Mutant[] = [
   },
   {
     name: "silent-coordinator-means-no-group",
-    file: "lib/queue/broker/job_gauges.ts",
+    file: "lib/queue/broker/monitoring/job_gauges.ts",
     find: " || !isComplete",
     put: "",
     breaks: "Every queue is reported to have no group while a coordinator is unavailable.",

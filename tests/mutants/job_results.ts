@@ -17,7 +17,7 @@ function killedBy(file: string, filter: string) {
 export const jobResultMutants: readonly Mutant[] = [
   {
     name: "changes-ignore-recorded-ids",
-    file: "lib/queue/client/job_group.ts",
+    file: "lib/queue/client/jobs/job_group.ts",
     find: "remembered.length === 0 && settings.keepResultsMs",
     put: "false",
     breaks: "A dead job whose id has expired is listed with that id, but cannot be retried by it.",
@@ -25,7 +25,7 @@ export const jobResultMutants: readonly Mutant[] = [
   },
   {
     name: "add-many-hides-an-unknown-outcome",
-    file: "lib/queue/client/queue_batches.ts",
+    file: "lib/queue/client/queues/queue_batches.ts",
     find: "error === null || outcome.outcomeUnknown",
     put: "error === null",
     breaks: "A caller is told that stored jobs were not stored, and adds them again.",
@@ -33,7 +33,7 @@ export const jobResultMutants: readonly Mutant[] = [
   },
   {
     name: "refusal-hides-a-lost-response",
-    file: "lib/queue/client/append_request.ts",
+    file: "lib/queue/client/connection/append_request.ts",
     find: "mayBeStored = true",
     put: "mayBeStored = false",
     breaks: "A stored job is reported as refused if a permission ends before the repetition.",
@@ -41,7 +41,7 @@ export const jobResultMutants: readonly Mutant[] = [
   },
   {
     name: "repetition-hides-a-lost-request",
-    file: "lib/queue/client/enqueue_batch.ts",
+    file: "lib/queue/client/jobs/enqueue_batch.ts",
     find: "append.mayBeStored = true",
     put: "append.mayBeStored = false",
     breaks: "Jobs that a lost request has stored are reported as not stored.",
@@ -129,7 +129,7 @@ export const jobResultMutants: readonly Mutant[] = [
   },
   {
     name: "results-fill-the-spare-file",
-    file: "lib/queue/broker/group_space.ts",
+    file: "lib/queue/broker/space/group_space.ts",
     find: "return roomBytes - local.disk.targetBytes / 2;",
     put: "return Infinity;",
     breaks: "Results use up a full disk's spare file, after which no job can finish.",

@@ -7,7 +7,7 @@ const killers = ["tests/queue/kafka/administration_test.ts"];
 export const kafkaAdministrationMutants: readonly Mutant[] = [
   {
     name: "internal-topic-created",
-    file: "lib/queue/kafka/topic_creation.ts",
+    file: "lib/queue/kafka/admin/topic_creation.ts",
     find: "if (isReservedTopic(name)) throw reservedTopicError(name);",
     put: "",
     breaks: "A lag monitor creates an empty __consumer_offsets and reports no groups.",
@@ -23,7 +23,7 @@ export const kafkaAdministrationMutants: readonly Mutant[] = [
   },
   {
     name: "default-retention-adopted",
-    file: "lib/queue/kafka/configs.ts",
+    file: "lib/queue/kafka/settings/configs.ts",
     find: "if (limit !== limitOf(config, options, name))",
     put: "if (limit > 0 && limit !== limitOf(config, options, name))",
     breaks: "Changing any setting of an unlimited topic gives it the default retention.",
@@ -31,7 +31,7 @@ export const kafkaAdministrationMutants: readonly Mutant[] = [
   },
   {
     name: "negative-deletion-offset-accepted",
-    file: "lib/queue/broker/retention.ts",
+    file: "lib/queue/broker/retention/retention.ts",
     find: "if (offset < 0 || offset > machine.endOffset) {",
     put: "if (offset > machine.endOffset) {",
     breaks: "DeleteRecords with a negative offset fails with an unknown server error.",

@@ -13,7 +13,7 @@ export const kafkaDataMutants: readonly Mutant[] = [
   },
   {
     name: "future-epoch-has-end-offset",
-    file: "lib/queue/kafka/list_offsets.ts",
+    file: "lib/queue/kafka/fetch/list_offsets.ts",
     find: " || leaderEpoch > raft.term",
     put: "",
     breaks: "A running consumer skips the first messages of a topic that was created again.",
@@ -21,7 +21,7 @@ export const kafkaDataMutants: readonly Mutant[] = [
   },
   {
     name: "epoch-zero-ends-at-start",
-    file: "lib/queue/kafka/list_offsets.ts",
+    file: "lib/queue/kafka/fetch/list_offsets.ts",
     find: " || leaderEpoch === UNUSED_EPOCH",
     put: "",
     breaks: "Java's consumer reads a partition again after a commit with leader epoch 0.",
@@ -29,7 +29,7 @@ export const kafkaDataMutants: readonly Mutant[] = [
   },
   {
     name: "session-ignores-epoch",
-    file: "lib/queue/kafka/fetch_sessions.ts",
+    file: "lib/queue/kafka/fetch/fetch_sessions.ts",
     find: "session.epoch !== sessionEpoch",
     put: "false",
     breaks: "A consumer that has missed a response is never told about that response's offsets.",
@@ -37,7 +37,7 @@ export const kafkaDataMutants: readonly Mutant[] = [
   },
   {
     name: "session-watches-unread-partition",
-    file: "lib/queue/kafka/fetch_session.ts",
+    file: "lib/queue/kafka/fetch/fetch_session.ts",
     find: "offset >= end && ",
     put: "",
     breaks: "Messages that found no room in a response are not sent in the next ones.",
@@ -45,7 +45,7 @@ export const kafkaDataMutants: readonly Mutant[] = [
   },
   {
     name: "fetch-exceeds-max-bytes",
-    file: "lib/queue/broker/fetching.ts",
+    file: "lib/queue/broker/fetch/fetching.ts",
     find: "this.allowedBytes = allowedBytes;",
     put: "",
     breaks: "A Fetch response exceeds max_bytes, and librdkafka discards it.",
@@ -53,7 +53,7 @@ export const kafkaDataMutants: readonly Mutant[] = [
   },
   {
     name: "hint-names-unreachable-leader",
-    file: "lib/queue/kafka/leader_hints.ts",
+    file: "lib/queue/kafka/cluster/leader_hints.ts",
     find: "host.hasConnection(leader)",
     put: "true",
     breaks: "Clients are sent to a dead leader.",
@@ -69,7 +69,7 @@ export const kafkaDataMutants: readonly Mutant[] = [
   },
   {
     name: "refused-acks-0-keeps-connection",
-    file: "lib/queue/kafka/producing.ts",
+    file: "lib/queue/kafka/produce/producing.ts",
     find: "if (refused === undefined) return null;",
     put: "if (refused?.errorCode !== 0) return null;",
     breaks: "A producer with acks=0 keeps sending its messages to a former leader.",
@@ -77,7 +77,7 @@ export const kafkaDataMutants: readonly Mutant[] = [
   },
   {
     name: "append-time-shifts-timestamps",
-    file: "lib/queue/kafka/large_timestamps.ts",
+    file: "lib/queue/kafka/produce/large_timestamps.ts",
     find: "earliestMs === baseTimestampMs && maxTimestampMs === baseTimestampMs",
     put: "true",
     breaks: "Only the first message of a large batch gets the broker's time.",
@@ -85,7 +85,7 @@ export const kafkaDataMutants: readonly Mutant[] = [
   },
   {
     name: "assigned-settings-ignored",
-    file: "lib/queue/kafka/topic_configs.ts",
+    file: "lib/queue/kafka/settings/topic_configs.ts",
     find: "this.newerOptionsOf(topic, partition) ?? ",
     put: "",
     breaks: "A batch escapes a topic's limits while the managers respond slowly.",
@@ -93,7 +93,7 @@ export const kafkaDataMutants: readonly Mutant[] = [
   },
   {
     name: "leader-epoch-dropped-at-level-1",
-    file: "lib/queue/broker/committed_offsets.ts",
+    file: "lib/queue/broker/links/committed_offsets.ts",
     find: "hasEpoch && canLeaveFirstLevel",
     put: "false",
     breaks: "A commit in a new cluster loses its leader epoch if its coordinator is slow.",
@@ -101,7 +101,7 @@ export const kafkaDataMutants: readonly Mutant[] = [
   },
   {
     name: "cached-metadata-reports-unknown-topic",
-    file: "lib/queue/kafka/unknown_partitions.ts",
+    file: "lib/queue/kafka/cluster/unknown_partitions.ts",
     find: "topics === null || view.servesFromCache",
     put: "topics === null",
     breaks: "A topic that exists is reported as unknown while the managers are down.",
@@ -109,7 +109,7 @@ export const kafkaDataMutants: readonly Mutant[] = [
   },
   {
     name: "fenced-producer-gets-invalid-state",
-    file: "lib/queue/kafka/producer_errors.ts",
+    file: "lib/queue/kafka/transactions/producer_errors.ts",
     find: "current.producerEpoch === producerEpoch",
     put: "true",
     breaks: "Kafka Streams stops instead of rejoining its group.",

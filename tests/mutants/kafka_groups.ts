@@ -58,7 +58,7 @@ export const kafkaGroupMutants: readonly Mutant[] = [
   },
   {
     name: "share-member-joins-consumer-group",
-    file: "lib/queue/kafka/share_heartbeats.ts",
+    file: "lib/queue/kafka/share_groups/share_heartbeats.ts",
     find: "if (refusal !== null) return refusal;",
     put: "",
     breaks: "A share consumer with the name of a consumer group waits without an error.",

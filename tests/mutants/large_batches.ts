@@ -7,7 +7,7 @@ const killers = ["tests/queue/broker/large_batches_test.ts"];
 export const largeBatchMutants: readonly Mutant[] = [
   {
     name: "large-batch-ignores-limit",
-    file: "lib/queue/broker/large_batches.ts",
+    file: "lib/queue/broker/produce/large_batches.ts",
     find: "if (reason !== null) throw overLimitError(this.partition, reason);",
     put: "",
     breaks: "A topic accepts messages above its limit.",
@@ -23,7 +23,7 @@ export const largeBatchMutants: readonly Mutant[] = [
   },
   {
     name: "size-limit-cuts-large-batch",
-    file: "lib/queue/broker/retention.ts",
+    file: "lib/queue/broker/retention/retention.ts",
     find: "const start = batchStartOf(partition, index);",
     put: "const start = index;",
     breaks: "Retention by size deletes the newest message.",

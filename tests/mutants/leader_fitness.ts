@@ -110,7 +110,7 @@ export const leaderFitnessMutants: readonly Mutant[] = [
   },
   {
     name: "full-coordinator-ignores-other-disks",
-    file: "lib/queue/broker/group_space.ts",
+    file: "lib/queue/broker/space/group_space.ts",
     find: "return hasMoreRoom ? roomBytes",
     put: "return false ? roomBytes",
     breaks: "A coordinator with a full disk discards results until its leadership has moved.",

@@ -2,8 +2,8 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const HELD = "lib/queue/client/held_lock.ts";
-const ACQUISITION = "lib/queue/client/lock_acquisition.ts";
+const HELD = "lib/queue/client/store/held_lock.ts";
+const ACQUISITION = "lib/queue/client/store/lock_acquisition.ts";
 const killers = ["tests/queue/client/locks_test.ts"];
 
 export const lockMutants: readonly Mutant[] = [

@@ -35,7 +35,7 @@ export const operationsMutants: readonly Mutant[] = [
   },
   {
     name: "pause-taken-for-work",
-    file: "lib/queue/broker/reconciler.ts",
+    file: "lib/queue/broker/replicas/reconciler.ts",
     find: "Math.min(busyMs, MAX_TOTAL_PAUSE_MS)",
     put: "busyMs",
     breaks: "After a pause a broker creates no replicas for as long as the pause lasted.",

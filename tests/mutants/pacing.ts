@@ -17,7 +17,7 @@ export const pacingMutants: readonly Mutant[] = [
   },
   {
     name: "idle-log-not-rolled",
-    file: "lib/queue/broker/retention.ts",
+    file: "lib/queue/broker/retention/retention.ts",
     find: "    replica.ageRolls.check();\n",
     put: "",
     breaks: "A burst over idle partitions rolls all of their segments at once.",
@@ -49,7 +49,7 @@ export const pacingMutants: readonly Mutant[] = [
   },
   {
     name: "refused-job-overtaken",
-    file: "lib/queue/broker/job_ids.ts",
+    file: "lib/queue/broker/produce/job_ids.ts",
     find: "for (const item of items) results.push(map(item));",
     put: "for (const item of items) try { results.push(map(item)); } catch { continue; }",
     breaks: "A job is stored although an earlier one of its batch was refused.",

@@ -22,7 +22,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "kafka-login-challenged-before-users-is-final",
-    file: "lib/queue/kafka/login.ts",
+    file: "lib/queue/kafka/security/login.ts",
     find: "this.wasUpToDate &&=",
     put: "this.wasUpToDate =",
     breaks: "A broker that receives the users during a valid SCRAM login calls its password wrong.",
@@ -86,7 +86,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "revoked-topic-stays-leased",
-    file: "lib/queue/kafka/share.ts",
+    file: "lib/queue/kafka/share_groups/share.ts",
     find: "if (topics.length < names.size && work.results.length > 0) session.needsResync = true;",
     put: "",
     breaks: "A share consumer keeps the messages of a revoked topic for as long as it runs.",
@@ -191,7 +191,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "metadata-omits-revoked-topic",
-    file: "lib/queue/kafka/metadata.ts",
+    file: "lib/queue/kafka/cluster/metadata.ts",
     find: "results.getOrInsertComputed(name, () => !isVisible(peer, name))",
     put: "!isVisible(peer, name)",
     breaks: "A Metadata response omits a topic whose permission is revoked during the request.",

@@ -56,7 +56,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "compaction-of-the-first-partition-only",
-    file: "lib/queue/broker/compaction.ts",
+    file: "lib/queue/broker/retention/compaction.ts",
     find: "    this.queue.set(partition, { retentionMs, nowMs });",
     put: "    if (this.running === null) this.queue.set(partition, { retentionMs, nowMs });",
     breaks: "Only the first partition that is due is compacted.",
@@ -64,7 +64,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "tombstone-removed-early",
-    file: "lib/queue/broker/compaction_schedule.ts",
+    file: "lib/queue/broker/retention/compaction_schedule.ts",
     find: "nowMs - replica.time.settledSteps.corrected(round.timeMs) >= tombstoneMs;",
     put: "nowMs >= round.timeMs;",
     breaks: "A tombstone is removed before `delete.retention.ms` has elapsed.",
@@ -72,7 +72,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "epoch-of-the-entry",
-    file: "lib/queue/kafka/fetching.ts",
+    file: "lib/queue/kafka/fetch/fetching.ts",
     find: " && reportsCurrentTerm(host, outcome.partition)) {",
     put: " && !reportsCurrentTerm(host, outcome.partition)) {",
     breaks: "Leader epochs decrease as offsets increase in a compacted partition.",
@@ -80,7 +80,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "current-epoch-ignored",
-    file: "lib/queue/kafka/leader_epochs.ts",
+    file: "lib/queue/kafka/cluster/leader_epochs.ts",
     find: "epoch === term) return null;",
     put: "epoch >= term) return null;",
     breaks: "A deposed leader serves a client that already has a newer leader epoch.",
@@ -104,7 +104,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "aborted-message-supersedes",
-    file: "lib/queue/broker/compaction.ts",
+    file: "lib/queue/broker/retention/compaction.ts",
     find: "const records = wasAborted ? [] : recordsAsStored(batch);",
     put: "const records = recordsAsStored(batch);",
     breaks: "Compaction drops the last committed message of a key in favour of an aborted message.",
@@ -112,7 +112,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "late-batch-opens-a-transaction",
-    file: "lib/queue/broker/transaction_participant.ts",
+    file: "lib/queue/broker/produce/transaction_participant.ts",
     find: "} while (response.open && verification.isOutdated);",
     put: "} while (response.open && !verification);",
     breaks: "A batch whose transaction ends while it is being verified blocks all readers forever.",
@@ -120,7 +120,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "fetch-without-a-barrier",
-    file: "lib/queue/broker/fetching.ts",
+    file: "lib/queue/broker/fetch/fetching.ts",
     find: '    if (needsBarrier || request.isolation === "linearizable") {',
     put: "    if (needsBarrier) {",
     breaks: "A linearizable fetch is served by a leader that has not noticed that it was deposed.",
@@ -276,7 +276,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "trim-drops-what-is-kept",
-    file: "lib/queue/broker/retention.ts",
+    file: "lib/queue/broker/retention/retention.ts",
     find: "findLast(({ last }) => last.index < index);",
     put: "findLast(() => true);",
     breaks: "A trim drops the log up to the newest checkpoint.",
@@ -285,7 +285,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "replica-deleted-without-its-tombstone",
-    file: "lib/queue/broker/reconcile.ts",
+    file: "lib/queue/broker/replicas/reconcile.ts",
     find: "return !desired?.replicas.includes(self) && tombstoneEpoch === epoch;",
     put: "return !desired?.replicas.includes(self);",
     breaks: "A replica that is not assigned is deleted while its group may need its vote.",
@@ -293,7 +293,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "voters-swapped-before-they-caught-up",
-    file: "lib/queue/broker/reconcile.ts",
+    file: "lib/queue/broker/replicas/reconcile.ts",
     find: "mustCatchUp.every((id) => leaderView.caughtUp.includes(id))",
     put: "mustCatchUp.length >= 0",
     breaks: "A partition is moved to replicas that do not have its messages yet.",
@@ -301,7 +301,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "leadership-moved-during-a-change",
-    file: "lib/queue/broker/reconcile.ts",
+    file: "lib/queue/broker/replicas/reconcile.ts",
     find: "if (preferred === self || !isMembershipStable || ",
     put: "if (preferred === self || ",
     breaks: "Leadership is transferred in the middle of a membership change.",
@@ -309,7 +309,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "partition-founded-twice",
-    file: "lib/queue/broker/reconciler.ts",
+    file: "lib/queue/broker/replicas/reconciler.ts",
     find: "if (assigned.hadDurableFiles) return",
     put: "if (assigned.hadDurableFiles === null) return",
     breaks: "An initial replica whose directory is lost bootstraps its partition again with an " +
@@ -328,7 +328,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "fresh-replica-without-a-fence",
-    file: "lib/queue/broker/reconciler.ts",
+    file: "lib/queue/broker/replicas/reconciler.ts",
     find: ": { index: assigned.membershipIndex, term: assigned.leaderTerm },",
     put: ": { index: 0, term: 0 },",
     breaks:
@@ -339,7 +339,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "lost-replica-opened-again",
-    file: "lib/queue/broker/hosting.ts",
+    file: "lib/queue/broker/replicas/hosting.ts",
     find: 'if (stored?.state !== "quarantined") this.quarantine(hosted, fault);',
     put: "",
     breaks: "A replica whose files are lost starts empty under its old identity.",
@@ -347,7 +347,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "replica-starts-before-it-is-named",
-    file: "lib/queue/broker/hosting.ts",
+    file: "lib/queue/broker/replicas/hosting.ts",
     find: "      this.writeGroupList(starting);\n",
     put: "",
     breaks: "A replica runs before the identity file lists it, so its loss would go unnoticed.",
@@ -355,7 +355,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "quarantine-forgotten-by-a-restart",
-    file: "lib/queue/broker/hosting.ts",
+    file: "lib/queue/broker/replicas/hosting.ts",
     find: '    this.close(hosted);\n    this.files.setState(hosted, "quarantined");',
     put: "    this.close(hosted);",
     breaks: "A quarantined replica rejoins its group after the next start.",
@@ -428,7 +428,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "refusal-of-repeated-move-is-final",
-    file: "lib/queue/client/managers.ts",
+    file: "lib/queue/client/connection/managers.ts",
     find: "inDoubt && method.dependsOnBrokers === true",
     put: "false",
     breaks: "A move is reported as refused, and its delayed first attempt then takes effect.",
@@ -436,7 +436,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "abandoned-hedge-counts-as-unsent",
-    file: "lib/queue/client/managers.ts",
+    file: "lib/queue/client/connection/managers.ts",
     find: "retry.recordFailure(abandonedOutcome(next, method.name).error);",
     put: "",
     breaks: "A command is reported as failed, and its copy for a second manager then takes effect.",
@@ -481,7 +481,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "consumer-skips-an-added-partition",
-    file: "lib/queue/client/consumer.ts",
+    file: "lib/queue/client/consumer/consumer.ts",
     find: "assignedPartition.isAdded ?",
     put: "false ?",
     breaks: "A consumer group skips the first messages of an added partition.",

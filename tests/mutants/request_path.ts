@@ -5,7 +5,7 @@ import type { Mutant } from "./mutant.ts";
 export const requestPathMutants: readonly Mutant[] = [
   {
     name: "long-wait-without-timeout",
-    file: "lib/queue/broker/fetch_waits.ts",
+    file: "lib/queue/broker/fetch/fetch_waits.ts",
     find: "      this.isCheckScheduled = false;",
     put: "",
     breaks: "After the first check, a waiting fetch never times out.",
@@ -13,7 +13,7 @@ export const requestPathMutants: readonly Mutant[] = [
   },
   {
     name: "short-wait-delayed",
-    file: "lib/queue/broker/fetch_waits.ts",
+    file: "lib/queue/broker/fetch/fetch_waits.ts",
     find: "if (timeoutMs <= 2 * CHECK_INTERVAL_MS) return wait.startTimer(this.clock);",
     put: "",
     breaks: "A short wait lasts until the next check.",
@@ -21,7 +21,7 @@ export const requestPathMutants: readonly Mutant[] = [
   },
   {
     name: "early-cancellation-missed",
-    file: "lib/queue/broker/fetch_waits.ts",
+    file: "lib/queue/broker/fetch/fetch_waits.ts",
     find: "if (signal.aborted) return cancel();",
     put: "",
     breaks: "A fetch that was cancelled before the check waits for its whole timeout.",
@@ -29,7 +29,7 @@ export const requestPathMutants: readonly Mutant[] = [
   },
   {
     name: "ended-wait-gets-timer",
-    file: "lib/queue/broker/fetch_waits.ts",
+    file: "lib/queue/broker/fetch/fetch_waits.ts",
     find: "this.recent.delete(this);",
     put: "",
     breaks: "Every fetch gets a timer and a listener after it has ended.",
@@ -37,7 +37,7 @@ export const requestPathMutants: readonly Mutant[] = [
   },
   {
     name: "fetch-skips-barrier",
-    file: "lib/queue/kafka/fetching.ts",
+    file: "lib/queue/kafka/fetch/fetching.ts",
     find: "await Promise.all(this.barriers.splice(0));",
     put: "",
     breaks: "A new leader serves a Kafka fetch before its read barrier.",
@@ -53,7 +53,7 @@ export const requestPathMutants: readonly Mutant[] = [
   },
   {
     name: "referenced-buffer-reused",
-    file: "lib/queue/kafka/wire.ts",
+    file: "lib/queue/kafka/wire/wire.ts",
     find: "if (this.parts.length === 0) releaseFrameBytes(this.bytes);",
     put: "releaseFrameBytes(this.bytes);",
     breaks: "A response contains bytes of another response.",
@@ -61,7 +61,7 @@ export const requestPathMutants: readonly Mutant[] = [
   },
   {
     name: "group-cache-ignores-cluster",
-    file: "lib/queue/kafka/topic_ids.ts",
+    file: "lib/queue/kafka/cluster/topic_ids.ts",
     find: "cached !== undefined && cache.clusterId === clusterId",
     put: "cached !== undefined",
     breaks: "A topic id of another cluster names a partition of this one.",
@@ -69,7 +69,7 @@ export const requestPathMutants: readonly Mutant[] = [
   },
   {
     name: "group-cache-unbounded",
-    file: "lib/queue/kafka/topic_ids.ts",
+    file: "lib/queue/kafka/cluster/topic_ids.ts",
     find: " || cache.size === MAX_CACHED_GROUPS",
     put: "",
     breaks: "Requests for partitions that do not exist fill the memory.",

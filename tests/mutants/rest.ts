@@ -107,7 +107,7 @@ export const restMutants: readonly Mutant[] = [
   },
   {
     name: "batch-continues-after-failure",
-    file: "lib/queue/client/enqueue_batch.ts",
+    file: "lib/queue/client/jobs/enqueue_batch.ts",
     find: "if (sent instanceof Error) error = sent;",
     put: "",
     breaks: "A message overtakes an earlier one of its batch that has to be sent again.",

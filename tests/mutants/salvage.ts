@@ -13,7 +13,7 @@ export const salvageMutants: readonly Mutant[] = [
   },
   {
     name: "salvage-leaves-transactions-open",
-    file: "lib/queue/broker/salvage.ts",
+    file: "lib/queue/broker/recovery/salvage.ts",
     find: "if (outcome.isCut) machine.abortOpenTransactions();",
     put: "",
     breaks: "The next commit of a producer delivers its aborted messages.",

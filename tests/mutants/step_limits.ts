@@ -91,7 +91,7 @@ export const stepLimitMutants: readonly Mutant[] = [
   },
   {
     name: "partial-deletion-reported-as-refused",
-    file: "lib/queue/client/queue.ts",
+    file: "lib/queue/client/queues/queue.ts",
     find: "if (!hadTopic) throw thrown;",
     put: "throw thrown;",
     breaks: "The deletion of a queue is refused although it has deleted all jobs.",

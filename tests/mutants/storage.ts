@@ -232,7 +232,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "notes-not-synced-at-opening",
-    file: "lib/queue/broker/hosting.ts",
+    file: "lib/queue/broker/replicas/hosting.ts",
     find: "if (isQuarantined) disk.syncDirectory(directory);",
     put: "",
     breaks: "A quarantined replica rejoins its group after a kill and a power loss.",
@@ -284,7 +284,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "sole-voter-stays-quarantined",
-    file: "lib/queue/broker/replica_files.ts",
+    file: "lib/queue/broker/replicas/replica_files.ts",
     find: "return voters.length > 0 &&",
     put: "return voters.length < 0 &&",
     breaks: "One failed read makes a partition of a single server unavailable for good.",
@@ -293,7 +293,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "open-transaction-compacted",
-    file: "lib/queue/broker/compaction.ts",
+    file: "lib/queue/broker/retention/compaction.ts",
     find: "if (endOffsetOf(batch) > this.end) break;",
     put: "",
     breaks: "Compaction makes the messages of an aborted transaction visible.",

@@ -80,7 +80,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     name: "store-snapshot-version-unchecked",
-    file: "lib/queue/broker/replica_start.ts",
+    file: "lib/queue/broker/replicas/replica_start.ts",
     find: "keyValueStore?.requireKnownState([part])",
     put: "undefined",
     breaks: "A broker writes to a data directory whose store it cannot read.",
@@ -116,7 +116,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     name: "kafka-lists-internal-moves",
-    file: "lib/queue/kafka/operations.ts",
+    file: "lib/queue/kafka/admin/operations.ts",
     find: "topic !== COORDINATOR_TOPIC",
     put: "true",
     breaks: "Kafka clients see the internal topic while it moves.",

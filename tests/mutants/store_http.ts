@@ -8,7 +8,7 @@ const SCRAPE = "tests/queue/http/scrape_restart_test.ts";
 export const storeHttpMutants: readonly Mutant[] = [
   {
     name: "probe-trusts-old-connection",
-    file: "lib/queue/client/probe.ts",
+    file: "lib/queue/client/connection/probe.ts",
     find: 'code === "connection_closed"',
     put: 'code === "cancelled"',
     breaks: "The first scrape after a power failure reports the restarted server as down.",
@@ -16,7 +16,7 @@ export const storeHttpMutants: readonly Mutant[] = [
   },
   {
     name: "probe-waits-for-backoff",
-    file: "lib/queue/client/probe.ts",
+    file: "lib/queue/client/connection/probe.ts",
     find: "skipsBackoff: true",
     put: "skipsBackoff: false",
     breaks: "A scrape reports a restarted server as down because an earlier dial has failed.",
@@ -56,7 +56,7 @@ export const storeHttpMutants: readonly Mutant[] = [
   },
   {
     name: "list-ignores-changes-between-pages",
-    file: "lib/queue/client/kv_listing.ts",
+    file: "lib/queue/client/store/kv_listing.ts",
     find: "await this.advanceTo(page.revision);",
     put: "",
     breaks: "A list of several pages shows a state that never existed.",

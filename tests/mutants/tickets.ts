@@ -36,7 +36,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "late-batch-accepted",
-    file: "lib/queue/broker/batch_tickets.ts",
+    file: "lib/queue/broker/produce/batch_tickets.ts",
     find: "if (!isProven && (!isExempt || reusesSequence || connection.aborted)) {",
     put: "if (false) {",
     breaks: "A delayed batch of an aborted transaction is committed with the next one.",
@@ -44,7 +44,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "batch-of-librdkafka-rejected",
-    file: "lib/queue/kafka/producing.ts",
+    file: "lib/queue/kafka/produce/producing.ts",
     find: '? "stalled_abort" : "none"',
     put: '? "none" : "none"',
     breaks: "librdkafka's batch is rejected for its ticket, which can make an abort hang.",
@@ -52,7 +52,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "exemption-outlives-a-reconnect",
-    file: "lib/queue/broker/batch_tickets.ts",
+    file: "lib/queue/broker/produce/batch_tickets.ts",
     find: "writers.last = connection;",
     put: "writers.last ??= connection;",
     breaks: "An abandoned connection adds a delayed batch to the next transaction.",
@@ -60,7 +60,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "closed-connection-is-exempt",
-    file: "lib/queue/broker/batch_tickets.ts",
+    file: "lib/queue/broker/produce/batch_tickets.ts",
     find: " || connection.aborted",
     put: "",
     breaks: "A delayed batch is stored although its client is known to have abandoned it.",
@@ -68,7 +68,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "batches-behind-a-duplicate-ignored",
-    file: "lib/queue/broker/batch_tickets.ts",
+    file: "lib/queue/broker/produce/batch_tickets.ts",
     find: "if (machine.remembersSequence({ ...header, baseSequence }))",
     put: "if (false)",
     breaks: "The second of two delayed batches is committed if the client repeats only the first.",
@@ -76,7 +76,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "collision-is-fatal",
-    file: "lib/queue/kafka/error_codes.ts",
+    file: "lib/queue/kafka/wire/error_codes.ts",
     find: "if (thrown instanceof DelayedBatchStored) return kafkaError.unknownProducerId;",
     put: "",
     breaks: "A delayed batch causes an error that is fatal to librdkafka.",
@@ -84,7 +84,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "new-connection-inherits-no-ticket",
-    file: "lib/queue/kafka/transactions.ts",
+    file: "lib/queue/kafka/transactions/transactions.ts",
     find: "starts.inheritedTicket(id, context) ?? ticket",
     put: "ticket",
     breaks: "librdkafka's abort is fatal after two reconnects.",
@@ -92,7 +92,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "old-connection-inherits-a-ticket",
-    file: "lib/queue/kafka/transaction_starts.ts",
+    file: "lib/queue/kafka/transactions/transaction_starts.ts",
     find: " && tickets?.wasSentAfter(end.atMs)",
     put: "",
     breaks: "A delayed AddPartitionsToTxn opens a transaction.",
@@ -100,7 +100,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "abort-after-rejected-start-fails",
-    file: "lib/queue/kafka/transactions.ts",
+    file: "lib/queue/kafka/transactions/transactions.ts",
     find: "!await starts.wasRejected(id, context)",
     put: "true",
     breaks: "librdkafka's abort is fatal after a move to another broker.",
@@ -108,7 +108,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "abort-after-commit-succeeds",
-    file: "lib/queue/kafka/transactions.ts",
+    file: "lib/queue/kafka/transactions/transactions.ts",
     find: " || !await starts.wasRejected(id, context)",
     put: "",
     breaks: "A client is told that a committed transaction was aborted.",
@@ -116,7 +116,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "abort-keeps-the-epoch-of-librdkafka",
-    file: "lib/queue/kafka/transactions.ts",
+    file: "lib/queue/kafka/transactions/transactions.ts",
     find: "needsNewEpoch ? kafkaError.unknownProducerId : errorCode",
     put: "errorCode",
     breaks: "A batch that is too large also fails librdkafka's next transaction.",
@@ -124,7 +124,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "batch-of-failed-transaction-retried",
-    file: "lib/queue/kafka/librdkafka_recovery.ts",
+    file: "lib/queue/kafka/transactions/librdkafka_recovery.ts",
     find: "if (FINAL_REFUSALS.includes(code)) this.failedEpoch = epoch;",
     put: "",
     breaks: "librdkafka's commit waits for the timeout, which fences the producer.",
@@ -164,7 +164,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "empty-batches-served",
-    file: "lib/queue/kafka/fetching.ts",
+    file: "lib/queue/kafka/fetch/fetching.ts",
     find: "records.some(isEmptyBatch)",
     put: "false",
     breaks: "kafkajs stalls behind an aborted batch, and kafka-go panics.",
@@ -172,7 +172,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "marker-visible-to-kafka-go",
-    file: "lib/queue/kafka/abort_markers.ts",
+    file: "lib/queue/kafka/fetch/abort_markers.ts",
     find: "LAST_VERSION_WITH_HIDDEN_MARKERS = 10",
     put: "LAST_VERSION_WITH_HIDDEN_MARKERS = 0",
     breaks: "kafka-go delivers an abort marker as a message.",
@@ -180,7 +180,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "hidden-marker-repeated",
-    file: "lib/queue/kafka/abort_markers.ts",
+    file: "lib/queue/kafka/fetch/abort_markers.ts",
     find: " || this.hasStoppedInHiddenMarker(position)",
     put: "",
     breaks: "sarama needs one fetch for each offset without a message.",
@@ -188,7 +188,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "queued-request-uses-new-ticket",
-    file: "lib/queue/kafka/tickets.ts",
+    file: "lib/queue/kafka/transactions/tickets.ts",
     find: "(requestNumber <= responseCount || allowsPipelining)",
     put: "true",
     breaks: "A delayed request is mistaken for a retry of the request that was queued before it.",
@@ -204,7 +204,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "duplicate-of-earlier-transaction-acknowledged",
-    file: "lib/queue/broker/batch_tickets.ts",
+    file: "lib/queue/broker/produce/batch_tickets.ts",
     find: "if (originalOffset < firstOffset) throw sequenceInUse(label, header);",
     put: "",
     breaks: "A batch is acknowledged and lost, because an earlier one had its sequence numbers.",

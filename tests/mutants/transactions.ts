@@ -7,7 +7,7 @@ const STATES = "tests/queue/transactions/client_states_test.ts";
 export const transactionMutants: readonly Mutant[] = [
   {
     name: "aborted-transaction-goes-on-sending",
-    file: "lib/queue/client/transaction.ts",
+    file: "lib/queue/client/transactions/transaction.ts",
     find: "    this.aborted.abort();\n",
     put: "",
     breaks: "The next transaction commits the messages that a failed one had queued.",
@@ -15,7 +15,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: "abort-overtakes-its-requests",
-    file: "lib/queue/client/transaction.ts",
+    file: "lib/queue/client/transactions/transaction.ts",
     find: "    await Promise.allSettled(this.inFlight);\n",
     put: "",
     breaks: "A request in flight opens a transaction after its abort.",
@@ -23,7 +23,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: "fenced-client-forgets-its-identity",
-    file: "lib/queue/client/transactional_producer.ts",
+    file: "lib/queue/client/transactions/transactional_producer.ts",
     find: '      this.state = "stale";\n      throw thrown;',
     put: '      this.state = "new";\n      this.identity = null;\n      throw thrown;',
     breaks: "A fenced client takes its id back, and fences its successor.",
@@ -31,7 +31,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: "refused-retry-means-aborted",
-    file: "lib/queue/client/transactional_producer.ts",
+    file: "lib/queue/client/transactions/transactional_producer.ts",
     find: "mayRefuseRetry: true",
     put: "mayRefuseRetry: false",
     breaks: "A committed transaction is reported as `producer_fenced`.",
@@ -39,7 +39,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: "overlapping-transaction-commits",
-    file: "lib/queue/client/consumer_progress.ts",
+    file: "lib/queue/client/transactions/consumer_progress.ts",
     find: "    if (this.isOverlapped) throw overlapError();\n",
     put: "",
     breaks: "A transaction commits the offsets of another one's input, which is then lost.",
@@ -47,7 +47,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: "forwarded-without-ticket",
-    file: "lib/queue/kafka/coordinator_tickets.ts",
+    file: "lib/queue/kafka/transactions/coordinator_tickets.ts",
     find: "await forward(tickets.present(subject, operation));",
     put: "await forward(null);",
     breaks: "A request that a broker forwards late, or twice, changes the next transaction.",
@@ -55,7 +55,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: "open-transaction-read-behind-gap",
-    file: "lib/queue/broker/fetching.ts",
+    file: "lib/queue/broker/fetch/fetching.ts",
     find: "Math.max(baseOffset, this.nextOffset) < this.end",
     put: "Math.min(baseOffset, this.nextOffset) < this.end && this.hasMore",
     breaks: "After an unclean recovery, readers receive the first batch of an open transaction.",
@@ -63,7 +63,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: "waiting-fetch-ignores-deletion",
-    file: "lib/queue/broker/fetching.ts",
+    file: "lib/queue/broker/fetch/fetching.ts",
     find: "reader.requireInRange();\n        if (isFull",
     put: "if (reader.offset > reader.partition.machine.endOffset) reader.requireInRange();\n" +
       "        if (isFull",

@@ -57,7 +57,7 @@ export const unreportedMutants: readonly Mutant[] = [
   },
   {
     name: "stopped-worker-keeps-a-lost-response",
-    file: "lib/queue/client/job_prefetcher.ts",
+    file: "lib/queue/client/workers/job_prefetcher.ts",
     find: "this.isFetching || this.mayHaveMissedJobs",
     put: "this.isFetching",
     breaks: "The jobs of a response that a stopping worker never received lose an attempt.",
@@ -73,7 +73,7 @@ export const unreportedMutants: readonly Mutant[] = [
   },
   {
     name: "grace-outlasts-kubernetes",
-    file: "lib/queue/client/grace_period.ts",
+    file: "lib/queue/client/workers/grace_period.ts",
     find: "? KUBERNETES_GRACE_MS : null",
     put: "? null : null",
     breaks: "Kubernetes kills a worker before it has released its jobs.",

@@ -9,7 +9,7 @@ const SHARE = "tests/queue/kafka/share_locks_test.ts";
 export const workerMutants: readonly Mutant[] = [
   {
     name: "wait-outlives-its-queue",
-    file: "lib/queue/client/job_status_reader.ts",
+    file: "lib/queue/client/jobs/job_status_reader.ts",
     find: "    if (!await inTime(isStored())) throw this.missingError(address);\n",
     put: "",
     breaks: "A caller waits for a job whose queue was deleted.",
@@ -17,7 +17,7 @@ export const workerMutants: readonly Mutant[] = [
   },
   {
     name: "handler-returns-during-a-wait",
-    file: "lib/queue/client/job_steps.ts",
+    file: "lib/queue/client/steps/job_steps.ts",
     find: "if (this.waitName === null) return output;",
     put: "return output;",
     breaks: "A job whose handler does not await its children is done without them.",
@@ -33,7 +33,7 @@ export const workerMutants: readonly Mutant[] = [
   },
   {
     name: "queue-deletes-shared-group",
-    file: "lib/queue/client/queue.ts",
+    file: "lib/queue/client/queues/queue.ts",
     find: '    requireNoOtherTopic("delete", name, topics);\n',
     put: "",
     breaks: "Deleting a queue makes the finished jobs of another topic run again.",
@@ -49,7 +49,7 @@ export const workerMutants: readonly Mutant[] = [
   },
   {
     name: "aborted-handler-finishes-its-job",
-    file: "lib/queue/client/job.ts",
+    file: "lib/queue/client/workers/job.ts",
     find: "this.controller?.signal.aborted ? this.release() : this.done({ result })",
     put: "this.done({ result })",
     breaks: "A handler that returns early because its lease was lost finishes the job.",
@@ -57,7 +57,7 @@ export const workerMutants: readonly Mutant[] = [
   },
   {
     name: "lost-lease-not-signalled",
-    file: "lib/queue/client/job_prefetcher.ts",
+    file: "lib/queue/client/workers/job_prefetcher.ts",
     find: "        this.runningJobs.abortLost(job);\n",
     put: "",
     breaks: "The handler of a cancelled job is never told to stop.",
@@ -65,7 +65,7 @@ export const workerMutants: readonly Mutant[] = [
   },
   {
     name: "prefetched-jobs-declared-as-started",
-    file: "lib/queue/client/job_prefetcher.ts",
+    file: "lib/queue/client/workers/job_prefetcher.ts",
     find: "requested < capacity ? requested : null",
     put: "null",
     breaks: "Jobs that were only prefetched lose an attempt when their worker dies.",
@@ -73,7 +73,7 @@ export const workerMutants: readonly Mutant[] = [
   },
   {
     name: "hanging-handler-keeps-its-place",
-    file: "lib/queue/client/job.ts",
+    file: "lib/queue/client/workers/job.ts",
     find: "    this.onTimeout?.();\n",
     put: "",
     breaks: "Handlers that hang past their timeout stop a worker for good.",
@@ -105,7 +105,7 @@ export const workerMutants: readonly Mutant[] = [
   },
   {
     name: "crashed-member-leaves-no-suspects",
-    file: "lib/queue/kafka/share_sessions.ts",
+    file: "lib/queue/kafka/share_groups/share_sessions.ts",
     find: 'while it held the message", true)',
     put: 'while it held the message", false)',
     breaks: "A message that crashes a share consumer takes its whole batch to the dead letters.",
@@ -113,7 +113,7 @@ export const workerMutants: readonly Mutant[] = [
   },
   {
     name: "disconnected-member-keeps-its-fetch",
-    file: "lib/queue/kafka/share.ts",
+    file: "lib/queue/kafka/share_groups/share.ts",
     find: "if (context.peer.signal.aborted || context.peer.login.isRequired) {",
     put: "if (false) {",
     breaks: "A message that arrives for a member that has disconnected waits for a whole lease.",

@@ -51,8 +51,8 @@ for (const release of RELEASES.slice(RELEASES.indexOf(LEVEL_4_RELEASE))) {
 
 Deno.test("the program refuses new members of unions and new required fields, and nothing else", async () => {
   const patches = [
-    insert(`${CLIENT}/job_types.ts`, "export type JobState =", '"new" |'),
-    insert(`${CLIENT}/job_types.ts`, "export interface JobCounts {", "added: number;"),
+    insert(`${CLIENT}/jobs/job_types.ts`, "export type JobState =", '"new" |'),
+    insert(`${CLIENT}/jobs/job_types.ts`, "export interface JobCounts {", "added: number;"),
     insert("lib/base/clock.ts", "export interface Timer {", "added(): void;"),
     insert("lib/base/errors.ts", "export interface ErrorDetails {", "added?: number;"),
     insert("lib/base/errors.ts", "readonly answered?: boolean", "| null"),
@@ -61,7 +61,7 @@ Deno.test("the program refuses new members of unions and new required fields, an
       "errorCodes = {",
       'added: { retryable: true, outcome: "certain" },',
     ),
-    insert(`${CLIENT}/job_group.ts`, "export class JobGroup {", "added(): void {}"),
+    insert(`${CLIENT}/jobs/job_group.ts`, "export class JobGroup {", "added(): void {}"),
   ];
   const errors = await compile(LEVEL_4_RELEASE, await patchedSources(patches));
   const refused = [

@@ -11,7 +11,7 @@ import { clientPolicy } from "../../lib/consensus/net/handshake.ts";
 import { MappedRpcClient } from "../../lib/consensus/net/mapped_client.ts";
 import type { Sockets } from "../../lib/consensus/net/socket.ts";
 import { nodeStatusCodec, STATUS_METHOD } from "../../lib/consensus/node/protocol.ts";
-import { raftGroupName } from "../../lib/queue/broker/replica_manifest.ts";
+import { raftGroupName } from "../../lib/queue/broker/replicas/replica_manifest.ts";
 import { Client } from "../../lib/queue/client/client.ts";
 import { levelMethod } from "../../lib/queue/manager/cluster_level.ts";
 import { addressHints } from "../../lib/cli/cluster/address_hints.ts";

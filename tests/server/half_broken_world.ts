@@ -9,7 +9,7 @@ import { sleep } from "../../lib/base/clock.ts";
 import { statusObject } from "../../lib/cli/shared/cluster_view.ts";
 import { explainCluster } from "../../lib/monitor/explain/cluster.ts";
 import { allJobReports } from "../../lib/monitor/explain/job_reports.ts";
-import { PermanentError } from "../../lib/queue/client/job_errors.ts";
+import { PermanentError } from "../../lib/queue/client/workers/job_errors.ts";
 import { RemoteConnection } from "../../lib/queue/kafka/remote/connection.ts";
 import { request } from "../../lib/verify/sim/deployment/http.ts";
 import { METADATA_GROUP } from "../../lib/verify/sim/deployment/machine.ts";

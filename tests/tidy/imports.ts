@@ -163,7 +163,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "consensus",
     "queue/protocol/store_format.ts",
     "queue/protocol/store_backups.ts",
-    "queue/client/kv_listing.ts",
+    "queue/client/store/kv_listing.ts",
     "apps/replicated_app",
   ],
   "server": ["base", "terminal", "consensus", "queue", "monitor", "apps"],

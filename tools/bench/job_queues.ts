@@ -6,7 +6,7 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { Prng } from "../../lib/base/prng.ts";
-import { callCoordinatorOf } from "../../lib/queue/client/coordinators.ts";
+import { callCoordinatorOf } from "../../lib/queue/client/connection/coordinators.ts";
 import { Client, type Job, type Queue } from "../../lib/queue/client/mod.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../lib/queue/coordinator/work_groups/work_rules.ts";
 import { PAGE_SPANS, restoreJobsMethod } from "../../lib/queue/protocol/backups.ts";

@@ -1,7 +1,7 @@
 /** This module is `trilog/testing` as the npm packages contain it. */
 
 import { TrilogError } from "../../lib/base/errors.ts";
-import { PermanentError } from "../../lib/queue/client/job_errors.ts";
+import { PermanentError } from "../../lib/queue/client/workers/job_errors.ts";
 import { brandErrors } from "./brands.ts";
 
 export * from "../../lib/queue/testing/mod.ts";

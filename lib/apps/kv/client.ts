@@ -5,7 +5,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { Attempts } from "../../consensus/node/attempts.ts";
 import { type Backend, RemoteBackend } from "../../consensus/node/backends.ts";
-import { listAtOneRevision } from "../../queue/client/kv_listing.ts";
+import { listAtOneRevision } from "../../queue/client/store/kv_listing.ts";
 import type { StoreQuery } from "../../queue/protocol/store_format.ts";
 import { AppClient, type AppClientOptions, type Outcome } from "../replicated_app/client.ts";
 import { Language } from "../replicated_app/language.ts";

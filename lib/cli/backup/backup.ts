@@ -17,7 +17,7 @@ import {
 } from "../../base/levels.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
-import { settingsOfWork, workGroups } from "../../queue/client/work_groups.ts";
+import { settingsOfWork, workGroups } from "../../queue/client/jobs/work_groups.ts";
 import {
   type ClusterMetadata,
   compactionOf,

@@ -20,8 +20,8 @@ import { JOB_STEPS_LEVEL } from "../../base/levels.ts";
 import { every } from "../../base/periodic.ts";
 import { clearTransactional, emptyBatch, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
-import type { PartitionRequest } from "../../queue/client/access.ts";
-import { awaitStore } from "../../queue/client/store_backup.ts";
+import type { PartitionRequest } from "../../queue/client/connection/access.ts";
+import { awaitStore } from "../../queue/client/store/store_backup.ts";
 import {
   backupFetchMethod,
   type ClusterMetadata,

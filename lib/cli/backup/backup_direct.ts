@@ -10,9 +10,9 @@ import { TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import { readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
 import type { Client } from "../../queue/client/client.ts";
-import { groupProgress } from "../../queue/client/group_offsets.ts";
-import { PartitionReads } from "../../queue/client/partition_reads.ts";
-import { type SavedWork, saveWork, workGroups } from "../../queue/client/work_groups.ts";
+import { groupProgress } from "../../queue/client/consumer/group_offsets.ts";
+import { PartitionReads } from "../../queue/client/consumer/partition_reads.ts";
+import { type SavedWork, saveWork, workGroups } from "../../queue/client/jobs/work_groups.ts";
 import {
   committedOffsetMethod,
   describeGroupMethod,

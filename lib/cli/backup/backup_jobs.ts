@@ -4,8 +4,8 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { callCoordinatorOf } from "../../queue/client/coordinators.ts";
-import { type SavedWork, workGroups } from "../../queue/client/work_groups.ts";
+import { callCoordinatorOf } from "../../queue/client/connection/coordinators.ts";
+import { type SavedWork, workGroups } from "../../queue/client/jobs/work_groups.ts";
 import {
   describeWorkMethod,
   endOfSavedSharePartition,

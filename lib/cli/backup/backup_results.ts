@@ -1,8 +1,8 @@
 /** This module reads the results of a work group's jobs for a backup, and the ids of its open jobs. */
 
 import { batched } from "../../base/batched.ts";
-import { callCoordinatorOf } from "../../queue/client/coordinators.ts";
-import type { SavedWork } from "../../queue/client/work_groups.ts";
+import { callCoordinatorOf } from "../../queue/client/connection/coordinators.ts";
+import type { SavedWork } from "../../queue/client/jobs/work_groups.ts";
 import { type ResultPage, saveIdsMethod, saveResultsMethod } from "../../queue/protocol/mod.ts";
 import type { BackupContext } from "./backup_source.ts";
 

@@ -2,7 +2,7 @@
 
 import { SCHEDULES_LEVEL } from "../../base/levels.ts";
 import { counted } from "../../base/units.ts";
-import { isCoordinatorTopicMissing } from "../../queue/client/coordinators.ts";
+import { isCoordinatorTopicMissing } from "../../queue/client/connection/coordinators.ts";
 import {
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,

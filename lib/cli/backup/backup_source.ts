@@ -4,7 +4,7 @@
 
 import { toTrilogError } from "../../base/errors.ts";
 import type { Client } from "../../queue/client/client.ts";
-import type { SavedWork } from "../../queue/client/work_groups.ts";
+import type { SavedWork } from "../../queue/client/jobs/work_groups.ts";
 import {
   type ClusterMetadata,
   PAGE_SPANS,

@@ -4,8 +4,8 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import type { PartitionRequest } from "../../queue/client/access.ts";
-import { coordinatorPartitionOf } from "../../queue/client/coordinators.ts";
+import type { PartitionRequest } from "../../queue/client/connection/access.ts";
+import { coordinatorPartitionOf } from "../../queue/client/connection/coordinators.ts";
 import {
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,

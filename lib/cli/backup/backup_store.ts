@@ -3,7 +3,7 @@
 import { STORE_LEVEL } from "../../base/levels.ts";
 import { counted } from "../../base/units.ts";
 import type { Client } from "../../queue/client/client.ts";
-import { hasStore, StoreView } from "../../queue/client/store_backup.ts";
+import { hasStore, StoreView } from "../../queue/client/store/store_backup.ts";
 import type { KeyValue } from "../../queue/protocol/store_format.ts";
 import { type BackupFile, readBackup } from "./backup_file.ts";
 import type { BackupContext } from "./backup_source.ts";

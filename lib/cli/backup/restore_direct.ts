@@ -15,10 +15,10 @@ import { recordsOf } from "../../queue/batch/batch_reader.ts";
 import type { Compression } from "../../queue/batch/compression.ts";
 import type { Progress } from "../../terminal/progress.ts";
 import type { Client } from "../../queue/client/client.ts";
-import type { TopicPartition } from "../../queue/client/consumer_options.ts";
-import type { Producer } from "../../queue/client/producer.ts";
-import { setCommittedOffsets } from "../../queue/client/group_offsets.ts";
-import { restoreWork, type SavedWork } from "../../queue/client/work_groups.ts";
+import type { TopicPartition } from "../../queue/client/consumer/consumer_options.ts";
+import type { Producer } from "../../queue/client/producer/producer.ts";
+import { setCommittedOffsets } from "../../queue/client/consumer/group_offsets.ts";
+import { restoreWork, type SavedWork } from "../../queue/client/jobs/work_groups.ts";
 import { LiveBatches } from "../../queue/partition/live_batches.ts";
 import { isClusterAdmin } from "../../queue/metadata/users.ts";
 import {

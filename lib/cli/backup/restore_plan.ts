@@ -16,7 +16,7 @@ import { pack, type Packable } from "../../base/msgpack.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
-import type { PartitionRequest } from "../../queue/client/access.ts";
+import type { PartitionRequest } from "../../queue/client/connection/access.ts";
 import { problemOfPage } from "../../queue/coordinator/work_groups/steps/saved_steps.ts";
 import { isClusterAdmin } from "../../queue/metadata/users.ts";
 import * as protocol from "../../queue/protocol/mod.ts";

@@ -10,14 +10,14 @@ import { levelTooLowError, RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts
 import { listed } from "../../base/listed.ts";
 import { counted } from "../../base/units.ts";
 import type { Client } from "../../queue/client/client.ts";
-import { callCoordinatorOf } from "../../queue/client/coordinators.ts";
-import { StoreRestore } from "../../queue/client/store_backup.ts";
+import { callCoordinatorOf } from "../../queue/client/connection/coordinators.ts";
+import { StoreRestore } from "../../queue/client/store/store_backup.ts";
 import {
   deleteWork,
   resolveDead,
   settingsOfWork,
   workGroups,
-} from "../../queue/client/work_groups.ts";
+} from "../../queue/client/jobs/work_groups.ts";
 import * as protocol from "../../queue/protocol/mod.ts";
 import { clusterLevel } from "../shared/managers_client.ts";
 import { levelOfBackup } from "./backup_file.ts";

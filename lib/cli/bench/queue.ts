@@ -7,7 +7,7 @@ import { unlessAborted } from "../../base/abort.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { compressions } from "../../queue/batch/compression.ts";
 import type { Client } from "../../queue/client/client.ts";
-import type { Producer } from "../../queue/client/producer.ts";
+import type { Producer } from "../../queue/client/producer/producer.ts";
 import { deleteTopicMethod } from "../../queue/protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";

@@ -8,7 +8,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import type { MemberChange, MemberState } from "../../consensus/node/protocol.ts";
-import type { Managers } from "../../queue/client/managers.ts";
+import type { Managers } from "../../queue/client/connection/managers.ts";
 import {
   changeManagersMethod,
   MANAGER_LIST_PROPAGATION_MS,

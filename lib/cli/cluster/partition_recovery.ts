@@ -9,7 +9,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { levelTooLowError, SALVAGE_LEVEL } from "../../base/levels.ts";
 import { levelMethod } from "../../queue/manager/cluster_level.ts";
 import { systemClock } from "../../base/system_clock.ts";
-import type { TopicPartition } from "../../queue/client/consumer_options.ts";
+import type { TopicPartition } from "../../queue/client/consumer/consumer_options.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printError, printResult } from "../../terminal/terminal.ts";
 import { groupedNumber } from "../../base/units.ts";

@@ -9,9 +9,9 @@ import type { Clock } from "../../base/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
 import type { Client } from "../../queue/client/client.ts";
-import type { Loss } from "../../queue/client/consumer_options.ts";
-import type { LogPosition } from "../../queue/client/group_offsets.ts";
-import type { PartitionReader } from "../../queue/client/partition_reader.ts";
+import type { Loss } from "../../queue/client/consumer/consumer_options.ts";
+import type { LogPosition } from "../../queue/client/consumer/group_offsets.ts";
+import type { PartitionReader } from "../../queue/client/consumer/partition_reader.ts";
 import type { LostRange } from "../../queue/protocol/mod.ts";
 import type { MessagePrinter } from "./message_printer.ts";
 

@@ -5,7 +5,7 @@ import { concatBytes, displayText, textOf, utf8 } from "../../base/bytes.ts";
 import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
 import type { Progress } from "../../terminal/progress.ts";
 import type { Terminal } from "../../terminal/terminal.ts";
-import { isOpenLine, userHeaders } from "../../queue/client/lines.ts";
+import { isOpenLine, userHeaders } from "../../queue/client/producer/lines.ts";
 import type { Render } from "./message_template.ts";
 
 const NEWLINE = utf8("\n");

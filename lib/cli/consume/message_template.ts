@@ -6,7 +6,7 @@
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
-import { userHeaders } from "../../queue/client/lines.ts";
+import { userHeaders } from "../../queue/client/producer/lines.ts";
 
 /** Renders one message as bytes. */
 export type Render = (topic: string, partition: number, record: BatchRecord) => Uint8Array;

@@ -10,8 +10,8 @@ import { every } from "../../base/periodic.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { RunningTime } from "../../base/running_time.ts";
 import type { Client } from "../../queue/client/client.ts";
-import type { Consumer } from "../../queue/client/consumer.ts";
-import type { Message, MessageBatch } from "../../queue/client/message.ts";
+import type { Consumer } from "../../queue/client/consumer/consumer.ts";
+import type { Message, MessageBatch } from "../../queue/client/consumer/message.ts";
 import { type GroupLoop, workInGroup } from "../shared/group_loop.ts";
 import type { MessagePrinter } from "./message_printer.ts";
 

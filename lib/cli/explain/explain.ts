@@ -6,7 +6,7 @@
 import { systemClock } from "../../base/system_clock.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { raftViewMethod } from "../../consensus/node/raft_view.ts";
-import { raftGroupName } from "../../queue/broker/replica_manifest.ts";
+import { raftGroupName } from "../../queue/broker/replicas/replica_manifest.ts";
 import { type ClusterStatus, listGroupsMethod } from "../../queue/protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";

@@ -2,7 +2,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { parseDuration, withoutSeparators } from "../../base/units.ts";
-import type { JobGroupOptions, JobRate } from "../../queue/client/job_types.ts";
+import type { JobGroupOptions, JobRate } from "../../queue/client/jobs/job_types.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { type QueueFlags, queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";

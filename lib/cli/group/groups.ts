@@ -6,13 +6,13 @@
 import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
-import { deadLetterLagOf } from "../../queue/client/dead_letters.ts";
+import { deadLetterLagOf } from "../../queue/client/jobs/dead_letters.ts";
 import {
   type GroupProgress,
   groupProgress,
   resetGroup,
   type ResetTarget,
-} from "../../queue/client/group_offsets.ts";
+} from "../../queue/client/consumer/group_offsets.ts";
 import {
   deleteWork,
   describeWork,
@@ -22,7 +22,7 @@ import {
   resolveDead,
   saveWork,
   workGroups,
-} from "../../queue/client/work_groups.ts";
+} from "../../queue/client/jobs/work_groups.ts";
 import { displayGroupName, storedGroupName } from "../../queue/protocol/group_names.ts";
 import {
   deleteGroupMethod,

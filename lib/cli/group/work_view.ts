@@ -3,9 +3,9 @@
  * or a worker has rejected it.
  */
 
-import type { DescribedWork, SavedWork } from "../../queue/client/work_groups.ts";
-import { publicSettingsOf } from "../../queue/client/job_group_options.ts";
-import type { JobGroupSettings } from "../../queue/client/job_types.ts";
+import type { DescribedWork, SavedWork } from "../../queue/client/jobs/work_groups.ts";
+import { publicSettingsOf } from "../../queue/client/jobs/job_group_options.ts";
+import type { JobGroupSettings } from "../../queue/client/jobs/job_types.ts";
 import {
   DEFAULT_KEEP_DEAD_MS,
   FULL_TABLE_REASON,

@@ -7,8 +7,11 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/listed.ts";
-import { raftGroupName, readReplicaManifest } from "../../queue/broker/replica_manifest.ts";
-import { readUsers } from "../../queue/broker/user_cache.ts";
+import {
+  raftGroupName,
+  readReplicaManifest,
+} from "../../queue/broker/replicas/replica_manifest.ts";
+import { readUsers } from "../../queue/broker/links/user_cache.ts";
 import type { Disk } from "../../consensus/storage/disk.ts";
 import { DenoDisk, lockHolder } from "../../consensus/storage/deno_disk.ts";
 import type { Checks, Fault, GroupCheck } from "../../consensus/storage/inspect.ts";

@@ -11,7 +11,7 @@ import type { GroupInspection } from "../../consensus/storage/inspect.ts";
 import { openSnapshotFile } from "../../consensus/storage/snapshot_format.ts";
 import { BankMachine } from "../../apps/bank/machine.ts";
 import { KvMachine } from "../../apps/kv/machine.ts";
-import { readReplicaManifest } from "../../queue/broker/replica_manifest.ts";
+import { readReplicaManifest } from "../../queue/broker/replicas/replica_manifest.ts";
 import { GroupMachine } from "../../queue/coordinator/machine.ts";
 import { MetadataMachine } from "../../queue/metadata/machine.ts";
 import { PartitionMachine } from "../../queue/partition/machine.ts";

@@ -5,9 +5,9 @@ import type { Clock } from "../../base/clock.ts";
 import { withExactNumbers } from "../../base/json.ts";
 import { counted, formatDuration, roundedDuration } from "../../base/units.ts";
 import { printable } from "../../base/visible.ts";
-import { formatJobAddress } from "../../queue/client/job_address.ts";
-import { resultTextOf } from "../../queue/client/job_handle.ts";
-import type { JobStatusReader, StatusResponse } from "../../queue/client/job_status_reader.ts";
+import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
+import { resultTextOf } from "../../queue/client/jobs/job_handle.ts";
+import type { JobStatusReader, StatusResponse } from "../../queue/client/jobs/job_status_reader.ts";
 import {
   hasEnded,
   type ListedResult,

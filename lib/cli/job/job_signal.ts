@@ -3,8 +3,8 @@
 import { TrilogError } from "../../base/errors.ts";
 import { describeInvalidJson } from "../../base/json.ts";
 import { visible } from "../../base/visible.ts";
-import { sendSignal } from "../../queue/client/job_signals.ts";
-import { targetOf } from "../../queue/client/job_status_reader.ts";
+import { sendSignal } from "../../queue/client/steps/job_signals.ts";
+import { targetOf } from "../../queue/client/jobs/job_status_reader.ts";
 import { exceededLimitOf, MAX_RESULT_BYTES } from "../../queue/protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";

@@ -2,9 +2,9 @@
 
 import { withExactNumbers } from "../../base/json.ts";
 import { counted, formatDuration, groupedNumber, roundedDuration } from "../../base/units.ts";
-import { formatJobAddress } from "../../queue/client/job_address.ts";
-import { publicTimelineOf } from "../../queue/client/job_signals.ts";
-import type { JobDetails } from "../../queue/client/job_types.ts";
+import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
+import { publicTimelineOf } from "../../queue/client/steps/job_signals.ts";
+import type { JobDetails } from "../../queue/client/jobs/job_types.ts";
 import type { ChildEntry, WireTimeline } from "../../queue/protocol/mod.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { timestampText } from "../consume/message_printer.ts";

@@ -4,14 +4,14 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { counted } from "../../base/units.ts";
 import { visible } from "../../base/visible.ts";
 import type { Client } from "../../queue/client/client.ts";
-import type { JobAction } from "../../queue/client/job_changes.ts";
-import { readTimeline } from "../../queue/client/job_signals.ts";
+import type { JobAction } from "../../queue/client/jobs/job_changes.ts";
+import { readTimeline } from "../../queue/client/steps/job_signals.ts";
 import type {
   JobCancelOptions,
   JobDetails,
   JobFilter,
   JobReference,
-} from "../../queue/client/job_types.ts";
+} from "../../queue/client/jobs/job_types.ts";
 import {
   JOB_STATES,
   MAX_LISTED_JOBS,

@@ -3,7 +3,7 @@
 import type { KvBackend } from "../../apps/kv/client.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { Client } from "../../queue/client/client.ts";
-import { ClusterStoreBackend } from "../../queue/client/kv_cluster.ts";
+import { ClusterStoreBackend } from "../../queue/client/store/kv_cluster.ts";
 import { clientAccess } from "../credentials/caller.ts";
 import type { SecretFlags } from "../credentials/secrets.ts";
 import type { TlsFlags } from "../credentials/tls_files.ts";

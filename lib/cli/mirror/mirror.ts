@@ -9,7 +9,7 @@ import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { BatchBuilder } from "../../queue/batch/batch_writer.ts";
 import type { Client } from "../../queue/client/client.ts";
-import type { Message, MessageBatch } from "../../queue/client/message.ts";
+import type { Message, MessageBatch } from "../../queue/client/consumer/message.ts";
 import { RemoteCluster } from "../../queue/kafka/remote/cluster.ts";
 import type { RemoteUser } from "../../queue/kafka/remote/login.ts";
 import { RemoteProducer } from "../../queue/kafka/remote/producer.ts";

@@ -8,9 +8,9 @@ import { describeInvalidJson, parseJson } from "../../base/json.ts";
 import { nearestWord } from "../../base/suggest.ts";
 import { readTime } from "../../base/times.ts";
 import { visible } from "../../base/visible.ts";
-import { type JobProperties, withJobHeaders } from "../../queue/client/job_message.ts";
-import { OPEN_LINE } from "../../queue/client/lines.ts";
-import type { OutgoingHeader, OutgoingMessage } from "../../queue/client/outgoing.ts";
+import { type JobProperties, withJobHeaders } from "../../queue/client/jobs/job_message.ts";
+import { OPEN_LINE } from "../../queue/client/producer/lines.ts";
+import type { OutgoingHeader, OutgoingMessage } from "../../queue/client/producer/outgoing.ts";
 import { hasNewline, lineContent } from "../../terminal/lines.ts";
 
 /**

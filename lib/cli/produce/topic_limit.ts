@@ -14,7 +14,7 @@ import {
   STANDARD_LIMITS,
 } from "../../queue/batch/size_limits.ts";
 import type { Client } from "../../queue/client/client.ts";
-import { encodeMessage } from "../../queue/client/outgoing.ts";
+import { encodeMessage } from "../../queue/client/producer/outgoing.ts";
 import { messageLimitOf } from "../../queue/protocol/mod.ts";
 import { howToRaiseLimit } from "../../queue/protocol/message_limit.ts";
 import { readLineBatches } from "../../terminal/lines.ts";

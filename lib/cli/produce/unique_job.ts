@@ -6,9 +6,9 @@
 import { unlessAborted } from "../../base/abort.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Client } from "../../queue/client/client.ts";
-import { formatJobAddress } from "../../queue/client/job_address.ts";
-import { appendUnique, identityOf, type UniqueOptions } from "../../queue/client/job_ids.ts";
-import { encodeMessage, type OutgoingMessage } from "../../queue/client/outgoing.ts";
+import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
+import { appendUnique, identityOf, type UniqueOptions } from "../../queue/client/jobs/job_ids.ts";
+import { encodeMessage, type OutgoingMessage } from "../../queue/client/producer/outgoing.ts";
 import { printError, printResult, type ResultOutput } from "../../terminal/terminal.ts";
 import { ReceiptFile } from "../verify/deno_receipt_file.ts";
 import { receiptLine } from "../verify/receipts.ts";

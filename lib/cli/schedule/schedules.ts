@@ -2,7 +2,7 @@
 
 import { displayText, textOf } from "../../base/bytes.ts";
 import { printable } from "../../base/visible.ts";
-import type { Schedule } from "../../queue/client/schedule_options.ts";
+import type { Schedule } from "../../queue/client/jobs/schedule_options.ts";
 import { PRIORITIES } from "../../queue/protocol/mod.ts";
 import { noSuchSchedule } from "../../queue/protocol/schedules.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";

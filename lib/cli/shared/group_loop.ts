@@ -9,9 +9,9 @@ import { toTrilogError } from "../../base/errors.ts";
 import { every } from "../../base/periodic.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
-import type { Consumer } from "../../queue/client/consumer.ts";
-import type { ConsumerOptions } from "../../queue/client/consumer_options.ts";
-import type { MessageBatch } from "../../queue/client/message.ts";
+import type { Consumer } from "../../queue/client/consumer/consumer.ts";
+import type { ConsumerOptions } from "../../queue/client/consumer/consumer_options.ts";
+import type { MessageBatch } from "../../queue/client/consumer/message.ts";
 
 /** The interval between checks of whether, and why, the consumer is waiting. */
 const CHECK_INTERVAL_MS = 1_000;

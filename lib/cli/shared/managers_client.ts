@@ -6,10 +6,10 @@ import { FIRST_LEVEL } from "../../base/levels.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
-import { Managers } from "../../queue/client/managers.ts";
-import { publicAddressOf } from "../../queue/client/public_addresses.ts";
+import { Managers } from "../../queue/client/connection/managers.ts";
+import { publicAddressOf } from "../../queue/client/connection/public_addresses.ts";
 import { levelMethod } from "../../queue/manager/cluster_level.ts";
-import { probeServer } from "../../queue/client/probe.ts";
+import { probeServer } from "../../queue/client/connection/probe.ts";
 import {
   type ClusterStatus,
   clusterStatusMethod,

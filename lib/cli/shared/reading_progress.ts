@@ -6,7 +6,7 @@
 import { listed } from "../../base/listed.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
-import type { Loss } from "../../queue/client/consumer_options.ts";
+import type { Loss } from "../../queue/client/consumer/consumer_options.ts";
 import { Progress } from "../../terminal/progress.ts";
 import type { ResultOutput } from "../../terminal/terminal.ts";
 import { groupedNumber } from "../../base/units.ts";

@@ -5,9 +5,9 @@
 
 import { toTrilogError } from "../../base/errors.ts";
 import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
-import type { RequestOptions } from "../../queue/client/access.ts";
+import type { RequestOptions } from "../../queue/client/connection/access.ts";
 import type { Client } from "../../queue/client/client.ts";
-import { PartitionReads } from "../../queue/client/partition_reads.ts";
+import { PartitionReads } from "../../queue/client/consumer/partition_reads.ts";
 import { compactedMethod, isUntilDone, lostOffsetsMethod } from "../../queue/protocol/mod.ts";
 import { managerCaller, optionsByTopic } from "../shared/managers_client.ts";
 

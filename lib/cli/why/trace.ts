@@ -7,9 +7,12 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { type BatchHeader, NO_PRODUCER, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../../queue/batch/batch_reader.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
-import { callCoordinatorOf, coordinatorPartitionOf } from "../../queue/client/coordinators.ts";
-import { PartitionReads } from "../../queue/client/partition_reads.ts";
-import { saveWork, workGroups } from "../../queue/client/work_groups.ts";
+import {
+  callCoordinatorOf,
+  coordinatorPartitionOf,
+} from "../../queue/client/connection/coordinators.ts";
+import { PartitionReads } from "../../queue/client/consumer/partition_reads.ts";
+import { saveWork, workGroups } from "../../queue/client/jobs/work_groups.ts";
 import { MAX_JOB_TIME_MS } from "../../queue/protocol/delays.ts";
 import {
   committedOffsetMethod,

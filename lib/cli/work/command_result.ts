@@ -3,7 +3,7 @@
 import { textOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { describeInvalidJson, withExactNumbers } from "../../base/json.ts";
-import { jsonOf } from "../../queue/client/job_json.ts";
+import { jsonOf } from "../../queue/client/jobs/job_json.ts";
 import { MAX_RESULT_BYTES } from "../../queue/protocol/job_results.ts";
 
 export const RESULT_FORMATS = ["text", "json", "none"] as const;

@@ -6,8 +6,8 @@
 import { concatBytes, displayText, utf8 } from "../../base/bytes.ts";
 import { toTrilogError, type TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/failures.ts";
-import type { Job } from "../../queue/client/job.ts";
-import type { ReportedError } from "../../queue/client/job_errors.ts";
+import type { Job } from "../../queue/client/workers/job.ts";
+import type { ReportedError } from "../../queue/client/workers/job_errors.ts";
 import { MAX_RESULT_BYTES } from "../../queue/protocol/job_results.ts";
 import {
   COMMAND_OUTPUT,

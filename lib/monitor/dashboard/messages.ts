@@ -12,7 +12,7 @@ import {
   recordsOf,
 } from "../../queue/batch/batch_reader.ts";
 import { partitionOfKey } from "../../queue/batch/murmur2.ts";
-import { PartitionReads } from "../../queue/client/partition_reads.ts";
+import { PartitionReads } from "../../queue/client/consumer/partition_reads.ts";
 import type { Queue, Route } from "../../queue/http/exchange.ts";
 import type { Json } from "../../queue/http/message.ts";
 import { viewRoute } from "./route.ts";

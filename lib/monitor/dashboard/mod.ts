@@ -5,7 +5,7 @@
 
 import { delegatedPartitions } from "../../queue/access/delegation.ts";
 import type { Client } from "../../queue/client/client.ts";
-import { groupProgress } from "../../queue/client/group_offsets.ts";
+import { groupProgress } from "../../queue/client/consumer/group_offsets.ts";
 import { EVENT_STREAM_HEADERS } from "../../queue/http/event_stream.ts";
 import type { Exchange, Route } from "../../queue/http/exchange.ts";
 import {
@@ -21,7 +21,11 @@ import { operationsRoute } from "./operations.ts";
 import { queueGroupLocator, raftRoute } from "./raft.ts";
 import { viewRoute } from "./route.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { type DescribedWork, describeWork, oldestAtMs } from "../../queue/client/work_groups.ts";
+import {
+  type DescribedWork,
+  describeWork,
+  oldestAtMs,
+} from "../../queue/client/jobs/work_groups.ts";
 import { limits } from "../../base/limits.ts";
 
 export interface DashboardOptions extends FeedOptions {

@@ -6,9 +6,9 @@
 import { BackgroundTasks } from "../../base/background_tasks.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
-import { raftGroupName } from "../../queue/broker/replica_manifest.ts";
+import { raftGroupName } from "../../queue/broker/replicas/replica_manifest.ts";
 import type { Client } from "../../queue/client/client.ts";
-import { workGroups } from "../../queue/client/work_groups.ts";
+import { workGroups } from "../../queue/client/jobs/work_groups.ts";
 import type { JsonFields } from "../../queue/http/message.ts";
 import {
   type ClusterStatus,

@@ -6,8 +6,8 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import type { Client } from "../../queue/client/client.ts";
-import type { TopicPartition } from "../../queue/client/consumer_options.ts";
-import { resetGroup } from "../../queue/client/group_offsets.ts";
+import type { TopicPartition } from "../../queue/client/consumer/consumer_options.ts";
+import { resetGroup } from "../../queue/client/consumer/group_offsets.ts";
 import type { Exchange, Route } from "../../queue/http/exchange.ts";
 import { success } from "../../queue/http/message.ts";
 import {

@@ -4,7 +4,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { CLUSTER } from "../../queue/access/access.ts";
-import { raftGroupName } from "../../queue/broker/replica_manifest.ts";
+import { raftGroupName } from "../../queue/broker/replicas/replica_manifest.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { Route } from "../../queue/http/exchange.ts";
 import { metadataMethod } from "../../queue/protocol/mod.ts";

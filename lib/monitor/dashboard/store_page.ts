@@ -11,9 +11,9 @@ import {
   type StoreBackend,
   StoreCalls,
   type StoreEnvironment,
-} from "../../queue/client/kv_calls.ts";
-import { ClusterStoreBackend, isStoreMissing } from "../../queue/client/kv_cluster.ts";
-import { prefixBytes } from "../../queue/client/kv_values.ts";
+} from "../../queue/client/store/kv_calls.ts";
+import { ClusterStoreBackend, isStoreMissing } from "../../queue/client/store/kv_cluster.ts";
+import { prefixBytes } from "../../queue/client/store/kv_values.ts";
 import type { Exchange, Route } from "../../queue/http/exchange.ts";
 import type { JsonFields } from "../../queue/http/message.ts";
 import { cursorAfter, expiryText, keyFields, keyOfCursor } from "../../queue/http/store_fields.ts";

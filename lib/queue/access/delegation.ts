@@ -20,7 +20,7 @@ import { serve } from "../protocol/calls.ts";
 import { type Requester, requesterFields } from "../protocol/coordinators.ts";
 import { batchMethod, type Method, method, omittingLaterFields } from "../protocol/method.ts";
 
-/** Sends requests to the managers. `Managers` in `lib/queue/client/managers.ts` implements it. */
+/** Sends requests to the managers. `Managers` in `lib/queue/client/connection/managers.ts` implements it. */
 export interface ManagerRequests {
   request<Request, Answer>(
     method: Method<Request, Answer>,

@@ -18,14 +18,14 @@ import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { LogId } from "../../consensus/raft/types.ts";
 import type { PartitionMachine } from "../partition/machine.ts";
 import { NO_RETENTION_LIMITS, type RetentionSettings } from "../partition/retention_plan.ts";
-import type { ReplicaManifest } from "./replica_manifest.ts";
+import type { ReplicaManifest } from "./replicas/replica_manifest.ts";
 import type { RequestOf, ResponseOf } from "../protocol/method.ts";
-import { TransactionParticipant } from "./transaction_participant.ts";
-import { FirstBatches } from "./first_batches.ts";
-import { LargeBatches } from "./large_batches.ts";
+import { TransactionParticipant } from "./produce/transaction_participant.ts";
+import { FirstBatches } from "./produce/first_batches.ts";
+import { LargeBatches } from "./produce/large_batches.ts";
 import { type BatchProposal, entriesOfLarge } from "../partition/pieces.ts";
-import { BatchTickets } from "./batch_tickets.ts";
-import { Trace } from "./tracing.ts";
+import { BatchTickets } from "./produce/batch_tickets.ts";
+import { Trace } from "./monitoring/tracing.ts";
 import { type PartitionIdentity, ServedReplica } from "../replica/served_replica.ts";
 
 /** The handler of a method that addresses one partition. */

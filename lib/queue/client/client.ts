@@ -19,57 +19,62 @@ import { MappedRpcClient } from "../../consensus/net/mapped_client.ts";
 import type { Caller, RpcClient } from "../../consensus/net/rpc_client.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import { TlsSockets } from "../../consensus/net/tls.ts";
-import type { PartitionPin, PartitionRequest, RequestOptions } from "./access.ts";
-import { BrokerProbes } from "./broker_probes.ts";
-import { Consumer } from "./consumer.ts";
-import type { ConsumerOptions } from "./consumer_options.ts";
-import { enqueueJob } from "./enqueue.ts";
-import type { Enqueued, EnqueueOptions } from "./enqueue_options.ts";
-import { GroupRequests } from "./group_requests.ts";
-import { JobGroup, listJobGroups } from "./job_group.ts";
-import type { JobGroupSummary } from "./job_types.ts";
-import { StoreRequests } from "./kv.ts";
-import { ClusterStoreBackend } from "./kv_cluster.ts";
-import type { KeyValueStore, KvRequestOptions } from "./kv_types.ts";
-import type { Lock, LockHolder, LockOptions, WatchLockOptions } from "./lock_types.ts";
-import { Locks } from "./locks.ts";
-import { OffsetRequests } from "./offset_requests.ts";
-import { LeaderWatch } from "./leader_watch.ts";
+import type { PartitionPin, PartitionRequest, RequestOptions } from "./connection/access.ts";
+import { BrokerProbes } from "./connection/broker_probes.ts";
+import { Consumer } from "./consumer/consumer.ts";
+import type { ConsumerOptions } from "./consumer/consumer_options.ts";
+import { enqueueJob } from "./jobs/enqueue.ts";
+import type { Enqueued, EnqueueOptions } from "./jobs/enqueue_options.ts";
+import { GroupRequests } from "./consumer/group_requests.ts";
+import { JobGroup, listJobGroups } from "./jobs/job_group.ts";
+import type { JobGroupSummary } from "./jobs/job_types.ts";
+import { StoreRequests } from "./store/kv.ts";
+import { ClusterStoreBackend } from "./store/kv_cluster.ts";
+import type { KeyValueStore, KvRequestOptions } from "./store/kv_types.ts";
+import type { Lock, LockHolder, LockOptions, WatchLockOptions } from "./store/lock_types.ts";
+import { Locks } from "./store/locks.ts";
+import { OffsetRequests } from "./consumer/offset_requests.ts";
+import { LeaderWatch } from "./connection/leader_watch.ts";
 import { withLibraryAdvice } from "./library_advice.ts";
-import { Managers, retryableIfWrongCluster } from "./managers.ts";
-import { MetadataCache } from "./metadata_cache.ts";
+import { Managers, retryableIfWrongCluster } from "./connection/managers.ts";
+import { MetadataCache } from "./connection/metadata_cache.ts";
 import { addressesOption } from "./options.ts";
-import { probeServer } from "./probe.ts";
-import { Producer } from "./producer.ts";
-import type { ProducerOptions } from "./producer_options.ts";
-import { Queue } from "./queue.ts";
-import type { Stored } from "./step_types.ts";
-import type { QueueOptions } from "./queue_types.ts";
-import { PartitionReader, type ReaderOptions } from "./partition_reader.ts";
+import { probeServer } from "./connection/probe.ts";
+import { Producer } from "./producer/producer.ts";
+import type { ProducerOptions } from "./producer/producer_options.ts";
+import { Queue } from "./queues/queue.ts";
+import type { Stored } from "./steps/step_types.ts";
+import type { QueueOptions } from "./queues/queue_types.ts";
+import { PartitionReader, type ReaderOptions } from "./consumer/partition_reader.ts";
 import { callEncoded } from "../protocol/calls.ts";
 import { type ClusterMetadata, COORDINATOR_TOPIC, type TopicMetadata } from "../protocol/mod.ts";
 import type { Method } from "../protocol/method.ts";
-import { publicAddressOf } from "./public_addresses.ts";
-import { PartitionReads } from "./partition_reads.ts";
-import { Relay } from "./relay.ts";
-import type { RelayOptions } from "./relay_types.ts";
-import { noSuchPartition, type Route, ROUTE_RETRY_DELAY_MS, Routing } from "./routing.ts";
-import type { Schedules } from "./schedule_options.ts";
-import { TopicSchedules } from "./schedules.ts";
+import { publicAddressOf } from "./connection/public_addresses.ts";
+import { PartitionReads } from "./consumer/partition_reads.ts";
+import { Relay } from "./relay/relay.ts";
+import type { RelayOptions } from "./relay/relay_types.ts";
+import {
+  noSuchPartition,
+  type Route,
+  ROUTE_RETRY_DELAY_MS,
+  Routing,
+} from "./connection/routing.ts";
+import type { Schedules } from "./jobs/schedule_options.ts";
+import { TopicSchedules } from "./jobs/schedules.ts";
 import type { OpenTelemetryApi } from "./tracing/open_telemetry.ts";
 import { Tracing } from "./tracing/tracing.ts";
-import type { Transaction } from "./transaction.ts";
-import { type TransactionOptions, Transactions } from "./transactions.ts";
-import { PartitionErrors } from "./partition_errors.ts";
-import { type JobHandler, JobProcessor, type ProcessOptions } from "./job_processor.ts";
+import type { Transaction } from "./transactions/transaction.ts";
+import { type TransactionOptions, Transactions } from "./transactions/transactions.ts";
+import { PartitionErrors } from "./connection/partition_errors.ts";
+import { type JobHandler, JobProcessor, type ProcessOptions } from "./workers/job_processor.ts";
 import {
   type AlterTopicOptions,
   type CreateTopicOptions,
   TopicAdmin,
   type TopicDetails,
 } from "./topic_admin.ts";
-import { Worker } from "./worker.ts";
-import type { WorkOptions } from "./work_options.ts";
+import { Worker } from "./workers/worker.ts";
+import type { WorkOptions } from "./workers/work_options.ts";
 
 /** Options for connecting to a cluster. Only `bootstrap` is required. */
 export interface ClientOptions {

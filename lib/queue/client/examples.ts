@@ -21,9 +21,9 @@
 import { textOf, utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { Client } from "./client.ts";
-import type { Consumer } from "./consumer.ts";
-import type { Producer } from "./producer.ts";
-import type { Delivered } from "./producer_options.ts";
+import type { Consumer } from "./consumer/consumer.ts";
+import type { Producer } from "./producer/producer.ts";
+import type { Delivered } from "./producer/producer_options.ts";
 
 /** Sends text messages to a fixed set of topics. */
 export class MyProducer {

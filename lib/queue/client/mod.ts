@@ -141,17 +141,17 @@ export type { BatchRecord } from "../batch/batch_reader.ts";
 export type { RecordHeader } from "../batch/batch_writer.ts";
 export { type Compression, compressionCodes } from "../batch/compression.ts";
 export { Client, type ClientOptions } from "./client.ts";
-export { Consumer } from "./consumer.ts";
+export { Consumer } from "./consumer/consumer.ts";
 export type {
   ConsumerOptions,
   Loss,
   PartitionListener,
   StopOptions,
   TopicPartition,
-} from "./consumer_options.ts";
-export type { Enqueued, EnqueueOptions } from "./enqueue_options.ts";
-export { formatJobAddress, type JobAddress, parseJobAddress } from "./job_address.ts";
-export { JobGroup } from "./job_group.ts";
+} from "./consumer/consumer_options.ts";
+export type { Enqueued, EnqueueOptions } from "./jobs/enqueue_options.ts";
+export { formatJobAddress, type JobAddress, parseJobAddress } from "./jobs/job_address.ts";
+export { JobGroup } from "./jobs/job_group.ts";
 export type {
   JobAttempt,
   JobCancelOptions,
@@ -169,7 +169,7 @@ export type {
   JobRetryOptions,
   JobState,
   JobWorker,
-} from "./job_types.ts";
+} from "./jobs/job_types.ts";
 export type {
   KeyValueStore,
   KvChange,
@@ -184,22 +184,22 @@ export type {
   KvSetOptions,
   KvWatchOptions,
   KvWriteOptions,
-} from "./kv_types.ts";
+} from "./store/kv_types.ts";
 export type {
   Lock,
   LockHolder,
   LockOptions,
   LockReleaseOptions,
   WatchLockOptions,
-} from "./lock_types.ts";
-export { StoreClient, type StoreClientOptions } from "./store_client.ts";
-export type { Message, MessageBatch } from "./message.ts";
-export type { BytesOrText, OutgoingHeader, OutgoingMessage } from "./outgoing.ts";
-export { type Fetched, PartitionReader, type ReaderOptions } from "./partition_reader.ts";
-export { Producer } from "./producer.ts";
-export type { Delivered, DeliveryCallback, ProducerOptions } from "./producer_options.ts";
-export type { Schedule, ScheduleOptions, ScheduleRun, Schedules } from "./schedule_options.ts";
-export { type AddedJob, JobFailedError, type JobHandle } from "./job_handle.ts";
+} from "./store/lock_types.ts";
+export { StoreClient, type StoreClientOptions } from "./store/store_client.ts";
+export type { Message, MessageBatch } from "./consumer/message.ts";
+export type { BytesOrText, OutgoingHeader, OutgoingMessage } from "./producer/outgoing.ts";
+export { type Fetched, PartitionReader, type ReaderOptions } from "./consumer/partition_reader.ts";
+export { Producer } from "./producer/producer.ts";
+export type { Delivered, DeliveryCallback, ProducerOptions } from "./producer/producer_options.ts";
+export type { Schedule, ScheduleOptions, ScheduleRun, Schedules } from "./jobs/schedule_options.ts";
+export { type AddedJob, JobFailedError, type JobHandle } from "./jobs/job_handle.ts";
 export type {
   JobOutcome,
   JobPercentiles,
@@ -210,8 +210,8 @@ export type {
   JobStatus,
   JobStatusState,
   JobWaitOptions,
-} from "./job_status_types.ts";
-export type { ChildJob, ChildOutcomes } from "./child_job.ts";
+} from "./jobs/job_status_types.ts";
+export type { ChildJob, ChildOutcomes } from "./steps/child_job.ts";
 export type {
   ChildOutcome,
   JobTimeline,
@@ -225,10 +225,10 @@ export type {
   TimelineChild,
   TimelineStep,
   WaitForOptions,
-} from "./step_types.ts";
-export type { Queue } from "./queue.ts";
-export { AddManyError } from "./queue_batches.ts";
-export type { QueueJob, Requeued } from "./queue_job.ts";
+} from "./steps/step_types.ts";
+export type { Queue } from "./queues/queue.ts";
+export { AddManyError } from "./queues/queue_batches.ts";
+export type { QueueJob, Requeued } from "./queues/queue_job.ts";
 export type {
   AddOptions,
   JobToAdd,
@@ -240,27 +240,32 @@ export type {
   QueueScheduleOptions,
   QueueSchedules,
   QueueSettings,
-} from "./queue_types.ts";
+} from "./queues/queue_types.ts";
 export type {
   StandardSchema,
   StandardSchemaIssue,
   StandardSchemaResult,
-} from "./standard_schema.ts";
-export type { DoneOptions, FailureOptions, Job, PauseOptions } from "./job.ts";
-export { PermanentError } from "./job_errors.ts";
+} from "./queues/standard_schema.ts";
+export type { DoneOptions, FailureOptions, Job, PauseOptions } from "./workers/job.ts";
+export { PermanentError } from "./workers/job_errors.ts";
 export type {
   JobHandler,
   JobProcessor,
   ProcessOptions,
   StopProcessingOptions,
-} from "./job_processor.ts";
+} from "./workers/job_processor.ts";
 export type { AlterTopicOptions, CreateTopicOptions, TopicDetails } from "./topic_admin.ts";
-export { outboxSchema } from "./outbox_schema.ts";
-export type { Relay } from "./relay.ts";
-export type { InvalidOutboxRow, OutboxDialect, OutboxQuery, RelayOptions } from "./relay_types.ts";
+export { outboxSchema } from "./relay/outbox_schema.ts";
+export type { Relay } from "./relay/relay.ts";
+export type {
+  InvalidOutboxRow,
+  OutboxDialect,
+  OutboxQuery,
+  RelayOptions,
+} from "./relay/relay_types.ts";
 export type { OpenTelemetryApi } from "./tracing/open_telemetry.ts";
-export type { Transaction } from "./transaction.ts";
-export type { TransactionOptions } from "./transactions.ts";
-export { Worker } from "./worker.ts";
-export type { WorkOptions } from "./work_options.ts";
+export type { Transaction } from "./transactions/transaction.ts";
+export type { TransactionOptions } from "./transactions/transactions.ts";
+export { Worker } from "./workers/worker.ts";
+export type { WorkOptions } from "./workers/work_options.ts";
 export type { Acks, AssignmentStrategy } from "../protocol/mod.ts";

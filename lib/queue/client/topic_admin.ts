@@ -23,7 +23,7 @@ import {
   topicOptionsMethod,
   UNTIL_DONE,
 } from "../protocol/mod.ts";
-import type { Managers } from "./managers.ts";
+import type { Managers } from "./connection/managers.ts";
 import { flagOption, integerOption, nameOption, requireKnownOptions } from "./options.ts";
 
 /** The settings of a topic that can be changed later. Omitted settings keep their values. */

@@ -4,7 +4,7 @@
  */
 
 import { limits } from "../../base/limits.ts";
-import type { KeyValueStore } from "../client/kv_types.ts";
+import type { KeyValueStore } from "../client/store/kv_types.ts";
 import { Registrations } from "../registrations/cache.ts";
 import { ConsumerRoutes } from "../registrations/consumer_routes.ts";
 import { producerHandlers } from "../registrations/producer_routes.ts";

@@ -4,9 +4,9 @@
  */
 
 import type { ManagerRequests } from "../access/delegation.ts";
-import type { Managers } from "../client/managers.ts";
+import type { Managers } from "../client/connection/managers.ts";
 import type { ClusterMetadata, TopicMetadata } from "../protocol/mod.ts";
-import type { PartitionRequests } from "../client/access.ts";
+import type { PartitionRequests } from "../client/connection/access.ts";
 import type { Principal } from "../access/access.ts";
 import type { InputOf } from "./declaration.ts";
 import type { HttpRequest, HttpResponse } from "./message.ts";

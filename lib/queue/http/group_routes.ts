@@ -1,16 +1,16 @@
 /** This module implements the HTTP routes that manage work groups and their jobs. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { formatJobAddress, parseJobAddress } from "../client/job_address.ts";
-import type { JobAction } from "../client/job_changes.ts";
-import { JobGroup, listJobGroups } from "../client/job_group.ts";
+import { formatJobAddress, parseJobAddress } from "../client/jobs/job_address.ts";
+import type { JobAction } from "../client/jobs/job_changes.ts";
+import { JobGroup, listJobGroups } from "../client/jobs/job_group.ts";
 import type {
   JobDetails,
   JobFilter,
   JobGroupOptions,
   JobPage,
   JobReference,
-} from "../client/job_types.ts";
+} from "../client/jobs/job_types.ts";
 import { byTopicPartition, noSuchWorkGroup } from "../protocol/mod.ts";
 import { callerClient } from "./caller_client.ts";
 import type { InputOf } from "./declaration.ts";

@@ -1,14 +1,14 @@
 /** This module converts groups, jobs and schedules to the fields of HTTP responses. */
 
 import { withExactNumbers } from "../../base/json.ts";
-import { formatJobAddress } from "../client/job_address.ts";
+import { formatJobAddress } from "../client/jobs/job_address.ts";
 import type {
   JobAttempt,
   JobCounts,
   JobDetails,
   JobGroupDescription,
-} from "../client/job_types.ts";
-import type { Schedule } from "../client/schedule_options.ts";
+} from "../client/jobs/job_types.ts";
+import type { Schedule } from "../client/jobs/schedule_options.ts";
 import { hasEnded, type ListedResult, type WireJobStatus } from "../protocol/mod.ts";
 import type { jobStatus, storedResult } from "./declarations/results.ts";
 import type { Json } from "./message.ts";

@@ -5,9 +5,9 @@
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { principalName } from "../access/access.ts";
-import { type EncodedJob, encodeJob } from "../client/enqueue.ts";
-import { checkJobSize, enqueueBatch, isLargeJob } from "../client/enqueue_batch.ts";
-import { formatJobAddress } from "../client/job_address.ts";
+import { type EncodedJob, encodeJob } from "../client/jobs/enqueue.ts";
+import { checkJobSize, enqueueBatch, isLargeJob } from "../client/jobs/enqueue_batch.ts";
+import { formatJobAddress } from "../client/jobs/job_address.ts";
 import { TopicAdmin } from "../client/topic_admin.ts";
 import { batchResponse, singleResponse } from "./batches.ts";
 import { callerClient } from "./caller_client.ts";

@@ -4,13 +4,13 @@ import type { Clock } from "../../base/clock.ts";
 import { isTemporary, toTrilogError } from "../../base/errors.ts";
 import { every } from "../../base/periodic.ts";
 import { resolvesWithin } from "../../base/retry.ts";
-import { JobGroup } from "../client/job_group.ts";
+import { JobGroup } from "../client/jobs/job_group.ts";
 import {
   JobStatusReader,
   type StatusResponse,
   targetOf,
   type WaitBounds,
-} from "../client/job_status_reader.ts";
+} from "../client/jobs/job_status_reader.ts";
 import { hasEnded, type Percentiles, type WireJobStatus } from "../protocol/mod.ts";
 import { callerClient } from "./caller_client.ts";
 import type { RESULT_ROUTES } from "./declarations/results.ts";

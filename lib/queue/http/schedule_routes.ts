@@ -1,7 +1,7 @@
 /** This module implements the HTTP routes of schedules. */
 
 import { principalName } from "../access/access.ts";
-import { TopicSchedules } from "../client/schedules.ts";
+import { TopicSchedules } from "../client/jobs/schedules.ts";
 import { noSuchSchedule } from "../protocol/schedules.ts";
 import { callerClient } from "./caller_client.ts";
 import type { SCHEDULE_ROUTES } from "./declarations/schedules.ts";

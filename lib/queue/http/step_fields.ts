@@ -1,7 +1,7 @@
 /** This module converts between the fields of HTTP requests and the steps and messages of jobs. */
 
-import { encodeJob } from "../client/enqueue.ts";
-import { formatJobAddress } from "../client/job_address.ts";
+import { encodeJob } from "../client/jobs/enqueue.ts";
+import { formatJobAddress } from "../client/jobs/job_address.ts";
 import type { ChildEntry, GroupJob, SentMessage, WireTimeline } from "../protocol/mod.ts";
 import type { newChild } from "./declarations/job_messages.ts";
 import type { timeline } from "./declarations/steps.ts";

@@ -2,9 +2,9 @@
 
 import { createHash } from "node:crypto";
 import { isErrorCode, TrilogError } from "../../base/errors.ts";
-import { callCoordinatorOf } from "../client/coordinators.ts";
-import { readTimeline, sendSignal } from "../client/job_signals.ts";
-import { JobStatusReader, targetOf } from "../client/job_status_reader.ts";
+import { callCoordinatorOf } from "../client/connection/coordinators.ts";
+import { readTimeline, sendSignal } from "../client/steps/job_signals.ts";
+import { JobStatusReader, targetOf } from "../client/jobs/job_status_reader.ts";
 import {
   bytesOfAllSent,
   exceededLimitOf,

@@ -1,7 +1,7 @@
 /** This module converts the entries and changes of the key-value store to JSON fields. */
 
 import { concatBytes, displayText, textOf } from "../../base/bytes.ts";
-import type { KvChange, KvEntry } from "../client/kv_types.ts";
+import type { KvChange, KvEntry } from "../client/store/kv_types.ts";
 import type { JsonFields } from "./message.ts";
 import { invalidParameter } from "./schema.ts";
 

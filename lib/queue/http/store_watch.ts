@@ -10,8 +10,8 @@
 import { type Clock, sleep } from "../../base/clock.ts";
 import { isTemporary, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { KeyValueStore } from "../client/kv_types.ts";
-import { quotedKey } from "../client/kv_values.ts";
+import type { KeyValueStore } from "../client/store/kv_types.ts";
+import { quotedKey } from "../client/store/kv_values.ts";
 import { EVENT_STREAM_HEADERS as HEADERS } from "./event_stream.ts";
 import type { Exchange } from "./exchange.ts";
 import {

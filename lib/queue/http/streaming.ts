@@ -9,8 +9,8 @@
 
 import { sleep } from "../../base/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
-import { type Fetched, PartitionReader } from "../client/partition_reader.ts";
-import { PartitionReads } from "../client/partition_reads.ts";
+import { type Fetched, PartitionReader } from "../client/consumer/partition_reader.ts";
+import { PartitionReads } from "../client/consumer/partition_reads.ts";
 import type { TopicMetadata } from "../protocol/mod.ts";
 import { EVENT_STREAM_HEADERS } from "./event_stream.ts";
 import { type Exchange, type Queue, topicOf } from "./exchange.ts";

@@ -5,7 +5,10 @@
  */
 
 import { delegatedPartitions } from "../access/delegation.ts";
-import { callCoordinatorPartition, coordinatorPartitionOf } from "../client/coordinators.ts";
+import {
+  callCoordinatorPartition,
+  coordinatorPartitionOf,
+} from "../client/connection/coordinators.ts";
 import {
   type Delivery,
   IDENTIFIED_PREFIX,

@@ -2,9 +2,9 @@
 
 import { batched } from "../../base/batched.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
-import { idempotencyKeyOf } from "../client/idempotency_key.ts";
-import { reportedErrorOf } from "../client/job_errors.ts";
-import { formatJobAddress } from "../client/job_address.ts";
+import { idempotencyKeyOf } from "../client/workers/idempotency_key.ts";
+import { reportedErrorOf } from "../client/workers/job_errors.ts";
+import { formatJobAddress } from "../client/jobs/job_address.ts";
 import {
   bytesOfAllSent,
   childHeaderIn,
@@ -22,7 +22,7 @@ import {
   type WorkJob,
 } from "../protocol/mod.ts";
 import { batchResponse, type ItemResult, singleResponse } from "./batches.ts";
-import { callCoordinatorOf } from "../client/coordinators.ts";
+import { callCoordinatorOf } from "../client/connection/coordinators.ts";
 import { MAX_BATCH } from "./declaration.ts";
 import { MAX_WAIT_SECONDS, type WORKER_ROUTES } from "./declarations/workers.ts";
 import type { Exchange, Handlers, Queue } from "./exchange.ts";

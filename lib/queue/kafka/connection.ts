@@ -12,12 +12,16 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Socket } from "../../consensus/net/socket.ts";
 import type { Dispatcher, KafkaPeer } from "./dispatcher.ts";
-import type { UnreadResponses } from "./fetching.ts";
-import { acquireFrameBytes, MAX_SMALL_FRAME_BYTES, releaseFrameBytes } from "./frame_buffers.ts";
-import { FrameReader, frameTooLarge } from "./frame_reader.ts";
-import { type Reserve, type StartedRequest, streamLargeProduce } from "./large_produce.ts";
+import type { UnreadResponses } from "./fetch/fetching.ts";
+import {
+  acquireFrameBytes,
+  MAX_SMALL_FRAME_BYTES,
+  releaseFrameBytes,
+} from "./wire/frame_buffers.ts";
+import { FrameReader, frameTooLarge } from "./wire/frame_reader.ts";
+import { type Reserve, type StartedRequest, streamLargeProduce } from "./produce/large_produce.ts";
 import { apis } from "./messages/mod.ts";
-import { ConnectionTickets, type RequestTickets } from "./tickets.ts";
+import { ConnectionTickets, type RequestTickets } from "./transactions/tickets.ts";
 
 /** A connection is closed after this long without a request. */
 const IDLE_MS = 10 * 60_000;

@@ -10,27 +10,27 @@ import { limits } from "../../base/limits.ts";
 import type { ClientOrigin } from "../../consensus/net/client_origin.ts";
 import { CLUSTER } from "../access/access.ts";
 import type { ManagerRequests } from "../access/delegation.ts";
-import type { AnyApi } from "./api.ts";
+import type { AnyApi } from "./wire/api.ts";
 import type { RecentMap } from "../../base/lru.ts";
-import type { AbortMarkers } from "./abort_markers.ts";
-import { kafkaError, KafkaRefusal } from "./error_codes.ts";
-import { featuresAt } from "./features.ts";
+import type { AbortMarkers } from "./fetch/abort_markers.ts";
+import { kafkaError, KafkaRefusal } from "./wire/error_codes.ts";
+import { featuresAt } from "./cluster/features.ts";
 import {
   apiNameOf,
   isSupported,
   readRequestBody,
   readRequestHeader,
   writeResponse,
-} from "./frames.ts";
+} from "./wire/frames.ts";
 import { type ApiName, apis, type KafkaRequest, type KafkaResponse } from "./messages/mod.ts";
-import type { ResponsePath } from "../broker/fetching.ts";
+import type { ResponsePath } from "../broker/fetch/fetching.ts";
 import type { OffsetOrder } from "./groups/offset_order.ts";
 import type { TopicPermission } from "./host.ts";
-import { LibrdkafkaRecovery } from "./librdkafka_recovery.ts";
-import type { Login } from "./login.ts";
+import { LibrdkafkaRecovery } from "./transactions/librdkafka_recovery.ts";
+import type { Login } from "./security/login.ts";
 import type { ProduceOrder } from "./time_slicing.ts";
-import type { RequestTickets } from "./tickets.ts";
-import { WireReader, WireWriter } from "./wire.ts";
+import type { RequestTickets } from "./transactions/tickets.ts";
+import { WireReader, WireWriter } from "./wire/wire.ts";
 
 /** The APIs that a client may use before it has logged in. */
 const apisBeforeLogin: readonly ApiName[] = ["ApiVersions", "SaslHandshake", "SaslAuthenticate"];

@@ -21,34 +21,37 @@ import { principalName } from "../access/access.ts";
 import { delegated, requesterOf } from "../access/delegation.ts";
 import { logUnrecorded } from "../access/unrecorded_audit.ts";
 import { recordAuditMethod } from "../protocol/users.ts";
-import { aclHandlers } from "./acls.ts";
-import { administrationHandlers } from "./administration.ts";
-import { kafkaError } from "./error_codes.ts";
+import { aclHandlers } from "./security/acls.ts";
+import { administrationHandlers } from "./admin/administration.ts";
+import { kafkaError } from "./wire/error_codes.ts";
 import { CHANGE_TIMEOUT_MS, outcomeAndResultOf } from "./outcomes.ts";
-import { ClusterView } from "./cluster_view.ts";
-import { configHandlers } from "./config_handlers.ts";
+import { ClusterView } from "./cluster/cluster_view.ts";
+import { configHandlers } from "./settings/config_handlers.ts";
 import { KafkaConnection } from "./connection.ts";
 import { Dispatcher, type Handlers, type KafkaPeer } from "./dispatcher.ts";
-import { fetchHandler, UnreadResponses } from "./fetching.ts";
+import { fetchHandler, UnreadResponses } from "./fetch/fetching.ts";
 import { groupHandlers } from "./groups/mod.ts";
 import type { KafkaHost } from "./host.ts";
-import { Login } from "./login.ts";
+import { Login } from "./security/login.ts";
 import {
   describeClusterHandler,
   describeTopicPartitionsHandler,
   metadataHandler,
-} from "./metadata.ts";
-import { withFetchHints, withProduceHints } from "./leader_hints.ts";
-import { offsetHandlers } from "./list_offsets.ts";
+} from "./cluster/metadata.ts";
+import { withFetchHints, withProduceHints } from "./cluster/leader_hints.ts";
+import { offsetHandlers } from "./fetch/list_offsets.ts";
 import { ProduceOrder } from "./time_slicing.ts";
-import { TopicConfigs } from "./topic_configs.ts";
-import { operationHandlers } from "./operations.ts";
-import { shareHandlers } from "./share.ts";
-import { shareAdministrationHandlers, withShareGroups } from "./share_administration.ts";
-import { scramUserHandlers } from "./scram_users.ts";
-import { produceHandler } from "./producing.ts";
-import { transactionHandlers } from "./transactions.ts";
-import { withUnknownPartitions } from "./unknown_partitions.ts";
+import { TopicConfigs } from "./settings/topic_configs.ts";
+import { operationHandlers } from "./admin/operations.ts";
+import { shareHandlers } from "./share_groups/share.ts";
+import {
+  shareAdministrationHandlers,
+  withShareGroups,
+} from "./share_groups/share_administration.ts";
+import { scramUserHandlers } from "./security/scram_users.ts";
+import { produceHandler } from "./produce/producing.ts";
+import { transactionHandlers } from "./transactions/transactions.ts";
+import { withUnknownPartitions } from "./cluster/unknown_partitions.ts";
 
 /**
  * The user name with which a Kafka client presents the cluster's client token. The client sends the

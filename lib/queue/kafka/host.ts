@@ -5,12 +5,12 @@ import type { Logger } from "../../base/logger.ts";
 import type { Random } from "../../base/prng.ts";
 import type { ServerAddresses } from "../../consensus/net/client_origin.ts";
 import type { Principal } from "../../consensus/net/credentials.ts";
-import type { BrokerMetrics } from "../broker/broker_metrics.ts";
-import type { LatestAssignments } from "../broker/latest_assignments.ts";
+import type { BrokerMetrics } from "../broker/monitoring/broker_metrics.ts";
+import type { LatestAssignments } from "../broker/replicas/latest_assignments.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import type { Client } from "../client/client.ts";
-import type { GroupRequests } from "../client/group_requests.ts";
-import type { Managers } from "../client/managers.ts";
+import type { GroupRequests } from "../client/consumer/group_requests.ts";
+import type { Managers } from "../client/connection/managers.ts";
 import type { ServedReplica } from "../replica/served_replica.ts";
 import type { ServerLimits } from "../../base/server_limits.ts";
 

@@ -5,7 +5,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { kafkaError, kafkaErrorOf } from "./error_codes.ts";
+import { kafkaError, kafkaErrorOf } from "./wire/error_codes.ts";
 import { TimeSlice } from "./time_slicing.ts";
 
 /** The timeout for a change that the managers perform. */

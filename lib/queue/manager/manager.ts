@@ -44,7 +44,7 @@ import { brokerStatuses, brokersView, partitionStatuses, topicsView } from "../m
 import * as protocol from "../protocol/mod.ts";
 import { serve } from "../protocol/calls.ts";
 import { Access, CLUSTER } from "../access/access.ts";
-import type { CoordinatorAccess } from "../client/coordinators.ts";
+import type { CoordinatorAccess } from "../client/connection/coordinators.ts";
 import { BrokerService } from "./broker_service.ts";
 import { serveManagerChanges } from "./change_managers.ts";
 import { DefaultRetention } from "./default_retention.ts";

@@ -6,8 +6,8 @@
 import type { Clock } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
-import type { CoordinatorAccess } from "../client/coordinators.ts";
-import { flushDeadLetters } from "../client/dead_letters.ts";
+import type { CoordinatorAccess } from "../client/connection/coordinators.ts";
+import { flushDeadLetters } from "../client/jobs/dead_letters.ts";
 import {
   COORDINATOR_PARTITIONS,
   leavesTimeToRetry,

@@ -10,7 +10,7 @@
  *   elect a leader. The survivors are queried a second time after a short delay, because the last
  *   messages of a lost leader may still arrive.
  * - From feature level 4 on, a quarantined replica may take the place of a survivor. Its broker
- *   salvages the intact part of its log (`../broker/salvage.ts`).
+ *   salvages the intact part of its log (`../broker/recovery/salvage.ts`).
  * - The highest known offset is only a lower bound, because the managers store offsets every ten
  *   seconds. `--dry-run` states this, and the recovery runs only with `--accept-loss`.
  * - If a majority of the old replicas returns at the same time, they may serve the old epoch until

@@ -5,7 +5,7 @@
  * retry of one of them gets the original response.
  *
  * An unknown producer must start with sequence number 0. Kafka clients never restart their
- * sequences, so a forgotten one may resume at another number (`../broker/first_batches.ts`). Producers
+ * sequences, so a forgotten one may resume at another number (`../broker/produce/first_batches.ts`). Producers
  * expire by age, measured in log append time. If the table reaches its size limit, producers are
  * evicted earlier: first those that have sent only one batch, then the others, and in each class
  * the one that has been inactive longest. A producer that was active within `minProducerMemoryMs`

@@ -5,15 +5,15 @@
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { maxRecordBytes, recordsOf } from "../batch/batch_reader.ts";
-import { hasNoGaps, readableFrom } from "../broker/readable_offsets.ts";
+import { hasNoGaps, readableFrom } from "../broker/fetch/readable_offsets.ts";
 import type {
   consumerPositionMethod,
   deleteConsumerMethod,
   dequeueMethod,
 } from "./broker_methods.ts";
-import { batchAt } from "../broker/fetching.ts";
+import { batchAt } from "../broker/fetch/fetching.ts";
 import { deletedResponse, dequeueResponse } from "../partition/commands.ts";
-import type { CommittedOffsetHandler } from "../broker/committed_offsets.ts";
+import type { CommittedOffsetHandler } from "../broker/links/committed_offsets.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 
 export const dequeue: CommittedOffsetHandler<typeof dequeueMethod> = async (

@@ -9,7 +9,7 @@ import { sleep } from "../../base/clock.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import { principalName } from "../access/access.ts";
-import type { PartitionPin } from "../client/access.ts";
+import type { PartitionPin } from "../client/connection/access.ts";
 import {
   registerMethod,
   type RegistrationKind,

@@ -24,7 +24,7 @@ import {
   type DequeueResponse,
 } from "./broker_methods.ts";
 import { retireConsumerMethod, unregisterMethod } from "./manager_methods.ts";
-import type { PartitionRequest } from "../client/access.ts";
+import type { PartitionRequest } from "../client/connection/access.ts";
 import type { Exchange, Queue } from "../http/exchange.ts";
 import { RequestHash } from "../http/identities.ts";
 import { type HttpResponse, success } from "../http/message.ts";

@@ -3,7 +3,7 @@
 import { utf8 } from "../../base/bytes.ts";
 import { limits } from "../../base/limits.ts";
 import { RecentMap } from "../../base/lru.ts";
-import { sendOneMessage } from "../client/one_message.ts";
+import { sendOneMessage } from "../client/producer/one_message.ts";
 import { unregisterMethod } from "./manager_methods.ts";
 import type { Exchange, Queue } from "../http/exchange.ts";
 import { RequestHash } from "../http/identities.ts";

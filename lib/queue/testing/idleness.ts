@@ -1,7 +1,7 @@
 /** This module decides whether the work groups of a server are idle. `DESIGN.md` has the reasoning. */
 
 import { counted } from "../../base/units.ts";
-import type { JobGroupSummary } from "../client/job_types.ts";
+import type { JobGroupSummary } from "../client/jobs/job_types.ts";
 
 export interface Observer {
   readonly metrics: () => Promise<string>;

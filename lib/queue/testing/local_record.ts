@@ -2,7 +2,7 @@
 
 import { utf8Length } from "../../base/bytes.ts";
 import { groupedNumber } from "../../base/units.ts";
-import { jsonOf, parsedJson } from "../client/job_json.ts";
+import { jsonOf, parsedJson } from "../client/jobs/job_json.ts";
 import { MAX_RECORD_BYTES, MAX_STEPS, type StepKind } from "../protocol/job_steps.ts";
 
 export class LocalRecord {

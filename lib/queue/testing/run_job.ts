@@ -2,8 +2,8 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
-import { encodeJob } from "../client/enqueue.ts";
-import { jsonOf, parsedJson, validated } from "../client/job_json.ts";
+import { encodeJob } from "../client/jobs/enqueue.ts";
+import { jsonOf, parsedJson, validated } from "../client/jobs/job_json.ts";
 import type { Queue, QueueHandler } from "../client/mod.ts";
 import { requireKnownOptions } from "../client/options.ts";
 import { problemOfStepName } from "../protocol/job_steps.ts";

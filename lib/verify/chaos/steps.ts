@@ -9,7 +9,7 @@ import { sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { counted } from "../../base/units.ts";
-import { coordinatorPartitionOf } from "../../queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../queue/client/connection/coordinators.ts";
 import type { Client, JobHandle } from "../../queue/client/mod.ts";
 import { COORDINATOR_TOPIC, hasEnded } from "../../queue/protocol/mod.ts";
 import { QueueServers } from "./queue_servers.ts";

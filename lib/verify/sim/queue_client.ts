@@ -10,8 +10,8 @@ import { TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
 import { readBatchHeader } from "../../queue/batch/batch_header.ts";
 import type { CommandOf } from "../../queue/partition/commands.ts";
-import type { PartitionAccess, PartitionRequest } from "../../queue/client/access.ts";
-import { Producer } from "../../queue/client/producer.ts";
+import type { PartitionAccess, PartitionRequest } from "../../queue/client/connection/access.ts";
+import { Producer } from "../../queue/client/producer/producer.ts";
 import {
   claimMethod,
   commitMethod,
@@ -22,7 +22,7 @@ import {
   type TopicMetadata,
 } from "../../queue/protocol/mod.ts";
 import type { Method } from "../../queue/protocol/method.ts";
-import { type Route, Routing } from "../../queue/client/routing.ts";
+import { type Route, Routing } from "../../queue/client/connection/routing.ts";
 import { SimClock } from "./clock.ts";
 import { type ClientBehavior, DEFAULT_CLIENT_BEHAVIOR } from "./options.ts";
 import type { SimProcess } from "./process.ts";

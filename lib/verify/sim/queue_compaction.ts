@@ -7,7 +7,7 @@
 import { textOf, utf8 } from "../../base/bytes.ts";
 import { patchBaseOffset, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../../queue/batch/batch_reader.ts";
-import type { OutgoingMessage } from "../../queue/client/outgoing.ts";
+import type { OutgoingMessage } from "../../queue/client/producer/outgoing.ts";
 import type { CommandOf } from "../../queue/partition/commands.ts";
 import type { CompactionSettings } from "../../queue/protocol/mod.ts";
 import type { LoggedCommand } from "./command_watch.ts";

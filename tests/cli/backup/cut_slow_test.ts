@@ -6,8 +6,8 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { deferred } from "../../../lib/base/deferred.ts";
-import { deleteBefore } from "../../../lib/queue/broker/retention.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { deleteBefore } from "../../../lib/queue/broker/retention/retention.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { dequeueMethod } from "../../../lib/queue/registrations/broker_methods.ts";
 import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.ts";

@@ -5,8 +5,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
-import { deleteBefore } from "../../../lib/queue/broker/retention.ts";
-import { saveWork } from "../../../lib/queue/client/work_groups.ts";
+import { deleteBefore } from "../../../lib/queue/broker/retention/retention.ts";
+import { saveWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { beforeRequests, type Program, World } from "./world.ts";
 

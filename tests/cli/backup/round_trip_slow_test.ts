@@ -9,7 +9,7 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
-import { saveWork } from "../../../lib/queue/client/work_groups.ts";
+import { saveWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { restorableParts } from "../../../lib/cli/backup/restore_plan.ts";
 import { readSummary } from "../../../lib/cli/backup/restore_summary.ts";

@@ -5,7 +5,7 @@
  */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { stepKeyOf } from "../../../lib/queue/client/idempotency_key.ts";
+import { stepKeyOf } from "../../../lib/queue/client/workers/idempotency_key.ts";
 
 /** The queues, each of which is named after the kind of handler that runs its jobs. */
 export const QUEUES = ["typescript", "blocking", "asyncio"];

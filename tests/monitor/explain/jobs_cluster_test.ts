@@ -10,9 +10,9 @@ import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_e
 import { evidenceOf, type Finding } from "../../../lib/monitor/explain/evidence.ts";
 import { explainJobs } from "../../../lib/monitor/explain/job_findings.ts";
 import { allJobReports } from "../../../lib/monitor/explain/job_reports.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
-import { deadLetterLagOf } from "../../../lib/queue/client/dead_letters.ts";
-import { resolveDead } from "../../../lib/queue/client/work_groups.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
+import { deadLetterLagOf } from "../../../lib/queue/client/jobs/dead_letters.ts";
+import { resolveDead } from "../../../lib/queue/client/jobs/work_groups.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { type TopicShape, World } from "../../cli/backup/world.ts";
 

@@ -11,7 +11,7 @@ import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
 import { clientToken } from "../../../lib/consensus/net/keys.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { delegated } from "../../../lib/queue/access/delegation.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { ClusterApi } from "../../../lib/server/cluster_api.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";

@@ -10,7 +10,7 @@ import { toTrilogError } from "../../../lib/base/errors.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../refusals.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";

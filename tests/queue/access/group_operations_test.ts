@@ -1,7 +1,7 @@
 /** This test checks the authorized operations that Kafka's requests report for groups. */
 
 import { assertEquals } from "@std/assert";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { joinOf, subscription } from "../kafka/groups/fixture.ts";
 import { SecuredCluster, type UserSession } from "./secured_cluster.ts";
 

@@ -6,9 +6,9 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { delegatedPartitions } from "../../../lib/queue/access/delegation.ts";
-import type { PartitionRequests } from "../../../lib/queue/client/access.ts";
+import type { PartitionRequests } from "../../../lib/queue/client/connection/access.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { joinOf, subscription } from "../kafka/groups/fixture.ts";
 import { SecuredCluster, type UserSession } from "./secured_cluster.ts";

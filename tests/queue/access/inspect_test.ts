@@ -2,7 +2,7 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { jobLines } from "../../../lib/cli/job/job_view.ts";
-import { describeWork, oldestAtMs } from "../../../lib/queue/client/work_groups.ts";
+import { describeWork, oldestAtMs } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { rejectsWith } from "../../refusals.ts";
 import { SecuredCluster } from "./secured_cluster.ts";
 

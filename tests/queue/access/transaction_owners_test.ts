@@ -5,7 +5,7 @@ import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import type { ApplyContext } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { type CoordinatorCommand, encodeCommand } from "../../../lib/queue/coordinator/commands.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { commitOf, NO_MEMBER } from "../kafka/groups/fixture.ts";
 import { SecuredCluster, UserSession } from "./secured_cluster.ts";

@@ -14,7 +14,7 @@ import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import type { Broker } from "../../../lib/queue/broker/broker.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { callMethod } from "../../../lib/queue/protocol/calls.ts";
 import {
   addUserMethod,

@@ -13,7 +13,7 @@ import {
   UNCHANGED_SETTINGS,
   workMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
 import { eventually } from "../../real_time.ts";
 import { coordinatorOfMail, WholeCluster, workerRequest } from "./whole_cluster.ts";

@@ -1,7 +1,7 @@
 /** These tests check the metrics for which a broker has to read its logs. */
 
 import { assertEquals } from "@std/assert";
-import { BrokerMetrics } from "../../../lib/queue/broker/broker_metrics.ts";
+import { BrokerMetrics } from "../../../lib/queue/broker/monitoring/broker_metrics.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { batchOf } from "../partition/support.ts";

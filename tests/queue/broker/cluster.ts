@@ -38,7 +38,7 @@ import {
   type UserRecord,
 } from "../../../lib/queue/protocol/mod.ts";
 import { unknownConsumersMethod } from "../../../lib/queue/registrations/manager_methods.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { encodeGroupForImport } from "../../../lib/queue/compat/metadata/frozen_groups.ts";
 import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";

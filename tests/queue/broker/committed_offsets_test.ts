@@ -20,7 +20,7 @@ import {
   deleteConsumerMethod,
   dequeueMethod,
 } from "../../../lib/queue/registrations/broker_methods.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { batchOf } from "../partition/support.ts";
 import { ATTEMPT_MS, codeOf, NAMES, TARGET, TestBrokers } from "./cluster.ts";
 import { CoordinatorPartition } from "../../../lib/queue/coordinator/service/coordinator_partition.ts";

@@ -6,7 +6,7 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
-import { surveyPartition } from "../../../lib/queue/broker/unclean_recovery.ts";
+import { surveyPartition } from "../../../lib/queue/broker/recovery/unclean_recovery.ts";
 import { compactionOf } from "../../../lib/queue/protocol/mod.ts";
 import { Applier, batchOf } from "../partition/support.ts";
 import { NAMES, TestBrokers } from "./cluster.ts";

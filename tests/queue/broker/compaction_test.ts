@@ -7,13 +7,13 @@ import { EMPTY_BYTES, utf8 } from "../../../lib/base/bytes.ts";
 import { emptyBatch } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsAsStored } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
-import { Compaction } from "../../../lib/queue/broker/compaction.ts";
+import { Compaction } from "../../../lib/queue/broker/retention/compaction.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { compactionOf } from "../../../lib/queue/protocol/mod.ts";
 import { LiveBatches } from "../../../lib/queue/partition/live_batches.ts";
 import { Applier, batchOf } from "../partition/support.ts";
-import { DAY_MS } from "../../../lib/queue/broker/compaction_schedule.ts";
+import { DAY_MS } from "../../../lib/queue/broker/retention/compaction_schedule.ts";
 import { CompactionWorld, type Message, settings } from "./compaction_world.ts";
 
 function keyed(key: string, value: string | null): Message {

@@ -11,8 +11,8 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
-import { Compaction } from "../../../lib/queue/broker/compaction.ts";
-import { BatchReader } from "../../../lib/queue/broker/fetching.ts";
+import { Compaction } from "../../../lib/queue/broker/retention/compaction.ts";
+import { BatchReader } from "../../../lib/queue/broker/fetch/fetching.ts";
 import {
   decodeCommand,
   encodeCommand,

@@ -4,9 +4,9 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { CoordinatorLink } from "../../../lib/queue/broker/coordinator_link.ts";
+import { CoordinatorLink } from "../../../lib/queue/broker/links/coordinator_link.ts";
 import { dequeue } from "../../../lib/queue/registrations/broker_service.ts";
-import { CommittedOffsets } from "../../../lib/queue/broker/committed_offsets.ts";
+import { CommittedOffsets } from "../../../lib/queue/broker/links/committed_offsets.ts";
 import { MESSAGE_BYTES, PartitionWorld } from "./partition_world.ts";
 import { rejectsWith } from "../../refusals.ts";
 

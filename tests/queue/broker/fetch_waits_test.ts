@@ -6,7 +6,7 @@ import {
   CHECK_INTERVAL_MS,
   FetchWaits,
   type WaitOutcome,
-} from "../../../lib/queue/broker/fetch_waits.ts";
+} from "../../../lib/queue/broker/fetch/fetch_waits.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 
 /** Starts a wait for three partitions. */

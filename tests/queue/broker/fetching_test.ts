@@ -5,8 +5,8 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { FetchService } from "../../../lib/queue/broker/fetching.ts";
-import { produce } from "../../../lib/queue/broker/producing.ts";
+import { FetchService } from "../../../lib/queue/broker/fetch/fetching.ts";
+import { produce } from "../../../lib/queue/broker/produce/producing.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { type Node, TestCluster } from "../../consensus/multiraft/cluster.ts";

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { EMPTY_BYTES } from "../../../lib/base/bytes.ts";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
-import { prioritizeCleanup } from "../../../lib/queue/broker/group_space.ts";
+import { prioritizeCleanup } from "../../../lib/queue/broker/space/group_space.ts";
 import { sentBy } from "../partition/support.ts";
 
 Deno.test("the batches of a salvaged log cannot use the space for cleanup", () => {

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import { HeartbeatLists } from "../../../lib/queue/broker/heartbeat_lists.ts";
+import { HeartbeatLists } from "../../../lib/queue/broker/links/heartbeat_lists.ts";
 import { Heartbeats } from "../../../lib/queue/metadata/heartbeats.ts";
 import { hostedReplica, led } from "../metadata/fixture.ts";
 

@@ -1,6 +1,6 @@
 /**
  * These tests crash each operation on a hosted replica before each of its disk writes, and then
- * open the directory again. lib/queue/broker/replica_manifest.ts lists the states and crash windows
+ * open the directory again. lib/queue/broker/replicas/replica_manifest.ts lists the states and crash windows
  * that they cover.
  */
 
@@ -10,8 +10,8 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { pack } from "../../../lib/base/msgpack.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { LatestAssignments } from "../../../lib/queue/broker/latest_assignments.ts";
-import { Hosting, type InitialState } from "../../../lib/queue/broker/hosting.ts";
+import { LatestAssignments } from "../../../lib/queue/broker/replicas/latest_assignments.ts";
+import { Hosting, type InitialState } from "../../../lib/queue/broker/replicas/hosting.ts";
 import type { PeerTransport } from "../../../lib/consensus/net/transport.ts";
 import type { Membership } from "../../../lib/consensus/raft/types.ts";
 import { Host } from "../../../lib/consensus/multiraft/host.ts";

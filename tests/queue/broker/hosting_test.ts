@@ -8,7 +8,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import {
   readReplicaManifest,
   writeReplicaManifest,
-} from "../../../lib/queue/broker/replica_manifest.ts";
+} from "../../../lib/queue/broker/replicas/replica_manifest.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
 import { groupDirectory, HOSTING_FILE } from "../../../lib/consensus/storage/layout.ts";

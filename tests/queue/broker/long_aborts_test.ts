@@ -4,8 +4,8 @@ import { assert, assertEquals } from "@std/assert";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { endOffsetOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
-import { BatchReader, FetchService } from "../../../lib/queue/broker/fetching.ts";
-import { readableFrom } from "../../../lib/queue/broker/readable_offsets.ts";
+import { BatchReader, FetchService } from "../../../lib/queue/broker/fetch/fetching.ts";
+import { readableFrom } from "../../../lib/queue/broker/fetch/readable_offsets.ts";
 import { encodeCommand } from "../../../lib/queue/partition/commands.ts";
 import { MESSAGE_BYTES, PartitionWorld } from "./partition_world.ts";
 

@@ -1,7 +1,7 @@
 /** These tests check which partitions are selected for each round of retention checks. */
 
 import { assertEquals } from "@std/assert";
-import { MaintenanceRounds } from "../../../lib/queue/broker/maintenance_rounds.ts";
+import { MaintenanceRounds } from "../../../lib/queue/broker/retention/maintenance_rounds.ts";
 
 const quiescent = (count: number) =>
   Array.from(

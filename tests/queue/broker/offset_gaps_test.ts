@@ -3,9 +3,9 @@
 import { assertEquals } from "@std/assert";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { endOffsetOf } from "../../../lib/queue/batch/batch_reader.ts";
-import { BatchReader, FetchService } from "../../../lib/queue/broker/fetching.ts";
-import { fetchRanges } from "../../../lib/queue/broker/range_fetching.ts";
-import { rangeForDequeue, readableFrom } from "../../../lib/queue/broker/readable_offsets.ts";
+import { BatchReader, FetchService } from "../../../lib/queue/broker/fetch/fetching.ts";
+import { fetchRanges } from "../../../lib/queue/broker/fetch/range_fetching.ts";
+import { rangeForDequeue, readableFrom } from "../../../lib/queue/broker/fetch/readable_offsets.ts";
 import { CompactionWorld } from "./compaction_world.ts";
 
 const GAP_END = 10;

@@ -7,8 +7,12 @@ import { assert, assertEquals } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
 import { topicsOf } from "../../../lib/cli/verify/topics.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
-import { describeWork, resetWorkTo, resolveDead } from "../../../lib/queue/client/work_groups.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
+import {
+  describeWork,
+  resetWorkTo,
+  resolveDead,
+} from "../../../lib/queue/client/jobs/work_groups.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { decodeCommand, isBatch } from "../../../lib/queue/partition/commands.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";

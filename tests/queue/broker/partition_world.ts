@@ -12,7 +12,7 @@ import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import type { Compression } from "../../../lib/queue/batch/compression.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { Applier } from "../partition/support.ts";
-import { FetchService } from "../../../lib/queue/broker/fetching.ts";
+import { FetchService } from "../../../lib/queue/broker/fetch/fetching.ts";
 import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
 
 export const MESSAGE_BYTES = 256 * 1024;

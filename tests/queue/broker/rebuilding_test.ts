@@ -2,13 +2,13 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import type { InitialState } from "../../../lib/queue/broker/hosting.ts";
-import { LatestAssignments } from "../../../lib/queue/broker/latest_assignments.ts";
+import type { InitialState } from "../../../lib/queue/broker/replicas/hosting.ts";
+import { LatestAssignments } from "../../../lib/queue/broker/replicas/latest_assignments.ts";
 import {
   type BrokerContext,
   rebuild,
   releaseMethod,
-} from "../../../lib/queue/broker/rebuilding.ts";
+} from "../../../lib/queue/broker/recovery/rebuilding.ts";
 import type { HostedReplica } from "../../../lib/queue/broker/served_partition.ts";
 import type { AssignedReplica } from "../../../lib/queue/protocol/mod.ts";
 

@@ -8,7 +8,7 @@ import {
   type HostedGroup,
   type LeaderView,
   reconcile,
-} from "../../../lib/queue/broker/reconcile.ts";
+} from "../../../lib/queue/broker/replicas/reconcile.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { votersOf } from "../../../lib/queue/protocol/voters.ts";
 

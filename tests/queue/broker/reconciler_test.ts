@@ -3,7 +3,10 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Clock } from "../../../lib/base/clock.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
-import { Reconciler, type ReconcilerOptions } from "../../../lib/queue/broker/reconciler.ts";
+import {
+  Reconciler,
+  type ReconcilerOptions,
+} from "../../../lib/queue/broker/replicas/reconciler.ts";
 
 Deno.test("new replicas are created even if every timer of the process fires late", async () => {
   let nowMs = 0;

@@ -1,8 +1,8 @@
 /** This test checks when a broker reuses the replica lists of its previous heartbeat. */
 
 import { assert, assertEquals } from "@std/assert";
-import type { Hosting } from "../../../lib/queue/broker/hosting.ts";
-import { ReplicaReports } from "../../../lib/queue/broker/reports.ts";
+import type { Hosting } from "../../../lib/queue/broker/replicas/hosting.ts";
+import { ReplicaReports } from "../../../lib/queue/broker/links/reports.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 
 Deno.test("a heartbeat reuses the last lists while all partitions are quiescent, and is current otherwise", async () => {

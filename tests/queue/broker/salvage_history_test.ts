@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
-import { deleteBefore } from "../../../lib/queue/broker/retention.ts";
+import { deleteBefore } from "../../../lib/queue/broker/retention/retention.ts";
 import { NEXT_EPOCH, start } from "./salvage_world.ts";
 
 Deno.test("a corrupt batch just before a restart does not cost the batches before it", async () => {

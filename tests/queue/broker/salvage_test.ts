@@ -3,8 +3,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../../lib/queue/protocol/mod.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
-import { jobCountsOf } from "../../../lib/queue/client/work_groups.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
+import { jobCountsOf } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { NEXT_EPOCH, start } from "./salvage_world.ts";
 
 Deno.test("a corrupt batch before a checkpoint is the only loss, and workers pass the gap", async () => {

@@ -12,8 +12,8 @@ import { raftViewMethod, serveRaftView } from "../../../lib/consensus/node/raft_
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import type { Disk } from "../../../lib/consensus/storage/disk.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
-import { UserCache } from "../../../lib/queue/broker/user_cache.ts";
-import type { Managers } from "../../../lib/queue/client/managers.ts";
+import { UserCache } from "../../../lib/queue/broker/links/user_cache.ts";
+import type { Managers } from "../../../lib/queue/client/connection/managers.ts";
 import type { Method } from "../../../lib/queue/protocol/mod.ts";
 import { newClient } from "../../consensus/net/helpers.ts";
 import { root } from "../metadata/fixture.ts";

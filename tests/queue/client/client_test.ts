@@ -6,7 +6,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { Caller } from "../../../lib/consensus/net/rpc_client.ts";
-import type { RequestOptions } from "../../../lib/queue/client/access.ts";
+import type { RequestOptions } from "../../../lib/queue/client/connection/access.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import {
   type ClusterMetadata,

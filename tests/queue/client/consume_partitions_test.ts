@@ -9,8 +9,8 @@ import {
 } from "../../../lib/cli/consume/consume_partitions.ts";
 import { MessagePrinter } from "../../../lib/cli/consume/message_printer.ts";
 import { Progress } from "../../../lib/terminal/progress.ts";
-import { PartitionReader } from "../../../lib/queue/client/partition_reader.ts";
-import { PartitionReads } from "../../../lib/queue/client/partition_reads.ts";
+import { PartitionReader } from "../../../lib/queue/client/consumer/partition_reader.ts";
+import { PartitionReads } from "../../../lib/queue/client/consumer/partition_reads.ts";
 import { FakeTerminal } from "../../terminal/fake_terminal.ts";
 import { FakeProcess, second, type World, worldWith } from "./consumer_world.ts";
 

@@ -13,10 +13,10 @@ import {
 } from "../../../lib/queue/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { groupResponse, type PartitionCommand } from "../../../lib/queue/partition/commands.ts";
-import { Consumer, type ConsumerAccess } from "../../../lib/queue/client/consumer.ts";
-import type { ConsumerOptions } from "../../../lib/queue/client/consumer_options.ts";
-import { Managers as ManagersClient } from "../../../lib/queue/client/managers.ts";
-import type { Message } from "../../../lib/queue/client/message.ts";
+import { Consumer, type ConsumerAccess } from "../../../lib/queue/client/consumer/consumer.ts";
+import type { ConsumerOptions } from "../../../lib/queue/client/consumer/consumer_options.ts";
+import { Managers as ManagersClient } from "../../../lib/queue/client/connection/managers.ts";
+import type { Message } from "../../../lib/queue/client/consumer/message.ts";
 import {
   alterTopicMethod,
   type claimMethod,

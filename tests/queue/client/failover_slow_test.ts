@@ -5,7 +5,7 @@
 
 import { assert } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
-import { raftGroupName } from "../../../lib/queue/broker/replica_manifest.ts";
+import { raftGroupName } from "../../../lib/queue/broker/replicas/replica_manifest.ts";
 import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 import { sweepSize } from "../../sweeps.ts";

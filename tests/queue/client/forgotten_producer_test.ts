@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import type { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { Producer } from "../../../lib/queue/client/producer.ts";
+import { Producer } from "../../../lib/queue/client/producer/producer.ts";
 import { FakePartition, numbered, prepared, produceAll } from "./producer_world.ts";
 
 /** Returns a producer that has sent one message and that the partition has since forgotten. */

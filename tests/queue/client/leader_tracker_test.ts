@@ -5,7 +5,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { LeaderTracker } from "../../../lib/queue/client/leader_tracker.ts";
+import { LeaderTracker } from "../../../lib/queue/client/connection/leader_tracker.ts";
 
 const AT_ONCE = { kind: "retry", delayMs: 0, refresh: false } as const;
 

@@ -8,9 +8,9 @@ import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { LeaderWatch } from "../../../lib/queue/client/leader_watch.ts";
+import { LeaderWatch } from "../../../lib/queue/client/connection/leader_watch.ts";
 import { leadersMethod } from "../../../lib/queue/protocol/mod.ts";
-import { type Route, Routing } from "../../../lib/queue/client/routing.ts";
+import { type Route, Routing } from "../../../lib/queue/client/connection/routing.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { brokerOf, topicOf } from "./topic_metadata.ts";
 

@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { REQUEST_WINDOW } from "../../../lib/apps/replicated_app/request_memory.ts";
-import type { LockOptions } from "../../../lib/queue/client/lock_types.ts";
+import type { LockOptions } from "../../../lib/queue/client/store/lock_types.ts";
 import { MemoryStore } from "./memory_store.ts";
 
 function setUp() {

@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { Managers } from "../../../lib/queue/client/managers.ts";
+import { Managers } from "../../../lib/queue/client/connection/managers.ts";
 import {
   type ClusterMetadata,
   deleteTopicMethod,

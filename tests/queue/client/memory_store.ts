@@ -11,9 +11,9 @@ import { kvApp } from "../../../lib/apps/kv/application.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
 import { keyOf } from "../../../lib/apps/kv/stored_bytes.ts";
 import type { ApplyContext } from "../../../lib/consensus/multiraft/state_machine.ts";
-import { StoreRequests } from "../../../lib/queue/client/kv.ts";
-import type { StoreBackend } from "../../../lib/queue/client/kv_calls.ts";
-import { Locks } from "../../../lib/queue/client/locks.ts";
+import { StoreRequests } from "../../../lib/queue/client/store/kv.ts";
+import type { StoreBackend } from "../../../lib/queue/client/store/kv_calls.ts";
+import { Locks } from "../../../lib/queue/client/store/locks.ts";
 import { type StoreCommand, storeCommands } from "../../../lib/queue/protocol/store_format.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 

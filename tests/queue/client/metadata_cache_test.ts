@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { MetadataCache } from "../../../lib/queue/client/metadata_cache.ts";
+import { MetadataCache } from "../../../lib/queue/client/connection/metadata_cache.ts";
 import {
   type ClusterMetadata,
   type ManagerMetadata,
@@ -14,7 +14,7 @@ import {
   type Method,
   type TopicMetadata,
 } from "../../../lib/queue/protocol/mod.ts";
-import { Routing } from "../../../lib/queue/client/routing.ts";
+import { Routing } from "../../../lib/queue/client/connection/routing.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { brokerOf, topicOf } from "./topic_metadata.ts";
 import { rejectsWith } from "../../refusals.ts";

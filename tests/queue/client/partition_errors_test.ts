@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
-import { PartitionErrors } from "../../../lib/queue/client/partition_errors.ts";
+import { PartitionErrors } from "../../../lib/queue/client/connection/partition_errors.ts";
 
 function response(code: ErrorCode, state: string): TrilogError {
   return new TrilogError(code, `Cannot produce to logs/0: ${state}`, { answered: true });

@@ -3,8 +3,14 @@
 import { assertEquals } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import type { PartitionRequests, RequestOptions } from "../../../lib/queue/client/access.ts";
-import { PartitionReader, type ReaderOptions } from "../../../lib/queue/client/partition_reader.ts";
+import type {
+  PartitionRequests,
+  RequestOptions,
+} from "../../../lib/queue/client/connection/access.ts";
+import {
+  PartitionReader,
+  type ReaderOptions,
+} from "../../../lib/queue/client/consumer/partition_reader.ts";
 import { rejectsWith } from "../../refusals.ts";
 import { FakeProcess, type World, worldWith } from "./consumer_world.ts";
 

@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { partitionOfKey } from "../../../lib/queue/batch/murmur2.ts";
-import { Partitioner } from "../../../lib/queue/client/partitioner.ts";
+import { Partitioner } from "../../../lib/queue/client/producer/partitioner.ts";
 
 Deno.test("a key always goes to the same partition, the one that Kafka chooses", () => {
   const partitioner = new Partitioner(new Prng(1));

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
-import type { ProducerOptions } from "../../../lib/queue/client/producer_options.ts";
+import type { ProducerOptions } from "../../../lib/queue/client/producer/producer_options.ts";
 import { FakePartition, numbered, prepared } from "./producer_world.ts";
 import { topicOf } from "./topic_metadata.ts";
 

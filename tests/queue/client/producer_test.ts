@@ -8,7 +8,7 @@ import process from "node:process";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import type { ProducerOptions } from "../../../lib/queue/client/producer_options.ts";
+import type { ProducerOptions } from "../../../lib/queue/client/producer/producer_options.ts";
 import { rejectsWith, throwsWith } from "../../refusals.ts";
 import { FakePartition, numbered, prepared, produceAll, unprepared } from "./producer_world.ts";
 

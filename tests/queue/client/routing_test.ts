@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { ClusterMetadata, PartitionMetadata } from "../../../lib/queue/protocol/mod.ts";
-import { Routing } from "../../../lib/queue/client/routing.ts";
+import { Routing } from "../../../lib/queue/client/connection/routing.ts";
 import { brokerOf, topicOf } from "./topic_metadata.ts";
 
 const replicas = ["r1", "r2", "r3"];

@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { Producer } from "../../../lib/queue/client/producer.ts";
+import { Producer } from "../../../lib/queue/client/producer/producer.ts";
 import { FakePartition, numbered, prepared } from "./producer_world.ts";
 
 Deno.test("messages that are sent while their topic is being looked up stay in order", async () => {

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
-import { PartitionReads, recordsFrom } from "../../../lib/queue/client/partition_reads.ts";
+import { PartitionReads, recordsFrom } from "../../../lib/queue/client/consumer/partition_reads.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 
 Deno.test("a client without zstd gets every message, and no zstd batch", async () => {

@@ -7,9 +7,9 @@ import { assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import type { PartitionRequests } from "../../../lib/queue/client/access.ts";
-import { ConsumedPartition } from "../../../lib/queue/client/consumed_partition.ts";
-import { consumerSettings } from "../../../lib/queue/client/consumer_options.ts";
+import type { PartitionRequests } from "../../../lib/queue/client/connection/access.ts";
+import { ConsumedPartition } from "../../../lib/queue/client/consumer/consumed_partition.ts";
+import { consumerSettings } from "../../../lib/queue/client/consumer/consumer_options.ts";
 import type { FetchRequest } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 

@@ -5,7 +5,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import type { Loss } from "../../../lib/queue/client/consumer_options.ts";
+import type { Loss } from "../../../lib/queue/client/consumer/consumer_options.ts";
 import { produceToAll, second, valuesOf, worldWithMessages } from "../client/consumer_world.ts";
 import { kafkaCommit } from "../partition/support.ts";
 

@@ -8,7 +8,7 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { textOf } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import type { TopicPartition } from "../../../lib/queue/client/consumer_options.ts";
+import type { TopicPartition } from "../../../lib/queue/client/consumer/consumer_options.ts";
 import { deleteTopicMethod, groupHeartbeatMethod } from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith, throwsWith } from "../../refusals.ts";
 import {

@@ -1,12 +1,12 @@
 /**
  * These tests check each failure window in the states of a member that
- * `lib/queue/client/group_membership.ts` lists.
+ * `lib/queue/client/consumer/group_membership.ts` lists.
  */
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import {
   duplicatesOf,
   type Member,

@@ -9,7 +9,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import {
   type ConsumerOptions,
   consumerSettings,
-} from "../../../lib/queue/client/consumer_options.ts";
+} from "../../../lib/queue/client/consumer/consumer_options.ts";
 import { deleteTopicMethod } from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../refusals.ts";
 import {

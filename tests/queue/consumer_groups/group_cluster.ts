@@ -3,8 +3,8 @@
  * across brokers and failovers.
  */
 
-import { raftGroupName } from "../../../lib/queue/broker/replica_manifest.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { raftGroupName } from "../../../lib/queue/broker/replicas/replica_manifest.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import type { ApiName, KafkaRequestInput } from "../../../lib/queue/kafka/messages/mod.ts";
 import { RemoteConnection } from "../../../lib/queue/kafka/remote/connection.ts";
 import {

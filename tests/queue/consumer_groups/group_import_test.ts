@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { decodeCommandResult, encodeCommand } from "../../../lib/queue/metadata/command.ts";
 import type { GroupCommand } from "../../../lib/queue/coordinator/consumer_groups/state/group_state.ts";

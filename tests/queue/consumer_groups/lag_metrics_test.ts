@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { lagsIn } from "../../../lib/monitor/explain/lagging.ts";
-import { groupProgress } from "../../../lib/queue/client/group_offsets.ts";
+import { groupProgress } from "../../../lib/queue/client/consumer/group_offsets.ts";
 import { describeGroupMethod, metricsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { commitOf, joinOf, NO_MEMBER } from "../kafka/groups/fixture.ts";
 import { GroupCluster } from "./group_cluster.ts";

@@ -3,7 +3,7 @@
 import { assert } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
-import type { Consumer } from "../../../lib/queue/client/consumer.ts";
+import type { Consumer } from "../../../lib/queue/client/consumer/consumer.ts";
 import { eventually, processes, sleep } from "../../e2e/harness.ts";
 import { QueueCluster } from "../../e2e/queue_cluster.ts";
 

@@ -6,8 +6,8 @@ import type { Clock } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
-import { StoreRequests } from "../../../lib/queue/client/kv.ts";
-import type { StoreBackend } from "../../../lib/queue/client/kv_calls.ts";
+import { StoreRequests } from "../../../lib/queue/client/store/kv.ts";
+import type { StoreBackend } from "../../../lib/queue/client/store/kv_calls.ts";
 
 export class MemoryStore implements StoreBackend {
   readonly kv: StoreRequests;

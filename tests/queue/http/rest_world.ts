@@ -7,7 +7,7 @@ import { assertEquals, fail } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { sleep } from "../../../lib/base/clock.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import type { Declaration } from "../../../lib/queue/http/declaration.ts";
 import type { HttpRequest } from "../../../lib/queue/http/message.ts";
 import { failureSchema, successSchema } from "../../../lib/queue/http/openapi.ts";

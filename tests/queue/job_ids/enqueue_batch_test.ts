@@ -1,9 +1,9 @@
 /** These tests check that several jobs with ids are appended together, on a virtual cluster. */
 
 import { assertEquals } from "@std/assert";
-import { type EncodedJob, encodeJob } from "../../../lib/queue/client/enqueue.ts";
-import { enqueueBatch } from "../../../lib/queue/client/enqueue_batch.ts";
-import { identityOf } from "../../../lib/queue/client/job_ids.ts";
+import { type EncodedJob, encodeJob } from "../../../lib/queue/client/jobs/enqueue.ts";
+import { enqueueBatch } from "../../../lib/queue/client/jobs/enqueue_batch.ts";
+import { identityOf } from "../../../lib/queue/client/jobs/job_ids.ts";
 import { World } from "../../cli/backup/world.ts";
 
 /** A name in capitals stands for a job without an id. */

@@ -2,10 +2,14 @@
 
 import { assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
-import { encodeJob } from "../../../lib/queue/client/enqueue.ts";
-import type { EnqueueOptions } from "../../../lib/queue/client/enqueue_options.ts";
-import { formatJobAddress, parseJobAddress } from "../../../lib/queue/client/job_address.ts";
-import { findJobId, forgetJobId, forgetJobIdsBefore } from "../../../lib/queue/client/job_ids.ts";
+import { encodeJob } from "../../../lib/queue/client/jobs/enqueue.ts";
+import type { EnqueueOptions } from "../../../lib/queue/client/jobs/enqueue_options.ts";
+import { formatJobAddress, parseJobAddress } from "../../../lib/queue/client/jobs/job_address.ts";
+import {
+  findJobId,
+  forgetJobId,
+  forgetJobIdsBefore,
+} from "../../../lib/queue/client/jobs/job_ids.ts";
 import { MAX_DELAY_MS } from "../../../lib/queue/protocol/mod.ts";
 import { World } from "../../cli/backup/world.ts";
 import { alterTopic, deleteTopic, jobsIn, refusalOf } from "./job_world.ts";

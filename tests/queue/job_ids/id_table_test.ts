@@ -4,7 +4,7 @@ import { assertEquals, assertNotEquals } from "@std/assert";
 import { FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../../lib/queue/batch/batch_header.ts";
-import { idHashOf } from "../../../lib/queue/client/job_ids.ts";
+import { idHashOf } from "../../../lib/queue/client/jobs/job_ids.ts";
 import { type CommandOf, produceResponse } from "../../../lib/queue/partition/commands.ts";
 import { IdTable } from "../../../lib/queue/partition/id_table.ts";
 import { resultOrCode } from "../../refusals.ts";

@@ -8,8 +8,8 @@ import { explainClocks, explainSchedules } from "../../../lib/monitor/explain/ti
 import {
   callCoordinatorPartition,
   coordinatorPartitionOf,
-} from "../../../lib/queue/client/coordinators.ts";
-import { settingsOfWork } from "../../../lib/queue/client/work_groups.ts";
+} from "../../../lib/queue/client/connection/coordinators.ts";
+import { settingsOfWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import {
   COORDINATOR_TOPIC,
   metricsMethod,

@@ -9,7 +9,7 @@ import { BackupWriter } from "../../../lib/cli/backup/backup_file.ts";
 import { BACKUP_LIMITS } from "../../../lib/cli/backup/backup_source.ts";
 import { checkRestorable, RESTORE_LIMITS } from "../../../lib/cli/backup/restore_plan.ts";
 import { ResumableRestore } from "../../../lib/cli/backup/restore_resumable.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { UNTIL_DONE } from "../../../lib/queue/protocol/topic_options.ts";

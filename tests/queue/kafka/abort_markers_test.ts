@@ -14,8 +14,8 @@ import {
   patchBaseOffset,
 } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
-import { isMarker } from "../../../lib/queue/kafka/abort_markers.ts";
-import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetching.ts";
+import { isMarker } from "../../../lib/queue/kafka/fetch/abort_markers.ts";
+import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetch/fetching.ts";
 import { encodeCommand } from "../../../lib/queue/partition/commands.ts";
 import { PartitionWorld } from "../broker/partition_world.ts";
 import { batchOf } from "../partition/support.ts";

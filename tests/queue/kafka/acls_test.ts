@@ -1,10 +1,10 @@
 /** These tests check which permissions the ACLs of `kafka-acls --producer` grant. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { aclHandlers } from "../../../lib/queue/kafka/acls.ts";
-import { Operation } from "../../../lib/queue/kafka/authorized_operations.ts";
+import { aclHandlers } from "../../../lib/queue/kafka/security/acls.ts";
+import { Operation } from "../../../lib/queue/kafka/security/authorized_operations.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { grantMethod } from "../../../lib/queue/protocol/users.ts";
 import { dispatch, HOST, PEER } from "./peer.ts";
 

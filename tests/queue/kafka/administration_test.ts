@@ -3,12 +3,12 @@
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { serverTooOldError } from "../../../lib/base/levels.ts";
-import { administrationHandlers } from "../../../lib/queue/kafka/administration.ts";
-import { ClusterView } from "../../../lib/queue/kafka/cluster_view.ts";
-import { configHandlers } from "../../../lib/queue/kafka/config_handlers.ts";
-import { TopicConfigs } from "../../../lib/queue/kafka/topic_configs.ts";
+import { administrationHandlers } from "../../../lib/queue/kafka/admin/administration.ts";
+import { ClusterView } from "../../../lib/queue/kafka/cluster/cluster_view.ts";
+import { configHandlers } from "../../../lib/queue/kafka/settings/config_handlers.ts";
+import { TopicConfigs } from "../../../lib/queue/kafka/settings/topic_configs.ts";
 import type { Handlers } from "../../../lib/queue/kafka/dispatcher.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import type {
   ApiName,
   KafkaRequest,

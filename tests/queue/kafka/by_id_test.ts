@@ -1,7 +1,7 @@
 /** These tests check requests that identify topics by id, as Kafka 4 clients do. */
 
 import { assertEquals, assertNotEquals } from "@std/assert";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { batchOf, batchOfBytes } from "../partition/support.ts";
 import type { RawKafkaClient } from "./client.ts";
 import { KafkaWorld, withClient } from "./world.ts";

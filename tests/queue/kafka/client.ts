@@ -4,8 +4,8 @@
  */
 
 import { utf8 } from "../../../lib/base/bytes.ts";
-import { FrameReader } from "../../../lib/queue/kafka/frame_reader.ts";
-import { readResponse, writeRequest } from "../../../lib/queue/kafka/frames.ts";
+import { FrameReader } from "../../../lib/queue/kafka/wire/frame_reader.ts";
+import { readResponse, writeRequest } from "../../../lib/queue/kafka/wire/frames.ts";
 import type {
   ApiName,
   DecodedKafkaResponse,

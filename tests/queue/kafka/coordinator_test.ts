@@ -3,7 +3,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import {
   createCoordinatorTopicMethod,
   createTopicMethod,

@@ -3,7 +3,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { KafkaCluster, TOPIC } from "../transactions/kafka_cluster.ts";
 
 Deno.test("a new cluster deletes records up to an offset inside a batch at the first request", async () => {

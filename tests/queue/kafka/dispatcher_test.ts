@@ -3,8 +3,8 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
-import { readResponse, writeRequest } from "../../../lib/queue/kafka/frames.ts";
-import { FRAME_LENGTH_BYTES } from "../../../lib/queue/kafka/wire.ts";
+import { readResponse, writeRequest } from "../../../lib/queue/kafka/wire/frames.ts";
+import { FRAME_LENGTH_BYTES } from "../../../lib/queue/kafka/wire/wire.ts";
 import { dispatch, PEER } from "./peer.ts";
 
 const dispatcher = new Dispatcher({

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { ClientClosedError, type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { CorruptBatchError, TimestampOutOfRange } from "../../../lib/queue/batch/varint.ts";
-import { kafkaErrorOf, readErrorCodeOf } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaErrorOf, readErrorCodeOf } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { groupErrorOf, transactionErrorOf } from "../../../lib/queue/kafka/groups/host.ts";
 
 Deno.test("trilog's errors map to the codes that Kafka clients expect", () => {

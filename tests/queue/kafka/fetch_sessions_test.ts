@@ -5,11 +5,14 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { batchesIn } from "../../../lib/queue/batch/batch_reader.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import { EXAMINE_ALL_MS } from "../../../lib/queue/kafka/fetch_session.ts";
-import { EVICTABLE_AFTER_MS, FetchSessions } from "../../../lib/queue/kafka/fetch_sessions.ts";
-import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetching.ts";
-import { topicIdOf } from "../../../lib/queue/kafka/topic_ids.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
+import { EXAMINE_ALL_MS } from "../../../lib/queue/kafka/fetch/fetch_session.ts";
+import {
+  EVICTABLE_AFTER_MS,
+  FetchSessions,
+} from "../../../lib/queue/kafka/fetch/fetch_sessions.ts";
+import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetch/fetching.ts";
+import { topicIdOf } from "../../../lib/queue/kafka/cluster/topic_ids.ts";
 import { before } from "../../consensus/storage/hooks.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { CLUSTER } from "../broker/cluster.ts";

@@ -6,9 +6,9 @@ import { field, readBatchHeader } from "../../../lib/queue/batch/batch_header.ts
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { crc32c } from "../../../lib/base/crc32c.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { isMarker } from "../../../lib/queue/kafka/abort_markers.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetching.ts";
+import { isMarker } from "../../../lib/queue/kafka/fetch/abort_markers.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
+import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetch/fetching.ts";
 import { sleep } from "../../e2e/waiting.ts";
 import { batchWith } from "../batch/support.ts";
 import { PartitionWorld } from "../broker/partition_world.ts";

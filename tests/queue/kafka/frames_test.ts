@@ -10,9 +10,9 @@ import {
   readResponse,
   writeRequest,
   writeResponse,
-} from "../../../lib/queue/kafka/frames.ts";
+} from "../../../lib/queue/kafka/wire/frames.ts";
 import { type ApiName, apis } from "../../../lib/queue/kafka/messages/mod.ts";
-import { FRAME_LENGTH_BYTES, WireReader } from "../../../lib/queue/kafka/wire.ts";
+import { FRAME_LENGTH_BYTES, WireReader } from "../../../lib/queue/kafka/wire/wire.ts";
 import { sampleOf } from "./samples.ts";
 
 const names = Object.keys(apis) as ApiName[];

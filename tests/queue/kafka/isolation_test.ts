@@ -5,7 +5,7 @@
 
 import { assertEquals } from "@std/assert";
 import { batchesIn, endOffsetOf } from "../../../lib/queue/batch/batch_reader.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { batchOf } from "../partition/support.ts";
 import { produceRequest, type RawKafkaClient } from "./client.ts";
 import { withClient } from "./world.ts";

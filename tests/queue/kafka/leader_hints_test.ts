@@ -3,12 +3,12 @@
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import { ClusterView } from "../../../lib/queue/kafka/cluster_view.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
+import { ClusterView } from "../../../lib/queue/kafka/cluster/cluster_view.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
-import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetching.ts";
-import { withFetchHints } from "../../../lib/queue/kafka/leader_hints.ts";
-import { topicIdOf } from "../../../lib/queue/kafka/topic_ids.ts";
+import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetch/fetching.ts";
+import { withFetchHints } from "../../../lib/queue/kafka/cluster/leader_hints.ts";
+import { topicIdOf } from "../../../lib/queue/kafka/cluster/topic_ids.ts";
 import { CLUSTER } from "../broker/cluster.ts";
 import { fetchRequest, produceRequest, type RawKafkaClient } from "./client.ts";
 import { dispatch, PEER } from "./peer.ts";

@@ -6,10 +6,10 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Principal, UserVerifiers } from "../../../lib/consensus/net/credentials.ts";
 import { PasswordKeys, verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { loginHandlers } from "../../../lib/queue/kafka/gateway.ts";
 import type { ApiName, KafkaRequestInput } from "../../../lib/queue/kafka/messages/mod.ts";
-import { FRAME_LENGTH_BYTES } from "../../../lib/queue/kafka/wire.ts";
+import { FRAME_LENGTH_BYTES } from "../../../lib/queue/kafka/wire/wire.ts";
 import { dispatch, loginAgainst, PEER } from "./peer.ts";
 
 const verifiers = verifiersOf("pencil", () => new Uint8Array(16));

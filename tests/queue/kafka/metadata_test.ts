@@ -5,15 +5,15 @@
 
 import { assert, assertEquals } from "@std/assert";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
-import { ClusterView } from "../../../lib/queue/kafka/cluster_view.ts";
+import { ClusterView } from "../../../lib/queue/kafka/cluster/cluster_view.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import type { KafkaRequest } from "../../../lib/queue/kafka/messages/mod.ts";
 import {
   describeTopicPartitionsHandler,
   metadataHandler,
-} from "../../../lib/queue/kafka/metadata.ts";
-import { TopicConfigs } from "../../../lib/queue/kafka/topic_configs.ts";
+} from "../../../lib/queue/kafka/cluster/metadata.ts";
+import { TopicConfigs } from "../../../lib/queue/kafka/settings/topic_configs.ts";
 import { nodeNumbersMethod } from "../../../lib/queue/protocol/mod.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/work.ts";
 import { VirtualClock } from "../../virtual_time.ts";

@@ -2,8 +2,8 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import { KafkaRefusal } from "../../../lib/queue/kafka/error_codes.ts";
-import { NamePattern } from "../../../lib/queue/kafka/name_pattern.ts";
+import { KafkaRefusal } from "../../../lib/queue/kafka/wire/error_codes.ts";
+import { NamePattern } from "../../../lib/queue/kafka/groups/name_pattern.ts";
 
 Deno.test("patterns match whole names, in the syntax of RE2", () => {
   const names = ["logs", "logs.eu-1", "Logs_22", "orders"];

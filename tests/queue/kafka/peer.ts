@@ -11,16 +11,16 @@ import { systemClock } from "../../../lib/base/system_clock.ts";
 import { randomIdentity } from "../../../lib/base/system_random.ts";
 import { noUsers, type UserDirectory } from "../../../lib/consensus/net/credentials.ts";
 import type { Dispatcher, KafkaPeer } from "../../../lib/queue/kafka/dispatcher.ts";
-import { readResponse, writeRequest } from "../../../lib/queue/kafka/frames.ts";
+import { readResponse, writeRequest } from "../../../lib/queue/kafka/wire/frames.ts";
 import type { KafkaHost } from "../../../lib/queue/kafka/host.ts";
-import { Login } from "../../../lib/queue/kafka/login.ts";
+import { Login } from "../../../lib/queue/kafka/security/login.ts";
 import type {
   ApiName,
   DecodedKafkaResponse,
   KafkaRequestInput,
 } from "../../../lib/queue/kafka/messages/mod.ts";
 import { ProduceOrder } from "../../../lib/queue/kafka/time_slicing.ts";
-import { FRAME_LENGTH_BYTES } from "../../../lib/queue/kafka/wire.ts";
+import { FRAME_LENGTH_BYTES } from "../../../lib/queue/kafka/wire/wire.ts";
 
 /** Returns the server side of a login for these users, with a fixed nonce and salt. */
 export function loginAgainst(

@@ -12,7 +12,7 @@ import {
 import { recordsOf, validateBatch, validateStored } from "../../../lib/queue/batch/batch_reader.ts";
 import { compress, compressions } from "../../../lib/queue/batch/compression.ts";
 import { isPortable, portableCopy } from "../../../lib/queue/batch/portable_compression.ts";
-import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetching.ts";
+import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetch/fetching.ts";
 import recorded from "../batch/recorded.json" with { type: "json" };
 import { batchWith, randomBytes } from "../batch/support.ts";
 import {

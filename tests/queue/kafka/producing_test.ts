@@ -5,7 +5,7 @@
 
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { compactionOf } from "../../../lib/queue/protocol/compaction.ts";
 import { batchWith } from "../batch/support.ts";
 import { batchOf, batchOfBytes } from "../partition/support.ts";

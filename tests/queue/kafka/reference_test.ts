@@ -6,9 +6,9 @@
 import { assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import type { AnyApi } from "../../../lib/queue/kafka/api.ts";
+import type { AnyApi } from "../../../lib/queue/kafka/wire/api.ts";
 import { apis } from "../../../lib/queue/kafka/messages/mod.ts";
-import type { Fields } from "../../../lib/queue/kafka/schema.ts";
+import type { Fields } from "../../../lib/queue/kafka/wire/schema.ts";
 import { skipWithoutData } from "../../skipping.ts";
 
 /**

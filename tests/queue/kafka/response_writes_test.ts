@@ -5,10 +5,10 @@ import { concatBytes, int32At } from "../../../lib/base/bytes.ts";
 import { deferred } from "../../../lib/base/deferred.ts";
 import { KafkaConnection } from "../../../lib/queue/kafka/connection.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
-import { UnreadResponses } from "../../../lib/queue/kafka/fetching.ts";
-import { FrameReader } from "../../../lib/queue/kafka/frame_reader.ts";
-import { writeRequest } from "../../../lib/queue/kafka/frames.ts";
-import { WireWriter } from "../../../lib/queue/kafka/wire.ts";
+import { UnreadResponses } from "../../../lib/queue/kafka/fetch/fetching.ts";
+import { FrameReader } from "../../../lib/queue/kafka/wire/frame_reader.ts";
+import { writeRequest } from "../../../lib/queue/kafka/wire/frames.ts";
+import { WireWriter } from "../../../lib/queue/kafka/wire/wire.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { PEER } from "./peer.ts";
 

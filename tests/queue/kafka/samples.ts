@@ -1,7 +1,7 @@
 /** This module generates random values of the protocol's types from the message declarations. */
 
 import type { Prng } from "../../../lib/base/prng.ts";
-import type { Fields, Type } from "../../../lib/queue/kafka/schema.ts";
+import type { Fields, Type } from "../../../lib/queue/kafka/wire/schema.ts";
 
 type AnyType = Type<unknown, never>;
 

@@ -8,9 +8,9 @@ import { displayText, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { PasswordKeys, type ScramHash, verifiersOf } from "../../../lib/consensus/net/scram.ts";
-import { kafkaError, KafkaRefusal } from "../../../lib/queue/kafka/error_codes.ts";
-import { Login } from "../../../lib/queue/kafka/login.ts";
-import { mechanisms, type SaslOptions } from "../../../lib/queue/kafka/sasl.ts";
+import { kafkaError, KafkaRefusal } from "../../../lib/queue/kafka/wire/error_codes.ts";
+import { Login } from "../../../lib/queue/kafka/security/login.ts";
+import { mechanisms, type SaslOptions } from "../../../lib/queue/kafka/security/sasl.ts";
 import { EagerClock } from "../../base/eager_clock.ts";
 
 const SALT = new Uint8Array(16).fill(7);

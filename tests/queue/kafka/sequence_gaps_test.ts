@@ -8,8 +8,8 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { FIRST_KAFKA_PRODUCER_ID } from "../../../lib/queue/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import { DELAYED_COPY_MS } from "../../../lib/queue/kafka/sequence_gaps.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
+import { DELAYED_COPY_MS } from "../../../lib/queue/kafka/produce/sequence_gaps.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 import { produceRequest, RawKafkaClient } from "./client.ts";
 

@@ -6,11 +6,14 @@
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import type { GroupsHost } from "../../../lib/queue/kafka/groups/host.ts";
-import { shareHandlers } from "../../../lib/queue/kafka/share.ts";
-import { ShareSessions } from "../../../lib/queue/kafka/share_sessions.ts";
-import { changeShareGroup, describeShareGroup } from "../../../lib/queue/kafka/share_settings.ts";
+import { shareHandlers } from "../../../lib/queue/kafka/share_groups/share.ts";
+import { ShareSessions } from "../../../lib/queue/kafka/share_groups/share_sessions.ts";
+import {
+  changeShareGroup,
+  describeShareGroup,
+} from "../../../lib/queue/kafka/share_groups/share_settings.ts";
 import { workMethod, type WorkRequest } from "../../../lib/queue/protocol/work.ts";
 import { WorkWorld } from "../work_groups/work_world.ts";
 import { PEER } from "./peer.ts";

@@ -1,13 +1,13 @@
 /** These tests check how topic ids are derived. */
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
-import { NO_UUID } from "../../../lib/queue/kafka/schema.ts";
+import { NO_UUID } from "../../../lib/queue/kafka/wire/schema.ts";
 import {
   cachedGroupCount,
   MAX_CACHED_GROUPS,
   raftGroupOf,
   topicIdOf,
-} from "../../../lib/queue/kafka/topic_ids.ts";
+} from "../../../lib/queue/kafka/cluster/topic_ids.ts";
 
 const CLUSTER = "f00000000000000c";
 

@@ -4,7 +4,10 @@ import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
 import { splitBatch } from "../../../lib/queue/batch/split.ts";
-import { applyTopicSettings, TimestampsRefused } from "../../../lib/queue/kafka/topic_rules.ts";
+import {
+  applyTopicSettings,
+  TimestampsRefused,
+} from "../../../lib/queue/kafka/produce/topic_rules.ts";
 import { batchWith } from "../batch/support.ts";
 
 const NOW_MS = 1_700_000_000_000;

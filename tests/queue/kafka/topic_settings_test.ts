@@ -5,7 +5,7 @@ import { equalBytes } from "../../../lib/base/bytes.ts";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { batchesIn, recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import type { Compression } from "../../../lib/queue/batch/compression.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { messageLimitChanges } from "../../../lib/queue/protocol/message_limit.ts";
 import { configureTopicMethod } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";

@@ -9,7 +9,7 @@ import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
 import type { Call } from "../../../lib/consensus/net/rpc.ts";
 import { callOnBehalfOf } from "../../../lib/queue/access/delegation.ts";
-import type { CoordinatorAccess } from "../../../lib/queue/client/coordinators.ts";
+import type { CoordinatorAccess } from "../../../lib/queue/client/connection/coordinators.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { MembershipService } from "../../../lib/queue/coordinator/consumer_groups/membership_service.ts";
 import {
@@ -20,7 +20,7 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import type { Clock } from "../../../lib/base/clock.ts";
 import type { MetadataView } from "../../../lib/queue/metadata/state.ts";
-import type { RequestOptions } from "../../../lib/queue/client/access.ts";
+import type { RequestOptions } from "../../../lib/queue/client/connection/access.ts";
 
 /** The part of the managers' fixture that the coordinator partitions use. */
 interface ManagersWorld {

@@ -7,7 +7,7 @@ import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
-import { PartitionReads, recordsFrom } from "../../../lib/queue/client/partition_reads.ts";
+import { PartitionReads, recordsFrom } from "../../../lib/queue/client/consumer/partition_reads.ts";
 import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
 import { encodeCommand } from "../../../lib/queue/metadata/command.ts";
 import { createTopic } from "../../../lib/queue/metadata/topics.ts";

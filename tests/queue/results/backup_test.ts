@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { levelOfBackup } from "../../../lib/cli/backup/backup_file.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { restoreResults } from "../../../lib/queue/coordinator/work_groups/results/result_backups.ts";
 import { GroupResults } from "../../../lib/queue/coordinator/work_groups/results/group_results.ts";
 import { WorkTable } from "../../../lib/queue/coordinator/work_groups/table/work_table.ts";

@@ -1,7 +1,7 @@
 /** These tests check the codes with which a queue reports jobs that it could not add. */
 
 import { assertEquals } from "@std/assert";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { TrilogError } from "../../../lib/queue/client/mod.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { failure, scenario } from "./scenario.ts";

@@ -1,8 +1,8 @@
 /** These tests check long polls whose server fails without closing its connections. */
 
 import { assert, assertEquals } from "@std/assert";
-import { raftGroupName } from "../../../lib/queue/broker/replica_manifest.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { raftGroupName } from "../../../lib/queue/broker/replicas/replica_manifest.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";

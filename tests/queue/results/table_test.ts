@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { concatBytes } from "../../../lib/base/bytes.ts";
 import { JOB_RESULTS_LEVEL } from "../../../lib/base/levels.ts";
-import { requireKnownState } from "../../../lib/queue/broker/replica_start.ts";
+import { requireKnownState } from "../../../lib/queue/broker/replicas/replica_start.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { JobChanges } from "../../../lib/queue/coordinator/work_groups/table/changes.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
-import type { ScheduleOptions } from "../../../lib/queue/client/schedule_options.ts";
+import type { ScheduleOptions } from "../../../lib/queue/client/jobs/schedule_options.ts";
 import { levelOfBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { World } from "../../cli/backup/world.ts";
 import { coordinatorOf, deleteTopic, jobsIn, refusalOf } from "../job_ids/job_world.ts";

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { transferLeaderships } from "../../../lib/consensus/multiraft/leadership_transfer.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC, sqsGroupOf } from "../../../lib/queue/protocol/mod.ts";
 import { urlOf } from "./requests.ts";
 import { type Endpoint, redriveTo, sqsTest } from "./sqs_world.ts";

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch, assertObjectMatch } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
-import { PartitionReads, recordsFrom } from "../../../lib/queue/client/partition_reads.ts";
+import { PartitionReads, recordsFrom } from "../../../lib/queue/client/consumer/partition_reads.ts";
 import { messageIdOf } from "../../../lib/queue/sqs/actions/identifiers.ts";
 import type { Input } from "../../../lib/queue/sqs/action.ts";
 import { sqsTest } from "./sqs_world.ts";

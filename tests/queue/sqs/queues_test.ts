@@ -1,7 +1,7 @@
 /** These tests cover the SQS actions for queues, their attributes, tags and policies. */
 
 import { assertEquals, assertNotEquals, assertObjectMatch } from "@std/assert";
-import { resetWork } from "../../../lib/queue/client/work_groups.ts";
+import { resetWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { urlOf } from "./requests.ts";
 import { arnOf, redriveTo, sqsTest } from "./sqs_world.ts";

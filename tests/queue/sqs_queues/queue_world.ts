@@ -2,13 +2,13 @@
 
 import { textOf } from "../../../lib/base/bytes.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import {
   type QueueSettings,
   type ReceivedMessage,
   type ReceiveOptions,
   SqsQueue,
-} from "../../../lib/queue/client/sqs_queue.ts";
+} from "../../../lib/queue/client/jobs/sqs_queue.ts";
 import { CoordinatorPartition } from "../../../lib/queue/coordinator/service/coordinator_partition.ts";
 import { COORDINATOR_TOPIC, sqsGroupOf } from "../../../lib/queue/protocol/mod.ts";
 import { World } from "../../cli/backup/world.ts";

@@ -9,8 +9,8 @@ import { restoreIdOfFile } from "../../../lib/cli/backup/restore_summary.ts";
 import {
   callCoordinatorOf,
   coordinatorPartitionOf,
-} from "../../../lib/queue/client/coordinators.ts";
-import { saveWork } from "../../../lib/queue/client/work_groups.ts";
+} from "../../../lib/queue/client/connection/coordinators.ts";
+import { saveWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { beforeRequests, World } from "../../cli/backup/world.ts";

@@ -2,7 +2,7 @@
 
 import { sleep } from "../../../lib/base/clock.ts";
 import { readBackup } from "../../../lib/cli/backup/backup_file.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import type { World } from "../../cli/backup/world.ts";
 

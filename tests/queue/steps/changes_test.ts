@@ -1,7 +1,7 @@
 /** These tests change the code, the queues or the cluster while jobs with steps are unfinished. */
 
 import { assertEquals } from "@std/assert";
-import { resetWork } from "../../../lib/queue/client/work_groups.ts";
+import { resetWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { emptyRecord } from "../../../lib/queue/coordinator/work_groups/steps/job_record.ts";
 import { MAX_FINISHED_SIGNALS } from "../../../lib/queue/coordinator/work_groups/steps/record_table.ts";

@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { PermanentError } from "../../../lib/queue/client/mod.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { failure, scenario } from "../results/scenario.ts";
 import { messagesIn, untilState } from "./observations.ts";

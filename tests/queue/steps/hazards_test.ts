@@ -4,8 +4,8 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import {
   callCoordinatorOf,
   coordinatorPartitionOf,
-} from "../../../lib/queue/client/coordinators.ts";
-import { JobSteps } from "../../../lib/queue/client/job_steps.ts";
+} from "../../../lib/queue/client/connection/coordinators.ts";
+import { JobSteps } from "../../../lib/queue/client/steps/job_steps.ts";
 import { alterTopicMethod, deliverNoticesMethod } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 import { failure, scenario } from "../results/scenario.ts";

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { displayText } from "../../../lib/base/bytes.ts";
-import { PartitionReads, recordsFrom } from "../../../lib/queue/client/partition_reads.ts";
+import { PartitionReads, recordsFrom } from "../../../lib/queue/client/consumer/partition_reads.ts";
 
 /** Returns the values of all messages of a topic as text, by partition and offset. */
 export async function messagesIn(client, topic: string): Promise<string[]> {

@@ -1,7 +1,7 @@
 /** These tests recover a partition from a replica that lacks its last entries while parents run. */
 
 import { assertEquals } from "@std/assert";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { destroyReplicas, recoverWithLoss } from "../../unclean_recovery.ts";
 import { scenario } from "../results/scenario.ts";

@@ -6,7 +6,7 @@ import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_e
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { explainJobs } from "../../../lib/monitor/explain/job_findings.ts";
 import { allJobReports } from "../../../lib/monitor/explain/job_reports.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { PermanentError } from "../../../lib/queue/client/mod.ts";
 import { Outbox } from "../../../lib/queue/coordinator/work_groups/outbox/outbox.ts";
 import { OutboxSender } from "../../../lib/queue/coordinator/work_groups/outbox/outbox_sender.ts";

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
-import { callCoordinatorOf } from "../../../lib/queue/client/coordinators.ts";
+import { callCoordinatorOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { UNCHANGED_SETTINGS, workMethod } from "../../../lib/queue/protocol/mod.ts";
 import { failure, scenario } from "../results/scenario.ts";
 import { messagesIn, untilState } from "./observations.ts";

@@ -4,8 +4,8 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import { LibrdkafkaRecovery } from "../../../lib/queue/kafka/librdkafka_recovery.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
+import { LibrdkafkaRecovery } from "../../../lib/queue/kafka/transactions/librdkafka_recovery.ts";
 import { commitOf, NO_MEMBER } from "../kafka/groups/fixture.ts";
 import {
   type Connection,

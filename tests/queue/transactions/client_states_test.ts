@@ -7,9 +7,9 @@ import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import type { Client } from "../../../lib/queue/client/client.ts";
-import type { Consumer } from "../../../lib/queue/client/consumer.ts";
-import type { Transaction } from "../../../lib/queue/client/transaction.ts";
-import type { TransactionOptions } from "../../../lib/queue/client/transactions.ts";
+import type { Consumer } from "../../../lib/queue/client/consumer/consumer.ts";
+import type { Transaction } from "../../../lib/queue/client/transactions/transaction.ts";
+import type { TransactionOptions } from "../../../lib/queue/client/transactions/transactions.ts";
 import {
   addParticipantsMethod,
   endTransactionMethod,

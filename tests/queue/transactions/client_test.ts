@@ -3,7 +3,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
-import type { Consumer } from "../../../lib/queue/client/consumer.ts";
+import type { Consumer } from "../../../lib/queue/client/consumer/consumer.ts";
 import { createTopicMethod } from "../../../lib/queue/protocol/mod.ts";
 import { eventually } from "../../real_time.ts";
 import { WholeCluster } from "../access/whole_cluster.ts";

@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { int64At } from "../../../lib/base/bytes.ts";
 import { BATCH_PREFIX_BYTES, field } from "../../../lib/queue/batch/batch_header.ts";
 import { encodeCommand } from "../../../lib/queue/partition/commands.ts";
-import { isMarker } from "../../../lib/queue/kafka/abort_markers.ts";
+import { isMarker } from "../../../lib/queue/kafka/fetch/abort_markers.ts";
 import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
 import { fetchRequest } from "../kafka/client.ts";
 import { type Connection, KafkaCluster, succeed, TOPIC } from "./kafka_cluster.ts";

@@ -6,8 +6,8 @@
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import type {
   ApiName,
   DecodedKafkaResponse,

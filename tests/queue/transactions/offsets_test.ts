@@ -9,7 +9,7 @@ import { type CoordinatorCommand, encodeCommand } from "../../../lib/queue/coord
 import { holdOffsetsResponse } from "../../../lib/queue/coordinator/transactions/pending_offsets.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { CLASSIC_GROUP_MEMBER } from "../../../lib/queue/coordinator/consumer_groups/membership_state.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { encodeCommand as encodePosition } from "../../../lib/queue/partition/commands.ts";
 import { rejectsWith } from "../../refusals.ts";
 import { commitOf, NO_MEMBER } from "../kafka/groups/fixture.ts";

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { displayText } from "../../../lib/base/bytes.ts";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { transactionalIdsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { type Connection, KafkaCluster, succeed, TOPIC } from "./kafka_cluster.ts";
 

@@ -4,8 +4,8 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import { ConnectionTickets } from "../../../lib/queue/kafka/tickets.ts";
+import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
+import { ConnectionTickets } from "../../../lib/queue/kafka/transactions/tickets.ts";
 import { NO_TICKET } from "../../../lib/queue/protocol/mod.ts";
 import { KafkaCluster, succeed, succeedOnRetry, TOPIC } from "./kafka_cluster.ts";
 

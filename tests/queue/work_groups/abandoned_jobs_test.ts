@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
-import type { Job } from "../../../lib/queue/client/job.ts";
+import type { Job } from "../../../lib/queue/client/workers/job.ts";
 import { HandlerWorld } from "./handler_world.ts";
 
 /** Runs a loop until it gets the job at offset 0. Returns the jobs that it has received. */

@@ -8,9 +8,13 @@ import { textOf } from "../../../lib/base/bytes.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { deleteBefore } from "../../../lib/queue/broker/retention.ts";
-import { singleMessageBatch } from "../../../lib/queue/client/one_message.ts";
-import { describeWork, resetWorkTo, resolveDead } from "../../../lib/queue/client/work_groups.ts";
+import { deleteBefore } from "../../../lib/queue/broker/retention/retention.ts";
+import { singleMessageBatch } from "../../../lib/queue/client/producer/one_message.ts";
+import {
+  describeWork,
+  resetWorkTo,
+  resolveDead,
+} from "../../../lib/queue/client/jobs/work_groups.ts";
 import {
   deadLetterOf,
   letterIdentity,

@@ -10,7 +10,7 @@ import { abandonRestore } from "../../../lib/cli/backup/restore_resumable.ts";
 import { restoreIdOf } from "../../../lib/cli/backup/restore_summary.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
-import { workGroups } from "../../../lib/queue/client/work_groups.ts";
+import { workGroups } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { addUserMethod, openRestoreMethod } from "../../../lib/queue/protocol/mod.ts";
 import { PASSWORD, World } from "../../cli/backup/world.ts";
 import { rejectsWith } from "../../refusals.ts";

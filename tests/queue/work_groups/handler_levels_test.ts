@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
-import { describeWork } from "../../../lib/queue/client/work_groups.ts";
+import { describeWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";
 
 Deno.test("at feature level 2, a handler prefetches and fails jobs although its errors are not stored", async () => {

@@ -8,9 +8,9 @@ import {
   type JobHandler,
   JobProcessor,
   type ProcessOptions,
-} from "../../../lib/queue/client/job_processor.ts";
-import type { WorkAccess, WorkOptions } from "../../../lib/queue/client/work_options.ts";
-import { Worker } from "../../../lib/queue/client/worker.ts";
+} from "../../../lib/queue/client/workers/job_processor.ts";
+import type { WorkAccess, WorkOptions } from "../../../lib/queue/client/workers/work_options.ts";
+import { Worker } from "../../../lib/queue/client/workers/worker.ts";
 import type { WorkRequest, WorkResponse, WorkResult } from "../../../lib/queue/protocol/work.ts";
 import { WorkWorld } from "./work_world.ts";
 

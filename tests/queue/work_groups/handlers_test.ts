@@ -4,9 +4,9 @@ import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { sleep } from "../../../lib/base/clock.ts";
 import { ClientClosedError, TrilogError } from "../../../lib/base/errors.ts";
-import type { Job } from "../../../lib/queue/client/job.ts";
-import { PermanentError, reportedErrorOf } from "../../../lib/queue/client/job_errors.ts";
-import { jobValue } from "../../../lib/queue/client/job_message.ts";
+import type { Job } from "../../../lib/queue/client/workers/job.ts";
+import { PermanentError, reportedErrorOf } from "../../../lib/queue/client/workers/job_errors.ts";
+import { jobValue } from "../../../lib/queue/client/jobs/job_message.ts";
 import { stubEnv } from "../../surroundings.ts";
 import { HandlerWorld } from "./handler_world.ts";
 

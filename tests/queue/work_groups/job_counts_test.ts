@@ -3,8 +3,8 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL, SECOND_LEVEL } from "../../../lib/base/levels.ts";
-import { callCoordinatorOf } from "../../../lib/queue/client/coordinators.ts";
-import { describeWork } from "../../../lib/queue/client/work_groups.ts";
+import { callCoordinatorOf } from "../../../lib/queue/client/connection/coordinators.ts";
+import { describeWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
 import { jobCountsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../virtual_cluster.ts";

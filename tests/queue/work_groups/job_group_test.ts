@@ -7,7 +7,7 @@ import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
 import { workLines } from "../../../lib/cli/group/work_view.ts";
 import { jobLines, jobRow, jobTable } from "../../../lib/cli/job/job_view.ts";
 import { type JobListOptions, PermanentError, TrilogError } from "../../../lib/queue/client/mod.ts";
-import { describeWork, jobCountsOf } from "../../../lib/queue/client/work_groups.ts";
+import { describeWork, jobCountsOf } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { restoreJobsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { World } from "../../cli/backup/world.ts";
 

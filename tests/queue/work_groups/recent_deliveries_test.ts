@@ -1,7 +1,7 @@
 /** These tests check the in-memory records of who recently received a job or fetched a message. */
 
 import { assertEquals } from "@std/assert";
-import { Trace } from "../../../lib/queue/broker/tracing.ts";
+import { Trace } from "../../../lib/queue/broker/monitoring/tracing.ts";
 import { RecentDeliveries } from "../../../lib/queue/coordinator/work_groups/dispatch/workers.ts";
 
 Deno.test("a job's workers are remembered in their order, until many others have followed", () => {

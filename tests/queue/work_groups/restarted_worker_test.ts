@@ -5,8 +5,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
-import { JobProcessor } from "../../../lib/queue/client/job_processor.ts";
-import type { WorkAccess } from "../../../lib/queue/client/work_options.ts";
+import { JobProcessor } from "../../../lib/queue/client/workers/job_processor.ts";
+import type { WorkAccess } from "../../../lib/queue/client/workers/work_options.ts";
 import type { WorkRequest } from "../../../lib/queue/protocol/work.ts";
 import { filled, type WorkWorld } from "./work_world.ts";
 

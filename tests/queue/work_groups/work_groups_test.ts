@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import type { Client } from "../../../lib/queue/client/client.ts";
-import { describeWork } from "../../../lib/queue/client/work_groups.ts";
+import { describeWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import {
   describeWorkMethod,
   listOffsetsMethod,

@@ -2,8 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { Worker } from "../../../lib/queue/client/worker.ts";
-import type { WorkAccess, WorkOptions } from "../../../lib/queue/client/work_options.ts";
+import { Worker } from "../../../lib/queue/client/workers/worker.ts";
+import type { WorkAccess, WorkOptions } from "../../../lib/queue/client/workers/work_options.ts";
 import { UNCHANGED_SETTINGS, type WorkRequest } from "../../../lib/queue/protocol/work.ts";
 import { filled, WorkWorld } from "./work_world.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import { textOf } from "../../../lib/base/bytes.ts";
-import type { Job } from "../../../lib/queue/client/job.ts";
+import type { Job } from "../../../lib/queue/client/workers/job.ts";
 import { TICK_HEADER } from "../../../lib/queue/protocol/mod.ts";
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { HOUR_MS, INTERVAL_MS, type Site, TOLERANCE_MS, type Workload } from "./site.ts";

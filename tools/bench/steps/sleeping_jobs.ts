@@ -4,7 +4,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import type { Queue } from "../../../lib/queue/client/mod.ts";
 import { eventually, type Harness, nowMs, sleep } from "../../../tests/e2e/harness.ts";
 import { formatInteger } from "../figures.ts";

@@ -8,7 +8,7 @@ import { utf8 } from "../../../base/bytes.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import type { Prng } from "../../../base/prng.ts";
-import { Producer } from "../../../queue/client/producer.ts";
+import { Producer } from "../../../queue/client/producer/producer.ts";
 import type { Cluster } from "../../../verify/sim/cluster.ts";
 import { SimProcess } from "../../../verify/sim/process.ts";
 import { PartitionObservations } from "../../../verify/sim/queue_audit.ts";

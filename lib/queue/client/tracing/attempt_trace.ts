@@ -3,7 +3,7 @@
 import { utf8 } from "../../../base/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { bytesOfAllSent, MAX_SENT_BYTES, type SentMessage } from "../../protocol/job_messages.ts";
-import type { Job } from "../job.ts";
+import type { Job } from "../workers/job.ts";
 import {
   addressAttributes,
   type Carrier,

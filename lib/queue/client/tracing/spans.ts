@@ -5,8 +5,8 @@
 
 import { displayText } from "../../../base/bytes.ts";
 import { isError, TrilogError } from "../../../base/errors.ts";
-import { reportedErrorOf } from "../job_errors.ts";
-import type { OutgoingHeader } from "../outgoing.ts";
+import { reportedErrorOf } from "../workers/job_errors.ts";
+import type { OutgoingHeader } from "../producer/outgoing.ts";
 import type { OpenTelemetryApi } from "./open_telemetry.ts";
 
 export type Context = object;

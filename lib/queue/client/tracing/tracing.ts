@@ -1,8 +1,8 @@
 /** This module traces the jobs that a client adds, and starts the traces of those that it runs. */
 
-import type { Enqueued, EnqueueOptions } from "../enqueue_options.ts";
-import type { Job } from "../job.ts";
-import { headerList } from "../job_message.ts";
+import type { Enqueued, EnqueueOptions } from "../jobs/enqueue_options.ts";
+import type { Job } from "../workers/job.ts";
+import { headerList } from "../jobs/job_message.ts";
 import { AttemptTrace } from "./attempt_trace.ts";
 import type { OpenTelemetryApi } from "./open_telemetry.ts";
 import { addressAttributes, headersToAdd, type Span, SPAN_KINDS, Spans } from "./spans.ts";

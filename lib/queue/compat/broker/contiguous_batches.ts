@@ -14,7 +14,7 @@ import { endOffsetOf, recordsAsStored } from "../../batch/batch_reader.ts";
 import { BatchBuilder } from "../../batch/batch_writer.ts";
 import { isLargeMessage } from "../../batch/size_limits.ts";
 import type { FetchRequest, FetchResponse } from "../../protocol/mod.ts";
-import type { FetchService, ResponsePath } from "../../broker/fetching.ts";
+import type { FetchService, ResponsePath } from "../../broker/fetch/fetching.ts";
 import type { ServedPartition } from "../../broker/served_partition.ts";
 
 /** Serves a fetch, and splits the batches if the client does not accept gaps. */

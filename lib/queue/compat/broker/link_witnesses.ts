@@ -7,7 +7,7 @@
 import type { TcpPeers } from "../../../consensus/net/peers.ts";
 import type { Caller } from "../../../consensus/net/rpc_client.ts";
 import type { ReplicaId } from "../../../consensus/raft/types.ts";
-import type { LatestAssignments } from "../../broker/latest_assignments.ts";
+import type { LatestAssignments } from "../../broker/replicas/latest_assignments.ts";
 import { callMethod } from "../../protocol/calls.ts";
 import { leadersMethod } from "../../protocol/mod.ts";
 

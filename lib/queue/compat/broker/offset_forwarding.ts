@@ -4,7 +4,7 @@
  * feature level 2 on, the leader forwards the requests to the coordinators.
  */
 
-import type { CommittedOffsets } from "../../broker/committed_offsets.ts";
+import type { CommittedOffsets } from "../../broker/links/committed_offsets.ts";
 import type { ServedPartition } from "../../broker/served_partition.ts";
 import type { GroupOffsets } from "../../coordinator/service/offset_service.ts";
 

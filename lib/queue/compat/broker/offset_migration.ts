@@ -8,14 +8,14 @@
 import { TrilogError } from "../../../base/errors.ts";
 import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import { raiseLevel, requireLevel } from "../../broker/feature_level.ts";
-import { coordinatorPartitionOfOwner, type Owner } from "../../broker/offset_owners.ts";
-import type { CommittedOffsets } from "../../broker/committed_offsets.ts";
-import type { CoordinatorLink } from "../../broker/coordinator_link.ts";
+import { coordinatorPartitionOfOwner, type Owner } from "../../broker/links/offset_owners.ts";
+import type { CommittedOffsets } from "../../broker/links/committed_offsets.ts";
+import type { CoordinatorLink } from "../../broker/links/coordinator_link.ts";
 import type { ServedPartition } from "../../broker/served_partition.ts";
 import {
   coordinatorPartitionOf,
   coordinatorPartitionOfConsumer,
-} from "../../client/coordinators.ts";
+} from "../../client/connection/coordinators.ts";
 import type { UnmigratedOffsets } from "../../coordinator/service/offset_cleaning.ts";
 import { encodeCommand } from "../../partition/commands.ts";
 import {

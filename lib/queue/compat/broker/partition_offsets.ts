@@ -6,7 +6,7 @@
 import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import type { CoordinatorPreparation } from "../../broker/feature_level.ts";
-import { type Owner, ownerFields } from "../../broker/offset_owners.ts";
+import { type Owner, ownerFields } from "../../broker/links/offset_owners.ts";
 import type { ServedPartition } from "../../broker/served_partition.ts";
 import {
   lookUpOffset,

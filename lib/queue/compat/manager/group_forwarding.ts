@@ -12,8 +12,11 @@ import { limits } from "../../../base/limits.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import { principalName } from "../../access/access.ts";
 import { requesterOf } from "../../access/delegation.ts";
-import { callCoordinators } from "../../client/group_requests.ts";
-import { type CoordinatorAccess, coordinatorPartitionOf } from "../../client/coordinators.ts";
+import { callCoordinators } from "../../client/consumer/group_requests.ts";
+import {
+  type CoordinatorAccess,
+  coordinatorPartitionOf,
+} from "../../client/connection/coordinators.ts";
 import type {
   GroupContext,
   GroupLeadership,

@@ -6,9 +6,9 @@ import { SCHEDULES_LEVEL } from "../../../base/levels.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import { type Access, CLUSTER } from "../../access/access.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
-import type { PartitionRequest } from "../../client/access.ts";
+import type { PartitionRequest } from "../../client/connection/access.ts";
 import type { Client } from "../../client/client.ts";
-import { coordinatorPartitionOf } from "../../client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
 import {
   COORDINATOR_TOPIC,
   deleteScheduleMethod,

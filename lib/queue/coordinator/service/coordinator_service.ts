@@ -19,7 +19,7 @@ import { backdatedCommands } from "../../../consensus/multiraft/backdated_entrie
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { Access } from "../../access/access.ts";
 import { effectiveCall } from "../../access/delegation.ts";
-import type { PartitionRequest } from "../../client/access.ts";
+import type { PartitionRequest } from "../../client/connection/access.ts";
 import type { Client } from "../../client/client.ts";
 import {
   WorkGroupCoordinator,

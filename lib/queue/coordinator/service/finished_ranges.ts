@@ -1,7 +1,7 @@
 /**
  * PURE. This module lists the offsets of a partition that all groups of one coordinator partition
  * have finished, so that the partition's leader can remove their messages (see
- * `../../broker/open_job_compaction.ts`). The list names finished offsets rather than open ones, so
+ * `../../broker/retention/open_job_compaction.ts`). The list names finished offsets rather than open ones, so
  * that an offset about which nothing is known is kept.
  */
 

@@ -13,8 +13,8 @@ import {
 } from "../../../base/levels.ts";
 import { resolvesWithin } from "../../../base/retry.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
-import type { PartitionRequest } from "../../client/access.ts";
-import { formatJobAddress } from "../../client/job_address.ts";
+import type { PartitionRequest } from "../../client/connection/access.ts";
+import { formatJobAddress } from "../../client/jobs/job_address.ts";
 import { requireLogin } from "../../protocol/calls.ts";
 import {
   changeJobsMethod,

@@ -3,8 +3,8 @@
 import { type Clock, sleep } from "../../../base/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
-import { findJobIdHolders } from "../../client/job_ids.ts";
-import { validJobId } from "../../client/job_message.ts";
+import { findJobIdHolders } from "../../client/jobs/job_ids.ts";
+import { validJobId } from "../../client/jobs/job_message.ts";
 import {
   hasEnded,
   highWatermarkMethod,

@@ -12,7 +12,7 @@ import { utf8 } from "../../../base/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import type { Packable } from "../../../base/msgpack.ts";
-import type { PartitionRequest } from "../../client/access.ts";
+import type { PartitionRequest } from "../../client/connection/access.ts";
 import {
   claimMethod,
   commitMethod,

@@ -1,7 +1,7 @@
 /** This module makes the requests of a coordinator's outbox, with the authority of a server. */
 
 import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
-import { callCoordinatorOf } from "../../client/coordinators.ts";
+import { callCoordinatorOf } from "../../client/connection/coordinators.ts";
 import {
   appendOutboxMethod,
   deliverNoticesMethod,

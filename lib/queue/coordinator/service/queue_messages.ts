@@ -9,8 +9,8 @@ import { type BatchRecord, endOffsetOf } from "../../batch/batch_reader.ts";
 import { RangeSelection } from "../../batch/range_selection.ts";
 import type { OffsetRange } from "../../batch/record_selection.ts";
 import type { Client } from "../../client/client.ts";
-import { sendOneMessage } from "../../client/one_message.ts";
-import { recordsFrom } from "../../client/partition_reads.ts";
+import { sendOneMessage } from "../../client/producer/one_message.ts";
+import { recordsFrom } from "../../client/consumer/partition_reads.ts";
 import {
   COORDINATOR_TOPIC,
   fetchMethod,

@@ -8,7 +8,7 @@ import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { errorReason } from "../../../base/failures.ts";
 import type { Access, Principal } from "../../access/access.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
-import { callCoordinatorOf } from "../../client/coordinators.ts";
+import { callCoordinatorOf } from "../../client/connection/coordinators.ts";
 import {
   bytesOfAllSent,
   COORDINATOR_TOPIC,

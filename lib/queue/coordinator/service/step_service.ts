@@ -3,8 +3,8 @@
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { visible } from "../../../base/visible.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
-import { idempotencyKeyOf, stepKeyOf } from "../../client/idempotency_key.ts";
-import { formatJobAddress } from "../../client/job_address.ts";
+import { idempotencyKeyOf, stepKeyOf } from "../../client/workers/idempotency_key.ts";
+import { formatJobAddress } from "../../client/jobs/job_address.ts";
 import {
   bytesOfAllSent,
   childHeaderIn,

@@ -4,8 +4,11 @@
  * query.
  */
 
-import type { PartitionRequest } from "../../client/access.ts";
-import { callCoordinatorPartition, type CoordinatorAccess } from "../../client/coordinators.ts";
+import type { PartitionRequest } from "../../client/connection/access.ts";
+import {
+  callCoordinatorPartition,
+  type CoordinatorAccess,
+} from "../../client/connection/coordinators.ts";
 import {
   COORDINATOR_PARTITIONS,
   type RequestOf,

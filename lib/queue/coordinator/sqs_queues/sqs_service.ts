@@ -5,7 +5,7 @@ import { TrilogError } from "../../../base/errors.ts";
 import { SQS_LEVEL } from "../../../base/levels.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
-import type { PartitionRequest } from "../../client/access.ts";
+import type { PartitionRequest } from "../../client/connection/access.ts";
 import type { Client } from "../../client/client.ts";
 import { validDelayMs } from "../../protocol/delays.ts";
 import type { Method, RequestOf } from "../../protocol/method.ts";

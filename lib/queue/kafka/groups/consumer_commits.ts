@@ -6,7 +6,7 @@
 
 import { describeGroupMethod } from "../../protocol/mod.ts";
 import type { RequestContext } from "../dispatcher.ts";
-import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
+import { kafkaError, type KafkaErrorCode } from "../wire/error_codes.ts";
 import type { ConsumerMembers } from "./consumers.ts";
 import { groupErrorOf, type GroupsHost, REQUEST_TIMEOUT_MS } from "./host.ts";
 

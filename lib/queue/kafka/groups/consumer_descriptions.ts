@@ -10,9 +10,9 @@ import {
   kafkaGroupsMethod,
   type KafkaGroupView,
 } from "../../protocol/mod.ts";
-import { groupOperations } from "../authorized_operations.ts";
+import { groupOperations } from "../security/authorized_operations.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
-import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
+import { kafkaError, type KafkaErrorCode } from "../wire/error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
 import { mapInSlices } from "../time_slicing.ts";
 import {

@@ -21,9 +21,9 @@ import {
 import { whyNotConvertible } from "../../protocol/classic_consumers.ts";
 import { displayGroupName, storedGroupName } from "../../protocol/group_names.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
-import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
+import { kafkaError, type KafkaErrorCode } from "../wire/error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
-import { NamePattern } from "../name_pattern.ts";
+import { NamePattern } from "./name_pattern.ts";
 import { TimeSlice } from "../time_slicing.ts";
 import {
   groupErrorOf,

@@ -6,13 +6,13 @@
 import type { ClientOrigin } from "../../../consensus/net/client_origin.ts";
 import { GROUP_MIGRATION_LEVEL } from "../../../base/levels.ts";
 import { delegatedPartitions, requesterOf } from "../../access/delegation.ts";
-import type { PartitionRequest } from "../../client/access.ts";
+import type { PartitionRequest } from "../../client/connection/access.ts";
 import {
   callCoordinatorPartition,
   type CoordinatorAccess,
   isCoordinatorTopicMissing,
-} from "../../client/coordinators.ts";
-import { settingsOfWork } from "../../client/work_groups.ts";
+} from "../../client/connection/coordinators.ts";
+import { settingsOfWork } from "../../client/jobs/work_groups.ts";
 import {
   kafkaGroupsMethod,
   type KafkaGroupView,
@@ -21,11 +21,11 @@ import {
   type Requester,
 } from "../../protocol/mod.ts";
 import type { KafkaPeer, RequestContext } from "../dispatcher.ts";
-import { kafkaError, type KafkaErrorCode, kafkaErrorOf } from "../error_codes.ts";
+import { kafkaError, type KafkaErrorCode, kafkaErrorOf } from "../wire/error_codes.ts";
 import { storedGroupName } from "../../protocol/group_names.ts";
 import type { KafkaHost } from "../host.ts";
 import type { KafkaResponse } from "../messages/mod.ts";
-import type { TopicIds } from "../topic_ids.ts";
+import type { TopicIds } from "../cluster/topic_ids.ts";
 import { type ErrorCode, isTemporary, toTrilogError } from "../../../base/errors.ts";
 
 /** A broker as Kafka clients see it. */

@@ -27,7 +27,7 @@ import { CLUSTER } from "../../access/access.ts";
 import { topicsOrAny } from "../../access/group_visibility.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import { type Handler, type RequestContext, requireLogin } from "../dispatcher.ts";
-import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
+import { kafkaError, type KafkaErrorCode } from "../wire/error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
 import type { MembersHost, NamedMember } from "./permissions.ts";
 import {

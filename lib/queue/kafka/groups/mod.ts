@@ -14,10 +14,10 @@ import {
   storedOffsetsGroupName,
 } from "../../protocol/group_names.ts";
 import { deleteGroupMethod, kafkaGroupsMethod, type KafkaGroupView } from "../../protocol/mod.ts";
-import { groupOperations } from "../authorized_operations.ts";
-import { grantTicketInAdvance } from "../coordinator_tickets.ts";
+import { groupOperations } from "../security/authorized_operations.ts";
+import { grantTicketInAdvance } from "../transactions/coordinator_tickets.ts";
 import type { Handler, Handlers, KafkaPeer, RequestContext } from "../dispatcher.ts";
-import { kafkaError } from "../error_codes.ts";
+import { kafkaError } from "../wire/error_codes.ts";
 import { mapInSlices } from "../time_slicing.ts";
 import {
   groupErrorOf,

@@ -2,14 +2,14 @@
 
 import { toTrilogError } from "../../../base/errors.ts";
 import { isValidName } from "../../../base/limits.ts";
-import type { PartitionPin } from "../../client/access.ts";
+import type { PartitionPin } from "../../client/connection/access.ts";
 import { storedOffsetsGroupName } from "../../protocol/group_names.ts";
 import { type KafkaGroupView, storedOffsetMethod } from "../../protocol/mod.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
-import { kafkaError } from "../error_codes.ts";
+import { kafkaError } from "../wire/error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
 import { mapInSlices, mapPartitions } from "../time_slicing.ts";
-import { withTopicNames } from "../topic_ids.ts";
+import { withTopicNames } from "../cluster/topic_ids.ts";
 import type { ConsumerMembers } from "./consumers.ts";
 import {
   type GroupsHost,

@@ -7,7 +7,7 @@ import { isTemporary } from "../../../base/errors.ts";
 import { utf8 } from "../../../base/bytes.ts";
 import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
-import { PartitionReads } from "../../client/partition_reads.ts";
+import { PartitionReads } from "../../client/consumer/partition_reads.ts";
 import {
   describeGroupMethod,
   type KafkaGroupView,
@@ -18,10 +18,10 @@ import {
 import { COMMIT_REQUEST_PREFIX } from "../../protocol/groups.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
-import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
+import { kafkaError, type KafkaErrorCode } from "../wire/error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
 import { mapInSlices, TimeSlice } from "../time_slicing.ts";
-import { withTopicNames } from "../topic_ids.ts";
+import { withTopicNames } from "../cluster/topic_ids.ts";
 import {
   groupErrorOf,
   type GroupsHost,

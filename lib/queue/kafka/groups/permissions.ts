@@ -9,7 +9,7 @@ import { topicsOrAny } from "../../access/group_visibility.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import type { KafkaGroupView } from "../../protocol/mod.ts";
 import type { KafkaPeer, RequestContext } from "../dispatcher.ts";
-import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
+import { kafkaError, type KafkaErrorCode } from "../wire/error_codes.ts";
 import {
   type GroupsHost,
   isServerAssigned,

@@ -9,18 +9,18 @@ import { crc32c } from "../../../base/crc32c.ts";
 import { errorFromWire, toTrilogError, type WireError } from "../../../base/errors.ts";
 import { isValidName } from "../../../base/limits.ts";
 import { RecentMap } from "../../../base/lru.ts";
-import { coordinatorPartitionOf } from "../../client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
 import {
   type RequestOf,
   type ResponseOf,
   type TransactionalOffset,
   transactionOffsetsMethod,
 } from "../../protocol/mod.ts";
-import { TicketRejected, usesTickets, withTicket } from "../coordinator_tickets.ts";
+import { TicketRejected, usesTickets, withTicket } from "../transactions/coordinator_tickets.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
-import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
+import { kafkaError, type KafkaErrorCode } from "../wire/error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
-import { whyNoTransaction } from "../producer_errors.ts";
+import { whyNoTransaction } from "../transactions/producer_errors.ts";
 import { currentGrants } from "./consumer_commits.ts";
 import {
   type GroupsHost,

@@ -1,7 +1,7 @@
 /** PURE. This module declares the schemas of ApiVersions, Metadata and DescribeCluster. */
 
-import { api } from "../api.ts";
-import * as t from "../schema.ts";
+import { api } from "../wire/api.ts";
+import * as t from "../wire/schema.ts";
 import { responseStatus, UNKNOWN_OPERATIONS } from "./common.ts";
 
 export const ApiVersions = api({

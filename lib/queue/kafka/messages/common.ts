@@ -1,6 +1,6 @@
 /** PURE. This module declares the fields that the schemas of several APIs have in common. */
 
-import * as t from "../schema.ts";
+import * as t from "../wire/schema.ts";
 
 /** The value of an `authorizedOperations` field when the operations are not reported. */
 export const UNKNOWN_OPERATIONS = -(2 ** 31);

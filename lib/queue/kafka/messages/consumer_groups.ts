@@ -3,8 +3,8 @@
  * (KIP-848).
  */
 
-import { api } from "../api.ts";
-import * as t from "../schema.ts";
+import { api } from "../wire/api.ts";
+import * as t from "../wire/schema.ts";
 import {
   describedAssignment,
   groupDescription,

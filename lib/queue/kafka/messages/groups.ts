@@ -3,8 +3,8 @@
  * offsets.
  */
 
-import { api } from "../api.ts";
-import * as t from "../schema.ts";
+import { api } from "../wire/api.ts";
+import * as t from "../wire/schema.ts";
 import { outcome, throttleTimeMs, topicErrors, UNKNOWN_OPERATIONS } from "./common.ts";
 
 /** The instance id of a static member (KIP-345), or null for a dynamic member. */

@@ -1,6 +1,6 @@
 /** PURE. This module lists every supported API under its name in Kafka's protocol guide. */
 
-import type { InputOf, ReadOf } from "../schema.ts";
+import type { InputOf, ReadOf } from "../wire/schema.ts";
 import * as cluster from "./cluster.ts";
 import * as consumerGroups from "./consumer_groups.ts";
 import * as groups from "./groups.ts";

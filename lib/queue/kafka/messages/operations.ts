@@ -3,8 +3,8 @@
  * cluster and move partitions.
  */
 
-import { api } from "../api.ts";
-import * as t from "../schema.ts";
+import { api } from "../wire/api.ts";
+import * as t from "../wire/schema.ts";
 import { outcome, partitionOutcomes, responseStatus, throttleTimeMs } from "./common.ts";
 
 export const DescribeLogDirs = api({

@@ -2,8 +2,8 @@
  * PURE. This module declares the schemas of the APIs that write, read, look up and delete records.
  */
 
-import { api } from "../api.ts";
-import * as t from "../schema.ts";
+import { api } from "../wire/api.ts";
+import * as t from "../wire/schema.ts";
 import { throttleTimeMs } from "./common.ts";
 
 /** The types of the leader hints (KIP-951). */

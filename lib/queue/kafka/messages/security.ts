@@ -2,8 +2,8 @@
  * PURE. This module declares the schemas of the APIs for SASL logins, SCRAM credentials and ACLs.
  */
 
-import { api } from "../api.ts";
-import * as t from "../schema.ts";
+import { api } from "../wire/api.ts";
+import * as t from "../wire/schema.ts";
 import { outcome, responseStatus, throttleTimeMs } from "./common.ts";
 
 export const DescribeUserScramCredentials = api({

@@ -3,8 +3,8 @@
  * group acquire and acknowledge individual messages.
  */
 
-import { api } from "../api.ts";
-import * as t from "../schema.ts";
+import { api } from "../wire/api.ts";
+import * as t from "../wire/schema.ts";
 import {
   describedAssignment,
   groupDescription,

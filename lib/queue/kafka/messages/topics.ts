@@ -3,8 +3,8 @@
  * and their settings.
  */
 
-import { api } from "../api.ts";
-import * as t from "../schema.ts";
+import { api } from "../wire/api.ts";
+import * as t from "../wire/schema.ts";
 import { outcome, throttleTimeMs, UNKNOWN_OPERATIONS } from "./common.ts";
 
 /**

@@ -4,8 +4,8 @@
  * the broker does not announce the feature `transaction.version`.
  */
 
-import { api } from "../api.ts";
-import * as t from "../schema.ts";
+import { api } from "../wire/api.ts";
+import * as t from "../wire/schema.ts";
 import { throttleTimeMs, topicErrors } from "./common.ts";
 
 const producer = { producerId: t.int64, producerEpoch: t.int16 } as const;

@@ -9,7 +9,7 @@ import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { Retry } from "../../../base/retry.ts";
 import { formatAddress } from "../../../consensus/net/address.ts";
 import type { Sockets } from "../../../consensus/net/socket.ts";
-import { kafkaError } from "../error_codes.ts";
+import { kafkaError } from "../wire/error_codes.ts";
 import {
   type ApiName,
   apis,

@@ -7,8 +7,8 @@ import type { Clock } from "../../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { withTimeout } from "../../../base/retry.ts";
 import type { Socket, Sockets } from "../../../consensus/net/socket.ts";
-import { FrameReader } from "../frame_reader.ts";
-import { readResponse, writeRequest } from "../frames.ts";
+import { FrameReader } from "../wire/frame_reader.ts";
+import { readResponse, writeRequest } from "../wire/frames.ts";
 import type { ApiName, DecodedKafkaResponse, KafkaRequestInput } from "../messages/mod.ts";
 
 const CLIENT_ID = "trilog-mirror";

@@ -7,7 +7,7 @@ import { textOf, utf8 } from "../../../base/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { MIN_ITERATIONS } from "../../../consensus/net/credentials.ts";
 import { MAX_ITERATIONS, PasswordKeys } from "../../../consensus/net/scram.ts";
-import { kafkaError } from "../error_codes.ts";
+import { kafkaError } from "../wire/error_codes.ts";
 import type { DecodedKafkaResponse, KafkaRequestInput } from "../messages/mod.ts";
 
 export interface RemoteUser {

@@ -10,7 +10,7 @@ import { Retry } from "../../../base/retry.ts";
 import { NO_PRODUCER, renumberBatch } from "../../batch/batch_header.ts";
 import { type BatchBuilder } from "../../batch/batch_writer.ts";
 import type { Compression } from "../../batch/compression.ts";
-import { kafkaError } from "../error_codes.ts";
+import { kafkaError } from "../wire/error_codes.ts";
 import type { RemoteCluster } from "./cluster.ts";
 
 const PRODUCE_VERSION = 3;

@@ -1,7 +1,7 @@
 /** This module implements the actions that read and set the attributes of a queue. */
 
-import type { MessageCounts } from "../../client/sqs_queue.ts";
-import { settingsOfWork } from "../../client/work_groups.ts";
+import type { MessageCounts } from "../../client/jobs/sqs_queue.ts";
+import { settingsOfWork } from "../../client/jobs/work_groups.ts";
 import { isForeignGroupError, sqsGroupOf } from "../../protocol/mod.ts";
 import { redriveOf } from "../../protocol/sqs_redrive.ts";
 import type { Action, ActionContext } from "../action.ts";

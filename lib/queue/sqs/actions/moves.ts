@@ -2,7 +2,7 @@
 
 import { displayText, utf8 } from "../../../base/bytes.ts";
 import type { Permission } from "../../access/access.ts";
-import type { MoveTask } from "../../client/sqs_queue.ts";
+import type { MoveTask } from "../../client/jobs/sqs_queue.ts";
 import type { UnsentLetters } from "../../protocol/mod.ts";
 import { nameInArn } from "../../protocol/sqs_redrive.ts";
 import type { Action, ActionContext } from "../action.ts";

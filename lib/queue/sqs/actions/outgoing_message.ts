@@ -3,8 +3,8 @@
 import { utf8 } from "../../../base/bytes.ts";
 import { MAX_DELAY_MS } from "../../protocol/mod.ts";
 import { QUEUE_DELAY_HEADER } from "../../protocol/sqs.ts";
-import { withJobHeaders } from "../../client/job_message.ts";
-import { type EncodedMessage, encodeMessage } from "../../client/outgoing.ts";
+import { withJobHeaders } from "../../client/jobs/job_message.ts";
+import { type EncodedMessage, encodeMessage } from "../../client/producer/outgoing.ts";
 import type { ActionContext, Input } from "../action.ts";
 import { missingParameterError, SqsError } from "../errors.ts";
 import type { Queue } from "./catalog.ts";

@@ -2,7 +2,7 @@
 
 import { isValidName } from "../../../base/limits.ts";
 import type { Permission } from "../../access/access.ts";
-import { SqsQueue } from "../../client/sqs_queue.ts";
+import { SqsQueue } from "../../client/jobs/sqs_queue.ts";
 import { configureTopicMethod } from "../../protocol/mod.ts";
 import type { ActionContext } from "../action.ts";
 import { noSuchQueueError } from "../errors.ts";

@@ -7,7 +7,7 @@
 import { TrilogError } from "../../../base/errors.ts";
 import { withTimeout } from "../../../base/retry.ts";
 import type { Client } from "../../client/client.ts";
-import type { Producer } from "../../client/producer.ts";
+import type { Producer } from "../../client/producer/producer.ts";
 import {
   type Consistency,
   metadataMethod,

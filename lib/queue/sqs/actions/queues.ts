@@ -2,7 +2,7 @@
 
 import { displayText, utf8 } from "../../../base/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
-import { SqsQueue } from "../../client/sqs_queue.ts";
+import { SqsQueue } from "../../client/jobs/sqs_queue.ts";
 import {
   createConfiguredTopicMethod,
   deleteTopicMethod,

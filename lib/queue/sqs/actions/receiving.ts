@@ -1,6 +1,6 @@
 /** This module implements the actions that receive and delete messages and change their visibility. */
 
-import type { ReceiptResult } from "../../client/sqs_queue.ts";
+import type { ReceiptResult } from "../../client/jobs/sqs_queue.ts";
 import type { Action, ActionContext } from "../action.ts";
 import { missingParameterError, type SqsError } from "../errors.ts";
 import {

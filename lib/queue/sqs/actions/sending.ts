@@ -1,9 +1,9 @@
 /** This module implements the actions that send messages. */
 
 import { limits } from "../../../base/limits.ts";
-import { enqueueBatch } from "../../client/enqueue_batch.ts";
-import { identityOf } from "../../client/job_ids.ts";
-import type { Delivered } from "../../client/producer_options.ts";
+import { enqueueBatch } from "../../client/jobs/enqueue_batch.ts";
+import { identityOf } from "../../client/jobs/job_ids.ts";
+import type { Delivered } from "../../client/producer/producer_options.ts";
 import type { Action, ActionContext, Output } from "../action.ts";
 import { SqsError, toSqsError } from "../errors.ts";
 import { batchResponse, checkEntries, onlyResult, orRefusal, runAccepted } from "./batches.ts";

@@ -9,7 +9,7 @@
  */
 
 import { limits } from "../../../base/limits.ts";
-import { raftGroupName } from "../../../queue/broker/replica_manifest.ts";
+import { raftGroupName } from "../../../queue/broker/replicas/replica_manifest.ts";
 import type { MetadataView } from "../../../queue/metadata/state.ts";
 import type { Deployment } from "./deployment.ts";
 import { type Machine, METADATA_GROUP } from "./machine.ts";

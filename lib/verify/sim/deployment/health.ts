@@ -3,7 +3,7 @@
  * recovered after all faults have ended. If not, the module describes the deployment's state.
  */
 
-import { raftGroupName } from "../../../queue/broker/replica_manifest.ts";
+import { raftGroupName } from "../../../queue/broker/replicas/replica_manifest.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { votersAmong } from "../../../consensus/node/member_plan.ts";
 import { replicationFactorOf } from "../../../queue/metadata/replication_factor.ts";

@@ -4,7 +4,7 @@
  */
 
 import { utf8 } from "../../../../lib/base/bytes.ts";
-import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../../lib/queue/kafka/wire/error_codes.ts";
 import type {
   ApiName,
   DecodedKafkaResponse,

@@ -7,7 +7,7 @@ import * as t from "../../../../lib/base/codec.ts";
 import { errorFromWire, toTrilogError, type WireError } from "../../../../lib/base/errors.ts";
 import { raftViewMethod } from "../../../../lib/consensus/node/raft_view.ts";
 import { brokerDelegatedMethod } from "../../../../lib/queue/access/delegation.ts";
-import { releaseMethod } from "../../../../lib/queue/broker/rebuilding.ts";
+import { releaseMethod } from "../../../../lib/queue/broker/recovery/rebuilding.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../../lib/queue/coordinator/work_groups/work_rules.ts";
 import { changeManagersMethod } from "../../../../lib/queue/manager/change_managers.ts";
 import { levelMethod } from "../../../../lib/queue/manager/cluster_level.ts";

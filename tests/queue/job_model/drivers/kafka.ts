@@ -5,7 +5,7 @@ import { sleep } from "../../../../lib/base/clock.ts";
 import { KeyedMutex } from "../../../../lib/base/keyed_mutex.ts";
 import { batchesIn, recordsOf } from "../../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../../lib/queue/batch/batch_writer.ts";
-import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../../lib/queue/kafka/wire/error_codes.ts";
 import { RawKafkaClient } from "../../kafka/client.ts";
 import type { Counts, JobRequest, Outcome } from "../model/history.ts";
 import { MAX_JOB_BYTES } from "../model/safety.ts";

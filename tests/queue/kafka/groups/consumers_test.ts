@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../../lib/queue/kafka/wire/error_codes.ts";
 import type { KafkaRequestInput } from "../../../../lib/queue/kafka/messages/mod.ts";
 import { GroupsWorld, TOPIC_ID } from "./fixture.ts";
 

@@ -5,13 +5,13 @@
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { utf8 } from "../../../../lib/base/bytes.ts";
 import { sleep } from "../../../../lib/base/clock.ts";
-import { CoordinatorLink } from "../../../../lib/queue/broker/coordinator_link.ts";
+import { CoordinatorLink } from "../../../../lib/queue/broker/links/coordinator_link.ts";
 import {
   commitKafkaOffset,
   fetchKafkaOffset,
   type GroupOffsets,
 } from "../../../../lib/queue/coordinator/service/offset_service.ts";
-import { CommittedOffsets } from "../../../../lib/queue/broker/committed_offsets.ts";
+import { CommittedOffsets } from "../../../../lib/queue/broker/links/committed_offsets.ts";
 import type { ServedPartition } from "../../../../lib/queue/broker/served_partition.ts";
 import { Dispatcher } from "../../../../lib/queue/kafka/dispatcher.ts";
 import type { GroupsHost } from "../../../../lib/queue/kafka/groups/host.ts";

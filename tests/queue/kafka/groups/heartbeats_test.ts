@@ -5,7 +5,7 @@
 
 import { assertEquals } from "@std/assert";
 import { COPARTITIONING_LEVEL, THIRD_LEVEL } from "../../../../lib/base/levels.ts";
-import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../../lib/queue/kafka/wire/error_codes.ts";
 import type { KafkaRequestInput } from "../../../../lib/queue/kafka/messages/mod.ts";
 import { reserveGenerationMethod } from "../../../../lib/queue/protocol/mod.ts";
 import { GroupCluster } from "../../consumer_groups/group_cluster.ts";

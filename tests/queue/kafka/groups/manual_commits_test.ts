@@ -1,8 +1,8 @@
 /** These tests check the generations of consumers that commit without joining their group. */
 
 import { assertEquals } from "@std/assert";
-import { setCommittedOffsets } from "../../../../lib/queue/client/group_offsets.ts";
-import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
+import { setCommittedOffsets } from "../../../../lib/queue/client/consumer/group_offsets.ts";
+import { kafkaError } from "../../../../lib/queue/kafka/wire/error_codes.ts";
 import { describeGroupMethod } from "../../../../lib/queue/protocol/mod.ts";
 import { GroupCluster } from "../../consumer_groups/group_cluster.ts";
 import { commitOf, joinOf, NO_MEMBER } from "./fixture.ts";

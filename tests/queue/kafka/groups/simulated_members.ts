@@ -5,7 +5,7 @@
 
 import { concatBytes } from "../../../../lib/base/bytes.ts";
 import { sleep } from "../../../../lib/base/clock.ts";
-import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../../lib/queue/kafka/wire/error_codes.ts";
 import type { ApiName, KafkaRequestInput } from "../../../../lib/queue/kafka/messages/mod.ts";
 import { RemoteConnection } from "../../../../lib/queue/kafka/remote/connection.ts";
 import {

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { systemClock } from "../../../../lib/base/system_clock.ts";
 import type { Socket } from "../../../../lib/consensus/net/socket.ts";
-import { writeResponse } from "../../../../lib/queue/kafka/frames.ts";
+import { writeResponse } from "../../../../lib/queue/kafka/wire/frames.ts";
 import { RemoteCluster } from "../../../../lib/queue/kafka/remote/cluster.ts";
 import { VirtualClock } from "../../../virtual_time.ts";
 

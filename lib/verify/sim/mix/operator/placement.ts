@@ -3,7 +3,7 @@
 import { limits } from "../../../../base/limits.ts";
 import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration } from "../../../../base/units.ts";
-import { raftGroupName } from "../../../../queue/broker/replica_manifest.ts";
+import { raftGroupName } from "../../../../queue/broker/replicas/replica_manifest.ts";
 import type { Partition } from "../../../../queue/metadata/state.ts";
 import {
   COORDINATOR_TOPIC,

@@ -10,7 +10,7 @@ import {
   requestRecovery,
 } from "../../../../cli/cluster/partition_recovery.ts";
 import { managerCaller } from "../../../../cli/shared/managers_client.ts";
-import { raftGroupName } from "../../../../queue/broker/replica_manifest.ts";
+import { raftGroupName } from "../../../../queue/broker/replicas/replica_manifest.ts";
 import { COORDINATOR_TOPIC } from "../../../../queue/protocol/mod.ts";
 import type { Loss } from "../history.ts";
 import type { MixWorld } from "../world.ts";

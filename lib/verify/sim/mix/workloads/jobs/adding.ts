@@ -4,9 +4,9 @@ import { utf8 } from "../../../../../base/bytes.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../../../../base/errors.ts";
 import { BatchBuilder } from "../../../../../queue/batch/batch_writer.ts";
 
-import type { Enqueued } from "../../../../../queue/client/enqueue_options.ts";
-import { parseJobAddress } from "../../../../../queue/client/job_address.ts";
-import { AddManyError } from "../../../../../queue/client/queue_batches.ts";
+import type { Enqueued } from "../../../../../queue/client/jobs/enqueue_options.ts";
+import { parseJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
+import { AddManyError } from "../../../../../queue/client/queues/queue_batches.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";

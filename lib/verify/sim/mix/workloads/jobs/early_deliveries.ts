@@ -3,8 +3,8 @@
  * also counts the early deliveries, those whose entry was lost, and those that were then adopted.
  */
 
-import { raftGroupName } from "../../../../../queue/broker/replica_manifest.ts";
-import { coordinatorPartitionOf } from "../../../../../queue/client/coordinators.ts";
+import { raftGroupName } from "../../../../../queue/broker/replicas/replica_manifest.ts";
+import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
 import { CoordinatorPartition } from "../../../../../queue/coordinator/service/coordinator_partition.ts";
 import {
   COORDINATOR_TOPIC,

@@ -4,9 +4,9 @@
  */
 
 import { TrilogError } from "../../../../../base/errors.ts";
-import { raftGroupName } from "../../../../../queue/broker/replica_manifest.ts";
-import { coordinatorPartitionOf } from "../../../../../queue/client/coordinators.ts";
-import type { JobGroupSettings } from "../../../../../queue/client/job_types.ts";
+import { raftGroupName } from "../../../../../queue/broker/replicas/replica_manifest.ts";
+import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
+import type { JobGroupSettings } from "../../../../../queue/client/jobs/job_types.ts";
 import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call, Period } from "../../history.ts";

@@ -5,10 +5,10 @@
 
 import { toTrilogError } from "../../../../../base/errors.ts";
 import type { Client } from "../../../../../queue/client/client.ts";
-import type { Job } from "../../../../../queue/client/job.ts";
-import { formatJobAddress } from "../../../../../queue/client/job_address.ts";
-import { PermanentError } from "../../../../../queue/client/job_errors.ts";
-import type { JobProcessor } from "../../../../../queue/client/job_processor.ts";
+import type { Job } from "../../../../../queue/client/workers/job.ts";
+import { formatJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
+import { PermanentError } from "../../../../../queue/client/workers/job_errors.ts";
+import type { JobProcessor } from "../../../../../queue/client/workers/job_processor.ts";
 import {
   type Delivery as DeliveryId,
   workMethod,

@@ -1,8 +1,8 @@
 /** This module manages the group of the workload `jobs`, through the library and HTTP. */
 
-import type { JobGroup } from "../../../../../queue/client/job_group.ts";
-import type { JobPage } from "../../../../../queue/client/job_types.ts";
-import { describeWork, resetWorkTo } from "../../../../../queue/client/work_groups.ts";
+import type { JobGroup } from "../../../../../queue/client/jobs/job_group.ts";
+import type { JobPage } from "../../../../../queue/client/jobs/job_types.ts";
+import { describeWork, resetWorkTo } from "../../../../../queue/client/jobs/work_groups.ts";
 import type { Call } from "../../history.ts";
 import type { Session } from "../../session.ts";
 import type { JobLedger, Selection } from "./ledger.ts";

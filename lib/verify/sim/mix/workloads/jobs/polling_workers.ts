@@ -6,7 +6,7 @@
 
 import { toTrilogError } from "../../../../../base/errors.ts";
 import { batchesIn, recordsOf } from "../../../../../queue/batch/batch_reader.ts";
-import { kafkaError } from "../../../../../queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../../../queue/kafka/wire/error_codes.ts";
 import type { RemoteCluster } from "../../../../../queue/kafka/remote/cluster.ts";
 import type { Session } from "../../session.ts";
 import { kafkaClientOf, requireSuccess } from "./front_ends.ts";

@@ -1,8 +1,8 @@
 /** This module judges the times at which ticks and jobs arrive, and the ticks that a topic holds. */
 
 import { JUMP_FOLLOWED_AFTER_MS } from "../../../../../consensus/multiraft/cluster_time.ts";
-import { coordinatorPartitionOf } from "../../../../../queue/client/coordinators.ts";
-import type { Schedule } from "../../../../../queue/client/schedule_options.ts";
+import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
+import type { Schedule } from "../../../../../queue/client/jobs/schedule_options.ts";
 import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call, Period } from "../../history.ts";

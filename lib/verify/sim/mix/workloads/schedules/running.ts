@@ -2,7 +2,7 @@
 
 import { textOf } from "../../../../../base/bytes.ts";
 import type { BatchRecord } from "../../../../../queue/batch/batch_reader.ts";
-import { parseJobAddress } from "../../../../../queue/client/job_address.ts";
+import { parseJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
 import { readAll } from "../../../deployment/clients.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";

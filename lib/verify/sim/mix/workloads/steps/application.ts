@@ -1,7 +1,7 @@
 /** This module simulates the programs that add workflows, signal and cancel their jobs, and await them. */
 
-import { JobFailedError, type JobHandle } from "../../../../../queue/client/job_handle.ts";
-import type { JobTimeline } from "../../../../../queue/client/step_types.ts";
+import { JobFailedError, type JobHandle } from "../../../../../queue/client/jobs/job_handle.ts";
+import type { JobTimeline } from "../../../../../queue/client/steps/step_types.ts";
 import { WAKE_SIGNAL } from "../../../../../queue/protocol/job_steps.ts";
 import type { Call } from "../../history.ts";
 import type { Session } from "../../session.ts";

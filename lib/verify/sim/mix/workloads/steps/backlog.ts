@@ -1,6 +1,6 @@
 /** This module reads from the leaders' state what a queue with steps has not finished yet. */
 
-import { coordinatorPartitionOf } from "../../../../../queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
 import { GroupMachine } from "../../../../../queue/coordinator/machine.ts";
 import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import type { Deployment } from "../../../deployment/deployment.ts";

@@ -4,7 +4,7 @@
  * or a handler has a nonce, which shows which run has taken effect.
  */
 
-import { coordinatorPartitionOf } from "../../../../../queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
 import { WAKE_SIGNAL } from "../../../../../queue/protocol/job_steps.ts";
 import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";

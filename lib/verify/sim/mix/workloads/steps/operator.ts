@@ -1,8 +1,8 @@
 /** This module simulates the operator of the queues with steps, who finally helps every job to its end. */
 
-import { describeWork, resetWorkTo } from "../../../../../queue/client/work_groups.ts";
-import type { JobFilter } from "../../../../../queue/client/job_types.ts";
-import type { QueueSettings } from "../../../../../queue/client/queue_types.ts";
+import { describeWork, resetWorkTo } from "../../../../../queue/client/jobs/work_groups.ts";
+import type { JobFilter } from "../../../../../queue/client/jobs/job_types.ts";
+import type { QueueSettings } from "../../../../../queue/client/queues/queue_types.ts";
 import { WAKE_SIGNAL } from "../../../../../queue/protocol/job_steps.ts";
 import type { Call } from "../../history.ts";
 import { recordDeletion } from "../../operator/topics.ts";

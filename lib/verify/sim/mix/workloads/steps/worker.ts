@@ -1,9 +1,9 @@
 /** This module runs the jobs of generated workflows with the client library, and judges their errors. */
 
-import { asError, PermanentError } from "../../../../../queue/client/job_errors.ts";
+import { asError, PermanentError } from "../../../../../queue/client/workers/job_errors.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
-import type { JobProcessor } from "../../../../../queue/client/job_processor.ts";
-import type { QueueJob } from "../../../../../queue/client/queue_job.ts";
+import type { JobProcessor } from "../../../../../queue/client/workers/job_processor.ts";
+import type { QueueJob } from "../../../../../queue/client/queues/queue_job.ts";
 import type { Session } from "../../session.ts";
 import type { MixWorld } from "../../world.ts";
 import type { JobLife, StepLedger, Value } from "./ledger.ts";

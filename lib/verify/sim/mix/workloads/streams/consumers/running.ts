@@ -5,7 +5,7 @@ import {
   type PartitionOffset,
   resetGroup,
   type ResetTarget,
-} from "../../../../../../queue/client/group_offsets.ts";
+} from "../../../../../../queue/client/consumer/group_offsets.ts";
 import { COORDINATOR_TOPIC, deleteGroupMethod } from "../../../../../../queue/protocol/mod.ts";
 import { readAll } from "../../../../deployment/clients.ts";
 import type { Call, Loss } from "../../../history.ts";

@@ -5,8 +5,8 @@
 
 import { utf8 } from "../../../../../../base/bytes.ts";
 import { toTrilogError } from "../../../../../../base/errors.ts";
-import type { Producer } from "../../../../../../queue/client/producer.ts";
-import { withJobHeaders } from "../../../../../../queue/client/job_message.ts";
+import type { Producer } from "../../../../../../queue/client/producer/producer.ts";
+import { withJobHeaders } from "../../../../../../queue/client/jobs/job_message.ts";
 import { createConfiguredTopicMethod } from "../../../../../../queue/protocol/mod.ts";
 import type { Counts } from "../../../../counts.ts";
 import type { Session } from "../../../session.ts";

@@ -6,7 +6,7 @@
 import { sleep } from "../../../../../../base/clock.ts";
 import { toTrilogError } from "../../../../../../base/errors.ts";
 import { formatAddress } from "../../../../../../consensus/net/address.ts";
-import { kafkaError } from "../../../../../../queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";
 import type {
   ApiName,
   DecodedKafkaResponse,

@@ -8,7 +8,7 @@ import { utf8 } from "../../../../../../base/bytes.ts";
 import { type Clock } from "../../../../../../base/clock.ts";
 import { limits } from "../../../../../../base/limits.ts";
 import { BatchBuilder } from "../../../../../../queue/batch/batch_writer.ts";
-import { kafkaError } from "../../../../../../queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";
 import type { ProducerIdentity } from "../../../../../../queue/protocol/mod.ts";
 import { RETRIABLE } from "../kafka/session.ts";
 

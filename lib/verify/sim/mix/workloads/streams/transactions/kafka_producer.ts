@@ -7,7 +7,7 @@
 
 import { utf8 } from "../../../../../../base/bytes.ts";
 import { BatchBuilder } from "../../../../../../queue/batch/batch_writer.ts";
-import { kafkaError } from "../../../../../../queue/kafka/error_codes.ts";
+import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";
 import type {
   DecodedKafkaResponse,
   KafkaRequestInput,

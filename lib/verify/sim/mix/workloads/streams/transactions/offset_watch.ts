@@ -5,7 +5,7 @@
  * then raised again by the next commit.
  */
 
-import { coordinatorPartitionOf } from "../../../../../../queue/client/coordinators.ts";
+import { coordinatorPartitionOf } from "../../../../../../queue/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC } from "../../../../../../queue/protocol/mod.ts";
 import type { Deployment } from "../../../../deployment/deployment.ts";
 import { offsetKeyOf, type TransactionLedger } from "./ledger.ts";

@@ -1,0 +1,175 @@
+/**
+ * This module serves the backup and restore requests that are sent to a partition's leader. A
+ * backup first takes a "cut", which records the partition's offset range and open transactions. It
+ * also "pins" the partition if compaction or `--until-done` could otherwise delete messages that
+ * the backup needs. `../../protocol/backups.ts` describes the protocol.
+ */
+
+import { TrilogError } from "../../../base/errors.ts";
+import { CONSISTENT_BACKUPS_LEVEL, RESUMABLE_RESTORES_LEVEL } from "../../../base/levels.ts";
+import { type BatchHeader, emptyBatch, readBatchHeader } from "../../batch/batch_header.ts";
+import { endOffsetOf, validateStored } from "../../batch/batch_reader.ts";
+import type { CommandOf } from "../../partition/commands.ts";
+import {
+  type backupFetchMethod,
+  type cutPartitionMethod,
+  MAX_PIN_MS,
+  type PartitionCut,
+  type renewPinMethod,
+  type RequestOf,
+  type ResponseOf,
+  type restoreBatchesMethod,
+} from "../../protocol/mod.ts";
+import { BatchReader, isAborted, notOnDiskError } from "../fetch/fetching.ts";
+import type { LatestAssignments } from "../replicas/latest_assignments.ts";
+import type { CoordinatorLink } from "../links/coordinator_link.ts";
+import { isTooLarge } from "../produce/large_batches.ts";
+import {
+  proposeBatchCommand,
+  proposeBoundsCommand,
+  type ServedPartition,
+} from "../served_partition.ts";
+import { requireLevel } from "../feature_level.ts";
+import { migrateForBackup } from "../../compat/broker/offset_migration.ts";
+
+/** Validates a batch from a backup. Returns null for a large batch, which is validated later. */
+function validateUnlessLarge(partition: ServedPartition, batch: Uint8Array): BatchHeader | null {
+  try {
+    return validateStored(batch);
+  } catch (thrown) {
+    if (isTooLarge(thrown) && partition.largeBatches.areSupported) return null;
+    throw thrown;
+  }
+}
+
+export class PartitionBackups {
+  constructor(
+    private readonly coordinators: CoordinatorLink,
+    private readonly assignments: LatestAssignments,
+  ) {}
+
+  async cut(
+    partition: ServedPartition,
+    { backupId, pinMs }: RequestOf<typeof cutPartitionMethod>,
+  ): Promise<PartitionCut> {
+    partition.requireLeader("back up");
+    const { machine, replica } = partition;
+    const isPinned = this.needsPin(partition);
+    if (isPinned && !machine.backups.hasPin(backupId)) {
+      await this.pin(partition, { backupId, pinMs, isRenewal: false });
+    }
+    await replica.readBarrier();
+    // A backup reads committed offsets only from the coordinators, so any offsets that the
+    // partition still stores are migrated first.
+    await migrateForBackup(partition, this.coordinators);
+    const open = [...machine.transactions.open];
+    const outboxMarks = machine.outboxMarks.isEmpty ? null : machine.outboxMarks.list();
+    const { startOffset } = partition;
+    return { startOffset, endOffset: machine.endOffset, open, isPinned, outboxMarks };
+  }
+
+  async renewPin(
+    partition: ServedPartition,
+    { backupId, pinMs }: RequestOf<typeof renewPinMethod>,
+  ): Promise<ResponseOf<typeof renewPinMethod>> {
+    partition.requireLeader("pin");
+    await this.pin(partition, { backupId, pinMs, isRenewal: true });
+    return {};
+  }
+
+  async fetch(
+    partition: ServedPartition,
+    { backupId, offset, maxBytes }: RequestOf<typeof backupFetchMethod>,
+  ): Promise<ResponseOf<typeof backupFetchMethod>> {
+    const { machine, replica, label } = partition;
+    partition.requireLeader("back up");
+    await replica.readBarrier();
+    if (this.needsPin(partition) && !machine.backups.hasPin(backupId)) {
+      const reason =
+        "the backup's pin, which protects messages from deletion, has expired, or the " +
+        "topic's cleanup policy has changed. Messages that the backup needs may have been " +
+        "deleted. Run the backup again";
+      throw new TrilogError("offset_out_of_range", `Cannot back up ${label}: ${reason}`);
+    }
+    const { startOffset } = partition;
+    const from = Math.max(offset, startOffset);
+    const reader = new BatchReader(partition, from, maxBytes, "all");
+    reader.readAvailable();
+    if (reader.bytes === 0 && machine.locate(from) !== null) {
+      throw notOnDiskError(partition, "back up", from);
+    }
+    const batches = reader.batches.map((batch) =>
+      isAborted(machine, batch)
+        ? emptyBatch(readBatchHeader(batch).baseOffset, endOffsetOf(batch), 0)
+        : batch
+    );
+    return { batches, startOffset };
+  }
+
+  async restore(
+    partition: ServedPartition,
+    { after, batches, endOffset }: RequestOf<typeof restoreBatchesMethod>,
+  ): Promise<ResponseOf<typeof restoreBatchesMethod>> {
+    partition.requireLeader("restore");
+    if (!partition.isRestoring() && !partition.isAssigned()) {
+      const reason = "its broker has not heard from the managers since it started";
+      throw new TrilogError("unavailable", `Cannot restore ${partition.label}: ${reason}`);
+    }
+    if (!partition.isRestoring()) {
+      const reason =
+        "its topic is open to clients, and a restore writes only to topics that it has " +
+        "created and not yet opened";
+      throw new TrilogError("invalid_argument", `Cannot restore ${partition.label}: ${reason}`);
+    }
+    partition.requireSpace("restore", batches.reduce((sum, { length }) => sum + length, 0));
+    const commands: CommandOf<"restore_at">[] = [];
+    let end = after;
+    for (const batch of batches) {
+      const header = validateUnlessLarge(partition, batch);
+      const { baseOffset, offsets } = header ?? readBatchHeader(batch);
+      if (header === null && baseOffset >= partition.machine.backups.restoredTo) {
+        await this.proposeAll(partition, commands.splice(0));
+        const command = { kind: "restore_at", after: end, offset: baseOffset, batch } as const;
+        const propose = () => proposeBatchCommand(partition, command, true);
+        await partition.largeBatches.admit(batch, "backup", null, propose);
+      }
+      const isStored = baseOffset < partition.machine.backups.restoredTo;
+      if (!isStored) commands.push({ kind: "restore_at", after: end, offset: baseOffset, batch });
+      end = baseOffset + offsets;
+    }
+    if (endOffset > end) {
+      commands.push({ kind: "restore_at", after: end, offset: endOffset, batch: null });
+    }
+    await this.proposeAll(partition, commands);
+    return { endOffset: partition.machine.restoredEnd() };
+  }
+
+  private async proposeAll(
+    partition: ServedPartition,
+    commands: readonly CommandOf<"restore_at">[],
+  ): Promise<void> {
+    if (commands.length === 0) await partition.replica.readBarrier();
+    else await requireLevel(partition, RESUMABLE_RESTORES_LEVEL, this.coordinators, "use");
+    await Promise.all(commands.map((command) => proposeBoundsCommand(partition, command)));
+  }
+
+  private async pin(
+    partition: ServedPartition,
+    { pinMs, ...pin }: Omit<CommandOf<"pin">, "kind">,
+  ): Promise<void> {
+    await requireLevel(partition, CONSISTENT_BACKUPS_LEVEL, this.coordinators, "use");
+    await proposeBoundsCommand(partition, {
+      kind: "pin",
+      ...pin,
+      pinMs: Math.min(pinMs, MAX_PIN_MS),
+    });
+  }
+
+  private needsPin({ raftGroupId, label }: ServedPartition): boolean {
+    const assigned = this.assignments.replica(raftGroupId);
+    if (assigned !== undefined) return assigned.compaction !== null || assigned.untilDone;
+    const reason =
+      "the partition's leader has not received the topic's settings from the managers yet";
+    throw new TrilogError("unavailable", `Cannot back up ${label}: ${reason}`);
+  }
+}

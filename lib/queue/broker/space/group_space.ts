@@ -1,0 +1,172 @@
+/**
+ * This module combines the state of the local disk with the reports of the peers, to decide whether
+ * a Raft group has space for new data and for cleanup.
+ */
+
+import { TrilogError } from "../../../base/errors.ts";
+import type { Replica } from "../../../consensus/multiraft/replica.ts";
+import { SIGNIFICANT_ROOM_BYTES } from "../../../consensus/net/disk_report.ts";
+import type { TcpPeers } from "../../../consensus/net/peers.ts";
+import { quorumValue } from "../../../consensus/raft/quorum.ts";
+import { type Entry, EntryKind, type ReplicaId } from "../../../consensus/raft/types.ts";
+import { tryWrite } from "../../../consensus/storage/disk.ts";
+import { commandKindOf, type PartitionCommand } from "../../partition/commands.ts";
+import { isWorthATrim } from "../../partition/retention_plan.ts";
+import type { ReplicaSpace } from "../../replica/replica_space.ts";
+import type { ServedReplica } from "../../replica/served_replica.ts";
+import type { DiskSpace } from "./disk_space.ts";
+import type { ServedPartition } from "../served_partition.ts";
+
+export interface BrokerSpace {
+  readonly local: DiskSpace;
+  readonly peers: Pick<TcpPeers, "self" | "diskOf" | "isConnected">;
+}
+
+/** The commands that free space, and the small ones that such a command may have to follow. */
+const CLEANUP_COMMANDS: ReadonlySet<PartitionCommand["kind"] | null> = new Set([
+  "trim",
+  "delete_before",
+  "place",
+  "stamp",
+  "close",
+  "pin",
+  "forget_ids",
+]);
+
+/** On a full disk, the log of a coordinator or of the store is replaced by a checkpoint at this size. */
+const SHORT_LOG_BYTES = 32 * 1024;
+
+export class GroupSpace implements ReplicaSpace {
+  private readonly replica: Replica;
+
+  constructor(private readonly served: ServedReplica, private readonly broker: BrokerSpace) {
+    this.replica = served.replica;
+  }
+
+  isFull(): boolean {
+    return this.broker.local.isFull || !this.hasMajorityWithSpace(true);
+  }
+
+  cleanupRoomBytes(): number {
+    const { local, peers } = this.broker;
+    const own = local.report().roomBytes;
+    const roomOf = (id: ReplicaId) =>
+      id === peers.self ? own : peers.isConnected(id) ? peers.diskOf(id).roomBytes : 0;
+    return Math.min(own, quorumValue(this.replica.raft.membership, roomOf));
+  }
+
+  optionalRoomBytes(): number {
+    const { local } = this.broker;
+    // A peer that is briefly disconnected has no room for cleanup, but its disk is not full.
+    const roomBytes = this.isFull() ? this.cleanupRoomBytes() : local.recentRoomBytes();
+    return roomBytes - local.disk.targetBytes / 2;
+  }
+
+  othersRoomBytes(): number {
+    const { local, peers } = this.broker;
+    const roomOf = (id: ReplicaId) => this.peerHasSpace(id) ? peers.diskOf(id).roomBytes : 0;
+    const roomBytes = quorumValue(this.replica.raft.membership, roomOf);
+    const hasMoreRoom = roomBytes >= local.recentRoomBytes() + SIGNIFICANT_ROOM_BYTES;
+    return hasMoreRoom ? roomBytes - local.disk.targetBytes / 2 : -Infinity;
+  }
+
+  requireBestLeader(action: string, bytes: number): void {
+    if (bytes <= this.optionalRoomBytes() || this.othersRoomBytes() <= 0) return;
+    this.broker.local.recordShortage(bytes);
+    this.served.requireSpace(action, bytes);
+  }
+
+  refusal(action: string, bytes: number): TrilogError | null {
+    const hasSpace = this.broker.local.admits(bytes, this.replica.raft.membership.voters.length);
+    const hasMajority = this.hasMajorityWithSpace(hasSpace);
+    if (hasSpace && hasMajority) return null;
+    if (hasMajority) this.transferLeadership();
+    const reason = hasSpace ? "the disks of too many replicas are full" : "the disk is full";
+    return new TrilogError(
+      "disk_full",
+      `Cannot ${action} ${this.served.label}: ${reason}. Free disk space, lower a retention limit ` +
+        "or delete a topic",
+    );
+  }
+
+  /** A peer that is down cannot stand in for a full one, but it is no reason to refuse by itself. */
+  private hasMajorityWithSpace(hasOwnSpace: boolean): boolean {
+    const { peers } = this.broker;
+    const { membership } = this.replica.raft;
+    const isFull = (id: ReplicaId) => id === peers.self ? !hasOwnSpace : peers.diskOf(id).isFull;
+    if (!membership.voters.some(isFull)) return true;
+    const hasSpace = (id: ReplicaId) => id === peers.self ? hasOwnSpace : this.peerHasSpace(id);
+    return quorumValue(membership, (id) => Number(hasSpace(id))) === 1;
+  }
+
+  private peerHasSpace(id: ReplicaId): boolean {
+    const { peers } = this.broker;
+    return id !== peers.self && peers.isConnected(id) && !peers.diskOf(id).isFull;
+  }
+
+  /** The other replicas can accept new data without this one. */
+  private transferLeadership(): void {
+    const { membership: { voters }, transferTo } = this.replica.status();
+    const to = voters.find((id) => this.peerHasSpace(id));
+    if (to !== undefined && transferTo === null) this.replica.transferLeadership(to);
+  }
+}
+
+/** Lets a partition's cleanup use the whole spare file, and roll the active segment on a full disk. */
+export function prioritizeCleanup(partition: ServedPartition, { local }: BrokerSpace): void {
+  const { store, checkpoints } = partition.replica;
+  checkpoints.isShortOfSpace = () => hasCleanup(partition) && partition.space.isFull();
+  store.aroundAppend = (entries, append) => {
+    if (!entries.every(isCleanup)) return local.disk.writeFor("data", append);
+    local.disk.writeFor("cleanup", () => {
+      const isRollEntry = entries.length > 0 && commandKindOf(entries[0].data) === "stamp";
+      if (isRollEntry && needsEarlyRoll(partition)) tryWrite(() => store.roll());
+      append();
+    });
+  };
+}
+
+/**
+ * Keeps the log of a coordinator or of the store short while the disk is full. Job outcomes, offsets
+ * and the renewals of locks would otherwise use up the spare file long before a segment is full.
+ */
+export function shortenLogWhenFull({ store, checkpoints }: Replica, { local }: BrokerSpace): void {
+  let [rollBytes, rolledIndex] = [SHORT_LOG_BYTES, 0];
+  checkpoints.keepsOnlyNewest = () => local.isFull;
+  store.aroundAppend = (entries, append) => {
+    const isDue = local.isFull && entries.length > 0 &&
+      store.activeSegmentBytes() >= Math.max(rollBytes, checkpoints.newestBytes / 2);
+    if (isDue) {
+      // If the last roll has freed nothing, its checkpoint may not fit, so the next one waits longer.
+      rollBytes = store.firstIndex() < rolledIndex ? 2 * rollBytes : SHORT_LOG_BYTES;
+      rolledIndex = entries[0].index;
+      local.disk.writeFor("cleanup", () => tryWrite(() => store.roll()));
+    }
+    append();
+  };
+}
+
+/**
+ * Returns whether the next `stamp` command should start a segment. Cleanup skips the active segment,
+ * which would never fill up while new data is refused. Every replica rolls at the same entry, so
+ * that a trim to that entry frees space on all of them.
+ */
+export function needsEarlyRoll(partition: ServedPartition): boolean {
+  const { replica: { store, checkpoints }, space } = partition;
+  // A trim needs a checkpoint, which is taken only at the start of a segment.
+  if (checkpoints.isPostponed && checkpoints.isShortOfSpace()) return true;
+  if (!partition.isUntilDone() && partition.compaction() === null) return false;
+  return space.isFull() && isWorthATrim(0, store.activeSegmentBytes());
+}
+
+/** Retention by age is not included, because it has its own schedule of checkpoints. */
+function hasCleanup(partition: ServedPartition): boolean {
+  return partition.isUntilDone() || partition.compaction() !== null ||
+    partition.retention().retentionBytes > 0;
+}
+
+function isCleanup({ kind, data }: Entry): boolean {
+  // The no-ops of a salvaged log carry its batches.
+  if (kind === EntryKind.membership || data.length === 0) return true;
+  return CLEANUP_COMMANDS.has(commandKindOf(data));
+}

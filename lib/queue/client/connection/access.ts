@@ -1,0 +1,101 @@
+/**
+ * This module declares the interfaces through which producers, readers and transactions use their
+ * client. Tests implement them with a fake cluster.
+ */
+
+import type { Clock } from "../../../base/clock.ts";
+import type { TrilogError } from "../../../base/errors.ts";
+import type { Random } from "../../../base/prng.ts";
+import type { TopicMetadata } from "../../protocol/metadata.ts";
+import type { Method } from "../../protocol/method.ts";
+import type { Managers } from "./managers.ts";
+import type { Route } from "./routing.ts";
+
+/**
+ * The Raft group id and epoch that every request to a partition carries. The client fills them in.
+ */
+export interface PartitionRequest {
+  readonly raftGroupId: string;
+  readonly epoch: number;
+}
+
+/**
+ * A pin, which binds a reader to one partition, even if the topic is deleted and created again
+ * under the same name. The pin holds the id of the Raft group that answered the first request, or
+ * null before that.
+ */
+export interface PartitionPin {
+  raftGroupId: string | null;
+}
+
+export interface PartitionAccess {
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Returns the metadata of a topic. Rejects with `no_such_topic`. */
+  topic(name: string): Promise<TopicMetadata>;
+  /** Returns the cached number of partitions of a topic, or null if the topic is not cached. */
+  partitionCount(topic: string): number | null;
+  /**
+   * Returns the route to a partition's leader. Rejects with `no_such_topic` or `no_such_partition`.
+   */
+  route(topic: string, partition: number): Promise<Route>;
+  /** Sends a request to the broker that the route names, without retrying. */
+  askLeader<Request extends PartitionRequest, Result>(
+    route: Route,
+    method: Method<Request, Result>,
+    request: Omit<Request, keyof PartitionRequest>,
+    deadlineMs: number,
+  ): Promise<Result>;
+  /**
+   * Records a failed attempt. Returns the delay before the next attempt in milliseconds, or null if
+   * the request must not be retried.
+   */
+  noteFailure(route: Route, error: TrilogError): number | null;
+}
+
+/** Options that control how a request to a partition is routed and retried. */
+export interface RequestOptions {
+  readonly deadlineMs: number;
+  /** After this signal is aborted, failed attempts are not retried. */
+  readonly signal?: AbortSignal | undefined;
+  /** If set, the request fails when the topic has been deleted and created again. */
+  readonly pin?: PartitionPin | undefined;
+  /**
+   * The consumer group whose offset the request concerns. If set, the group's coordinator may
+   * answer instead of the partition.
+   */
+  readonly group?: string | undefined;
+  /**
+   * Whether the server may refuse a retry although an earlier attempt took effect. If so, a refusal
+   * that follows an attempt with an unknown outcome is reported as `outcome_unknown`.
+   */
+  readonly mayRefuseRetry?: boolean | undefined;
+  /** Is called after each attempt whose outcome is unknown, even if a later one is answered. */
+  readonly onUnknownOutcome?: (() => void) | undefined;
+}
+
+/** The part of the client that readers and consumers use. */
+export interface PartitionRequests {
+  /** Adapts the advice in an error to an application. Commands and servers do without it. */
+  readonly reword?: ((error: TrilogError) => TrilogError) | undefined;
+  readonly clock: Clock;
+  readonly random: Random;
+  /**
+   * Sends an idempotent request to a partition's leader and returns the response. Rejects if the
+   * leader refuses it, with `topic_replaced` if the pinned topic was replaced, and with
+   * `unavailable` or `outcome_unknown` after `deadlineMs`.
+   */
+  partitionRequest<Request extends PartitionRequest, Result>(
+    topic: string,
+    partition: number,
+    method: Method<Request, Result>,
+    request: Omit<Request, keyof PartitionRequest>,
+    requestOptions: RequestOptions,
+  ): Promise<Result>;
+}
+
+/** The part of the client that transactions use. */
+export interface TransactionAccess extends PartitionRequests, Pick<PartitionAccess, "topic"> {
+  readonly managers: Pick<Managers, "request">;
+  readonly newRequestId: () => string;
+}

@@ -1,0 +1,264 @@
+/**
+ * This module detects that a partition's leader has changed while a request to the old leader is
+ * still pending. It is needed because a hung server (SIGSTOP, power loss, dropped packets) does not
+ * close its connections. When a request takes several times longer than average, the client asks
+ * the other replicas for the current leader. If that has changed, the pending request fails and is
+ * retried at the new leader, which detects duplicates. With `BrokerProbes`, a long poll is treated
+ * in the same way as soon as its broker stops answering probes.
+ *
+ * A machine that has rebooted may be the leader again, but it resets its old connections only when
+ * data arrives on them. An overdue long poll therefore also causes one request on its own connection.
+ */
+
+import type { BackoffRange } from "../../../base/backoff.ts";
+import type { Clock, Timer } from "../../../base/clock.ts";
+import { TrilogError } from "../../../base/errors.ts";
+import type { Caller } from "../../../consensus/net/rpc_client.ts";
+import { callMethod } from "../../protocol/calls.ts";
+import { leadersMethod } from "../../protocol/mod.ts";
+import type { BrokerProbes } from "./broker_probes.ts";
+import type { Route, Routing } from "./routing.ts";
+
+/**
+ * A request becomes suspect (its leader may be hung) when it exceeds its expected time by this
+ * much.
+ */
+const SUSPECT_MS = 150;
+/** The expected time of a request, as a multiple of the average latency. */
+const LATENCY_FACTOR = 4;
+/** The upper limit for one latency sample in the average. */
+const MAX_LATENCY_SAMPLE_MS = 250;
+const LATEST_SAMPLE_WEIGHT = 0.1;
+
+/** A pending request. */
+interface PendingRequest {
+  readonly route: Route;
+  readonly suspectAtMs: number;
+  readonly isProbed: boolean;
+  /** Whether it is a long poll without probes, whose connection has not been tested yet. */
+  needsConnectionTest: boolean;
+  readonly fail: (error: TrilogError) => void;
+}
+
+/** The interval between checks. */
+const CHECK_INTERVAL_MS = 50;
+/** The interval between checks while all requests are probed, and none is about to be suspect. */
+const PROBED_CHECK_INTERVAL_MS = 200;
+/** A poll that waits for longer than this is probed, and may then also end this much late. */
+const LONG_POLL_MS = 1_000;
+/** The timeout of one query for the current leader. */
+const QUERY_TIMEOUT_MS = 500;
+/**
+ * If queries find no new leader for this long, any election would have finished, so the leader is
+ * only slow.
+ */
+const FREQUENT_QUERY_PERIOD_MS = 1_000;
+/**
+ * The delays between queries after that time, which keep the queries from adding to an overload.
+ */
+const QUERY_BACKOFF: BackoffRange = { firstMs: 100, longestMs: 2_000 };
+/**
+ * A check that runs this late is skipped, because responses may be waiting unread in the socket.
+ */
+const MAX_CHECK_DELAY_MS = 50;
+
+export class LeaderWatch {
+  private readonly pending = new Set<PendingRequest>();
+  private timer: Timer | null = null;
+  private timerDueMs = 0;
+  /** Before this time no request is suspect, provided that all probes are answered. */
+  private calmUntilMs = -Infinity;
+  private averageLatencyMs = 0;
+  private round = 0;
+  /** The time since which at least one request has been suspect, or null if none is. */
+  private suspectSinceMs: number | null = null;
+  private lastQueryMs = -Infinity;
+  private queryDelayMs = 0;
+  /** The brokers to which a query is in flight. */
+  private readonly queriedBrokers = new Set<string>();
+
+  constructor(
+    private readonly clock: Clock,
+    private readonly caller: Caller,
+    private readonly routing: Routing,
+    private readonly probes: BrokerProbes | null = null,
+  ) {}
+
+  /**
+   * Returns the result of `call`, or rejects if the partition gets a new leader first. `longPollMs` is
+   * the long-poll time of the request.
+   */
+  watch<T>(route: Route, longPollMs: number, call: Promise<T>): Promise<T> {
+    const startMs = this.clock.monotonicMs();
+    return new Promise((resolve, reject) => {
+      const isLong = longPollMs > LONG_POLL_MS;
+      const endProbes = isLong ? this.probes?.add(route.address) : undefined;
+      const isProbed = endProbes !== undefined;
+      const suspectAtMs = startMs + longPollMs + (isProbed ? LONG_POLL_MS : this.patienceMs);
+      const needsConnectionTest = isLong && !isProbed;
+      const pending = { route, suspectAtMs, isProbed, needsConnectionTest, fail: reject };
+      this.pending.add(pending);
+      this.calmUntilMs = Math.min(this.calmUntilMs, calmUntilMsOf(pending));
+      if (this.timerDueMs > suspectAtMs) this.cancelCheck();
+      this.scheduleCheck(false);
+      const forget = () => {
+        this.pending.delete(pending);
+        endProbes?.();
+      };
+      call.then((response) => {
+        const tookMs = this.clock.monotonicMs() - startMs;
+        const countedMs = Math.min(tookMs - longPollMs, MAX_LATENCY_SAMPLE_MS);
+        if (countedMs >= 0 && !isProbed) {
+          this.averageLatencyMs += (countedMs - this.averageLatencyMs) * LATEST_SAMPLE_WEIGHT;
+        }
+        resolve(response);
+      }, reject).finally(forget);
+    });
+  }
+
+  close(): void {
+    this.cancelCheck();
+    this.pending.clear();
+  }
+
+  /** The time after which a request that does not wait for anything is suspect. */
+  private get patienceMs(): number {
+    return SUSPECT_MS + LATENCY_FACTOR * this.averageLatencyMs;
+  }
+
+  private suspectAtMsOf({ route, suspectAtMs, isProbed }: PendingRequest): number {
+    if (!isProbed) return suspectAtMs;
+    return Math.min(suspectAtMs, this.probes!.silentSinceMs(route.address) + this.patienceMs);
+  }
+
+  private cancelCheck(): void {
+    this.timer?.cancel();
+    this.timer = null;
+  }
+
+  private scheduleCheck(mayWait: boolean): void {
+    if (this.timer !== null) return;
+    const { clock } = this;
+    const delayMs = mayWait
+      ? clock.sharedDelay?.(PROBED_CHECK_INTERVAL_MS) ?? PROBED_CHECK_INTERVAL_MS
+      : CHECK_INTERVAL_MS;
+    this.timerDueMs = clock.monotonicMs() + delayMs;
+    this.timer = clock.after(delayMs, () => {
+      this.timer = null;
+      const nowMs = clock.monotonicMs();
+      const isCalm = this.isCalm(nowMs);
+      if (isCalm) this.endSuspicion();
+      else if (nowMs - this.timerDueMs < MAX_CHECK_DELAY_MS) this.check();
+      if (this.pending.size === 0) return;
+      this.scheduleCheck(isCalm);
+      this.probes?.send(nowMs);
+    });
+  }
+
+  /**
+   * Returns whether all requests are probed and none is about to be suspect. It rarely examines
+   * them, because a process with many idle queues has a long poll for each.
+   */
+  private isCalm(nowMs: number): boolean {
+    const horizonMs = nowMs + PROBED_CHECK_INTERVAL_MS;
+    if (this.calmUntilMs > horizonMs && this.probes?.areAnswered) return true;
+    const all = [...this.pending];
+    this.calmUntilMs = all.reduce((least, one) => Math.min(least, calmUntilMsOf(one)), Infinity);
+    return all.every((pending) => pending.isProbed && this.suspectAtMsOf(pending) > horizonMs);
+  }
+
+  private endSuspicion(): void {
+    this.suspectSinceMs = null;
+    this.queryDelayMs = 0;
+  }
+
+  /**
+   * Queries one other replica of each partition whose leader is suspect, and rotates through the
+   * replicas.
+   */
+  private check(): void {
+    const nowMs = this.clock.monotonicMs();
+    this.testConnections(nowMs);
+    if (!this.isDue(nowMs)) return;
+    const queries = new Map<string, PendingRequest[]>();
+    for (const pending of this.pending) {
+      if (nowMs < this.suspectAtMsOf(pending)) continue;
+      const others = this.routing.otherReplicaAddresses(pending.route);
+      if (others.length === 0) continue;
+      const broker = others[this.round % others.length];
+      if (this.queriedBrokers.has(broker)) continue;
+      const batch = queries.get(broker) ?? [];
+      batch.push(pending);
+      queries.set(broker, batch);
+    }
+    this.round += 1;
+    for (const [broker, batch] of queries) void this.queryLeaders(broker, batch);
+  }
+
+  /** The response does not matter, because the reset of a connection fails all of its calls. */
+  private testConnections(nowMs: number): void {
+    const brokers = new Set<string>();
+    for (const pending of this.pending) {
+      if (!pending.needsConnectionTest || nowMs < pending.suspectAtMs) continue;
+      pending.needsConnectionTest = false;
+      brokers.add(pending.route.address);
+    }
+    for (const broker of brokers) {
+      callMethod(this.caller, broker, leadersMethod, { groups: [] }, QUERY_TIMEOUT_MS)
+        .catch(() => {});
+    }
+  }
+
+  /** Returns whether a request is suspect and the next query is due. */
+  private isDue(nowMs: number): boolean {
+    if (![...this.pending.values()].some((pending) => nowMs >= this.suspectAtMsOf(pending))) {
+      this.endSuspicion();
+      return false;
+    }
+    this.suspectSinceMs ??= nowMs;
+    if (nowMs - this.lastQueryMs < this.queryDelayMs) return false;
+    this.lastQueryMs = nowMs;
+    const queriesFrequently = nowMs - this.suspectSinceMs < FREQUENT_QUERY_PERIOD_MS;
+    this.queryDelayMs = queriesFrequently
+      ? 0
+      : Math.min(QUERY_BACKOFF.longestMs, 2 * this.queryDelayMs || QUERY_BACKOFF.firstMs);
+    return true;
+  }
+
+  private async queryLeaders(broker: string, suspects: readonly PendingRequest[]): Promise<void> {
+    const routes = new Map(suspects.map(({ route }) => [route.raftGroupId, route]));
+    const request = { groups: [...routes.values()] };
+    this.queriedBrokers.add(broker);
+    try {
+      const { leaders } = await callMethod(
+        this.caller,
+        broker,
+        leadersMethod,
+        request,
+        QUERY_TIMEOUT_MS,
+      );
+      const byGroup = new Map(leaders.map((leader) => [leader.raftGroupId, leader]));
+      for (const { route, fail } of suspects) {
+        const reported = byGroup.get(route.raftGroupId);
+        if (reported === undefined || reported.address === route.address) continue;
+        if (this.routing.recordLeader(route.raftGroupId, reported.address, reported.term)) {
+          fail(leaderMovedError(route));
+        }
+      }
+    } catch {
+      // The next check queries another replica.
+    } finally {
+      this.queriedBrokers.delete(broker);
+    }
+  }
+}
+
+function calmUntilMsOf({ isProbed, suspectAtMs }: PendingRequest): number {
+  return isProbed ? suspectAtMs : -Infinity;
+}
+
+function leaderMovedError({ address }: Route): TrilogError {
+  const message =
+    `Cannot reach ${address}: it does not answer, and another broker is now the leader`;
+  return new TrilogError("deadline_exceeded", message);
+}

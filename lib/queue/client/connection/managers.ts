@@ -1,0 +1,225 @@
+/**
+ * This module sends requests to the managers. It tries one manager after another until a deadline.
+ */
+
+import type { Clock } from "../../../base/clock.ts";
+import { type ErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
+import type { Packable } from "../../../base/msgpack.ts";
+import type { Random } from "../../../base/prng.ts";
+import type { Caller } from "../../../consensus/net/rpc_client.ts";
+import { errorReason, ServerFailures } from "../../../base/failures.ts";
+import { refusal, resolvesWithin, retriesExhaustedError, Retry } from "../../../base/retry.ts";
+import { ClusterLoss } from "./cluster_loss.ts";
+import { LeaderTracker } from "./leader_tracker.ts";
+import { callEncoded, type Calls } from "../../protocol/calls.ts";
+import type { Method } from "../../protocol/method.ts";
+
+/** The timeout of one attempt, in milliseconds, after which another manager is tried. */
+const ATTEMPT_TIMEOUT_MS = 3_000;
+/** If a manager has not responded after this time, the request is also sent to a second manager. */
+const HEDGE_MS = 300;
+
+/**
+ * The errors with which a retry may be refused because the first attempt succeeded. This can happen
+ * if the request changes users and removes the caller's own permissions.
+ */
+const PERMISSION_ERRORS: ReadonlySet<ErrorCode> = new Set(["unauthorized", "not_authorized"]);
+
+/** A manager's name and address. */
+export interface ManagerAddress {
+  readonly id: string;
+  readonly address: string;
+}
+
+/** The result of one call. */
+type Outcome =
+  | { readonly address: string; readonly answer: Packable }
+  | { readonly address: string; readonly error: TrilogError };
+
+export class Managers {
+  readonly loss: ClusterLoss;
+  private readonly tracker: LeaderTracker;
+  private readonly names = new Map<string, string>();
+
+  /**
+   * `bootstrap` lists the addresses of some managers, and the other managers are discovered from
+   * metadata. The bootstrap addresses always remain candidates, because the metadata may be older
+   * than the bootstrap list.
+   */
+  constructor(
+    private readonly caller: Caller,
+    private readonly clock: Clock,
+    random: Random,
+    private readonly bootstrap: readonly string[],
+  ) {
+    this.tracker = new LeaderTracker(bootstrap, random, true);
+    this.loss = new ClusterLoss(clock, () => this.tracker.candidates);
+  }
+
+  /** Replaces the list of managers. The leader comes first. */
+  update(managers: readonly ManagerAddress[]): void {
+    if (managers.length === 0) return;
+    this.names.clear();
+    for (const { id, address } of managers) this.names.set(address, id);
+    const addresses = managers.map(({ address }) => address);
+    this.tracker.update([...new Set([...addresses, ...this.bootstrap])], null);
+  }
+
+  /**
+   * Sends an idempotent request (a read, or a change with a request id) and returns the response.
+   * Rejects if the request is refused. After `deadlineMs` it rejects with `unavailable`, or with
+   * `outcome_unknown` if an attempt may have taken effect. `longPollMs` is the timeout of one attempt
+   * at a long-poll request. Long polls are never hedged to a second manager.
+   */
+  async request<Request, Result>(
+    method: Method<Request, Result>,
+    request: Request,
+    deadlineMs: number,
+    longPollMs?: number,
+  ): Promise<Result> {
+    const retry = new Retry(this.clock, this.clock.monotonicMs() + deadlineMs);
+    const failures = new ServerFailures();
+    const unusableAddresses = new Set<string>();
+    let delayMs: number | null = null;
+    const result = await retry.run(async (remainingMs) => {
+      const attemptMs = Math.ceil(
+        Math.min(Math.max(1, remainingMs), longPollMs ?? ATTEMPT_TIMEOUT_MS),
+      );
+      const outcomes = await this.attempt(
+        method,
+        request,
+        attemptMs,
+        longPollMs === undefined,
+        retry,
+      );
+      for (const outcome of outcomes) {
+        this.loss.recordOutcome(outcome.address, "error" in outcome ? outcome.error : null);
+      }
+      const last = outcomes[outcomes.length - 1];
+      if ("answer" in last) {
+        this.tracker.succeeded(last.address);
+        return last.answer;
+      }
+      let shortestDelayMs = Infinity;
+      delayMs = null;
+      for (const outcome of outcomes) {
+        if ("answer" in outcome) continue;
+        const { address } = outcome;
+        const error = retryableIfNotManager(address, outcome.error);
+        if (error !== outcome.error) unusableAddresses.add(address);
+        failures.record(address, this.names.get(address), error);
+        retry.recordFailure(error);
+        const decision = this.tracker.failed(address, error);
+        if (decision.kind === "give_up") throw error;
+        shortestDelayMs = Math.min(shortestDelayMs, decision.delayMs);
+        if (unusableAddresses.size === this.tracker.candidates.length) {
+          const code = error.code === "unknown_method" ? "invalid_argument" : error.code;
+          throw new TrilogError(code, error.message, { cause: error });
+        }
+      }
+      delayMs = shortestDelayMs;
+      throw last.error;
+    }, () => delayMs);
+    if (result.kind === "answered") return method.answer.decode(result.response, method.name);
+    const inDoubt = retry.mayHaveHappened && !method.isRead;
+    if (result.kind === "refused") {
+      const { error } = result;
+      const mayBeCausedByEarlierAttempt = inDoubt && method.changesUsers === true &&
+        PERMISSION_ERRORS.has(error.code);
+      const mayBeAcceptedLater = inDoubt && method.dependsOnBrokers === true;
+      throw mayBeCausedByEarlierAttempt || mayBeAcceptedLater
+        ? retriesExhaustedError(error, true)
+        : refusal(error, inDoubt);
+    }
+    throw retriesExhaustedError(unreachableError(failures, result.error!), inDoubt);
+  }
+
+  /**
+   * Sends the request to the current manager. If `hedged` is true and that manager is slow, the
+   * request is also sent to the next manager. The last outcome in the returned list is the result
+   * of the attempt. Any earlier one is a failure or a timeout.
+   */
+  private async attempt<Request>(
+    method: Method<Request, unknown>,
+    request: Request,
+    attemptMs: number,
+    hedged: boolean,
+    retry: Retry,
+  ): Promise<Outcome[]> {
+    const aborted = new AbortController();
+    const calls: Calls = {
+      call: (address, name, params, options) =>
+        this.caller.call(address, name, params, { ...options, signal: aborted.signal }),
+    };
+    const callManager = async (address: string, deadlineMs: number): Promise<Outcome> => {
+      try {
+        return { address, answer: await callEncoded(calls, address, method, request, deadlineMs) };
+      } catch (thrown) {
+        return { address, error: toTrilogError(thrown) };
+      }
+    };
+    const { current, next } = this.tracker;
+    const first = callManager(current, attemptMs);
+    if (!hedged || next === current || attemptMs <= HEDGE_MS) return [await first];
+    if (await resolvesWithin(this.clock, HEDGE_MS, first)) return [await first];
+    const second = callManager(next, attemptMs - HEDGE_MS);
+    const firstOutcome = await Promise.race([first, second]);
+    const isDecisive = "answer" in firstOutcome || !firstOutcome.error.retryable ||
+      (firstOutcome.error.leader !== undefined && firstOutcome.error.leader !== current);
+    // The second request may still take effect, although its manager has had no time to respond.
+    if (isDecisive && firstOutcome.address === current) {
+      retry.recordFailure(abandonedOutcome(next, method.name).error);
+    }
+    const outcomes = isDecisive && firstOutcome.address === next
+      ? [abandonedOutcome(current, method.name), firstOutcome]
+      : isDecisive
+      ? [firstOutcome]
+      : [firstOutcome, await (firstOutcome.address === next ? first : second)];
+    aborted.abort();
+    return outcomes;
+  }
+}
+
+/** Returns the outcome for a call that was abandoned because another manager responded first. */
+function abandonedOutcome(address: string, name: string): Outcome & { error: TrilogError } {
+  const message = `Cannot call ${name} at ${address}: no answer`;
+  return { address, error: new TrilogError("deadline_exceeded", message) };
+}
+
+/**
+ * Makes a `wrong_cluster` error retryable, because another cluster may have taken over only this
+ * one address.
+ */
+export function retryableIfWrongCluster(address: string, error: TrilogError): TrilogError {
+  if (error.code !== "wrong_cluster") return error;
+  return skipServerError(address, error, "it belongs to another cluster");
+}
+
+/** Makes an `unknown_method` error retryable, because it means that the server is not a manager. */
+function retryableIfNotManager(address: string, error: TrilogError): TrilogError {
+  if (error.code !== "unknown_method") return retryableIfWrongCluster(address, error);
+  return skipServerError(address, error, `${errorReason(error)}, a manager is needed`);
+}
+
+function skipServerError(address: string, error: TrilogError, reason: string): TrilogError {
+  const details = { retryable: true, answered: true, cause: error };
+  return new TrilogError(error.code, `Cannot use ${address}: ${reason}`, details);
+}
+
+/**
+ * Returns an error that lists the unreachable managers. A response that contains "not heard" comes
+ * from a manager that has lost contact with the other managers.
+ */
+function unreachableError(failures: ServerFailures, last: TrilogError): TrilogError {
+  const { unresponsive, unresponsiveCount, lastResponse, reason } = failures;
+  if (unresponsive === null && last.answered) return last;
+  const verb = unresponsiveCount === 1 ? "does" : "do";
+  const state = lastResponse === null
+    ? `no manager answers at ${unresponsive} (${reason})`
+    : lastResponse.includes("not heard")
+    ? `no manager quorum: ${lastResponse}`
+    : unresponsive === null
+    ? lastResponse
+    : `no manager quorum: ${unresponsive} ${verb} not answer`;
+  return new TrilogError(last.code, `Cannot reach the managers: ${state}`, { cause: last });
+}

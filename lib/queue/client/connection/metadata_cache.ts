@@ -1,0 +1,245 @@
+/**
+ * This module keeps the client's cluster metadata up to date. It fetches only the topics in use and
+ * only newer versions, and concurrent callers share one request. Normally it polls any manager
+ * every two seconds. After a failure it polls sooner, but backs off while nothing changes, so that
+ * many failing clients do not overload the managers.
+ */
+
+import { Backoff, type BackoffRange } from "../../../base/backoff.ts";
+import type { Clock } from "../../../base/clock.ts";
+import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { isValidName, NAME_RULE } from "../../../base/limits.ts";
+import type { Random } from "../../../base/prng.ts";
+import type { Managers } from "./managers.ts";
+import {
+  type ClusterMetadata,
+  type Consistency,
+  metadataMethod,
+  metadataUpdateMethod,
+  type TopicMetadata,
+} from "../../protocol/mod.ts";
+import { leaderFirst, type Routing } from "./routing.ts";
+
+/** The time within which managers that have a quorum respond, even under load. */
+const LINEARIZABLE_TIMEOUT_MS = 1_000;
+
+/** Metadata that is older than this is refreshed when it is used. */
+const MAX_AGE_MS = 2_000;
+/** The delays between refreshes after failures, while the metadata does not change. */
+const REFRESH_BACKOFF: BackoffRange = { firstMs: 20, longestMs: 1_000 };
+/**
+ * The number of consecutive stale reads that return no change before the leading manager is asked.
+ */
+const MAX_STALE_READS = 2;
+const UPDATE_TIMEOUT_MS = 3_000;
+/** The interval between refreshes of the list of managers. */
+const MANAGERS_REFRESH_INTERVAL_MS = 5_000;
+
+export class MetadataCache {
+  /** The topics in use, which are the topics that this client has looked up. */
+  private readonly topicsInUse = new Set<string>();
+  /** The number of pending lookups for each topic that is not cached yet. */
+  private readonly lookups = new Map<string, number>();
+  /** Whether the cache holds all topics in use at the same version. */
+  private isComplete = true;
+  /** The latest refresh in flight. */
+  private updating: Promise<void> | null = null;
+  /** The consistency of the refresh in flight. */
+  private updatingConsistency: Consistency = "stale";
+  private updatedAtMs = -Infinity;
+  private pausedUntilMs = -Infinity;
+  private readonly backoff: Backoff;
+  private unchangedRefreshes = 0;
+  private hasLastRefreshFailed = false;
+  private managersRefreshedAtMs = -Infinity;
+
+  constructor(
+    private readonly clock: Clock,
+    random: Random,
+    private readonly managers: Pick<Managers, "request" | "update">,
+    private readonly routing: Routing,
+    private readonly reword: (error: TrilogError) => TrilogError = (error) => error,
+  ) {
+    this.backoff = new Backoff(random, REFRESH_BACKOFF);
+  }
+
+  /** Fetches linearizable metadata of all topics, brokers and managers. */
+  async all(deadlineMs: number): Promise<ClusterMetadata> {
+    const request = { topics: null, consistency: "linearizable" } as const;
+    const metadata = await this.managers.request(metadataMethod, request, deadlineMs);
+    this.applyMetadata(metadata, null);
+    return metadata;
+  }
+
+  /**
+   * Returns the metadata of a topic and marks the topic as in use. Rejects with `no_such_topic`.
+   * The client itself rejects an invalid name with `invalid_topic`, because the managers would
+   * refuse every refresh that contained that name.
+   */
+  async topic(name: string, deadlineMs: number): Promise<TopicMetadata> {
+    const cached = this.cached(name);
+    if (cached !== undefined) return cached;
+    if (!isValidName(name)) {
+      throw new TrilogError("invalid_topic", `Cannot use topic: ${NAME_RULE}`);
+    }
+    this.topicsInUse.add(name);
+    this.isComplete = false;
+    this.lookups.set(name, (this.lookups.get(name) ?? 0) + 1);
+    try {
+      return await this.lookUp(name, deadlineMs);
+    } finally {
+      const remainingLookups = this.lookups.get(name)! - 1;
+      if (remainingLookups > 0) this.lookups.set(name, remainingLookups);
+      else this.lookups.delete(name);
+      // Keep the topic in use while other lookups of it are pending, so that their requests still
+      // include the topic.
+      if (remainingLookups === 0 && this.cached(name) === undefined) this.topicsInUse.delete(name);
+    }
+  }
+
+  /**
+   * Like {@link topic}, but waits for the refresh if the client has been idle. Otherwise the first
+   * request after an idle period would use the cached metadata, however old it is. It does not wait
+   * while the managers are unreachable.
+   */
+  async recentTopic(name: string, deadlineMs: number): Promise<TopicMetadata> {
+    const topic = await this.topic(name, deadlineMs);
+    const isRecent = this.clock.monotonicMs() - this.updatedAtMs < 2 * MAX_AGE_MS;
+    if (isRecent || this.hasLastRefreshFailed || this.updating === null) return topic;
+    await this.updating.catch(() => {});
+    return await this.topic(name, deadlineMs);
+  }
+
+  /** Fetches a topic that has just come into use. */
+  private async lookUp(name: string, deadlineMs: number): Promise<TopicMetadata> {
+    const endMs = this.clock.monotonicMs() + deadlineMs;
+    // A refresh in flight may have started before the topic was created or came into use.
+    await this.updating?.catch(() => {});
+    const isLatest = this.cached(name) !== undefined ||
+      await this.fetchBestAvailable(deadlineMs) === "linearizable";
+    // A stale read cannot prove that a topic does not exist.
+    if (!isLatest && this.cached(name) === undefined) {
+      await this.update("linearizable", Math.max(1, endMs - this.clock.monotonicMs()));
+    }
+    const topic = this.cached(name);
+    if (topic !== undefined) return topic;
+    const reason = `there is no such topic. Create it with trilog topic create ${name}`;
+    throw this.reword(new TrilogError("no_such_topic", `Cannot use topic ${name}: ${reason}`));
+  }
+
+  /**
+   * Fetches the latest metadata of the topics in use, and falls back to a stale read from any
+   * manager if that takes too long. Brokers keep working without a manager quorum, so new clients
+   * must be able to find them. Returns the consistency that was achieved.
+   */
+  async fetchBestAvailable(deadlineMs: number): Promise<Consistency> {
+    try {
+      await this.update("linearizable", Math.min(deadlineMs, LINEARIZABLE_TIMEOUT_MS));
+      return "linearizable";
+    } catch (thrown) {
+      if (!toTrilogError(thrown).retryable || deadlineMs <= LINEARIZABLE_TIMEOUT_MS) throw thrown;
+    }
+    await this.update("stale", deadlineMs - LINEARIZABLE_TIMEOUT_MS);
+    return "stale";
+  }
+
+  /**
+   * Returns the cached metadata of a topic in use, and starts a background refresh if it is old.
+   */
+  cached(name: string): TopicMetadata | undefined {
+    if (!this.topicsInUse.has(name)) return undefined;
+    const topic = this.routing.topic(name);
+    if (topic !== undefined) this.refreshIfOld();
+    return topic;
+  }
+
+  /**
+   * Returns the number of partitions of a topic in use. It is called for every message, so it
+   * leaves refreshing to the route lookup.
+   */
+  partitionCount(name: string): number | null {
+    return this.topicsInUse.has(name) ? this.routing.topic(name)?.partitions.length ?? null : null;
+  }
+
+  /** Refreshes the topics in use to a state that is at least as recent as this call. */
+  async latest(deadlineMs: number): Promise<void> {
+    // A refresh in flight may have been answered before this call, so it cannot be shared.
+    await this.updating?.catch(() => {});
+    await this.update("linearizable", deadlineMs);
+  }
+
+  /** Refreshes the topics in use. Shares a refresh in flight if its consistency is sufficient. */
+  update(consistency: Consistency, deadlineMs: number): Promise<void> {
+    const isSufficient = consistency === "stale" || this.updatingConsistency === "linearizable";
+    if (this.updating !== null && isSufficient) return this.updating;
+    const updating = this.fetchUpdate(consistency, deadlineMs).finally(() => {
+      if (this.updating === updating) this.updating = null;
+    });
+    this.updating = updating;
+    this.updatingConsistency = consistency;
+    return updating;
+  }
+
+  /** Starts a rate-limited refresh after a failure that newer metadata may fix. */
+  requestRefresh(): void {
+    if (this.updating !== null || this.clock.monotonicMs() < this.pausedUntilMs) return;
+    const consistency = this.unchangedRefreshes < MAX_STALE_READS ? "stale" : "linearizable";
+    this.update(consistency, UPDATE_TIMEOUT_MS).catch(() => {});
+  }
+
+  private refreshIfOld(): void {
+    if (this.clock.monotonicMs() - this.updatedAtMs >= MAX_AGE_MS) this.requestRefresh();
+  }
+
+  private async fetchUpdate(consistency: Consistency, deadlineMs: number): Promise<void> {
+    const topics = [...this.topicsInUse];
+    const knownVersion = this.isComplete ? this.routing.version : 0;
+    const request = { topics, consistency, knownVersion };
+    try {
+      const { metadata } = await this.managers.request(metadataUpdateMethod, request, deadlineMs);
+      this.updatedAtMs = this.clock.monotonicMs();
+      this.hasLastRefreshFailed = false;
+      if (metadata === null) this.refreshManagers().catch(() => {});
+      const changed = metadata !== null && this.applyMetadata(metadata, topics);
+      if (changed) this.forgetDeleted(topics);
+      // The set of topics in use may have changed in the meantime, even if its size has not.
+      const requested = new Set(topics);
+      if (changed) this.isComplete = [...this.topicsInUse].every((name) => requested.has(name));
+      this.unchangedRefreshes = changed ? 0 : this.unchangedRefreshes + 1;
+      if (changed) this.backoff.reset();
+    } catch (thrown) {
+      // Without a quorum linearizable reads fail, but a stale read may still return something
+      // newer.
+      this.unchangedRefreshes = 0;
+      this.hasLastRefreshFailed = true;
+      throw thrown;
+    } finally {
+      this.pausedUntilMs = this.clock.monotonicMs() + this.backoff.next();
+    }
+  }
+
+  /** Refreshes the list of managers, which can change without a change of the metadata version. */
+  private async refreshManagers(): Promise<void> {
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs - this.managersRefreshedAtMs < MANAGERS_REFRESH_INTERVAL_MS) return;
+    this.managersRefreshedAtMs = nowMs;
+    const request = { topics: [], consistency: "stale" } as const;
+    const { managers } = await this.managers.request(metadataMethod, request, UPDATE_TIMEOUT_MS);
+    this.managers.update(leaderFirst(managers));
+  }
+
+  /** Removes topics that do not exist from the topics in use, until they are requested again. */
+  private forgetDeleted(topics: readonly string[]): void {
+    for (const name of topics) {
+      const exists = this.routing.topic(name) !== undefined;
+      if (!exists && !this.lookups.has(name)) this.topicsInUse.delete(name);
+    }
+  }
+
+  /** Applies fetched metadata. Returns whether it was at least as new as the cached version. */
+  private applyMetadata(metadata: ClusterMetadata, topics: readonly string[] | null): boolean {
+    const applied = this.routing.update(metadata, topics);
+    if (applied) this.managers.update(this.routing.managers);
+    return applied;
+  }
+}

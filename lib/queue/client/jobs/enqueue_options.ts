@@ -1,0 +1,39 @@
+/** This module declares the options and the result of `client.enqueue`. */
+
+import type { BytesOrText, OutgoingHeader } from "../producer/outgoing.ts";
+
+/** The options of a job. A duration may be up to 100 years long. */
+export interface EnqueueOptions {
+  /**
+   * The job's id, of up to 512 bytes. While the topic remembers the id, enqueueing it again adds no
+   * job and returns the address of the original one. Whenever you repeat an id, pass the same
+   * `key`, because each partition remembers only its own ids.
+   */
+  readonly id?: string | undefined;
+  /** The key. Jobs with the same key go to the same partition. */
+  readonly key?: BytesOrText | null | undefined;
+  /** Headers for the worker, as a list or as an object of names and values. */
+  readonly headers?:
+    | readonly OutgoingHeader[]
+    | Readonly<Record<string, BytesOrText | null>>
+    | undefined;
+  /** The time until the job is due. It must be shorter than the topic's retention time. */
+  readonly delayMs?: number | undefined;
+  /** Work groups skip the job once it has been due for this long. */
+  readonly expiresInMs?: number | undefined;
+  /**
+   * The priority. While jobs of all three priorities are waiting, `high`, `normal` and `low` jobs
+   * are delivered in the ratio 16:4:1. Defaults to `normal`.
+   */
+  readonly priority?: "high" | "normal" | "low" | undefined;
+  /** How long the id is remembered after the job is due. Defaults to one hour. */
+  readonly uniqueForMs?: number | undefined;
+}
+
+/** The result of enqueueing a job. */
+export interface Enqueued {
+  /** The job's address, in the form `TOPIC/PARTITION/OFFSET`. */
+  readonly address: string;
+  /** Whether a job with the same id already existed, in which case `address` is that job's. */
+  readonly duplicate: boolean;
+}

@@ -1,0 +1,324 @@
+/** This module retries and cancels the jobs of a work group, and frees their ids. */
+
+import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { counted } from "../../../base/units.ts";
+import {
+  changeJobsMethod,
+  COORDINATOR_PARTITIONS,
+  COORDINATOR_TOPIC,
+  type ExpectedJobs,
+  getJobMethod,
+  type JobPosition,
+  type JobQuery,
+  type ListedJob,
+  listJobsMethod,
+  listWorkMethod,
+  type Method,
+  selectJobsMethod,
+  selectJobsWithoutErrorsMethod,
+  type WorkSummary,
+} from "../../protocol/mod.ts";
+import type { PartitionRequest } from "../connection/access.ts";
+import { callCoordinatorOf } from "../connection/coordinators.ts";
+import { formatJobAddress } from "./job_address.ts";
+import { readDetails } from "./job_details.ts";
+import { queryOf } from "./job_group_options.ts";
+import { forgetJobId, type JobIdAccess } from "./job_ids.ts";
+import { isValidJobId } from "./job_message.ts";
+import type { JobCancelOptions, JobFilter, JobReference } from "./job_types.ts";
+import { flagOption, requireKnownOptions } from "../options.ts";
+
+export type JobAction = "retry" | "cancel";
+type Query = Omit<JobQuery, "after">;
+
+/** One work group, as its `JobGroup` reaches it. */
+export interface GroupAccess {
+  readonly client: JobIdAccess;
+  readonly group: string;
+  call<Request extends PartitionRequest & { readonly group: string }, Result>(
+    method: Method<Request, Result>,
+    fields: Omit<Request, keyof PartitionRequest | "group">,
+  ): Promise<Result>;
+  positionsOf(job: JobReference): Promise<JobPosition[]>;
+}
+
+export interface JobChangeResult {
+  /** The number of jobs that were retried or cancelled. */
+  readonly count: number;
+  readonly freedIds: number;
+}
+
+const RETRY_OPTIONS = ["includeMissingErrors", "onWarning"];
+const CANCEL_OPTIONS = [...RETRY_OPTIONS, "freeId", "freeFinishedId"];
+/** The number of jobs that are cancelled at a time if their ids are freed. */
+const CONCURRENT_JOBS = 50;
+/** A warning is not worth the wait for a coordinator that is unavailable. */
+const OTHER_GROUP_TIMEOUT_MS = 2_000;
+
+/** One call of `retry` or `cancel`. */
+export class JobChange {
+  private readonly result = { count: 0, freedIds: 0 };
+  private groups: Promise<WorkSummary[]> | null = null;
+  /** For each other group, the number of the selected jobs that it has not finished. */
+  private readonly unfinished = new Map<string, number>();
+  private isCheckIncomplete = false;
+
+  constructor(
+    private readonly access: GroupAccess,
+    private readonly action: JobAction,
+    private readonly options: JobCancelOptions,
+  ) {}
+
+  async run(jobs: JobReference | JobFilter): Promise<JobChangeResult> {
+    this.validate(jobs);
+    const { access, action } = this;
+    const requirePermission = () => access.call(changeJobsMethod, { action, jobs: [] });
+    try {
+      if (isReference(jobs)) await this.changeReferenced(jobs);
+      else await this.changeMatching(this.queryOf(jobs));
+    } catch (thrown) {
+      // The search for the jobs needs less than the change, so its refusal names the wrong grant.
+      if (toTrilogError(thrown).code === "not_authorized") await requirePermission();
+      throw thrown;
+    }
+    // A caller that may only inspect jobs is refused even if none matches.
+    if (this.result.count === 0) await requirePermission();
+    this.warnAboutOtherGroups();
+    return this.result;
+  }
+
+  private validate(jobs: JobReference | JobFilter): void {
+    const { action, options } = this;
+    requireKnownOptions(options, action === "retry" ? RETRY_OPTIONS : CANCEL_OPTIONS);
+    for (const name of ["includeMissingErrors", "freeId", "freeFinishedId"] as const) {
+      if (options[name] !== undefined) flagOption(name, options[name]);
+    }
+    if (options.onWarning !== undefined && typeof options.onWarning !== "function") {
+      throw invalid("use option onWarning", "it is not a function");
+    }
+    if (options.includeMissingErrors && (isReference(jobs) || jobs.error === undefined)) {
+      throw invalid("include jobs with missing errors", "the jobs are not selected by an error");
+    }
+    if (!options.freeFinishedId) return;
+    const freeing = "free the id of a finished job";
+    if (options.freeId === false) throw invalid(freeing, "another option says to keep the id");
+    if (typeof jobs === "string" || !isReference(jobs)) {
+      throw invalid(freeing, "select the job by its id");
+    }
+  }
+
+  private queryOf(filter: JobFilter): Query {
+    const { action } = this;
+    const query = queryOf(filter);
+    if (Object.values(query).every((condition) => condition === null)) {
+      throw invalid(`${action} jobs`, "give an address, an id, a state, a topic or an error");
+    }
+    const state = query.state ?? (action === "retry" ? "dead" : null);
+    if (action === "retry" && state !== "dead" && state !== "delayed") {
+      throw invalid(`retry ${state} jobs`, "only dead and delayed jobs can be retried");
+    }
+    return { ...query, state };
+  }
+
+  /** Changes the job with an address, or the jobs with an id. */
+  private async changeReferenced(reference: JobReference): Promise<void> {
+    const { access, action, options } = this;
+    const givenId = typeof reference === "string" ? null : reference.id;
+    const freesId = action === "cancel" && (options.freeId ?? givenId !== null);
+    const found = await Promise.all((await access.positionsOf(reference)).map(async (position) => (
+      { position, job: (await access.call(getJobMethod, position)).job }
+    )));
+    // Only a running job can be refused. It comes first, so that a refusal changes nothing.
+    const isRunning = ({ job }: typeof found[number]) => Number(job?.state === "running");
+    for (const { position, job } of found.sort((one, other) => isRunning(other) - isRunning(one))) {
+      const id = freesId
+        ? givenId ?? (job && (await readDetails(access.client, [job]))[0].id)
+        : null;
+      // A null state matches any state, so a job is cancelled even if it has just started or failed.
+      const expected = job && expectationOf(job, action === "cancel" ? null : job.state);
+      const { changed, refused } = await this.change(expected === null ? [] : [expected]);
+      if (refused > 0) throw runningInOrder(`cancel job ${formatJobAddress(position)}`);
+      if (action === "cancel" && (changed > 0 || options.freeFinishedId)) {
+        await this.completeCancellation(position, id);
+      }
+    }
+  }
+
+  /** Changes the jobs that match a query, one page at a time. */
+  private async changeMatching(query: Query): Promise<void> {
+    const { access, action, options: { includeMissingErrors, freeId, onWarning } } = this;
+    // Jobs with missing errors come first, because retried jobs may fail and evict further errors.
+    const methods = [
+      ...includeMissingErrors ? [selectJobsWithoutErrorsMethod] : [],
+      selectJobsMethod,
+    ];
+    if (freeId && includeMissingErrors) {
+      throw invalid("free the ids of jobs with missing errors", "cancel them by state or topic");
+    }
+    if (freeId) await this.cancelAndFreeIds(query);
+    for (const method of freeId ? [] : methods) {
+      for await (const jobs of selectedPages(access, method, query)) {
+        requireNoneRefused(query, await this.change(jobs));
+      }
+    }
+    if (includeMissingErrors) return;
+    const verb = action === "retry" ? "retried" : "cancelled";
+    await warnAboutMissingErrors(access, query, verb, onWarning);
+  }
+
+  /** Cancels each job with its own request, because an id is freed only if that has succeeded. */
+  private async cancelAndFreeIds(query: Query): Promise<void> {
+    const { access } = this;
+    for (let after: JobPosition | null = null;;) {
+      const request: JobQuery & { limit: number } = { ...query, after, limit: CONCURRENT_JOBS };
+      const { jobs } = await access.call(listJobsMethod, request);
+      if (jobs.length === 0) return;
+      const details = await readDetails(access.client, jobs);
+      const outcomes = await Promise.allSettled(details.map(async ({ id }, at) => {
+        const counts = await this.change([expectationOf(jobs[at], query.state)]);
+        requireNoneRefused(query, counts);
+        if (counts.changed > 0) await this.completeCancellation(jobs[at], id);
+      }));
+      for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
+      after = jobs[details.length - 1];
+    }
+  }
+
+  private async change(jobs: readonly ExpectedJobs[]) {
+    if (jobs.length === 0) return { changed: 0, refused: 0 };
+    const counts = await this.access.call(changeJobsMethod, { action: this.action, jobs });
+    this.result.count += counts.changed;
+    return counts;
+  }
+
+  /** Frees the id of a job that this group has finished, unless `id` is null. */
+  private async completeCancellation(position: JobPosition, id: string | null): Promise<void> {
+    const address = formatJobAddress(position);
+    // Any producer can set the header that shows the id, so it may hold something else.
+    if (id !== null && isValidJobId(id)) {
+      const isFreed = await forgetJobId(this.access.client, position.topic, id, address)
+        .catch((thrown) => Promise.reject(notFreedError(address, toTrilogError(thrown))));
+      this.result.freedIds += Number(isFreed);
+    }
+    if (this.options.onWarning === undefined) return;
+    await this.checkOtherGroups(position).catch(() => this.isCheckIncomplete = true);
+  }
+
+  private async checkOtherGroups({ topic, partition, offset }: JobPosition): Promise<void> {
+    const { client, group: own } = this.access;
+    const others = (await (this.groups ??= this.listGroups()))
+      .filter(({ group, topics }) => group !== own && topics.includes(topic));
+    await Promise.all(others.map(async ({ group }) => {
+      const request = { group, topic, partition, offset };
+      const { job } = await callCoordinatorOf(
+        client,
+        group,
+        getJobMethod,
+        request,
+        OTHER_GROUP_TIMEOUT_MS,
+      );
+      if (job !== null) this.unfinished.set(group, (this.unfinished.get(group) ?? 0) + 1);
+    }));
+  }
+
+  private async listGroups(): Promise<WorkSummary[]> {
+    const bounds = { deadlineMs: OTHER_GROUP_TIMEOUT_MS };
+    const listIn = (partition: number) =>
+      this.access.client.partitionRequest(COORDINATOR_TOPIC, partition, listWorkMethod, {}, bounds)
+        .then(({ groups }) => groups, () => {
+          this.isCheckIncomplete = true;
+          return [];
+        });
+    const lists = Array.from({ length: COORDINATOR_PARTITIONS }, (_, at) => listIn(at));
+    return (await Promise.all(lists)).flat();
+  }
+
+  private warnAboutOtherGroups(): void {
+    const { options: { onWarning }, result } = this;
+    for (const group of [...this.unfinished.keys()].sort()) {
+      const [jobs, them] = result.count > 1
+        ? [`${this.unfinished.get(group)} of these jobs`, "them"]
+        : ["this job", "it"];
+      const replacement = result.freedIds > 0
+        ? ", in addition to any new job with the same id"
+        : "";
+      onWarning?.(
+        `Group ${group} has not finished ${jobs} and may still run ${them}${replacement}`,
+      );
+    }
+    if (!this.isCheckIncomplete) return;
+    onWarning?.(
+      "Cannot check whether the other groups have finished the job: a request has failed",
+    );
+  }
+}
+
+/**
+ * Warns if a query for an error leaves out failed jobs whose errors are not stored. `verb` says what
+ * has been done with the matching jobs.
+ */
+export async function warnAboutMissingErrors(
+  access: GroupAccess,
+  query: Query,
+  verb: string,
+  onWarning: JobCancelOptions["onWarning"],
+): Promise<void> {
+  if (query.error === null || onWarning === undefined) return;
+  let count = 0;
+  try {
+    for await (const jobs of selectedPages(access, selectJobsWithoutErrorsMethod, query)) {
+      count += jobs.reduce((sum, { from, to }) => sum + to - from, 0);
+    }
+  } catch (thrown) {
+    // A server of an earlier release cannot tell.
+    if (toTrilogError(thrown).code !== "unknown_method") throw thrown;
+  }
+  if (count === 0) return;
+  const [were, their] = count === 1 ? ["was", "its"] : ["were", "their"];
+  onWarning(
+    `${counted(count, "failed job")} may match but ${were} not ${verb}, because some or all of ` +
+      `${their} errors are not stored`,
+  );
+}
+
+async function* selectedPages(access: GroupAccess, method: typeof selectJobsMethod, query: Query) {
+  let after: JobPosition | null = null;
+  do {
+    const request: JobQuery = { ...query, after };
+    const { jobs, next } = await access.call(method, request);
+    yield jobs;
+    after = next;
+  } while (after !== null);
+}
+
+function expectationOf(
+  { sharePartition, offset, stamp }: ListedJob,
+  state: ExpectedJobs["state"],
+): ExpectedJobs {
+  return { sharePartition, from: offset, to: offset + 1, state, stamp };
+}
+
+function isReference(jobs: JobReference | JobFilter): jobs is JobReference {
+  return typeof jobs === "string" || (jobs as { id?: unknown }).id !== undefined;
+}
+
+function requireNoneRefused({ state }: Query, { refused }: { readonly refused: number }): void {
+  if (refused > 0 && state === "running") throw runningInOrder("cancel running jobs");
+}
+
+function notFreedError(address: string, cause: TrilogError): TrilogError {
+  const message =
+    `Cannot free the id of job ${address}, which is now finished: ${cause.message}. ` +
+    "Cancel it again by its id, with the option that frees the id of a finished job";
+  return new TrilogError(cause.code, message, { cause });
+}
+
+function runningInOrder(action: string): TrilogError {
+  const reason = "the group is ordered, so the next job with the same key would start while " +
+    "a cancelled one still runs. Wait until the attempt has ended";
+  return invalid(action, reason);
+}
+
+function invalid(action: string, reason: string): TrilogError {
+  return new TrilogError("invalid_argument", `Cannot ${action}: ${reason}`);
+}

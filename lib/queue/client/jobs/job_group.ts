@@ -1,0 +1,349 @@
+/** This module lets applications inspect, retry and cancel the jobs of a group, and configure it. */
+
+import { TrilogError } from "../../../base/errors.ts";
+import { isUnsupportedVersion } from "../../../base/levels.ts";
+import {
+  configureWorkMethod,
+  COORDINATOR_PARTITIONS,
+  COORDINATOR_TOPIC,
+  deleteWorkMethod,
+  describeWorkMethod,
+  getJobMethod,
+  jobCountsMethod,
+  type JobPosition,
+  jobStatisticsMethod,
+  type ListedJob,
+  listJobCountsMethod,
+  listJobsMethod,
+  MAX_LISTED_JOBS,
+  type Method,
+  noSuchWorkGroup,
+  pauseWorkMethod,
+} from "../../protocol/mod.ts";
+import type { PartitionRequest } from "../connection/access.ts";
+import {
+  callCoordinatorOf,
+  callCoordinatorPartition,
+  type CoordinatorAccess,
+  coordinatorPartitionOf,
+  isCoordinatorTopicMissing,
+} from "../connection/coordinators.ts";
+import { parseJobAddress, parseJobReference } from "./job_address.ts";
+import {
+  type GroupAccess,
+  type JobAction,
+  JobChange,
+  type JobChangeResult,
+  warnAboutMissingErrors,
+} from "./job_changes.ts";
+import { readDetails } from "./job_details.ts";
+import {
+  limitsForEarlierServers,
+  publicSettingsOf,
+  queryOf,
+  settingsRequestOf,
+} from "./job_group_options.ts";
+import { JobHandle } from "./job_handle.ts";
+import { findJobId, type JobIdAccess } from "./job_ids.ts";
+import { type ListedResults, listResults, publicResultOf } from "./job_results.ts";
+import { JobStatusReader, targetOf } from "./job_status_reader.ts";
+import type { JobResultListOptions, JobResultPage, JobStatistics } from "./job_status_types.ts";
+import type {
+  JobCancelOptions,
+  JobCounts,
+  JobDetails,
+  JobFilter,
+  JobGroupDescription,
+  JobGroupOptions,
+  JobGroupSummary,
+  JobListOptions,
+  JobPage,
+  JobReference,
+  JobRetryOptions,
+} from "./job_types.ts";
+import { integerOption, nameOption } from "../options.ts";
+
+const REQUEST_TIMEOUT_MS = 5_000;
+const DEFAULT_PAGE_JOBS = 100;
+
+/**
+ * The jobs and settings of one work group. Except for `configure` and `delete`, its methods reject
+ * with `no_such_group` if the group does not exist. They need the `consume` permission for all
+ * topics of the group. For `describe`, `counts`, `list` and `get`, the `inspect` permission is
+ * enough, but it shows jobs without their messages.
+ */
+export class JobGroup {
+  /** @internal */
+  constructor(
+    private readonly client: CoordinatorAccess & JobIdAccess & { newRequestId(): string },
+    readonly group: string,
+  ) {
+    nameOption("group", group);
+  }
+
+  /** Returns the group's topics, settings, counts and workers. */
+  async describe(): Promise<JobGroupDescription> {
+    const [counts, { settings, lanes, workers }] = await Promise.all([
+      this.counts(),
+      this.call(describeWorkMethod, {}),
+    ]);
+    return {
+      group: this.group,
+      topics: topicsOf(lanes),
+      settings: publicSettingsOf(settings),
+      isPaused: settings.concurrency === 0,
+      counts,
+      workers,
+    };
+  }
+
+  /** Returns the number of jobs in each state, and the group's totals. */
+  async counts(): Promise<JobCounts> {
+    return (await this.call(jobCountsMethod, {})).counts;
+  }
+
+  /**
+   * Returns a page of unfinished jobs, ordered by address. A page of large jobs may be shorter than
+   * `limit`, so only `next` shows whether there are more.
+   */
+  async list(options: JobListOptions = {}): Promise<JobPage> {
+    const { after = null, limit = DEFAULT_PAGE_JOBS, onWarning, ...filter } = options;
+    if (integerOption("limit", limit, 1) > MAX_LISTED_JOBS) {
+      throw invalid("list jobs", `a page holds at most ${MAX_LISTED_JOBS} jobs, not ${limit}`);
+    }
+    const position = after === null ? null : parseJobAddress(after);
+    const page = await this.call(listJobsMethod, { ...queryOf(filter), after: position, limit });
+    const jobs = await readDetails(this.client, page.jobs);
+    if (position === null && onWarning !== undefined) {
+      await warnAboutMissingErrors(this.access, queryOf(filter), "listed", onWarning);
+    }
+    const hasMore = page.hasMore || jobs.length < page.jobs.length;
+    return { jobs, next: hasMore ? jobs.at(-1)!.address : null };
+  }
+
+  /** Returns a job, or null if it is finished or does not exist. */
+  async get(job: JobReference): Promise<JobDetails | null> {
+    for (const position of await this.positionsOf(job)) {
+      const found = await this.find(position);
+      if (found !== null) return (await readDetails(this.client, [found]))[0];
+    }
+    return null;
+  }
+
+  /** Returns the handle through which to read the state, the progress and the result of a job. */
+  job(job: JobReference): JobHandle {
+    const { client, group } = this;
+    return new JobHandle({ client, group, target: targetOf(job), reader: this.statusReader(job) });
+  }
+
+  /** @internal */
+  statusReader(job: JobReference): JobStatusReader {
+    return new JobStatusReader(this.client, this.group, targetOf(job));
+  }
+
+  /** Returns a page of stored results, newest first. */
+  async results(options: JobResultListOptions = {}): Promise<JobResultPage> {
+    const { results, next } = await this.listedResults(options);
+    return { results: results.map(publicResultOf), next };
+  }
+
+  /** @internal */
+  listedResults(options: JobResultListOptions): Promise<ListedResults> {
+    return listResults(this.access, options);
+  }
+
+  /**
+   * Returns percentiles of the waiting and running times, and the size of the stored results.
+   */
+  statistics(): Promise<JobStatistics> {
+    return this.call(jobStatisticsMethod, {});
+  }
+
+  /**
+   * Makes dead or delayed jobs ready now, and returns their number. A dead job gets all its retries
+   * again. A filter without a state selects only dead jobs.
+   */
+  async retry(jobs: JobReference | JobFilter, options: JobRetryOptions = {}): Promise<number> {
+    return (await this.change("retry", jobs, options)).count;
+  }
+
+  /**
+   * Finishes jobs without running them, and returns their number. The signal of a running job is
+   * aborted when its worker next renews the lease. An ordered group does not cancel running jobs.
+   * By default, a job's id is freed for a new job only if this call has cancelled the job by its id.
+   */
+  async cancel(jobs: JobReference | JobFilter, options: JobCancelOptions = {}): Promise<number> {
+    return (await this.change("cancel", jobs, options)).count;
+  }
+
+  /** @internal */
+  change(
+    action: JobAction,
+    jobs: JobReference | JobFilter,
+    options: JobCancelOptions,
+  ): Promise<JobChangeResult> {
+    return new JobChange(this.access, action, options).run(jobs);
+  }
+
+  /**
+   * Changes settings and adds topics. It creates the group if it does not exist, and returns true
+   * in that case. Several calls that create a group at the same time may all return true.
+   */
+  configure(options: JobGroupOptions): Promise<boolean> {
+    return this.register(options, { ifMissing: false, defaultKeepResultsMs: 0 });
+  }
+
+  /** @internal */
+  async register(
+    options: JobGroupOptions,
+    creation: { readonly ifMissing: boolean; readonly defaultKeepResultsMs: number },
+  ): Promise<boolean> {
+    const { client, group } = this;
+    const request = { group, ...settingsRequestOf(options), ...creation };
+    const existed = await this.exists();
+    const send = (limits: typeof request.limits) =>
+      callCoordinatorPartition(
+        client,
+        coordinatorPartitionOf(group),
+        configureWorkMethod,
+        { ...request, limits },
+        { deadlineMs: REQUEST_TIMEOUT_MS },
+        request.topics,
+      );
+    await send(request.limits).catch((thrown) => {
+      if (!isUnsupportedVersion(thrown)) throw thrown;
+      return send(limitsForEarlierServers(request.limits));
+    });
+    return !existed;
+  }
+
+  /** Stops the delivery of jobs. Running jobs continue, and new jobs can still be enqueued. */
+  async pause(): Promise<void> {
+    await this.call(pauseWorkMethod, { isPaused: true });
+  }
+
+  /** Ends a pause, and restores the concurrency limit that the group had before it. */
+  async resume(): Promise<void> {
+    await this.call(pauseWorkMethod, { isPaused: false });
+  }
+
+  /**
+   * Deletes the group with its progress, and returns whether it existed. Rejects with
+   * `group_not_empty` while it has workers.
+   */
+  async delete(): Promise<boolean> {
+    try {
+      return (await this.call(deleteWorkMethod, {})).existed;
+    } catch (thrown) {
+      if (thrown instanceof TrilogError && thrown.code === "no_such_group") return false;
+      throw thrown;
+    }
+  }
+
+  /** Asks the coordinator whether the group has been created. */
+  /** @internal */
+  async exists(): Promise<boolean> {
+    try {
+      await this.call(describeWorkMethod, {});
+      return true;
+    } catch (thrown) {
+      // The change that follows is refused too, and its error names the permission that it needs.
+      if (thrown instanceof TrilogError && thrown.code === "not_authorized") return true;
+      if (thrown instanceof TrilogError && thrown.code === "no_such_group") return false;
+      throw thrown;
+    }
+  }
+
+  /** What the functions that change jobs need to reach this group. */
+  private get access(): GroupAccess {
+    return {
+      client: this.client,
+      group: this.group,
+      call: (method, fields) => this.call(method, fields),
+      positionsOf: (job) => this.positionsOf(job),
+    };
+  }
+
+  /** Returns the positions of a job. An id is unique only within a topic, so it may have several. */
+  private async positionsOf(job: JobReference): Promise<JobPosition[]> {
+    if (typeof job === "string") return [parseJobReference(job)];
+    const { id, ...others } = job;
+    if (typeof id !== "string" || Object.values(others).some((value) => value !== undefined)) {
+      throw invalid("find job", "give an address or an id, without other conditions");
+    }
+    const { lanes: sharePartitions, settings } = await this.call(describeWorkMethod, {});
+    const addresses = await Promise.all(
+      topicsOf(sharePartitions).map((topic) =>
+        findJobId(this.client, topic, id).catch((thrown) => {
+          // A group keeps its state in a deleted topic for a while.
+          if (thrown instanceof TrilogError && thrown.code === "no_such_topic") return null;
+          throw thrown;
+        })
+      ),
+    );
+    const remembered = addresses.filter((address) => address !== null);
+    if (remembered.length === 0 && settings.keepResultsMs) {
+      return await this.recordedPositionsOf(id);
+    }
+    return remembered.map((address) => parseJobAddress(address));
+  }
+
+  /** A group with results knows the id of an unfinished job even after its topic has forgotten it. */
+  private async recordedPositionsOf(id: string): Promise<JobPosition[]> {
+    try {
+      const { job: { topic, partition, offset } } = await this.statusReader({ id }).read();
+      return [{ topic, partition, offset }];
+    } catch (thrown) {
+      if (thrown instanceof TrilogError && thrown.code === "no_such_job") return [];
+      throw thrown;
+    }
+  }
+
+  /** Returns the state of a job, or null if it is finished or does not exist. */
+  private async find(position: JobPosition): Promise<ListedJob | null> {
+    return (await this.call(getJobMethod, position)).job;
+  }
+
+  /** Sends a request about this group to its coordinator. */
+  private async call<Request extends PartitionRequest & { readonly group: string }, Result>(
+    method: Method<Request, Result>,
+    fields: Omit<Request, keyof PartitionRequest | "group">,
+  ): Promise<Result> {
+    const { client, group } = this;
+    const request = { ...fields, group } as unknown as Omit<Request, keyof PartitionRequest>;
+    try {
+      return await callCoordinatorOf(client, group, method, request, REQUEST_TIMEOUT_MS);
+    } catch (thrown) {
+      throw isCoordinatorTopicMissing(thrown) ? noSuchWorkGroup(group) : thrown;
+    }
+  }
+}
+
+/** Returns the work groups that the caller may see, with their counts, sorted by name. */
+export async function listJobGroups(
+  client: Pick<CoordinatorAccess, "partitionRequest">,
+): Promise<JobGroupSummary[]> {
+  const options = { deadlineMs: REQUEST_TIMEOUT_MS };
+  const lists = await Promise.all(
+    Array.from(
+      { length: COORDINATOR_PARTITIONS },
+      (_, partition) =>
+        client.partitionRequest(COORDINATOR_TOPIC, partition, listJobCountsMethod, {}, options)
+          .then(({ groups }) => groups, (thrown) => {
+            if (isCoordinatorTopicMissing(thrown)) return [];
+            throw thrown;
+          }),
+    ),
+  );
+  return lists.flat().map(({ group, topics, settings, workers, counts }) => {
+    return { group, topics, isPaused: settings.concurrency === 0, workers, counts };
+  }).sort((left, right) => left.group < right.group ? -1 : 1);
+}
+
+function topicsOf(partitions: readonly { readonly topic: string }[]): string[] {
+  return [...new Set(partitions.map(({ topic }) => topic))].sort();
+}
+
+function invalid(action: string, reason: string): TrilogError {
+  return new TrilogError("invalid_argument", `Cannot ${action}: ${reason}`);
+}

@@ -1,0 +1,188 @@
+/** This module defines the handle through which an application follows one job. */
+
+import { TrilogError } from "../../../base/errors.ts";
+import { unwrapDiskFull } from "../../../base/retry.ts";
+import { counted } from "../../../base/units.ts";
+import { printable } from "../../../base/visible.ts";
+import { hasEnded, MAX_RESULT_BYTES, type WireJobStatus } from "../../protocol/mod.ts";
+import type { PartitionRequests } from "../connection/access.ts";
+import { formatJobAddress } from "./job_address.ts";
+import { jsonOf, parsedJson } from "./job_json.ts";
+import { publicTimelineOf, readTimeline, sendSignal } from "../steps/job_signals.ts";
+import {
+  type JobStatusReader,
+  type JobTarget,
+  type StatusResponse,
+  timeoutError,
+  type WaitBounds,
+} from "./job_status_reader.ts";
+import type { JobStatus, JobStatusState, JobWaitOptions } from "./job_status_types.ts";
+import type { JobAttempt } from "./job_types.ts";
+import { numberOption, requireKnownOptions } from "../options.ts";
+import type { JobTimeline } from "../steps/step_types.ts";
+
+const DEFAULT_RESULT_TIMEOUT_MS = 60_000;
+
+const FAILURES: { readonly [State in JobStatusState]?: string } = {
+  cancelled: "it was cancelled",
+  expired: "it expired before it could run",
+  lost: "retention deleted its message before it was done",
+};
+
+/** The error of `result` for a job that is dead, cancelled, expired or lost. Its code is `job_failed`. */
+export class JobFailedError extends TrilogError {
+  /** The address of the job. */
+  readonly address: string;
+  /** How the job has ended. A dead job can still be retried. */
+  readonly state: "dead" | "cancelled" | "expired" | "lost";
+  /** The number of attempts. */
+  readonly attempts: number;
+  /** The last failed attempt, or null if none is stored. */
+  readonly lastError: JobAttempt | null;
+
+  /** @internal */
+  constructor(job: WireJobStatus) {
+    const { state, attempts, error } = job;
+    const ending = FAILURES[state] ?? `it is dead after ${counted(attempts, "attempt")}`;
+    const reason = error === null
+      ? ending
+      : `${ending}. Its last error was: ${printable(error.message)}`;
+    super("job_failed", `Cannot get the result of job ${formatJobAddress(job)}: ${reason}`);
+    this.address = formatJobAddress(job);
+    this.state = state as JobFailedError["state"];
+    this.attempts = attempts;
+    this.lastError = error;
+  }
+}
+
+/** Returns the JSON text of a job's result after a wait, or throws the reason why it has none. */
+export function resultTextOf(
+  group: string,
+  { job, keepsResults }: StatusResponse,
+  timeoutMs: number,
+  howToKeepResults: string = "Set its keepResultsMs with configure",
+): string | null {
+  const { state, value } = job;
+  if (state === "done") return value;
+  if (hasEnded(state) && state !== "forgotten") throw new JobFailedError(job);
+  const action = `Cannot get the result of job ${formatJobAddress(job)}`;
+  if (!keepsResults) {
+    const reason = `group ${group} keeps no results. ${howToKeepResults}`;
+    throw new TrilogError("results_not_kept", `${action}: ${reason}`);
+  }
+  if (state !== "forgotten") throw timeoutError(job, timeoutMs);
+  const reason = "it is finished, but its result has expired, was evicted or was never stored";
+  throw new TrilogError("forgotten", `${action}: ${reason}`);
+}
+
+/** What a handle needs from its group or its queue. */
+export interface HandleSource<Result> {
+  readonly client: Pick<PartitionRequests, "partitionRequest"> & { newRequestId(): string };
+  readonly group: string;
+  readonly target: JobTarget;
+  readonly reader: JobStatusReader;
+  /** Converts the value of a job that is done. */
+  readonly decode?: ((value: unknown) => Promise<Result>) | undefined;
+}
+
+/**
+ * One job, named by its address or its id. An id names the newest job that has it. The methods
+ * reject with `no_such_job` if the job never existed or its id is no longer remembered.
+ */
+export class JobHandle<Result = unknown> {
+  /** @internal */
+  constructor(private readonly source: HandleSource<Result>) {}
+
+  /** Returns the state, the progress and the result of the job as they are now. */
+  async status(): Promise<JobStatus<Result>> {
+    return await this.statusOf((await this.source.reader.read()).job);
+  }
+
+  /**
+   * Waits for the job, and resolves with the value that its handler returned. The wait outlasts the
+   * failure of a server. Rejects with a {@link JobFailedError} if the job is dead, cancelled, expired
+   * or lost, with `forgotten` if its result is no longer stored, with `results_not_kept` if its
+   * group keeps none, and with `deadline_exceeded` after `timeoutMs`.
+   */
+  async result(options: JobWaitOptions = {}): Promise<Result> {
+    const { group, reader } = this.source;
+    const bounds = boundsOf(options, DEFAULT_RESULT_TIMEOUT_MS);
+    const response = await reader.awaitEnd("result", bounds);
+    return await this.decode(resultTextOf(group, response, bounds.timeoutMs));
+  }
+
+  /**
+   * Yields the status at once and after each change of its state or progress. The last status is
+   * that of a finished or dead job. States that pass quickly may be skipped.
+   */
+  async *watch(options: JobWaitOptions = {}): AsyncIterableIterator<JobStatus<Result>> {
+    const bounds = boundsOf(options, Infinity);
+    for await (const job of this.source.reader.updates(bounds)) yield await this.statusOf(job);
+  }
+
+  /**
+   * Sends a signal with any JSON value of up to 64 KiB, and resolves when it is durable. The job need
+   * not be waiting yet. Resolves with false, and stores nothing, if the job has a signal of this name
+   * that no wait has consumed. Rejects with `job_finished` if the job is finished.
+   */
+  async signal(name: string, value?: unknown): Promise<boolean> {
+    const { client, group, target } = this.source;
+    const text = jsonOf(value, "the signal", MAX_RESULT_BYTES);
+    return await sendSignal(client, group, target, {
+      name,
+      value: text,
+      requestId: client.newRequestId(),
+    }).catch((thrown) => {
+      throw thrown instanceof TrilogError ? unwrapDiskFull(thrown) : thrown;
+    });
+  }
+
+  /** Returns the steps, waits and children of an unfinished job, and its parent. */
+  async timeline(): Promise<JobTimeline> {
+    const { client, group, reader } = this.source;
+    return publicTimelineOf(await readTimeline(client, group, (await reader.read()).job));
+  }
+
+  /** Parses the JSON texts of a status. */
+  private async statusOf(job: WireJobStatus): Promise<JobStatus<Result>> {
+    const { id, state, attempts, error, enqueuedAtMs, readyAtMs, endedAtMs, runMs } = job;
+    return {
+      ...{ address: formatJobAddress(job), id, state, attempts },
+      progress: parsedJson(job.progress) ?? null,
+      result: state === "done" ? await this.decode(job.value) : undefined,
+      ...{ error, enqueuedAtMs, readyAtMs, endedAtMs, runMs },
+    };
+  }
+
+  /** Parses a result, and validates it if the queue has a validator. */
+  private async decode(text: string | null): Promise<Result> {
+    const { decode } = this.source;
+    return decode === undefined ? parsedJson(text) as Result : await decode(parsedJson(text));
+  }
+}
+
+/** A job that `queue.add` has stored. */
+export class AddedJob<Result = unknown> extends JobHandle<Result> {
+  /** The address of the job, as `topic/partition/offset`. */
+  readonly address: string;
+  /** Whether a job with the same id already existed, in which case this is that job. */
+  readonly duplicate: boolean;
+
+  /** @internal */
+  constructor(source: HandleSource<Result>, address: string, duplicate: boolean) {
+    super(source);
+    this.address = address;
+    this.duplicate = duplicate;
+    // A web server will return the job as JSON, or log it.
+    Object.defineProperty(this, "source", { enumerable: false });
+  }
+}
+
+function boundsOf(options: JobWaitOptions, defaultMs: number): WaitBounds {
+  requireKnownOptions(options, ["timeoutMs", "signal"]);
+  const { timeoutMs = defaultMs, signal } = options;
+  if (signal != null && typeof signal.addEventListener !== "function") {
+    throw new TrilogError("invalid_argument", "Cannot use option signal: it is not an AbortSignal");
+  }
+  return { timeoutMs: numberOption("timeoutMs", timeoutMs, 0), signal: signal ?? undefined };
+}

@@ -1,0 +1,233 @@
+/** This module sends messages that have a job id, and looks up and forgets such ids. */
+
+import { createHash } from "node:crypto";
+import { utf8, viewOf } from "../../../base/bytes.ts";
+import { toTrilogError } from "../../../base/errors.ts";
+import { partitionOfKey } from "../../batch/murmur2.ts";
+import {
+  appendUniqueMethod,
+  findIdMethod,
+  forgetIdsMethod,
+  type TopicMetadata,
+} from "../../protocol/mod.ts";
+import type { PartitionRequests, RequestOptions } from "../connection/access.ts";
+import { appendRequest } from "../connection/append_request.ts";
+import { formatJobAddress, parseJobAddress } from "./job_address.ts";
+import { validJobId } from "./job_message.ts";
+import { singleMessageBatch } from "../producer/one_message.ts";
+import type { EncodedMessage } from "../producer/outgoing.ts";
+import { noSuchPartition } from "../connection/routing.ts";
+
+/** How long an id is remembered after its job is due, unless the caller chooses another time. */
+export const DEFAULT_UNIQUE_FOR_MS = 3_600_000;
+const REQUEST_MS = 5_000;
+const NO_ID = new Uint8Array(0);
+/** The number of partitions that a lookup asks at a time. */
+const CONCURRENT_LOOKUPS = 32;
+
+/** The part of the client that job ids need. */
+export interface JobIdAccess extends Pick<PartitionRequests, "clock" | "partitionRequest"> {
+  topic(name: string): Promise<TopicMetadata>;
+  /** Like `topic`, but waits for a refresh if the cached metadata is old. */
+  recentTopic?(name: string): Promise<TopicMetadata>;
+}
+
+export interface UniqueOptions {
+  readonly id: string;
+  /** The id is remembered for `uniqueForMs`, counted from `dueAtMs` if that lies in the future. */
+  readonly uniqueForMs: number;
+  readonly dueAtMs: number;
+  /** The partition. By default the key selects it, or the id if there is no key. */
+  readonly partition?: number | undefined;
+  /** The number by which the partition recognises retries. See `sendOneMessage`. */
+  readonly identity: number;
+  readonly deadlineMs: number;
+}
+
+export interface UniqueJob extends Omit<UniqueOptions, "partition" | "deadlineMs"> {
+  readonly message: EncodedMessage;
+}
+
+/** The batch of a single-batch request, whose messages have no ids. */
+export interface PlainJobs {
+  readonly batch: Uint8Array;
+  readonly partition: number;
+}
+
+export interface UniqueDelivery {
+  readonly partition: number;
+  readonly offset: number;
+  readonly duplicate: boolean;
+}
+
+/** Returns the 128-bit hash by which a partition identifies a job id or a schedule. */
+export function idHashOf(id: string): Uint8Array {
+  return new Uint8Array(createHash("sha256").update(utf8(id)).digest().subarray(0, 16));
+}
+
+/** Returns the 52-bit number by which a partition recognises the retries of a request. */
+export function identityOf(requestId: string): number {
+  return Number(viewOf(idHashOf(requestId)).getBigUint64(0) >> 12n);
+}
+
+/** Returns the metadata of a topic, as recent as the caller can provide it. */
+export function recentTopicOf(access: JobIdAccess, topic: string): Promise<TopicMetadata> {
+  return access.recentTopic?.(topic) ?? access.topic(topic);
+}
+
+/** Appends a message unless its partition remembers the id, and resolves when that is durable. */
+export async function appendUnique(
+  access: JobIdAccess,
+  topic: string,
+  message: EncodedMessage,
+  { partition, deadlineMs, ...options }: UniqueOptions,
+): Promise<UniqueDelivery> {
+  const jobs = [{ message, ...options }] as const;
+  return (await appendUniquePrefix(access, topic, jobs, { partition, deadlineMs }))[0];
+}
+
+/**
+ * Appends jobs with one request, in their order, and returns the deliveries of at least the first.
+ * The jobs without a delivery were not appended, unless `onUnknownOutcome` was called. It rejects if
+ * the first job fails. The delivery of a batch is that of its first message.
+ */
+export async function appendUniquePrefix(
+  access: JobIdAccess,
+  topic: string,
+  jobs: readonly [UniqueJob, ...(UniqueJob | PlainJobs)[]],
+  { deadlineMs, onUnknownOutcome, ...options }:
+    & Pick<UniqueOptions, "partition">
+    & Pick<RequestOptions, "deadlineMs" | "onUnknownOutcome">,
+): Promise<UniqueDelivery[]> {
+  const [first, ...others] = jobs.map((job) => {
+    if ("batch" in job) return { batch: job.batch, idHash: NO_ID, dueAtMs: 0, uniqueForMs: 0 };
+    const { message, id, identity, dueAtMs, uniqueForMs } = job;
+    const batch = singleMessageBatch(
+      message,
+      message.timestampMs ?? access.clock.wallMs(),
+      identity,
+    );
+    return { batch, idHash: idHashOf(validJobId(id)), dueAtMs, uniqueForMs };
+  });
+  const selectors = jobs.map((job) =>
+    "batch" in job ? job.partition : options.partition ?? job.message.key?.slice() ?? utf8(job.id)
+  );
+  return await withCurrentTopic(access, topic, async ({ partitions }) => {
+    const targets = selectors.map((one) =>
+      typeof one === "number" ? one : partitionOfKey(one, partitions.length)
+    );
+    const [partition] = targets;
+    if (partition >= partitions.length) throw noSuchPartition(topic, partition, partitions.length);
+    const end = targets.findIndex((target) => target !== partition);
+    const request = { ...first, following: end < 0 ? others : others.slice(0, end - 1) };
+    const pin = { raftGroupId: partitions[partition].raftGroupId };
+    const { following, ...result } = await appendRequest(
+      access,
+      topic,
+      partition,
+      appendUniqueMethod,
+      request,
+      { deadlineMs, pin, onUnknownOutcome },
+    );
+    return [result, ...following].map((one) => ({ partition, ...one }));
+  });
+}
+
+/**
+ * Returns the address of the job that has an id, or null if the topic does not remember the id. If
+ * several partitions remember it, the job whose id expires last is returned.
+ */
+export async function findJobId(
+  access: JobIdAccess,
+  topic: string,
+  id: string,
+): Promise<string | null> {
+  const [last] = await findJobIdHolders(access, topic, id);
+  return last === undefined ? null : formatJobAddress(last);
+}
+
+/** Returns the job of each partition that remembers an id, starting with the id that expires last. */
+export async function findJobIdHolders(
+  access: JobIdAccess,
+  topic: string,
+  id: string,
+): Promise<{ topic: string; partition: number; offset: number; raftGroupId: string }[]> {
+  const found = await findInAllPartitions(access, topic, id);
+  return found.sort((left, right) => right.expiresAtMs - left.expiresAtMs)
+    .map(({ partition, offset, raftGroupId }) => ({ topic, partition, offset, raftGroupId }));
+}
+
+/**
+ * Forgets an id, so that a new job can use it. If `address` is given, the id is forgotten only if
+ * it still belongs to that job. Returns whether the topic remembered the id.
+ */
+export async function forgetJobId(
+  access: JobIdAccess,
+  topic: string,
+  id: string,
+  address?: string,
+): Promise<boolean> {
+  let isForgotten = false;
+  const only = address === undefined ? null : formatJobAddress(parseJobAddress(address));
+  for (const { partition, offset, raftGroupId } of await findInAllPartitions(access, topic, id)) {
+    if (only !== null && only !== formatJobAddress({ topic, partition, offset })) continue;
+    const request = { idHash: idHashOf(id), beforeOffset: offset + 1 };
+    const bounds = { deadlineMs: REQUEST_MS, pin: { raftGroupId } };
+    await access.partitionRequest(topic, partition, forgetIdsMethod, request, bounds);
+    isForgotten = true;
+  }
+  return isForgotten;
+}
+
+/** Forgets the ids of all messages before an offset, as a purge of the partition must. */
+export async function forgetJobIdsBefore(
+  access: Pick<JobIdAccess, "partitionRequest">,
+  { topic, partition, raftGroupId }: { topic: string; partition: number; raftGroupId: string },
+  beforeOffset: number,
+): Promise<void> {
+  const request = { idHash: null, beforeOffset };
+  const bounds = { deadlineMs: REQUEST_MS, pin: { raftGroupId } };
+  await access.partitionRequest(topic, partition, forgetIdsMethod, request, bounds);
+}
+
+/** Asks every partition, because the job's key may have selected any of them. */
+function findInAllPartitions(access: JobIdAccess, topic: string, id: string) {
+  const request = { idHash: idHashOf(validJobId(id)) };
+  const findIn = async ({ partition, raftGroupId }: TopicMetadata["partitions"][number]) => {
+    const bounds = { deadlineMs: REQUEST_MS, pin: { raftGroupId } };
+    const { found } = await access.partitionRequest(
+      topic,
+      partition,
+      findIdMethod,
+      request,
+      bounds,
+    );
+    return found === null ? [] : [{ ...found, partition, raftGroupId }];
+  };
+  return withCurrentTopic(access, topic, async ({ partitions }) => {
+    const found = [];
+    for (let at = 0; at < partitions.length; at += CONCURRENT_LOOKUPS) {
+      found.push(...await Promise.all(partitions.slice(at, at + CONCURRENT_LOOKUPS).map(findIn)));
+    }
+    return found.flat();
+  });
+}
+
+/**
+ * Runs `request` with a topic's metadata. If the topic was deleted and created again meanwhile, it
+ * runs once more, because the new topic may have another number of partitions.
+ */
+async function withCurrentTopic<T>(
+  access: JobIdAccess,
+  topic: string,
+  request: (metadata: TopicMetadata) => Promise<T>,
+): Promise<T> {
+  const metadata = await recentTopicOf(access, topic);
+  try {
+    return await request(metadata);
+  } catch (thrown) {
+    const { code } = toTrilogError(thrown);
+    if (code !== "topic_replaced" && code !== "no_such_partition") throw thrown;
+    return await request(await access.topic(topic));
+  }
+}

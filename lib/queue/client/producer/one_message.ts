@@ -1,0 +1,74 @@
+/**
+ * This module sends a single message idempotently, for senders that do not keep sequence numbers.
+ */
+
+import { assert } from "../../../base/assert.ts";
+import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../batch/batch_header.ts";
+import { BatchBuilder, type RecordHeader } from "../../batch/batch_writer.ts";
+import type { Compression } from "../../batch/compression.ts";
+import type { PartitionPin, PartitionRequests } from "../connection/access.ts";
+import { appendRequest } from "../connection/append_request.ts";
+import type { Delivered } from "./producer_options.ts";
+import { produceMethod } from "../../protocol/mod.ts";
+
+export interface OneMessage {
+  readonly key?: Uint8Array | null;
+  readonly value: Uint8Array | null;
+  readonly headers?: readonly RecordHeader[];
+  /**
+   * The codec of the batch from which the message is copied. A large message may fit into a topic
+   * only when it is compressed, so its copy is compressed too.
+   */
+  readonly compression?: Compression;
+}
+
+/** Returns the batch of a request that consists of one message. See {@link sendOneMessage}. */
+export function singleMessageBatch(
+  { key = null, value, headers = [], compression = "none" }: OneMessage,
+  timestampMs: number,
+  identity: number,
+): Uint8Array {
+  assert(identity >= 0 && identity < FIRST_SINGLE_BATCH_PRODUCER_ID, "an identity has 52 bits");
+  const builder = new BatchBuilder();
+  builder.add(key, value, timestampMs, headers);
+  return builder.finish({
+    producerId: FIRST_SINGLE_BATCH_PRODUCER_ID + identity,
+    producerEpoch: 0,
+    baseSequence: 0,
+    // Servers send such copies, and gzip would block them for longer than an election timeout.
+    compression: builder.isLarge && compression !== "none" ? "zstd" : "none",
+  });
+}
+
+/**
+ * Sends one message and resolves when it is durable on a quorum. `identity` is a deduplication id:
+ * an integer below 2^52 that is unique to this message and the same in each retry. A retry within
+ * `limits.minRequestMemoryMs` returns the original offset.
+ *
+ * Rejects with `overloaded` if the partition's deduplication table is full, or with
+ * `message_too_large`, `no_such_topic`, `no_such_partition`, `unavailable` or `outcome_unknown`.
+ * With `pin`, which binds the request to one Raft group, it can also reject with `topic_replaced`.
+ */
+export async function sendOneMessage(
+  client: Pick<PartitionRequests, "clock" | "partitionRequest">,
+  topic: string,
+  partition: number,
+  message: OneMessage,
+  identity: number,
+  deadlineMs: number,
+  pin?: PartitionPin,
+): Promise<Delivered> {
+  const batch = singleMessageBatch(message, client.clock.wallMs(), identity);
+  const request = { batch, acks: "quorum" as const };
+  const requestOptions = { deadlineMs, pin };
+  const response = await appendRequest(
+    client,
+    topic,
+    partition,
+    produceMethod,
+    request,
+    requestOptions,
+  );
+  assert(response.baseOffset !== null, "a quorum's acknowledgement has an offset");
+  return { partition, offset: response.baseOffset };
+}

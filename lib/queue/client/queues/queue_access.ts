@@ -1,0 +1,16 @@
+/** This module declares the part of the client that a queue uses. */
+
+import type { EnqueueAccess } from "../jobs/enqueue.ts";
+import type { Enqueued, EnqueueOptions } from "../jobs/enqueue_options.ts";
+import type { JobGroup } from "../jobs/job_group.ts";
+import type { Schedules } from "../jobs/schedule_options.ts";
+import type { CreateTopicOptions } from "../topic_admin.ts";
+import type { WorkAccess } from "../workers/work_options.ts";
+
+export type QueueAccess = WorkAccess & EnqueueAccess & {
+  storeJob(topic: string, value: unknown, options: EnqueueOptions): Promise<Enqueued>;
+  jobs(group: string): JobGroup;
+  schedules(topic: string): Schedules;
+  createTopic(name: string, options: CreateTopicOptions): Promise<boolean>;
+  deleteTopic(name: string): Promise<boolean>;
+};

@@ -1,0 +1,186 @@
+/** This module defines the job that the handler of a queue receives. */
+
+import { displayText } from "../../../base/bytes.ts";
+import { ID_HEADER } from "../../protocol/job_ids.ts";
+import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/work.ts";
+import { TrilogError } from "../../../base/errors.ts";
+import { childHeaderIn, PARENT_HEADER } from "../../protocol/parent_link.ts";
+import type { ChildJob, ChildOutcomes } from "../steps/child_job.ts";
+import type { FailureOptions, Job, PauseOptions } from "../workers/job.ts";
+import { formatJobAddress } from "../jobs/job_address.ts";
+import type { JobSteps } from "../steps/job_steps.ts";
+import type {
+  ParentJob,
+  ReceivedSignal,
+  SendOptions,
+  StepContext,
+  Stored,
+  WaitForOptions,
+} from "../steps/step_types.ts";
+
+const OPTION_HEADERS = [
+  ID_HEADER,
+  PRIORITY_HEADER,
+  NOT_BEFORE_HEADER,
+  EXPIRES_HEADER,
+  PARENT_HEADER,
+];
+
+/** What a handler returns instead of a result after `job.retry` or `job.release`. */
+export interface Requeued {
+  /** Distinguishes this type from results. It does not exist at run time. */
+  readonly "~requeued": never;
+}
+
+/** A running job of a queue. */
+export class QueueJob<Data = unknown> {
+  /** The input of the job, after its validator has converted it. */
+  readonly data: Data;
+
+  /** @internal */
+  constructor(private readonly job: Job, data: Data) {
+    this.data = data;
+  }
+
+  /** The address of the job, `topic/partition/offset`, which identifies it in the CLI and the API. */
+  get address(): string {
+    return this.job.address;
+  }
+
+  /** The id with which the job was added, or null if it has none. */
+  get id(): string | null {
+    return this.job.id;
+  }
+
+  /** The key of the job as text, or null if it has none. */
+  get key(): string | null {
+    return this.job.key === null ? null : displayText(this.job.key);
+  }
+
+  /**
+   * The headers as texts, without those that store the options of `add`, so that they can be passed
+   * on to another job. Of several headers with one name, the last one counts.
+   */
+  get headers(): Readonly<Record<string, string>> {
+    return Object.fromEntries(
+      this.job.headers.filter(({ key }) => !OPTION_HEADERS.includes(key)).map((
+        { key, value },
+      ) => [key, value === null ? "" : displayText(value)]),
+    );
+  }
+
+  /** The time at which the job was added, in milliseconds since the Unix epoch. */
+  get timestampMs(): number {
+    return this.job.timestampMs;
+  }
+
+  /** The job that has created this one with `job.children`, or null. */
+  get parent(): ParentJob | null {
+    const parent = childHeaderIn(this.job.headers, this.job.topic)?.link.parent;
+    return parent ? { group: parent.group, address: formatJobAddress(parent) } : null;
+  }
+
+  /** The number of this attempt, starting at 1. It starts again whenever a new step is stored. */
+  get attempt(): number {
+    return this.job.attempt;
+  }
+
+  /** Whether the job becomes dead if this attempt fails. */
+  get isLastAttempt(): boolean {
+    return this.job.isLastAttempt;
+  }
+
+  /** A key for other systems, which is the same in every attempt of this job and of no other job. */
+  get idempotencyKey(): string {
+    return this.job.idempotencyKey;
+  }
+
+  /** Aborts if the attempt times out, the job is cancelled or loses its lease, or the worker stops. */
+  get signal(): AbortSignal {
+    return this.job.signal;
+  }
+
+  /** Reports progress as any JSON value of up to 1 KiB. The Jobs page draws `{ percent }` as a bar. */
+  progress(value: unknown): void {
+    this.job.progress(value);
+  }
+
+  /**
+   * Runs `run` and stores its value, which is any JSON value of up to 64 KiB. Later attempts get that
+   * value without running the function. The value has passed through JSON on the first run too. This
+   * and the following methods need a queue with `steps: true`, and a name that is unique in the job.
+   */
+  async step<Value>(
+    name: string,
+    run: (step: StepContext) => Value | Promise<Value>,
+  ): Promise<Stored<Value>> {
+    return await this.steps.step(name, run) as Stored<Value>;
+  }
+
+  /** Stores a cursor, which is a JSON value that the job can overwrite. */
+  async save(name: string, value: unknown): Promise<void> {
+    await this.steps.save(name, value);
+  }
+
+  /** Returns the value that this or an earlier attempt has last saved, or undefined. */
+  saved<Value = unknown>(name: string): Stored<Value> | undefined {
+    return this.steps.saved(name) as Stored<Value> | undefined;
+  }
+
+  /**
+   * Waits without holding a worker. Like every wait, it ends this run of the handler: its promise never
+   * settles, and `finally` blocks do not run. Afterwards the handler starts again, and passes the wait.
+   */
+  async sleep(name: string, durationMs: number): Promise<void> {
+    await this.steps.sleep(name, durationMs);
+  }
+
+  /** Like `sleep`, but until a date, or a time in milliseconds since the Unix epoch. */
+  async sleepUntil(name: string, time: Date | number): Promise<void> {
+    await this.steps.sleepUntil(name, time);
+  }
+
+  /** Waits for a signal, which may have been sent earlier, and consumes it. A timeout gives null. */
+  async waitFor<Value = unknown>(
+    name: string,
+    options: WaitForOptions = {},
+  ): Promise<ReceivedSignal<Stored<Value>> | null> {
+    return await this.steps.waitFor(name, options) as ReceivedSignal<Stored<Value>> | null;
+  }
+
+  /**
+   * Creates up to 1,000 jobs exactly once, waits until all have ended, and returns how each of them did.
+   * A child that fails does not fail its parent. Cancelling the parent cancels its children.
+   */
+  async children<const Children extends readonly ChildJob[]>(
+    name: string,
+    children: Children,
+  ): Promise<ChildOutcomes<Children>> {
+    return await this.steps.children(name, children) as ChildOutcomes<Children>;
+  }
+
+  /**
+   * Sends a message exactly once: when the enclosing step is stored, or else when this attempt completes
+   * the job. Text and bytes are sent unchanged, and other values as JSON.
+   */
+  send(topic: string, value: unknown, options: SendOptions = {}): void {
+    this.steps.send(topic, value, options);
+  }
+
+  /** @internal */
+  private get steps(): JobSteps {
+    if (this.job.steps !== null) return this.job.steps as JobSteps;
+    const reason = `queue ${this.job.topic} does not have steps. Pass steps: true to client.queue`;
+    throw new TrilogError("invalid_argument", `Cannot use steps, waits or messages: ${reason}`);
+  }
+
+  /** Fails this attempt, and can choose the delay before the next one. Return it from the handler. */
+  retry(options: PauseOptions & FailureOptions = {}): Promise<Requeued> {
+    return this.job.retry(options) as Promise<never>;
+  }
+
+  /** Returns the job to the queue without counting this attempt. Return it from the handler. */
+  release(options: PauseOptions = {}): Promise<Requeued> {
+    return this.job.release(options) as Promise<never>;
+  }
+}

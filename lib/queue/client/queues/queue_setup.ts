@@ -1,0 +1,174 @@
+/** This module creates the topic and the work group that a queue's name stands for. */
+
+import { sleep } from "../../../base/clock.ts";
+import { isCausedByClosedClient, toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { isUnsupportedVersion } from "../../../base/levels.ts";
+import { configureWorkMethod, describeWorkMethod } from "../../protocol/mod.ts";
+import type { QueueAccess } from "./queue_access.ts";
+import {
+  callCoordinatorOf,
+  callCoordinatorPartition,
+  coordinatorPartitionOf,
+  isCoordinatorTopicMissing,
+} from "../connection/coordinators.ts";
+import { limitsForEarlierServers, settingsRequestOf } from "../jobs/job_group_options.ts";
+import type { QueueSettings } from "./queue_types.ts";
+
+export const DEFAULT_KEEP_RESULTS_MS = 3_600_000;
+/** The timeout allows for the creation of the coordinator partitions in a new cluster. */
+const CONFIGURE_TIMEOUT_MS = 15_000;
+const RETRY_DELAY_MS = 1_000;
+
+/** Throws `invalid_argument` if the work group with the name of a queue reads another topic. */
+export function requireNoOtherTopic(action: string, name: string, topics: readonly string[]): void {
+  const other = topics.find((topic) => topic !== name);
+  if (other === undefined) return;
+  const reason = `work group ${name} reads topic ${other}, which is not part of the queue. ` +
+    "Choose another name, or use client.jobs for that group";
+  throw new TrilogError("invalid_argument", `Cannot ${action} queue ${name}: ${reason}`);
+}
+
+export class QueueSetup {
+  private readonly request: ReturnType<typeof settingsRequestOf>;
+  private created: Promise<void> | null = null;
+
+  /** Throws `invalid_argument` for invalid settings. */
+  constructor(
+    private readonly client: QueueAccess,
+    private readonly name: string,
+    private readonly settings: QueueSettings,
+    private readonly partitions: number,
+  ) {
+    this.request = settingsRequestOf({ ...settings, topics: [name] });
+  }
+
+  /**
+   * Creates what is missing and what the user may create, and changes no existing settings. A worker
+   * creates the rest.
+   */
+  create(): Promise<void> {
+    return this.created ??= this.createMissing().catch((thrown) => {
+      this.created = null;
+      throw thrown;
+    });
+  }
+
+  /** Makes the next call of {@link create} check again, because the queue was deleted. */
+  reset(): void {
+    this.created = null;
+  }
+
+  /**
+   * Creates the queue and applies its settings. It waits while the cluster is unavailable, and for
+   * a topic that the user may not create. It gives up silently once `signal` has aborted.
+   */
+  async prepareWorker(signal: AbortSignal, print: (line: string) => void): Promise<void> {
+    let hasPrinted = false;
+    while (!signal.aborted) {
+      let hasTopics = false;
+      try {
+        await this.requireOwnGroup();
+        await this.createTopic();
+        await this.createOutputTopics();
+        hasTopics = true;
+        return await this.configure(false);
+      } catch (thrown) {
+        const error = toTrilogError(thrown);
+        if (isCausedByClosedClient(error)) return;
+        const mayNotCreate = error.code === "not_authorized" && !hasTopics;
+        const isOutage = error.retryable || ["unavailable", "outcome_unknown"].includes(error.code);
+        if (!mayNotCreate && !isOutage) throw error;
+        if (!hasPrinted) {
+          const awaited = mayNotCreate ? "a topic that it may not create" : "the cluster";
+          print(`The worker of queue ${this.name} is waiting for ${awaited}. ${error.message}`);
+        }
+        hasPrinted = true;
+        await sleep(this.client.clock, RETRY_DELAY_MS);
+      }
+    }
+  }
+
+  private async createMissing(): Promise<void> {
+    try {
+      await this.requireOwnGroup();
+      await this.createTopic();
+      await this.createOutputTopics();
+      await this.configure(true);
+    } catch (thrown) {
+      const { code, message } = toTrilogError(thrown);
+      if (code === "not_authorized" || isUnsupportedVersion(thrown)) return;
+      if (code !== "outcome_unknown") throw thrown;
+      // The caller's own request has not been sent, so the caller may safely repeat it.
+      const text = `Cannot create queue ${this.name}: ${message}`;
+      throw new TrilogError("unavailable", text, { cause: thrown });
+    }
+  }
+
+  /**
+   * Refuses to take over a group that another application runs on other topics. The queue would
+   * change that group's settings, and would count and cancel its jobs.
+   */
+  private async requireOwnGroup(): Promise<void> {
+    const { client, name: group } = this;
+    const topics = await callCoordinatorOf(
+      client,
+      group,
+      describeWorkMethod,
+      { group },
+      CONFIGURE_TIMEOUT_MS,
+    ).then(({ lanes }) => lanes.map(({ topic }) => topic), (thrown) => {
+      const isUnknown = ["no_such_group", "not_authorized"].includes(toTrilogError(thrown).code);
+      if (isUnknown || isCoordinatorTopicMissing(thrown)) return [] as string[];
+      throw thrown;
+    });
+    if (!topics.includes(group)) requireNoOtherTopic("use", group, topics);
+  }
+
+  private async createTopic(): Promise<void> {
+    const { client, name, partitions } = this;
+    await client.createTopic(name, { partitions, untilDone: true, ifNotExists: true });
+  }
+
+  private async createOutputTopics(): Promise<void> {
+    for (const topic of [this.settings.deadLetters, this.settings.outcomes]) {
+      if (topic) await this.client.createTopic(topic, { ifNotExists: true });
+    }
+  }
+
+  private async configure(ifMissing: boolean): Promise<void> {
+    const { client, name, request } = this;
+    try {
+      return await this.send({
+        ...request,
+        ifMissing,
+        defaultKeepResultsMs: DEFAULT_KEEP_RESULTS_MS,
+      });
+    } catch (thrown) {
+      if (!isUnsupportedVersion(thrown)) throw thrown;
+    }
+    // Below feature level 4 the queue keeps no results, and a server may not know `ifMissing`.
+    if (ifMissing && await client.jobs(name).exists()) return;
+    const limits = limitsForEarlierServers({ ...request.limits, keepResultsMs: null });
+    try {
+      await this.send({ ...request, limits, ifMissing: false, defaultKeepResultsMs: 0 });
+    } catch (thrown) {
+      // Below level 3, the worker's first request creates the group. It cannot set limits.
+      const hasLimits = Object.values(limits).some((limit) => limit !== null);
+      if (hasLimits || !isUnsupportedVersion(thrown)) throw thrown;
+    }
+  }
+
+  private async send(
+    fields: QueueSetup["request"] & { ifMissing: boolean; defaultKeepResultsMs: number },
+  ) {
+    const { client, name: group } = this;
+    await callCoordinatorPartition(
+      client,
+      coordinatorPartitionOf(group),
+      configureWorkMethod,
+      { group, ...fields },
+      { deadlineMs: CONFIGURE_TIMEOUT_MS },
+      [group],
+    );
+  }
+}

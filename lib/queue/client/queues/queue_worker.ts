@@ -1,0 +1,103 @@
+/** This module runs the handler of a queue with decoded input, and checks its output. */
+
+import { TrilogError } from "../../../base/errors.ts";
+import type { QueueAccess } from "./queue_access.ts";
+import type { Job } from "../workers/job.ts";
+import { PermanentError, UnreportedOutcomeError } from "../workers/job_errors.ts";
+import { jsonOf, parsedJson, validated } from "../jobs/job_json.ts";
+import { JobProcessor, requireCallbacks } from "../workers/job_processor.ts";
+import type { JobSteps } from "../steps/job_steps.ts";
+import { requireKnownOptions } from "../options.ts";
+import { QueueJob } from "./queue_job.ts";
+import type { QueueSetup } from "./queue_setup.ts";
+import type { QueueHandler, QueueOptions, QueueProcessOptions } from "./queue_types.ts";
+import { printWarning } from "../system_stderr.ts";
+
+const OPTION_NAMES = ["concurrency", "prefetch", "name", "onError", "onDead"];
+/** The settings that a worker's first request carries, which works at every feature level. */
+const WORK_SETTINGS = ["retries", "backoffMs", "longestBackoffMs", "leaseMs", "ordered"] as const;
+
+export interface QueueDefinition<Input, Output, Data, Result> {
+  readonly client: QueueAccess;
+  readonly name: string;
+  readonly options: QueueOptions<Input, Output, Data, Result>;
+  readonly setup: QueueSetup;
+}
+
+export function startWorker<Input, Output, Data, Result>(
+  { client, name, options: queue, setup }: QueueDefinition<Input, Output, Data, Result>,
+  handler: QueueHandler<Data, Output>,
+  options: QueueProcessOptions<Data>,
+): JobProcessor {
+  if (typeof handler !== "function") {
+    const reason = "the handler is not a function. Call queue.process(handler, options)";
+    throw new TrilogError("invalid_argument", `Cannot process jobs: ${reason}`);
+  }
+  requireKnownOptions(options, OPTION_NAMES);
+  requireCallbacks(options);
+  const { onError = printFailure, onDead, ...own } = options;
+  const viewOf = (job: Job) =>
+    (job.view ?? new QueueJob(job, undefined)) as QueueJob<Data | undefined>;
+  const given = {
+    ...own,
+    ...Object.fromEntries(WORK_SETTINGS.map((setting) => [setting, queue[setting]])),
+    deadLetters: queue.deadLetters === null ? "" : queue.deadLetters,
+    onError: (error: Error, job: Job) => onError(error, viewOf(job)),
+    onDead: onDead && ((error: Error, job: Job) => onDead(error, viewOf(job))),
+  };
+  const defined = Object.entries(given).filter(([, value]) => value !== undefined);
+  const prepare = (signal: AbortSignal) => setup.prepareWorker(signal, client.warn ?? printWarning);
+  return new JobProcessor(
+    client,
+    [name],
+    { ...Object.fromEntries(defined), group: name },
+    runnerOf(queue, handler),
+    prepare,
+  );
+}
+
+/** Returns the function that gives a job to the handler of a queue, and returns its value. */
+export function runnerOf<Input, Output, Data, Result>(
+  queue: QueueOptions<Input, Output, Data, Result>,
+  handler: QueueHandler<Data, Output>,
+): (job: Job) => Promise<unknown> {
+  return async (job: Job) => {
+    const input = job.value?.length ? job.json() : undefined;
+    const data = queue.input === undefined
+      ? input as Data
+      : await validated(queue.input, input, "use the input of the job").catch(asPermanent);
+    const view = job.view = new QueueJob(job, data);
+    const steps = job.steps as JobSteps | null;
+    const output = await (steps === null ? handler(view) : steps.run(() => handler(view)));
+    if (queue.output !== undefined && job.needsResult && !job.isAborted) {
+      await checkOutput(queue.output, output).catch(asPermanent);
+    }
+    return output;
+  };
+}
+
+async function checkOutput(schema: NonNullable<QueueOptions["output"]>, output: unknown) {
+  const value = parsedJson(jsonOf(output, "the job's result"));
+  await validated(schema, value, "store the result of the job");
+}
+
+/** A validator that throws may depend on a service, so only its verdict makes a job dead. */
+function asPermanent(thrown: unknown): never {
+  const isVerdict = thrown instanceof TrilogError && thrown.code === "invalid_argument";
+  throw isVerdict ? new PermanentError(thrown.message) : thrown;
+}
+
+function printFailure(error: Error, job: QueueJob): void {
+  if (error instanceof UnreportedOutcomeError) return printWarning(error.message);
+  // The outcome of a job that this worker no longer holds has no effect.
+  if (job.signal.aborted && job.signal.reason.code !== "deadline_exceeded") {
+    return printWarning(
+      `Job ${job.address} was interrupted in attempt ${job.attempt}: ${error.message}`,
+    );
+  }
+  const isFinal = job.isLastAttempt || error instanceof PermanentError;
+  const consequence = isFinal ? "will not be retried" : "will be retried";
+  printWarning(
+    `Job ${job.address} failed in attempt ${job.attempt} and ${consequence}: ${error.message}`,
+  );
+}

@@ -1,0 +1,109 @@
+/** This module sends signals to one job, and reads its timeline. The library and the HTTP API share it. */
+
+import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { visible } from "../../../base/visible.ts";
+import {
+  type ChildEntry,
+  jobTimelineMethod,
+  noSuchWorkGroup,
+  type PinnedAddress,
+  problemOfStepName,
+  signalJobMethod,
+  type WireTimeline,
+} from "../../protocol/mod.ts";
+import type { PartitionRequests } from "../connection/access.ts";
+import { callCoordinatorOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
+import { formatJobAddress } from "../jobs/job_address.ts";
+import { parsedJson } from "../jobs/job_json.ts";
+import type { JobTarget } from "../jobs/job_status_reader.ts";
+import type { JobTimeline, TimelineChild } from "./step_types.ts";
+
+type Access = Pick<PartitionRequests, "partitionRequest">;
+
+/** The timeout allows for a change of the coordinator's leader. */
+const REQUEST_TIMEOUT_MS = 15_000;
+
+export interface SignalToSend {
+  readonly name: string;
+  /** The JSON text of the value, or null. */
+  readonly value: string | null;
+  readonly requestId: string;
+}
+
+/** Returns false if the job has a signal of that name that it has not consumed yet. */
+export async function sendSignal(
+  access: Access,
+  group: string,
+  { address, id, createGroup }: JobTarget,
+  signal: SignalToSend,
+): Promise<boolean> {
+  const problem = problemOfStepName(signal.name);
+  if (problem !== null) {
+    throw new TrilogError("invalid_argument", `Cannot send a signal: ${problem}`);
+  }
+  const request = { group, address, id: address === null ? id : null, ...signal };
+  const send = () =>
+    callCoordinatorOf(access, group, signalJobMethod, request, REQUEST_TIMEOUT_MS).catch(
+      (thrown) => {
+        throw isCoordinatorTopicMissing(thrown) ? noSuchWorkGroup(group) : thrown;
+      },
+    );
+  const { job, outcome } = await send().catch(async (thrown) => {
+    if (toTrilogError(thrown).code !== "no_such_group" || !await createGroup?.()) throw thrown;
+    return await send();
+  });
+  if (outcome !== "finished") return outcome === "stored";
+  const label = address === null ? visible(id!) : formatJobAddress(address);
+  const action = `Cannot send signal ${visible(signal.name)} to job ${label}`;
+  if (job !== null) throw new TrilogError("job_finished", `${action}: it is finished`);
+  const reason = `group ${group} knows no such job. It was never added, or is no longer remembered`;
+  throw new TrilogError("no_such_job", `${action}: ${reason}`);
+}
+
+/** Returns all pages of a job's timeline, with its values as JSON text. */
+export async function readTimeline(
+  access: Access,
+  group: string,
+  { topic, partition, offset, raftGroupId }: PinnedAddress,
+): Promise<Omit<WireTimeline, "next">> {
+  const address = { topic, partition, offset, raftGroupId };
+  const steps = [];
+  for (let from = 0;;) {
+    const request = { group, address, from };
+    const page = await callCoordinatorOf(
+      access,
+      group,
+      jobTimelineMethod,
+      request,
+      REQUEST_TIMEOUT_MS,
+    );
+    steps.push(...page.steps);
+    if (page.next === null) return { parent: page.parent, signals: page.signals, steps };
+    from = page.next;
+  }
+}
+
+function publicChildOf(
+  { group, topic, partition, offset, isSent, ending }: ChildEntry,
+  parse: typeof parsedJson,
+): TimelineChild {
+  const { state = null, value = null, error = null, isOmitted = false } = isSent && ending || {};
+  const address = isSent && offset !== null ? `${topic}/${partition}/${offset}` : null;
+  return { group, address, state, result: parse(value), error, isOmitted };
+}
+
+export function publicTimelineOf(
+  { parent, steps, signals }: Omit<WireTimeline, "next">,
+  parse: typeof parsedJson = parsedJson,
+): JobTimeline {
+  return {
+    parent: parent && { group: parent.group, address: formatJobAddress(parent) },
+    steps: steps.map((step) => ({
+      ...step,
+      value: parse(step.value),
+      signals: step.signals ?? [],
+      children: step.children?.map((child) => publicChildOf(child, parse)) ?? [],
+    })),
+    signals: signals.map((signal) => ({ ...signal, value: parse(signal.value) })),
+  };
+}

@@ -1,0 +1,127 @@
+/** This module declares the types with which a handler uses steps, waits, children and messages. */
+
+import type { EnqueueOptions } from "../jobs/enqueue_options.ts";
+import type { JobOutcome } from "../jobs/job_status_types.ts";
+
+/** What the function of a step receives. */
+export interface StepContext {
+  /**
+   * A key for other systems, which is the same whenever this step of this job runs. The function runs
+   * again if its worker fails before its value is stored.
+   */
+  readonly idempotencyKey: string;
+}
+
+/** A value that JSON represents exactly. */
+export type JsonValue =
+  | string
+  | number
+  | boolean
+  | null
+  | readonly JsonValue[]
+  | { readonly [name: string]: JsonValue | undefined };
+
+/** The type of a `Value` after its conversion to JSON, in which a `Date` is a string, and a `Map` is empty. */
+export type Stored<Value> = Value extends JsonValue ? Value
+  : Value extends { toJSON(): infer Converted } ? Converted
+  : Value extends ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | RegExp
+    ? Record<never, never>
+  : Value extends readonly unknown[] ? { [At in keyof Value]: Stored<Value[At]> }
+  : Value extends object ? {
+      [Name in keyof Value as Value[Name] extends CallableFunction ? never : Name]: Stored<
+        Value[Name]
+      >;
+    }
+  : Value;
+
+/** The options of `job.waitFor`. */
+export interface WaitForOptions {
+  /** The signals that end the wait. Defaults to the one that has the name of the wait. */
+  readonly signals?: readonly string[] | undefined;
+  /** The time after which the wait ends without a signal. By default it has no limit. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** A signal that has ended a wait. */
+export interface ReceivedSignal<Value = unknown> {
+  /** The name of the signal. */
+  readonly name: string;
+  /** The value that its sender gave it. */
+  readonly value: Value;
+}
+
+/**
+ * The options of a message that a job sends, and of a child. An `id` only labels the message, because
+ * the job itself ensures that it is sent once.
+ */
+export type SendOptions = Omit<EnqueueOptions, "uniqueForMs">;
+
+/** How a child has ended. */
+export interface ChildOutcome<Result = unknown> {
+  /** The address of the child, or null if its topic was deleted before it was stored. */
+  readonly address: string | null;
+  /** The child's first ending. A dead child that is retried later does not change it. */
+  readonly state: JobOutcome;
+  /** The value of a child that is done. */
+  readonly result: Result | undefined;
+  /** The first 200 characters of the last error of a child that is not done, or null. */
+  readonly error: string | null;
+  /** Whether the result or the error was left out, because the parent's steps had no room for it. */
+  readonly isOmitted: boolean;
+}
+
+/** A child in the timeline of its parent. */
+export interface TimelineChild extends Omit<ChildOutcome, "state"> {
+  /** The work group that runs the child. */
+  readonly group: string;
+  /** How the child has ended, or null if it has not. Its address is null until it is stored. */
+  readonly state: JobOutcome | null;
+}
+
+/** A step, a cursor or a wait of a job. Times are in milliseconds since the Unix epoch. */
+export interface TimelineStep {
+  /** The name that the handler has given it. */
+  readonly name: string;
+  /** What the handler has called. `signal` stands for `waitFor`, and `cursor` for `save`. */
+  readonly kind: "step" | "cursor" | "sleep" | "signal" | "children";
+  /** The value of a step, a cursor or a consumed signal. */
+  readonly value: unknown;
+  /** The time at which the function or the wait began. */
+  readonly startedAtMs: number;
+  /** The time at which the value was stored or the wait ended. It is null during a wait. */
+  readonly endedAtMs: number | null;
+  /** The number of the attempt that stored the step or began the wait. */
+  readonly attempt: number;
+  /** The deadline of a wait, or null. */
+  readonly untilMs: number | null;
+  /** The signals that a wait accepts. */
+  readonly signals: readonly string[];
+  /** The signal that has ended a wait, or null. */
+  readonly signal: string | null;
+  /** The children that the step has created. */
+  readonly children: readonly TimelineChild[];
+}
+
+/** A signal that no wait has consumed yet. */
+export interface PendingSignal extends ReceivedSignal {
+  /** The time at which it was stored, in milliseconds since the Unix epoch. */
+  readonly atMs: number;
+}
+
+/** The parent of a child job. */
+export interface ParentJob {
+  /** The work group that runs the parent. */
+  readonly group: string;
+  /** The address of the parent. */
+  readonly address: string;
+}
+
+/** What an unfinished job has done so far. A job's steps are deleted when it finishes. */
+export interface JobTimeline {
+  /** The job that has created this one, or null. */
+  readonly parent: ParentJob | null;
+  /** The steps, cursors and waits, in the order in which they were stored. */
+  readonly steps: readonly TimelineStep[];
+  /** The signals that have arrived before their waits. */
+  readonly signals: readonly PendingSignal[];
+}

@@ -1,0 +1,308 @@
+/**
+ * This module runs a handler function for the jobs of a work group (`client.process`). The result
+ * of the handler decides the outcome of each job.
+ */
+
+import { afterLongDelay, type Clock, type Timer } from "../../../base/clock.ts";
+import { deferred } from "../../../base/deferred.ts";
+import { TrilogError } from "../../../base/errors.ts";
+import { kubernetesGraceMs } from "./grace_period.ts";
+import type { FailureObserver, Job } from "./job.ts";
+import { asError, PermanentError } from "./job_errors.ts";
+import { RELEASE_UNSTARTED_AFTER_MS } from "./job_prefetcher.ts";
+import { integerOption, numberOption, requireKnownOptions } from "../options.ts";
+import { environmentVariable } from "../system_environment.ts";
+import { printWarning } from "../system_stderr.ts";
+import type { WorkAccess, WorkOptions } from "./work_options.ts";
+import { Worker } from "./worker.ts";
+
+/** The options of `client.process`. */
+export interface ProcessOptions extends WorkOptions {
+  /** The number of jobs that this worker runs at a time, up to 10,000. Defaults to 1. */
+  readonly concurrency?: number;
+  /**
+   * Is called after each failed attempt in this worker, including one that timed out, and with
+   * `outcome_unknown` for each job whose outcome an outage keeps `stop` from reporting.
+   */
+  readonly onError?: ((error: Error, job: Job) => unknown) | undefined;
+  /**
+   * Is called once it is durable that a failed attempt in this worker has made its job dead. No
+   * worker observes a job that dies because its workers crash.
+   */
+  readonly onDead?: ((error: Error, job: Job) => unknown) | undefined;
+}
+
+/** The options for stopping a {@link JobProcessor}. */
+export interface StopProcessingOptions {
+  /**
+   * How long running handlers may continue, in milliseconds. With `Infinity` they may take any time.
+   * Defaults to 30,000, or to 25,000 where `KUBERNETES_SERVICE_HOST` is set, because Kubernetes kills
+   * a container 30 seconds after SIGTERM.
+   */
+  readonly graceMs?: number;
+}
+
+/**
+ * Processes one job. The job is done when the handler returns, or when its promise resolves. If it
+ * throws, the attempt has failed and the job is retried. A {@link PermanentError} rejects the job.
+ * If the group keeps results, the handler's value becomes the job's result.
+ */
+export type JobHandler = (job: Job) => unknown;
+
+const OPTION_NAMES: readonly (keyof ProcessOptions)[] = [
+  "group",
+  "concurrency",
+  "retries",
+  "backoffMs",
+  "longestBackoffMs",
+  "leaseMs",
+  "deadLetters",
+  "ordered",
+  "prefetch",
+  "name",
+  "onError",
+  "onDead",
+];
+export const MAX_CONCURRENCY = 10_000;
+const DEFAULT_GRACE_MS = 30_000;
+/**
+ * After a timeout, a handler has this long to react to its signal. After this time the worker
+ * starts another job in the handler's place, because handlers that hang would otherwise block the
+ * worker permanently.
+ */
+const TIMEOUT_GRACE_MS = 1_000;
+
+function defaultGraceMs(): number {
+  return kubernetesGraceMs(environmentVariable) ?? DEFAULT_GRACE_MS;
+}
+
+/** Throws `invalid_argument` for unknown options, and explains the two most common mistakes. */
+function requireProcessOptions(options: ProcessOptions): void {
+  if (typeof options !== "object" || options === null) {
+    const reason = "the options are missing. Call process(topic, { group }, handler)";
+    throw new TrilogError("invalid_argument", `Cannot process jobs: ${reason}`);
+  }
+  const setting = [
+    "timeoutMs",
+    "rate",
+    "keepDeadMs",
+    "keepResultsMs",
+    "steps",
+    "outcomes",
+    "earlyDelivery",
+  ].find((name) => name in options);
+  if (setting !== undefined) {
+    const reason =
+      `it is a setting of the group. Call client.jobs(group).configure({ ${setting} })`;
+    throw new TrilogError("invalid_argument", `Cannot use option ${setting}: ${reason}`);
+  }
+  requireKnownOptions(options, OPTION_NAMES);
+  requireCallbacks(options);
+}
+
+export function requireCallbacks(
+  options: { readonly [Name in "onError" | "onDead"]?: unknown },
+): void {
+  for (const name of ["onError", "onDead"] as const) {
+    if (options[name] === undefined || typeof options[name] === "function") continue;
+    throw new TrilogError("invalid_argument", `Cannot use option ${name}: it is not a function`);
+  }
+}
+
+/** A worker that runs a handler for each job. Use `queue.process` or `client.process` to create it. */
+export class JobProcessor {
+  /**
+   * Resolves when the worker has stopped. Rejects if it has failed permanently, for example because
+   * a topic does not exist or the user lacks a permission. Errors of the handler never reject it.
+   */
+  readonly finished: Promise<void>;
+  private readonly worker: Worker;
+  private readonly clock: Clock;
+  private readonly handler: JobHandler;
+  /** The jobs whose handlers are running, each with a function that ends the wait for it. */
+  private readonly running = new Map<Job, () => void>();
+  private readonly connection = deferred<void>();
+  private isConnected = false;
+  private isReadyObserved = false;
+  private readonly stopping = new AbortController();
+  private readonly graceEnd = deferred<void>();
+  private readonly observer: FailureObserver;
+  private readonly hasErrorCallback: boolean;
+  /** The calls of `onError` and `onDead` that have not ended. */
+  private readonly callbacks = new Set<Promise<void>>();
+
+  /**
+   * The worker requests no jobs until `prepare` has resolved.
+   *
+   * @internal
+   */
+  constructor(
+    access: WorkAccess,
+    topics: readonly string[],
+    options: ProcessOptions,
+    handler: JobHandler,
+    prepare?: (signal: AbortSignal) => Promise<void>,
+  ) {
+    requireProcessOptions(options);
+    const concurrency = integerOption("concurrency", options.concurrency ?? 1, 1);
+    if (concurrency > MAX_CONCURRENCY) {
+      const reason = `${concurrency} is more than ${MAX_CONCURRENCY}. Start more workers instead`;
+      throw new TrilogError("invalid_argument", `Cannot use option concurrency: ${reason}`);
+    }
+    if (typeof handler !== "function") {
+      const message = "Cannot process jobs: the handler is not a function";
+      throw new TrilogError("invalid_argument", message);
+    }
+    const { clock, tracing } = access;
+    this.clock = clock;
+    this.handler = tracing === undefined
+      ? handler
+      : (job) => tracing.process(job, options.group, () => handler(job));
+    this.worker = new Worker(access, topics, options, () => {
+      this.isConnected = true;
+      this.connection.resolve();
+    });
+    this.observer = {
+      onError: (error, job) => this.call("onError", options.onError, error, job),
+      onDead: (error, job) => this.call("onDead", options.onDead, error, job),
+    };
+    this.hasErrorCallback = options.onError !== undefined;
+    this.connection.promise.catch(() => {});
+    this.finished = this.run(concurrency, prepare);
+  }
+
+  /**
+   * Resolves when the group exists and has the worker's settings, so that the worker receives jobs.
+   * Rejects if the worker fails or is stopped before that.
+   */
+  get ready(): Promise<void> {
+    this.isReadyObserved = true;
+    return this.connection.promise;
+  }
+
+  /**
+   * Stops the worker. It releases prefetched jobs at once, and waits up to `graceMs` for running
+   * handlers and callbacks. It then aborts their signals and releases their jobs, which does not count as a
+   * failed attempt. Resolves when all outcomes have been reported. During an outage it gives up,
+   * and passes the affected jobs to `onError` or prints them. A later call can shorten the wait.
+   */
+  async stop({ graceMs = defaultGraceMs() }: StopProcessingOptions = {}): Promise<void> {
+    const delayMs = numberOption("graceMs", graceMs, 0);
+    const timer = afterLongDelay(this.clock, delayMs, () => this.releaseRunning());
+    this.stopping.abort();
+    void this.worker.stop();
+    await this.finished.catch(() => {});
+    timer.cancel();
+  }
+
+  /**
+   * Runs `concurrency` loops in parallel, and reports the last outcomes when all loops have ended.
+   */
+  private async run(
+    concurrency: number,
+    prepare?: (signal: AbortSignal) => Promise<void>,
+  ): Promise<void> {
+    try {
+      if (prepare !== undefined) await this.untilStopped(prepare(this.stopping.signal));
+      const loops = await Promise.allSettled(
+        Array.from({ length: concurrency }, () => this.loop()),
+      );
+      await this.worker.stop();
+      this.worker.announceUnreported(this.hasErrorCallback ? this.observer.onError : undefined);
+      if (this.callbacks.size > 0) {
+        await Promise.race([Promise.all(this.callbacks), this.graceEnd.promise]);
+      }
+      for (const loop of loops) if (loop.status === "rejected") throw loop.reason;
+    } catch (thrown) {
+      // A program that handles the rejection of `ready` must not crash because `finished` rejects too.
+      if (this.isReadyObserved && !this.isConnected) this.finished.catch(() => {});
+      this.connection.reject(thrown);
+      throw thrown;
+    }
+    this.connection.reject(new TrilogError("cancelled", "Cannot start the worker: it was stopped"));
+  }
+
+  /** Waits for a promise, but not beyond a call of `stop`. */
+  private untilStopped(promise: Promise<void>): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.stopping.signal.addEventListener("abort", () => resolve(), { once: true });
+      promise.then(resolve, reject);
+    });
+  }
+
+  /** Runs a callback of the application. Its failure affects neither the job nor the worker. */
+  private call(name: string, callback: ProcessOptions["onError"], error: unknown, job: Job): void {
+    if (callback === undefined) return;
+    const run = async () =>
+      void await callback(asError(error ?? "The worker reported no reason"), job);
+    const call: Promise<void> = run()
+      .catch((thrown) =>
+        printWarning(`Cannot run ${name} for job ${job.address}: ${asError(thrown).message}`)
+      )
+      .finally(() => this.callbacks.delete(call));
+    this.callbacks.add(call);
+  }
+
+  /** Handles one job after another until the worker is stopped. */
+  private async loop(): Promise<void> {
+    for (let job = await this.worker.next(); job !== null; job = await this.worker.next()) {
+      await this.runHandler(job);
+    }
+  }
+
+  /** Resolves when the handler has ended, or when the worker no longer waits for it. */
+  private runHandler(job: Job): Promise<void> {
+    return new Promise((resolve) => {
+      let timer: Timer | null = null;
+      const endWait = () => {
+        timer?.cancel();
+        this.running.delete(job);
+        resolve();
+      };
+      this.running.set(job, endWait);
+      job.observer = this.observer;
+      job.onTimeout = () => timer = this.clock.after(TIMEOUT_GRACE_MS, endWait);
+      job.onSuspended = endWait;
+      void this.handle(job).then(endWait);
+    });
+  }
+
+  /**
+   * Runs the handler and reports the outcome. It does not wait for the coordinator to confirm the
+   * outcome. If an outcome cannot be reported, the job is delivered again when its lease expires.
+   */
+  private async handle(job: Job): Promise<void> {
+    // Jobs that arrive together start in one turn, so their handlers' times would add up.
+    let hasWaited = false;
+    for (let turn; this.running.size > 1 && (turn = this.clock.yieldIfBusy?.());) {
+      job.timeout?.cancel();
+      hasWaited = true;
+      await turn;
+      // The coordinator counts the timeout from the delivery, and allows only for a short wait.
+      const isLate = job.timeout !== null &&
+        this.clock.monotonicMs() - job.timeout.sinceMs >= RELEASE_UNSTARTED_AFTER_MS;
+      if (isLate || job.isAborted) return void job.release().catch(() => {});
+    }
+    if (hasWaited) job.timeout?.restart();
+    let reported: Promise<void>;
+    try {
+      reported = job.reportMovedOn(await this.handler(job));
+    } catch (thrown) {
+      const error = thrown ?? `The handler threw ${thrown}`;
+      reported = error instanceof PermanentError ? job.reject({ error }) : job.retry({ error });
+    }
+    reported.catch(() => {});
+  }
+
+  /** Releases and aborts the jobs whose handlers still run when the `graceMs` of `stop` is over. */
+  private releaseRunning(): void {
+    const reason = new TrilogError("cancelled", "Cannot finish the job: its worker was stopped");
+    for (const [job, endWait] of [...this.running]) {
+      // The release comes first, so that a listener of the signal cannot fail the attempt.
+      job.release().catch(() => {});
+      job.abort(reason);
+      endWait();
+    }
+    this.graceEnd.resolve();
+  }
+}

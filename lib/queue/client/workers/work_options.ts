@@ -1,0 +1,53 @@
+/** This module declares the options of a worker. */
+
+import type { PartitionRequests } from "../connection/access.ts";
+import type { Managers } from "../connection/managers.ts";
+import type { Tracing } from "../tracing/tracing.ts";
+
+/**
+ * The options of a worker. When the worker starts, the retry, lease, dead-letter and ordering
+ * options become the settings of its whole group. Omitted settings keep their current values.
+ */
+export interface WorkOptions {
+  /** The name of the work group. All workers of a group share its jobs. */
+  readonly group: string;
+  /** The number of times that a failed job is retried. Defaults to 12 for a new group. */
+  readonly retries?: number;
+  /**
+   * The delay before the first retry, in milliseconds. It doubles with each further retry. Defaults
+   * to 1,000 for a new group.
+   */
+  readonly backoffMs?: number;
+  /** The maximum delay between retries, in milliseconds. Defaults to 600,000 for a new group. */
+  readonly longestBackoffMs?: number;
+  /**
+   * How long a worker keeps its jobs without contacting the coordinator, in milliseconds. Defaults
+   * to 30,000 for a new group.
+   */
+  readonly leaseMs?: number;
+  /**
+   * The dead-letter topic, which receives copies of dead (permanently failed) jobs. With an empty
+   * string the group has no such topic, and dead jobs stay listed in the group.
+   */
+  readonly deadLetters?: string;
+  /** Whether jobs with the same key run one at a time, in order. */
+  readonly ordered?: boolean;
+  /**
+   * The maximum number of jobs to prefetch. Prefetched jobs are unavailable to other workers.
+   * With 0, the worker fetches only the jobs that it starts at once. Defaults to 1,000.
+   */
+  readonly prefetch?: number;
+  /** The name of this application in `trilog group describe`. Defaults to the client's name. */
+  readonly name?: string;
+}
+
+/** The part of the client that a worker uses. */
+export interface WorkAccess extends PartitionRequests {
+  /** The name that the application has given its client. */
+  readonly name?: string | undefined;
+  readonly managers: Managers;
+  readonly newRequestId: () => string;
+  readonly tracing?: Tracing | undefined;
+  /** Receives a worker's warnings instead of the standard error. */
+  readonly warn?: ((line: string) => void) | undefined;
+}
