@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # tests/run.ts divides the tests by their measured durations.
+        # tests/runner/run.ts divides the tests by their measured durations.
         part: [basics, 1/4, 2/4, 3/4, 4/4]
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -11,7 +11,7 @@ import type { Packable } from "../../lib/base/msgpack.ts";
 import type { Backend } from "../../lib/consensus/node/backends.ts";
 import type { MemberChange, MemberState, NodeStatus } from "../../lib/consensus/node/protocol.ts";
 import { STATUS } from "../consensus/node/node_status.ts";
-import { VirtualClock } from "../virtual_time.ts";
+import { VirtualClock } from "../support/virtual_time.ts";
 import type { Bank } from "./bank/bank.ts";
 import type { Store } from "./kv/store.ts";
 

@@ -16,7 +16,7 @@ import {
 } from "../../lib/base/codec.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { pack, type Packable, unpack } from "../../lib/base/msgpack.ts";
-import { throwsWith } from "../refusals.ts";
+import { throwsWith } from "../support/refusals.ts";
 
 const sample = record({
   id: name,

@@ -11,8 +11,8 @@ import { limits } from "../../lib/base/limits.ts";
 import { pack, type Packable, packShared, packTemporary, unpack } from "../../lib/base/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import { packStandard } from "../../lib/base/standard_msgpack.ts";
-import { throwsWith } from "../refusals.ts";
-import { skipWithoutData } from "../skipping.ts";
+import { throwsWith } from "../support/refusals.ts";
+import { skipWithoutData } from "../runner/skipping.ts";
 
 const SUITE = `${import.meta.dirname}/../../../shared/data/msgpack/msgpack-test-suite.json`;
 

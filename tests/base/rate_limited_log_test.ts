@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { createLogger, type LogLevel } from "../../lib/base/logger.ts";
 import { LINE_PERIOD_MS, RateLimitedLog } from "../../lib/base/rate_limited_log.ts";
-import { VirtualClock } from "../virtual_time.ts";
+import { VirtualClock } from "../support/virtual_time.ts";
 
 function paced(level: LogLevel): { log: RateLimitedLog; lines: string[]; clock: VirtualClock } {
   const lines: string[] = [];

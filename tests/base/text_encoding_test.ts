@@ -4,7 +4,7 @@ import { assertEquals, assertThrows } from "@std/assert";
 import { concatBytes, utf8 } from "../../lib/base/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { fileText, isUtf16, textChunks } from "../../lib/base/text_encoding.ts";
-import { rejectsWith } from "../refusals.ts";
+import { rejectsWith } from "../support/refusals.ts";
 
 const MARK = new Uint8Array([0xef, 0xbb, 0xbf]);
 

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { readTime } from "../../lib/base/times.ts";
-import { stubEnv } from "../surroundings.ts";
+import { stubEnv } from "../support/surroundings.ts";
 
 function msOf(given: unknown): number {
   const read = readTime(given);

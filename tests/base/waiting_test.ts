@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { ChangeNotifier } from "../../lib/base/change_notifier.ts";
 import { every, whileNeeded } from "../../lib/base/periodic.ts";
-import { VirtualClock } from "../virtual_time.ts";
+import { VirtualClock } from "../support/virtual_time.ts";
 
 Deno.test("a periodic task runs after each interval until it is cancelled, also from within itself", async () => {
   const clock = new VirtualClock();

@@ -13,8 +13,8 @@ import {
 import { pack } from "../../lib/base/msgpack.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../lib/queue/coordinator/work_groups/work_rules.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { stubMethods, temporaryFile } from "../surroundings.ts";
-import { throwsWith } from "../refusals.ts";
+import { stubMethods, temporaryFile } from "../support/surroundings.ts";
+import { throwsWith } from "../support/refusals.ts";
 
 /** Returns the names of the files in the directory that contains `path`. */
 const siblingFiles = (path: string) => [...Deno.readDirSync(dirname(path))].map(({ name }) => name);

@@ -13,7 +13,7 @@ import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
 import { openDataDirectory } from "../../lib/consensus/storage/identity.ts";
 import type { CommandTable } from "../../lib/terminal/program.ts";
 import { openLog } from "../consensus/storage/fixtures.ts";
-import { temporaryDirectory } from "../surroundings.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 import { runCommandLine } from "../terminal/fake_terminal.ts";
 
 const commands: CommandTable = { inspect: () => import("../../cmd/inspect.ts") };

@@ -28,7 +28,7 @@ import { kvApp } from "../../lib/apps/kv/application.ts";
 import { encodeMembership } from "../../lib/consensus/raft/membership.ts";
 import { EntryKind } from "../../lib/consensus/raft/types.ts";
 import { openSessionCommand, sessionCommand } from "../../lib/consensus/node/sessions.ts";
-import { temporaryDirectory } from "../surroundings.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 import { runCommandLine } from "../terminal/fake_terminal.ts";
 
 const commands: CommandTable = {

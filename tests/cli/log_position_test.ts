@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { parsePosition } from "../../lib/cli/shared/log_position.ts";
-import { throwsWith } from "../refusals.ts";
+import { throwsWith } from "../support/refusals.ts";
 
 Deno.test("a log position is a keyword, an offset as it is printed, or a time", () => {
   assertEquals(parsePosition("latest"), { kind: "latest" });

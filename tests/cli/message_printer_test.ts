@@ -7,9 +7,9 @@ import { displayText, utf8 } from "../../lib/base/bytes.ts";
 import type { BatchRecord } from "../../lib/queue/batch/batch_reader.ts";
 import { Progress } from "../../lib/terminal/progress.ts";
 import { OPEN_LINE } from "../../lib/queue/client/producer/lines.ts";
-import { throwsWith } from "../refusals.ts";
+import { throwsWith } from "../support/refusals.ts";
 import { FakeTerminal } from "../terminal/fake_terminal.ts";
-import { VirtualClock } from "../virtual_time.ts";
+import { VirtualClock } from "../support/virtual_time.ts";
 
 const ERASE = "\r\x1b[K";
 const SUMMARY = "messages consumed";

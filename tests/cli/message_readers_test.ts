@@ -10,7 +10,7 @@ import {
 } from "../../lib/cli/produce/message_readers.ts";
 import { textOf, utf8 } from "../../lib/base/bytes.ts";
 import { OPEN_LINE } from "../../lib/queue/client/producer/lines.ts";
-import { throwsWith } from "../refusals.ts";
+import { throwsWith } from "../support/refusals.ts";
 
 const common = { headers: [{ key: "source", value: "web" }] };
 

@@ -11,8 +11,8 @@ import { ServerTls } from "../../lib/cli/credentials/server_tls.ts";
 import { clientSockets } from "../../lib/cli/credentials/tls_files.ts";
 import { utf8 } from "../../lib/base/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { stubEnv, temporaryFile } from "../surroundings.ts";
-import { throwsWith } from "../refusals.ts";
+import { stubEnv, temporaryFile } from "../support/surroundings.ts";
+import { throwsWith } from "../support/refusals.ts";
 
 const block = (label: string, body = "QQ==") =>
   `-----BEGIN ${label}-----\n${body}\n-----END ${label}-----\n`;

@@ -15,8 +15,8 @@ import {
 } from "../../lib/queue/protocol/mod.ts";
 import { topicsOf } from "../../lib/cli/verify/topics.ts";
 import { topicOf } from "../queue/client/topic_metadata.ts";
-import { rejectsWith } from "../refusals.ts";
-import { VirtualClock } from "../virtual_time.ts";
+import { rejectsWith } from "../support/refusals.ts";
+import { VirtualClock } from "../support/virtual_time.ts";
 import { assertEquals, assertThrows } from "@std/assert";
 import { utf8 } from "../../lib/base/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";

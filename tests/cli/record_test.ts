@@ -10,10 +10,10 @@ import { readHistory } from "../../lib/verify/check/history.ts";
 import type { ModelName } from "../../lib/verify/check/models/models.ts";
 import { base64Language, language } from "../../lib/apps/kv/client.ts";
 import { Bank, bankLine } from "../apps/bank/bank.ts";
-import { VirtualClock } from "../virtual_time.ts";
+import { VirtualClock } from "../support/virtual_time.ts";
 import { Store } from "../apps/kv/store.ts";
 import type { Packable } from "../../lib/base/msgpack.ts";
-import { temporaryFile } from "../surroundings.ts";
+import { temporaryFile } from "../support/surroundings.ts";
 
 async function inFile(model: ModelName, test: (path: string) => Promise<void>) {
   const path = temporaryFile("history.jsonl");

@@ -15,7 +15,7 @@ import { clientToken } from "../../lib/consensus/net/keys.ts";
 import { defineCommand } from "../../lib/terminal/command.ts";
 import { securityFlags } from "../../lib/terminal/common_flags.ts";
 import { parseCommand } from "../../lib/terminal/parse.ts";
-import { stubEnv, stubMethods, temporaryDirectory } from "../surroundings.ts";
+import { stubEnv, stubMethods, temporaryDirectory } from "../support/surroundings.ts";
 
 /** Declares a test that runs with its own state directory, and receives that directory's path. */
 function test(name: string, run: (directory: string) => void): void {

@@ -12,7 +12,7 @@ import { tcpSockets } from "../../lib/consensus/net/tcp.ts";
 import { text } from "../../lib/queue/http/message.ts";
 import { HttpService } from "../../lib/server/http_service.ts";
 import { until } from "../consensus/net/helpers.ts";
-import { temporaryDirectory } from "../surroundings.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 
 const DAY_MS = 86_400_000;
 const root = temporaryDirectory();

@@ -16,12 +16,12 @@ import { sleep } from "../../lib/base/clock.ts";
 import { GuardedTlsListener } from "../../lib/consensus/net/tls_handshakes.ts";
 import { until } from "../consensus/net/helpers.ts";
 import { freePort } from "../e2e/ports.ts";
-import { findProgram } from "../programs.ts";
+import { findProgram } from "../support/programs.ts";
 import { systemClock } from "../../lib/base/system_clock.ts";
 import { success } from "../../lib/queue/http/message.ts";
 import { HttpServer } from "../../lib/queue/http/system_server.ts";
 import { type Certificate, TlsSockets } from "../../lib/consensus/net/tls.ts";
-import { stubMethods, temporaryDirectory } from "../surroundings.ts";
+import { stubMethods, temporaryDirectory } from "../support/surroundings.ts";
 
 const root = temporaryDirectory();
 const authority = await openAuthority(join(root, "tls"));

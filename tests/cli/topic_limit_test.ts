@@ -4,7 +4,7 @@ import { assertRejects, assertThrows } from "@std/assert";
 import { limits } from "../../lib/base/limits.ts";
 import { lineReader } from "../../lib/cli/produce/message_readers.ts";
 import { TopicLimit } from "../../lib/cli/produce/topic_limit.ts";
-import { VirtualCluster } from "../virtual_cluster.ts";
+import { VirtualCluster } from "../support/virtual_cluster.ts";
 
 Deno.test("the refusal of a long line or a large value says how to raise the limit", async () => {
   const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 });

@@ -13,7 +13,7 @@ import { webhookRequestOf } from "../../lib/cli/work/webhook_request.ts";
 import { runWorker } from "../../lib/cli/work/work.ts";
 import { parseCommand } from "../../lib/terminal/parse.ts";
 import { HandlerWorld } from "../queue/work_groups/handler_world.ts";
-import { temporaryDirectory } from "../surroundings.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 import { FakeTerminal } from "../terminal/fake_terminal.ts";
 
 const secretFile = join(temporaryDirectory(), "secret");

@@ -15,7 +15,7 @@ import {
   skippedIf,
 } from "../e2e/harness.ts";
 import { isSelfExtracting } from "../e2e/forms.ts";
-import { findProgram } from "../programs.ts";
+import { findProgram } from "../support/programs.ts";
 
 const unshare = findProgram("unshare (as root)", ["unshare"], ["-m", "-p", "-f", "true"]);
 const inContainer = skippedIf(unshare === null);

@@ -24,10 +24,10 @@ import {
 } from "../../lib/queue/protocol/mod.ts";
 import { dashboardRoutes } from "../../lib/monitor/dashboard/mod.ts";
 import { sleep } from "../e2e/harness.ts";
-import { processorMs } from "../processor_time.ts";
+import { processorMs } from "../support/processor_time.ts";
 import { broker, cluster, partition } from "../queue/manager/status_fixture.ts";
 import { launch, openPage } from "./browser.ts";
-import { findChromium } from "../programs.ts";
+import { findChromium } from "../support/programs.ts";
 
 const PARTITIONS = 1_000;
 const OBSERVE_MS = 10_000;

@@ -18,7 +18,7 @@ import {
   skippedIf,
 } from "../e2e/harness.ts";
 import { Servers } from "../e2e/servers.ts";
-import { findChromium, findProgram } from "../programs.ts";
+import { findChromium, findProgram } from "../support/programs.ts";
 import { archive, runOk, startIn } from "../e2e/npm_project.ts";
 import { launch, openPage } from "./browser.ts";
 import { findModernPython, installedWheel, pythonWithTools } from "./python/tools.ts";

@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { assertAccessible, launch, openPage } from "./browser.ts";
-import { findChromium } from "../programs.ts";
+import { findChromium } from "../support/programs.ts";
 import { AtmCluster } from "../e2e/atm_cluster.ts";
 import { type RunningProcess, skippedIf } from "../e2e/harness.ts";
 import { KvCluster } from "../e2e/kv_cluster.ts";

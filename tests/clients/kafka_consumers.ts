@@ -2,7 +2,7 @@
 
 import { join } from "@std/path";
 import type { Harness, RunningProcess } from "../e2e/harness.ts";
-import { findProgram, findPython } from "../programs.ts";
+import { findProgram, findPython } from "../support/programs.ts";
 
 /**
  * A script that prints `PARTITION OFFSET` for each message of topic `t`. It takes its settings as

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { withHarness } from "../e2e/harness.ts";
 import { CLIENTS, titleOf } from "./kafka/gaps/clients.ts";
 import { canRunKafka, compareClients } from "./kafka/gaps/comparison.ts";
-import { sweepCases } from "../sweeps.ts";
+import { sweepCases } from "../runner/sweeps.ts";
 
 /** The sample has Kafka's own client, both generations of librdkafka, and one with an old Fetch. */
 const clients = sweepCases(

@@ -7,7 +7,7 @@ import { eventually, type Harness, processes, skippedIf } from "../e2e/harness.t
 import { kafkaOf, withAdmin } from "./kafka/kafkajs_client.ts";
 import { installedClients, startConsumer } from "./kafka_consumers.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
-import { sweepCases } from "../sweeps.ts";
+import { sweepCases } from "../runner/sweeps.ts";
 
 const PARTITIONS = 6;
 /** The time limit, which includes the session timeout after which a killed member is removed. */

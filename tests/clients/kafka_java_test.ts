@@ -10,7 +10,7 @@ import { eventually, skippedIf } from "../e2e/harness.ts";
 import { numberedLines, QueueCluster } from "../e2e/queue_cluster.ts";
 import { Connect } from "./kafka/connect.ts";
 import { findJavaPrograms, START_MS, waitForCount } from "./kafka/java.ts";
-import { IS_FULL_SWEEP } from "../sweeps.ts";
+import { IS_FULL_SWEEP } from "../runner/sweeps.ts";
 
 const java = await findJavaPrograms();
 const withJava = skippedIf(java === null);

@@ -8,7 +8,7 @@ import { eventually, type Harness, processes } from "../e2e/harness.ts";
 import { type KafkaClient, KEYS, withoutDuplicates } from "./kafka/client.ts";
 import { kafkaClients } from "./kafka/present.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
-import { sweepSize } from "../sweeps.ts";
+import { sweepSize } from "../runner/sweeps.ts";
 
 /** The number of messages that each client sends, in total over all its compression codecs. */
 const MESSAGES = sweepSize({ sample: 10_000, full: 100_000 });

@@ -11,7 +11,7 @@ import { recordsOf } from "../../lib/queue/batch/batch_reader.ts";
 import { batchAt } from "../../lib/queue/broker/fetch/fetching.ts";
 import { produceResponse } from "../../lib/queue/partition/commands.ts";
 import { eventually, withHarness } from "../e2e/harness.ts";
-import { findPython } from "../programs.ts";
+import { findPython } from "../support/programs.ts";
 import { REAL } from "../queue/broker/cluster.ts";
 import { KafkaWorld } from "../queue/kafka/world.ts";
 import { findJavaPrograms, START_MS } from "./kafka/java.ts";

@@ -7,7 +7,7 @@ import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { skippedIf } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
-import { readReadmeTable } from "../readme_table.ts";
+import { readReadmeTable } from "../support/readme_table.ts";
 import { findJavaPrograms } from "./kafka/java.ts";
 
 const TOOLS = 31;

@@ -6,9 +6,9 @@ import { dirname, join } from "@std/path";
 import { eventually, type Harness, type RunningProcess, skippedIf, sleep } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { Servers } from "../e2e/servers.ts";
-import { findPython } from "../programs.ts";
+import { findPython } from "../support/programs.ts";
 import { findJavaPrograms, START_MS, waitForCount } from "./kafka/java.ts";
-import { IS_FULL_SWEEP } from "../sweeps.ts";
+import { IS_FULL_SWEEP } from "../runner/sweeps.ts";
 
 const java = await findJavaPrograms();
 const withJava = skippedIf(java === null);

@@ -13,7 +13,7 @@ import {
   runOk,
   startIn,
 } from "../e2e/npm_project.ts";
-import { findProgram } from "../programs.ts";
+import { findProgram } from "../support/programs.ts";
 import { addProgram, projectWith, startServer } from "./bridges/project.ts";
 
 const [npm, node] = ["npm", "node"].map((name) => findProgram(name));

@@ -4,7 +4,7 @@ import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
 import { type Harness, portBlock, ROOT, skippedIf } from "../e2e/harness.ts";
-import { findProgram } from "../programs.ts";
+import { findProgram } from "../support/programs.ts";
 import {
   archive,
   copySources,
@@ -13,7 +13,7 @@ import {
   runOk,
   startIn,
 } from "../e2e/npm_project.ts";
-import { sweepCases } from "../sweeps.ts";
+import { sweepCases } from "../runner/sweeps.ts";
 import { allPages, partsOf, readPage } from "./docs/page.ts";
 
 const [npm, node, git] = ["npm", "node", "git"].map((name) => findProgram(name));

@@ -7,7 +7,7 @@ import { assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
 import { eventually, freeAddress, type Harness, ROOT, skippedIf } from "../e2e/harness.ts";
 import { Servers } from "../e2e/servers.ts";
-import { findProgram } from "../programs.ts";
+import { findProgram } from "../support/programs.ts";
 
 const kcat = findProgram("kcat", ["kcat"], ["-V"]);
 

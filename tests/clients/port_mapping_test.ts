@@ -6,7 +6,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { eventually, type Harness, ROOT } from "../e2e/harness.ts";
-import { findProgram } from "../programs.ts";
+import { findProgram } from "../support/programs.ts";
 import { ContainerNetwork, type Namespace, withContainers } from "./container_network.ts";
 
 const kcat = findProgram("kcat", ["kcat"], ["-V"]);

@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { basename, join } from "@std/path";
 import { METRICS } from "../../lib/base/metric_catalog.ts";
 import { eventually, freeAddress, type Harness, ROOT, skippedIf } from "../e2e/harness.ts";
-import { execute, findProgram } from "../programs.ts";
+import { execute, findProgram } from "../support/programs.ts";
 import { ALERT_CASES, DEFAULT_LABELS, MINUTES, type Situation } from "../reference/alert_cases.ts";
 import { allAlerts, RULES_FILE } from "../../tools/reference/alerts.ts";
 import { PROMETHEUS_CONFIGURATION } from "../../tools/reference/metrics.ts";

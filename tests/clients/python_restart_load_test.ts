@@ -6,7 +6,7 @@
 import { join } from "@std/path";
 import { skippedIf } from "../e2e/harness.ts";
 import { checkRestartsUnderLoad } from "./restart_load.ts";
-import { sweepSize } from "../sweeps.ts";
+import { sweepSize } from "../runner/sweeps.ts";
 import { findModernPython, PACKAGE, pythonWithTools } from "./python/tools.ts";
 
 const PROGRAM = join(PACKAGE, "tests", "restart_load_program.py");

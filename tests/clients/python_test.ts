@@ -9,7 +9,7 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { Client } from "../../lib/queue/client/mod.ts";
 import { eventually, freeAddress, ROOT, skippedIf } from "../e2e/harness.ts";
-import { execute, outputOf } from "../programs.ts";
+import { execute, outputOf } from "../support/programs.ts";
 import { startServer } from "./bridges/project.ts";
 import { outcomeOf, startInterpreter } from "./python/interpreter.ts";
 import { ALL_SCENARIOS, assertOutcome, QUEUES } from "./python/scenarios.ts";

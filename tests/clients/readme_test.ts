@@ -8,9 +8,9 @@ import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { dirname, join } from "@std/path";
 import { type Harness, ROOT, type RunningProcess, skippedIf } from "../e2e/harness.ts";
 import { isFree } from "../e2e/ports.ts";
-import { findProgram, outputOf } from "../programs.ts";
+import { findProgram, outputOf } from "../support/programs.ts";
 import { partsOf, readPage } from "./docs/page.ts";
-import { skipIf } from "../skipping.ts";
+import { skipIf } from "../runner/skipping.ts";
 
 const git = findProgram("git");
 const npx = findProgram("npx");

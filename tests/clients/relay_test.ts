@@ -7,7 +7,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { type Harness, skippedIf } from "../e2e/harness.ts";
 import { clientArchive, runOk, startIn } from "../e2e/npm_project.ts";
-import { findProgram } from "../programs.ts";
+import { findProgram } from "../support/programs.ts";
 import { findPostgres } from "./bridges/postgres.ts";
 import { addProgram, projectWith, startServer } from "./bridges/project.ts";
 import { partsOf, readPage } from "./docs/page.ts";

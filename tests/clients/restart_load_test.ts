@@ -4,7 +4,7 @@
  */
 
 import { join } from "@std/path";
-import { sweepSize } from "../sweeps.ts";
+import { sweepSize } from "../runner/sweeps.ts";
 import { processes, ROOT } from "../e2e/harness.ts";
 import { checkRestartsUnderLoad } from "./restart_load.ts";
 

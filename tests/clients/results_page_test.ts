@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Page } from "playwright-core";
 import { assertAccessible, HORIZONTAL_OVERFLOW, launch, openPage } from "./browser.ts";
-import { findChromium } from "../programs.ts";
+import { findChromium } from "../support/programs.ts";
 import { eventually, type Harness, skippedIf } from "../e2e/harness.ts";
 import { RetryingClient } from "../e2e/http_client.ts";
 import { Servers } from "../e2e/servers.ts";

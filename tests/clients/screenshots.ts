@@ -10,7 +10,7 @@ import type { Browser, Page } from "playwright-core";
 import { launch } from "./browser.ts";
 import { startDemoOrder } from "./demo_order.ts";
 import { startDemoQueues } from "./demo_queues.ts";
-import { findChromium, findProgram } from "../programs.ts";
+import { findChromium, findProgram } from "../support/programs.ts";
 import { AtmCluster } from "../e2e/atm_cluster.ts";
 import { type Harness, nowMs, sleep, withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";

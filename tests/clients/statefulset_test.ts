@@ -7,7 +7,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { eventually, type Harness, type RunningProcess, skippedIf } from "../e2e/harness.ts";
-import { findProgram } from "../programs.ts";
+import { findProgram } from "../support/programs.ts";
 
 const unshare = findProgram("unshare (as root)", ["unshare"], ["-m", "-p", "-f", "true"]);
 const nsenter = findProgram("nsenter");

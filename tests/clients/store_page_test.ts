@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { skippedIf } from "../e2e/harness.ts";
-import { findChromium } from "../programs.ts";
+import { findChromium } from "../support/programs.ts";
 import { assertAccessible, HORIZONTAL_OVERFLOW, launch, openPage } from "./browser.ts";
 import { MARKUP, serverWithStore } from "./demo_store.ts";
 

@@ -5,7 +5,7 @@ import { join } from "@std/path";
 import { startServer } from "../../lib/queue/testing/mod.ts";
 import { eventually, processes, skippedIf } from "../e2e/harness.ts";
 import { builtPackage, runOk } from "../e2e/npm_project.ts";
-import { findProgram } from "../programs.ts";
+import { findProgram } from "../support/programs.ts";
 import { failure } from "../queue/results/scenario.ts";
 
 const DAY_MS = 86_400_000;

@@ -4,7 +4,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { assertFails, jsonLines, skippedIf } from "../e2e/harness.ts";
 import { startIn } from "../e2e/npm_project.ts";
-import { findProgram } from "../programs.ts";
+import { findProgram } from "../support/programs.ts";
 import { addProgram, projectWith, startServer } from "./bridges/project.ts";
 
 const [npm, node] = ["npm", "node"].map((name) => findProgram(name));

@@ -5,7 +5,7 @@
 import { assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { processes } from "../e2e/harness.ts";
-import { outputOf } from "../programs.ts";
+import { outputOf } from "../support/programs.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertGreater } from "@std/assert";
 import { join } from "@std/path";
-import { execute, findProgram } from "../programs.ts";
+import { execute, findProgram } from "../support/programs.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 const WORKFLOWS = ".github/workflows";

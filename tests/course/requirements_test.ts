@@ -1,5 +1,5 @@
 /**
- * These tests check docs/course/requirements.md. tests/manual_test.ts checks that its links lead to
+ * These tests check docs/course/requirements.md. tests/tidy/manual_test.ts checks that its links lead to
  * files that exist.
  */
 

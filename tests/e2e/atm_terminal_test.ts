@@ -11,7 +11,7 @@ import {
   type RunningProcess,
   skippedIf,
 } from "./harness.ts";
-import { findScript } from "../programs.ts";
+import { findScript } from "../support/programs.ts";
 
 const script = findScript();
 

@@ -7,7 +7,7 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { builtPackage } from "./npm_project.ts";
 import { withHarness } from "./harness.ts";
-import { findProgram } from "../programs.ts";
+import { findProgram } from "../support/programs.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
 /**

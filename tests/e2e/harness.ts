@@ -10,7 +10,7 @@ import { join } from "@std/path";
 import { WORKSPACE_VARIABLE } from "../runner/processes.ts";
 import { currentWorkspace } from "../runner/workspace.ts";
 import { eventually, nowMs, TIMEOUT_MS } from "./waiting.ts";
-import { skipUnlessLinux } from "../skipping.ts";
+import { skipUnlessLinux } from "../runner/skipping.ts";
 
 export { eventually, nowMs, sleep, TIMEOUT_MS } from "./waiting.ts";
 export { freeAddress, freePort, portBlock } from "./ports.ts";

@@ -6,7 +6,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { assertFails, eventually, freeAddress, processes, skippedIf } from "./harness.ts";
 import { KvCluster, threeNodes } from "./kv_cluster.ts";
-import { findScript } from "../programs.ts";
+import { findScript } from "../support/programs.ts";
 
 const script = findScript();
 const withTerminal = skippedIf(script === null);

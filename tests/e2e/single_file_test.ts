@@ -9,7 +9,7 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { isSelfExtracting } from "./forms.ts";
 import { binary, processes, skippedIf, sleep } from "./harness.ts";
-import { skipIf } from "../skipping.ts";
+import { skipIf } from "../runner/skipping.ts";
 
 const FILE = await binary();
 

@@ -1,7 +1,7 @@
 /** These tests check `trilog work` as the parent of real processes, on a throw-away server. */
 
 import { assert, assertEquals } from "@std/assert";
-import { findProgram } from "../programs.ts";
+import { findProgram } from "../support/programs.ts";
 import { eventually, type Harness, onLinux, skippedIf } from "./harness.ts";
 
 const unshare = findProgram("unshare (as root)", ["unshare"], ["-m", "-p", "-f", "true"]);

@@ -2,7 +2,7 @@
 
 import { cpSync } from "node:fs";
 import { join } from "@std/path";
-import { temporaryDirectory } from "../surroundings.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 import type { Mutant } from "./mutant.ts";
 
 const ROOT = join(import.meta.dirname!, "../..");

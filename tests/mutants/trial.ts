@@ -5,10 +5,10 @@
  */
 
 import { join } from "@std/path";
-import { execute } from "../programs.ts";
+import { execute } from "../support/programs.ts";
 import { SLOW_NOTICE } from "../runner/batch.ts";
 import { RUN_VARIABLE, Workspace } from "../runner/workspace.ts";
-import { FULL_SWEEPS_VARIABLE } from "../sweeps.ts";
+import { FULL_SWEEPS_VARIABLE } from "../runner/sweeps.ts";
 import type { Mutant, Seeds } from "./mutant.ts";
 import { mutated } from "./tree.ts";
 

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { temporaryDirectory } from "../surroundings.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 import { testCheck, Trials } from "./trial.ts";
 
 /** Judges a mutant that replaces the body of `answer`, which returns 1, with a test of this body. */

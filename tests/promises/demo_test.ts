@@ -2,7 +2,7 @@
 
 import { assertStringIncludes } from "@std/assert";
 import { ROOT } from "../e2e/harness.ts";
-import { outputOf } from "../programs.ts";
+import { outputOf } from "../support/programs.ts";
 
 Deno.test("the demo accounts for everything", async () => {
   const output = await outputOf([Deno.execPath(), "task", "demo"], { cwd: ROOT });

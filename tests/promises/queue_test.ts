@@ -11,7 +11,7 @@ import { eventually } from "../e2e/harness.ts";
 import { RetryingClient } from "../e2e/http_client.ts";
 import { asText, numberedLines } from "../e2e/queue_cluster.ts";
 import { sharedCluster } from "../e2e/shared_cluster.ts";
-import { findChromium } from "../programs.ts";
+import { findChromium } from "../support/programs.ts";
 
 const COUNT = 100;
 const text = asText(numberedLines(0, COUNT));

@@ -4,7 +4,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { partsOf, readPage } from "../clients/docs/page.ts";
 import { onLinux } from "../e2e/harness.ts";
-import { findProgram } from "../programs.ts";
+import { findProgram } from "../support/programs.ts";
 
 const hasCurl = findProgram("curl") !== null;
 

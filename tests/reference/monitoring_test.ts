@@ -6,7 +6,7 @@
 import { assertEquals } from "@std/assert";
 import { labelledMetric } from "../../lib/base/metric_catalog.ts";
 import { metricsMethod } from "../../lib/queue/protocol/mod.ts";
-import { VirtualCluster } from "../virtual_cluster.ts";
+import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { ALERT_CASES } from "./alert_cases.ts";
 import { allAlerts } from "../../tools/reference/alerts.ts";
 import { dashboardQueries, unknownNames } from "../../tools/reference/queries.ts";

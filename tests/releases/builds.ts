@@ -6,10 +6,10 @@
 
 import { createHash } from "node:crypto";
 import { join } from "@std/path";
-import { temporaryDirectory } from "../surroundings.ts";
-import { findProgram, outputOf } from "../programs.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
+import { findProgram, outputOf } from "../support/programs.ts";
 import { sharedFolder } from "../runner/shared_folders.ts";
-import { skipIf } from "../skipping.ts";
+import { skipIf } from "../runner/skipping.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 

@@ -6,7 +6,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
-import { temporaryDirectory } from "../surroundings.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 import type { Codec } from "../../lib/base/codec.ts";
 import { FIRST_LEVEL, FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../lib/base/levels.ts";
 import * as present from "../../lib/queue/protocol/mod.ts";

@@ -1,7 +1,7 @@
 /** This test follows the procedure for going back to an old release with a backup. */
 
 import { assertEquals } from "@std/assert";
-import { temporaryDirectory } from "../surroundings.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 import { eventually, freeAddress, withHarness } from "../e2e/harness.ts";
 import { buildReleased, hasSources, LEVEL_2_RELEASE } from "./builds.ts";
 

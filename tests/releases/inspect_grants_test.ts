@@ -8,7 +8,7 @@ import { MIN_ITERATIONS } from "../../lib/consensus/net/credentials.ts";
 import { verifiersOf } from "../../lib/consensus/net/scram.ts";
 import * as protocol from "../../lib/queue/protocol/mod.ts";
 import { PASSWORD, World } from "../cli/backup/world.ts";
-import { rejectsWith } from "../refusals.ts";
+import { rejectsWith } from "../support/refusals.ts";
 import { hasSources, LEVEL_3_RELEASE, sourcesOf } from "./builds.ts";
 
 const verifiers = verifiersOf(PASSWORD, () => new Uint8Array(16), MIN_ITERATIONS);

@@ -10,7 +10,7 @@ import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
 import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
 import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
 import { runSeed } from "../queue/job_model/random_run.ts";
-import { sweepSize } from "../sweeps.ts";
+import { sweepSize } from "../runner/sweeps.ts";
 import { seedsFrom } from "../verify/sim/clean_run.ts";
 import { hasSources, LEVEL_2_RELEASE } from "./builds.ts";
 import { simulateCluster, Twins } from "./twins.ts";

@@ -10,7 +10,7 @@ import { copySync } from "@std/fs";
 import { join } from "@std/path";
 import { eventually, Harness, type RunningProcess, sleep } from "../e2e/harness.ts";
 import { STORED_PORTS } from "../e2e/ports.ts";
-import { outputOf } from "../programs.ts";
+import { outputOf } from "../support/programs.ts";
 import { answersOfLevel3, fillLevel3 } from "./level_3_data.ts";
 import { answersOfLevel4, fillLevel4 } from "./level_4_data.ts";
 import { messagesOf } from "./messages.ts";

@@ -9,7 +9,7 @@
 
 import { assert } from "@std/assert";
 import { join } from "@std/path";
-import { temporaryDirectory } from "../surroundings.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
 import { type Environment, Findings, type Runner } from "./findings.ts";
 import { recordJobCommands } from "./job_outcomes.ts";

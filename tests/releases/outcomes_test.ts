@@ -5,7 +5,7 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { temporaryDirectory } from "../surroundings.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 import { freePort, withHarness } from "../e2e/harness.ts";
 import { buildCurrent, buildReleased, hasSources, LEVEL_1_RELEASE, RELEASES } from "./builds.ts";
 import { PROCESS_COMMAND_LINE } from "./operating.ts";

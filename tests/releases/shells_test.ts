@@ -6,7 +6,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { WATCHDOG_SCRIPT } from "../../lib/cli/work/deno_watchdog.ts";
-import { findProgram } from "../programs.ts";
+import { findProgram } from "../support/programs.ts";
 import { isSelfExtracting } from "../e2e/forms.ts";
 import { eventually, ROOT, skippedIf } from "../e2e/harness.ts";
 

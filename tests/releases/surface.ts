@@ -9,7 +9,7 @@
 
 import { existsSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
-import { outputOf } from "../programs.ts";
+import { outputOf } from "../support/programs.ts";
 import {
   declaredMetricLines,
   httpLines,

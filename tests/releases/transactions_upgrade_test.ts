@@ -8,7 +8,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
 import type { Client } from "trilog/client";
 import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { temporaryDirectory } from "../surroundings.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 import { kafkaOf } from "../clients/kafka/kafkajs_client.ts";
 import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
 import { Pace } from "../e2e/pace.ts";
@@ -23,7 +23,7 @@ import {
   sourcesOf,
 } from "./builds.ts";
 import { replace } from "./upgrading.ts";
-import { sweepCases } from "../sweeps.ts";
+import { sweepCases } from "../runner/sweeps.ts";
 
 /** Commits one value to the topics `left` and `right` in one transaction. */
 type Commit = (value: string) => Promise<void>;

@@ -5,8 +5,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
-import { execute } from "../programs.ts";
-import { temporaryDirectory } from "../surroundings.ts";
+import { execute } from "../support/programs.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 import { LEVEL_4_RELEASE, type Patch, patchedSources, RELEASES } from "./builds.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");

@@ -10,7 +10,7 @@
 import { assertEquals } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
 import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { temporaryDirectory } from "../surroundings.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 import { eventually, type Harness, nowMs, withHarness } from "../e2e/harness.ts";
 import { asText, QueueCluster } from "../e2e/queue_cluster.ts";
 import { buildCurrent, buildReleased, hasSources, RELEASES } from "./builds.ts";

@@ -6,8 +6,8 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { temporaryDirectory } from "../surroundings.ts";
-import { sweepSize } from "../sweeps.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
+import { sweepSize } from "../runner/sweeps.ts";
 import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
 import { Magic, readLevel, versionOfLevel } from "../../lib/consensus/storage/file_format.ts";
 import { IDENTITY_FILE } from "../../lib/consensus/storage/layout.ts";

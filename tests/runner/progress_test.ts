@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { temporaryDirectory } from "../surroundings.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 import { isResumable, Progress, stepKey } from "./progress.ts";
 
 Deno.test("a run resumes the next morning, but the next night's run starts anew", () => {

@@ -5,7 +5,7 @@
  */
 
 import process from "node:process";
-import { takeReasons } from "../skipping.ts";
+import { takeReasons } from "./skipping.ts";
 import type { Duration } from "./durations.ts";
 
 export const END_OF_FILE = "end of the file ";

@@ -20,7 +20,7 @@ function slowest(results: readonly FileResult[]): string[] {
 
 function skippedIn({ path, skipped, reasons }: FileResult): string[] {
   if (skipped.length === 0 && reasons.length === 0) return [];
-  const reason = reasons.join("; ") || "the file gives no reason (see tests/skipping.ts)";
+  const reason = reasons.join("; ") || "the file gives no reason (see tests/runner/skipping.ts)";
   const names = skipped.length > 0 ? skipped : ["(the parts of its tests that need this)"];
   return [`${path}: ${reason}`, ...names.map((name) => `  ${name}`)];
 }

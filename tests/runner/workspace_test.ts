@@ -2,8 +2,8 @@
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { eventually, RunningProcess } from "../e2e/harness.ts";
-import { skipUnlessLinux } from "../skipping.ts";
-import { temporaryDirectory } from "../surroundings.ts";
+import { skipUnlessLinux } from "./skipping.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 import { markedProcesses } from "./processes.ts";
 import { Workspace } from "./workspace.ts";
 

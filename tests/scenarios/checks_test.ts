@@ -9,7 +9,7 @@ import { join } from "@std/path";
 import { textOf, utf8 } from "../../lib/base/bytes.ts";
 import { MemoryPersister, RaftServer } from "../../lib/consensus/embedded/mod.ts";
 import { decodeState, encodeRecord } from "../../lib/consensus/embedded/wire.ts";
-import { stubMethods } from "../surroundings.ts";
+import { stubMethods } from "../support/surroundings.ts";
 import { KvServer } from "../../lib/course/scenarios/kv/kv_server.ts";
 import { raftTests, scenarios } from "./scenarios.ts";
 import { play } from "../../lib/course/scenarios/world.ts";

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
 import { excerptsOf } from "../../lib/course/scenarios/excerpts.ts";
-import { temporaryDirectory } from "../surroundings.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 
 const METHODS = `save() { this.disk.replace(this.voted); }
 reset() { this.timer = this.clock.after(500, () => this.elect()); }

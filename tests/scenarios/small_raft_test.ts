@@ -4,7 +4,7 @@
 
 import { assertRejects } from "@std/assert";
 import { textOf } from "../../lib/base/bytes.ts";
-import { stubMethods } from "../surroundings.ts";
+import { stubMethods } from "../support/surroundings.ts";
 import { assignments } from "../../lib/course/scenarios/assignments.ts";
 import {
   type Implementation,

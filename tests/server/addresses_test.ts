@@ -20,7 +20,7 @@ import { identityFrom, METADATA_GROUP } from "../../lib/verify/sim/deployment/ma
 import type { DeploymentOptions } from "../../lib/verify/sim/deployment/options.ts";
 import type { ServerMachine } from "../../lib/verify/sim/deployment/servers.ts";
 import { RawKafkaClient } from "../queue/kafka/client.ts";
-import { VirtualCluster } from "../virtual_cluster.ts";
+import { VirtualCluster } from "../support/virtual_cluster.ts";
 
 const INNER = ["s1:7000", "s2:7000", "s3:7000"];
 const OUTER = ["localhost:19001", "localhost:19002", "localhost:19003"];

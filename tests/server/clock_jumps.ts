@@ -12,7 +12,7 @@ import { Client } from "../../lib/queue/client/client.ts";
 import { coordinatorPartitionOf } from "../../lib/queue/client/connection/coordinators.ts";
 import { SqsQueue } from "../../lib/queue/client/jobs/sqs_queue.ts";
 import { COORDINATOR_TOPIC, createConfiguredTopicMethod } from "../../lib/queue/protocol/mod.ts";
-import { VirtualCluster } from "../virtual_cluster.ts";
+import { VirtualCluster } from "../support/virtual_cluster.ts";
 
 export const MINUTE_MS = 60_000;
 export const HOUR_MS = 60 * MINUTE_MS;

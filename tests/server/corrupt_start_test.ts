@@ -1,7 +1,7 @@
 /** This test checks the error of a server that cannot start on a corrupt file, on virtual time. */
 
 import { assertStringIncludes } from "@std/assert";
-import { VirtualCluster } from "../virtual_cluster.ts";
+import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { serversOptions } from "./virtual_servers.ts";
 
 Deno.test("the error for a manager's corrupt log names the manager's directory", async () => {

@@ -8,7 +8,7 @@ import { clusterStatusMethod, createCoordinatorTopicMethod } from "../../lib/que
 import { statusLines } from "../../lib/cli/shared/cluster_view.ts";
 import { waitForFaultTolerance } from "../../lib/cli/cluster/status_wait.ts";
 import { METADATA_GROUP } from "../../lib/verify/sim/deployment/machine.ts";
-import { VirtualCluster } from "../virtual_cluster.ts";
+import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { readEvidence, serversOptions, startServer } from "./virtual_servers.ts";
 
 /** Starts one server with a topic and the coordinator partitions. Its disks sync slowly. */

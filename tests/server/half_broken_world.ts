@@ -13,7 +13,7 @@ import { PermanentError } from "../../lib/queue/client/workers/job_errors.ts";
 import { RemoteConnection } from "../../lib/queue/kafka/remote/connection.ts";
 import { request } from "../../lib/verify/sim/deployment/http.ts";
 import { METADATA_GROUP } from "../../lib/verify/sim/deployment/machine.ts";
-import { VirtualCluster } from "../virtual_cluster.ts";
+import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { readEvidence, serversOptions } from "./virtual_servers.ts";
 
 /** The time within which work must continue after a fault has begun. */

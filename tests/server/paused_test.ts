@@ -6,7 +6,7 @@
 import { assertEquals } from "@std/assert";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { METADATA_GROUP } from "../../lib/verify/sim/deployment/machine.ts";
-import { VirtualCluster } from "../virtual_cluster.ts";
+import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { serversOptions, startServer } from "./virtual_servers.ts";
 
 const HOURS_MS = 3 * 3_600_000;

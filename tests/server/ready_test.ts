@@ -8,8 +8,8 @@ import { tcpSockets } from "../../lib/consensus/net/tcp.ts";
 import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
 import { ClusterHttp } from "../../lib/server/cluster_http.ts";
 import { startServer } from "../../lib/server/server.ts";
-import { eventually, serverOptions } from "../real_time.ts";
-import { temporaryDirectory } from "../surroundings.ts";
+import { eventually, serverOptions } from "../support/real_time.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
 
 const OUTER = "outer.invalid:19001";
 const HTTP = { isShared: true, tls: null, hostNames: [], operations: false, maxConnections: 8 };

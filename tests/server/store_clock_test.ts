@@ -8,7 +8,7 @@ import { TrilogError } from "../../lib/base/errors.ts";
 import { JUMP_FOLLOWED_AFTER_MS } from "../../lib/consensus/multiraft/cluster_time.ts";
 import { SessionMachine } from "../../lib/consensus/node/sessions.ts";
 import type { Machine } from "../../lib/verify/sim/deployment/machine.ts";
-import { VirtualCluster } from "../virtual_cluster.ts";
+import { VirtualCluster } from "../support/virtual_cluster.ts";
 
 const HOUR_MS = 3_600_000;
 

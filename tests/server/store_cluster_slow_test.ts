@@ -12,7 +12,7 @@ import { verifiersOf } from "../../lib/consensus/net/scram.ts";
 import * as protocol from "../../lib/queue/protocol/mod.ts";
 import type { BrokerMachine } from "../../lib/verify/sim/deployment/servers.ts";
 import { RawKafkaClient } from "../queue/kafka/client.ts";
-import { VirtualCluster } from "../virtual_cluster.ts";
+import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { serversOptions, startServer } from "./virtual_servers.ts";
 
 const { COORDINATOR_TOPIC, STORE_PARTITION } = protocol;

@@ -2,9 +2,9 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../lib/queue/protocol/mod.ts";
-import { rejectsWith } from "../refusals.ts";
-import { destroyReplicas, recoverWithLoss } from "../unclean_recovery.ts";
-import { VirtualCluster } from "../virtual_cluster.ts";
+import { rejectsWith } from "../support/refusals.ts";
+import { destroyReplicas, recoverWithLoss } from "../support/unclean_recovery.ts";
+import { VirtualCluster } from "../support/virtual_cluster.ts";
 
 Deno.test("store: no revision repeats after an unclean recovery, and old tokens pass no fence", async () => {
   const cluster = await VirtualCluster.start(1, { managers: 1 });

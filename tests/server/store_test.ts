@@ -14,7 +14,7 @@ import { startBroker } from "../../lib/server/broker.ts";
 import { opening, openLog, storeSnapshot } from "../consensus/storage/fixtures.ts";
 import { JournalDisk } from "../consensus/storage/journal_disk.ts";
 import { SecuredCluster } from "../queue/access/secured_cluster.ts";
-import { VirtualCluster } from "../virtual_cluster.ts";
+import { VirtualCluster } from "../support/virtual_cluster.ts";
 
 const codeOf = async (work: Promise<unknown>) =>
   (await assertRejects(() => work, TrilogError)).code;

@@ -5,7 +5,7 @@
 import { type Evidence, evidenceOf } from "../../lib/monitor/explain/evidence.ts";
 import { readContacts, readStatus } from "../../lib/monitor/explain/collect_evidence.ts";
 import type { DeploymentOptions } from "../../lib/verify/sim/deployment/options.ts";
-import type { VirtualCluster } from "../virtual_cluster.ts";
+import type { VirtualCluster } from "../support/virtual_cluster.ts";
 
 /**
  * Returns options with which the first `initialMembers` servers run. {@link startServer} starts the

@@ -8,7 +8,7 @@
 import { join } from "@std/path";
 import { expect, withServer } from "../../tools/trial.ts";
 import { binary, ROOT } from "../e2e/harness.ts";
-import { findProgram, outputOf } from "../programs.ts";
+import { findProgram, outputOf } from "../support/programs.ts";
 import { currentWorkspace } from "../runner/workspace.ts";
 
 const TARGET = "aarch64-unknown-linux-gnu";

@@ -1,6 +1,6 @@
 /**
  * This script (`deno task test:compiled`) builds the stand-in for the compiled form, and runs tests
- * on it. Its arguments are those of `tests/run.ts`. By default it runs the tests of the guarantees.
+ * on it. Its arguments are those of `tests/runner/run.ts`. By default it runs the tests of the guarantees.
  */
 
 import { join } from "@std/path";
@@ -18,7 +18,7 @@ const guarantees = allTestFiles()
 
 const tests = Deno.args.length > 0 ? Deno.args : guarantees;
 const { code } = await new Deno.Command(Deno.execPath(), {
-  args: ["run", "-A", "--no-check", "tests/run.ts", ...tests],
+  args: ["run", "-A", "--no-check", "tests/runner/run.ts", ...tests],
   cwd: ROOT,
   env: { TRILOG_BINARY: await buildStandIn(join(ROOT, "dist", "stand-in")) },
 }).spawn().status;

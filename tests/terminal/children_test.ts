@@ -3,8 +3,8 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { Child } from "../../lib/terminal/children.ts";
-import { stubEnv } from "../surroundings.ts";
-import { skipUnlessLinux } from "../skipping.ts";
+import { stubEnv } from "../support/surroundings.ts";
+import { skipUnlessLinux } from "../runner/skipping.ts";
 
 const ignore = skipUnlessLinux();
 

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../lib/base/bytes.ts";
 import { denoTerminal } from "../../lib/terminal/deno_terminal.ts";
-import { stubMethods } from "../surroundings.ts";
+import { stubMethods } from "../support/surroundings.ts";
 
 /**
  * Returns a fake non-blocking pipe that accepts `maxBytes` bytes per write and fails every second

@@ -2,7 +2,7 @@
 
 import { assertEquals, fail } from "@std/assert";
 import { keepHeapSmall } from "../../lib/terminal/deno_heap.ts";
-import { VirtualClock } from "../virtual_time.ts";
+import { VirtualClock } from "../support/virtual_time.ts";
 
 const MIB = 2 ** 20;
 

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { HistoryFile, historyPath } from "../../lib/terminal/deno_history_file.ts";
-import { temporaryFile } from "../surroundings.ts";
+import { temporaryFile } from "../support/surroundings.ts";
 
 Deno.test("history is saved between sessions, and only its owner can read it", () => {
   const path = temporaryFile("state/trilog/atm-history");

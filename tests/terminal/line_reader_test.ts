@@ -3,7 +3,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { LineReader } from "../../lib/terminal/line_reader.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
-import { rejectsWith } from "../refusals.ts";
+import { rejectsWith } from "../support/refusals.ts";
 
 Deno.test("lines come one by one, in raw mode only while they are typed", async () => {
   const terminal = new FakeTerminal({ isTerminal: true, input: ["hel", "lo\rwor", "ld\r"] });

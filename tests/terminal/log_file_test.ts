@@ -5,7 +5,7 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { utf8 } from "../../lib/base/bytes.ts";
 import { LogFile } from "../../lib/terminal/deno_log_file.ts";
-import { stubMethods, temporaryFile } from "../surroundings.ts";
+import { stubMethods, temporaryFile } from "../support/surroundings.ts";
 
 Deno.test("a full log file is rotated, the oldest is deleted, and no line is split", () => {
   const path = temporaryFile("b1.log");

@@ -5,7 +5,7 @@ import { TrilogError } from "../../lib/base/errors.ts";
 import { type Command, defineCommand } from "../../lib/terminal/command.ts";
 import { commandHelp } from "../../lib/terminal/help.ts";
 import { parseCommand, resolveCommand } from "../../lib/terminal/parse.ts";
-import { throwsWith } from "../refusals.ts";
+import { throwsWith } from "../support/refusals.ts";
 
 const everyFlag = defineCommand({
   name: "every",

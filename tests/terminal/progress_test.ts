@@ -3,7 +3,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { Progress, waitUntilDone } from "../../lib/terminal/progress.ts";
-import { VirtualClock } from "../virtual_time.ts";
+import { VirtualClock } from "../support/virtual_time.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
 
 Deno.test("on a terminal, the line is redrawn five times per second and followed by the summary", async () => {

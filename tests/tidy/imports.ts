@@ -253,7 +253,7 @@ function mayImport(from: string, target: string): boolean {
   }
   if (/^tests\/(e2e|chaos)\//.test(from)) {
     // Black-box tests may import only the fault injectors, which know nothing about the program.
-    return /^(tests\/(e2e\/|chaos\/|runner\/|(programs|skipping)\.ts)|lib\/verify\/chaos\/(links|small_disk)\.ts$)/
+    return /^(tests\/(e2e\/|chaos\/|runner\/|support\/programs\.ts)|lib\/verify\/chaos\/(links|small_disk)\.ts$)/
       .test(
         target,
       );

@@ -1,7 +1,7 @@
 /** This test checks that the source does not mix the kinds of time, and that a mixture is refused. */
 
 import { assertEquals } from "@std/assert";
-import { temporaryFile } from "../surroundings.ts";
+import { temporaryFile } from "../support/surroundings.ts";
 
 const LIB = import.meta.dirname!.replace(/tests\/tidy$/, "lib");
 

@@ -2,7 +2,7 @@
 
 import { join } from "@std/path";
 import type { Harness } from "../../tests/e2e/harness.ts";
-import { markdownTable, writeReadmeTable } from "../../tests/readme_table.ts";
+import { markdownTable, writeReadmeTable } from "../../tests/support/readme_table.ts";
 
 const PAGES = ["figures.md", "figures/capacity.md"]
   .map((page) => join(import.meta.dirname!, "../../docs", page));

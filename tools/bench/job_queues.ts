@@ -12,7 +12,7 @@ import { DEFAULT_WORK_SETTINGS } from "../../lib/queue/coordinator/work_groups/w
 import { PAGE_SPANS, restoreJobsMethod } from "../../lib/queue/protocol/backups.ts";
 import { eventually, type Harness, nowMs, sleep } from "../../tests/e2e/harness.ts";
 import { Servers } from "../../tests/e2e/servers.ts";
-import { outputOf } from "../../tests/programs.ts";
+import { outputOf } from "../../tests/support/programs.ts";
 import { load } from "./load.ts";
 import { rabbitmq } from "./peers/rabbitmq.ts";
 

@@ -13,7 +13,7 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { binary, type Harness, sleep, withHarness } from "../../tests/e2e/harness.ts";
 import { Servers } from "../../tests/e2e/servers.ts";
-import { findProgram } from "../../tests/programs.ts";
+import { findProgram } from "../../tests/support/programs.ts";
 import { formatInteger, measureInterleaved, median, report } from "./figures.ts";
 import {
   ELASTICMQ_VERSION,

@@ -1,7 +1,7 @@
 /** These tests check the parsing and formatting of amounts. */
 
 import { assertEquals } from "@std/assert";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { formatCents, isAmount, parseAmount } from "../../../lib/apps/bank/amounts.ts";
 

@@ -1,7 +1,7 @@
 /** These tests check the bank's state machine and its snapshots. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack } from "../../../lib/base/msgpack.ts";

@@ -1,7 +1,7 @@
 /** These tests check the commands, expiry and change log of the key-value state machine. */
 
 import { assert, assertEquals } from "@std/assert";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack, unpack } from "../../../lib/base/msgpack.ts";

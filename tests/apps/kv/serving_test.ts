@@ -8,8 +8,8 @@ import { silentLogger } from "../../../lib/base/logger.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
 import { CHECK_INTERVAL_MS, startExpirer } from "../../../lib/apps/kv/expirer.ts";
 import { watchCodec, WatchService } from "../../../lib/apps/kv/watch_service.ts";
-import { rejectsWith } from "../../refusals.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { rejectsWith } from "../../support/refusals.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { Store } from "./store.ts";
 
 /**

@@ -11,7 +11,7 @@ import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coo
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { dequeueMethod } from "../../../lib/queue/registrations/broker_methods.ts";
 import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { beforeRequests, EAGER_COMPACTION, type Program, tableOf, World } from "./world.ts";
 
 /**

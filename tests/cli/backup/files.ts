@@ -9,7 +9,7 @@ import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_group
 import type { SavedSharePartition } from "../../../lib/queue/protocol/mod.ts";
 import type { KeyValue } from "../../../lib/queue/protocol/store_format.ts";
 import { BackupWriter, type Part } from "../../../lib/cli/backup/backup_file.ts";
-import { temporaryFile } from "../../surroundings.ts";
+import { temporaryFile } from "../../support/surroundings.ts";
 
 let files = 0;
 

@@ -6,7 +6,7 @@ import { levelOfBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { levelText } from "../../../lib/cli/cluster/level.ts";
 import { omitsResults } from "../../../lib/queue/coordinator/service/backup_service.ts";
 import { restoreJobsMethod } from "../../../lib/queue/protocol/mod.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { beforeRequests, World } from "./world.ts";
 
 async function worldWithQueue(): Promise<World> {

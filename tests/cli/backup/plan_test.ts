@@ -15,7 +15,7 @@ import {
   planRestore,
   RESTORE_LIMITS,
 } from "../../../lib/cli/backup/restore_plan.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 import {
   backupFile,
   batchPart,

@@ -1,7 +1,7 @@
 /** This test checks backups of a topic that was created before its name was reserved. */
 
 import { assertEquals } from "@std/assert";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { World } from "./world.ts";
 
 Deno.test("a topic with a reserved name is restored at levels 2 and 3, and stays usable", async () => {

@@ -10,7 +10,7 @@ import { readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { RESTORE_LIMITS } from "../../../lib/cli/backup/restore_plan.ts";
 import { abandonRestore } from "../../../lib/cli/backup/restore_resumable.ts";
 import { restoreIdOfFile } from "../../../lib/cli/backup/restore_summary.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import {
   backupFile,
   batchPart,

@@ -13,7 +13,7 @@ import { saveWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { restorableParts } from "../../../lib/cli/backup/restore_plan.ts";
 import { readSummary } from "../../../lib/cli/backup/restore_summary.ts";
-import { sweepSize } from "../../sweeps.ts";
+import { sweepSize } from "../../runner/sweeps.ts";
 import { Workload } from "./workload.ts";
 import { PASSWORD, tableOf, World } from "./world.ts";
 

@@ -8,7 +8,7 @@ import { abandonKeys, ResumableRestore } from "../../../lib/cli/backup/restore_r
 import { restoreIdOfFile } from "../../../lib/cli/backup/restore_summary.ts";
 import { StoreRestore } from "../../../lib/queue/client/store/store_backup.ts";
 import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../../lib/queue/protocol/mod.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { backupFile, keyEntry, keysParts, topicPart } from "./files.ts";
 import { PASSWORD, World } from "./world.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";

@@ -11,7 +11,7 @@ import type { Part } from "../../../lib/cli/backup/backup_file.ts";
 import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";
 import type { ApplyContext } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { restoreOutcome, type RestoreStep } from "../../../lib/queue/protocol/store_backups.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 import { backupFile, keyEntry, keysParts } from "./files.ts";
 
 const context = { timeMs: 1_700_000_000_000 } as ApplyContext;

@@ -16,8 +16,8 @@ import { ResumableRestore } from "../../../lib/cli/backup/restore_resumable.ts";
 import { ClientProcess, readAll } from "../../../lib/verify/sim/deployment/clients.ts";
 import { identityFrom } from "../../../lib/verify/sim/deployment/machine.ts";
 import type { DeploymentOptions } from "../../../lib/verify/sim/deployment/options.ts";
-import { temporaryFile } from "../../surroundings.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { temporaryFile } from "../../support/surroundings.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 
 export const DEADLINE_MS = 20_000;

@@ -7,7 +7,7 @@ import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { freeAddress, withHarness } from "../../e2e/harness.ts";
 import { runOk, startIn } from "../../e2e/npm_project.ts";
-import { findProgram } from "../../programs.ts";
+import { findProgram } from "../../support/programs.ts";
 import { projectWith } from "../bridges/project.ts";
 import { environmentWith } from "../python/tools.ts";
 import { partsOf, readPage } from "./page.ts";

@@ -10,7 +10,7 @@ import { dirname, join } from "@std/path";
 import { ENTRY_POINTS, FORMATS, LIBRARY } from "../../../tools/package/entry_points.ts";
 import { makeModule } from "../../../tools/package_client.ts";
 import { binary } from "../../e2e/harness.ts";
-import { execute, findProgram, findPython, outputOf } from "../../programs.ts";
+import { execute, findProgram, findPython, outputOf } from "../../support/programs.ts";
 import { WORKSPACE_VARIABLE } from "../../runner/processes.ts";
 import { sharedFolder } from "../../runner/shared_folders.ts";
 import { currentWorkspace } from "../../runner/workspace.ts";

@@ -4,9 +4,9 @@
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { execute, findProgram, outputOf } from "../../programs.ts";
+import { execute, findProgram, outputOf } from "../../support/programs.ts";
 import { eventually, type RunningProcess } from "../../e2e/harness.ts";
-import { skipIf } from "../../skipping.ts";
+import { skipIf } from "../../runner/skipping.ts";
 
 /** For each source directory, the last library that Maven downloads and the JVM options. */
 const PROGRAMS = {

@@ -13,7 +13,7 @@
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { binary, eventually, type Harness, withHarness } from "../../e2e/harness.ts";
-import { findProgram, findPython, outputOf } from "../../programs.ts";
+import { findProgram, findPython, outputOf } from "../../support/programs.ts";
 import { type Outcome, report } from "./report.ts";
 
 const REPOSITORY = Deno.env.get("LOCALSTACK_REPOSITORY") ??

@@ -13,7 +13,7 @@
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { eventually, type Harness, withHarness } from "../../e2e/harness.ts";
-import { findPython } from "../../programs.ts";
+import { findPython } from "../../support/programs.ts";
 
 const HERE = import.meta.dirname!;
 const TOOLS = ["schemathesis==4.32.5", "openapi-python-client==0.29.1"];

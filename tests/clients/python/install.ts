@@ -7,7 +7,7 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { ROOT, withHarness } from "../../e2e/harness.ts";
-import { outputOf } from "../../programs.ts";
+import { outputOf } from "../../support/programs.ts";
 import { startServer } from "../bridges/project.ts";
 import { findModernPython, PACKAGE } from "./tools.ts";
 

@@ -2,7 +2,7 @@
 
 import { join } from "@std/path";
 import { ROOT } from "../../e2e/harness.ts";
-import { findProgram, outputOf } from "../../programs.ts";
+import { findProgram, outputOf } from "../../support/programs.ts";
 import { sharedFolder } from "../../runner/shared_folders.ts";
 import { CACHE, installOnce } from "../installation.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import { join } from "@std/path";
-import { findProgram, findPython, outputOf } from "../../programs.ts";
+import { findProgram, findPython, outputOf } from "../../support/programs.ts";
 import { CACHE, installOnce } from "../installation.ts";
 
 export const SOURCES = import.meta.dirname!;

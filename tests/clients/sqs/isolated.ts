@@ -4,7 +4,7 @@
  */
 
 import { withHarness } from "../../e2e/harness.ts";
-import { outputOf } from "../../programs.ts";
+import { outputOf } from "../../support/programs.ts";
 import { SqsCluster } from "./cluster.ts";
 import { INSTALLED } from "./install.ts";
 import { runJobs } from "./jobs.ts";

@@ -10,8 +10,8 @@
 
 import { join } from "@std/path";
 import { binary, ROOT } from "../../e2e/harness.ts";
-import { findProgram } from "../../programs.ts";
-import { markdownTable, readReadmeTable, writeReadmeTable } from "../../readme_table.ts";
+import { findProgram } from "../../support/programs.ts";
+import { markdownTable, readReadmeTable, writeReadmeTable } from "../../support/readme_table.ts";
 import { SOURCES } from "./install.ts";
 import { type Program, programs } from "./programs.ts";
 

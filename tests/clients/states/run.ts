@@ -6,7 +6,7 @@
 
 import { join } from "@std/path";
 import { type Harness, withHarness } from "../../e2e/harness.ts";
-import { findChromium } from "../../programs.ts";
+import { findChromium } from "../../support/programs.ts";
 import { launch } from "../browser.ts";
 import { Camera, writeIndex } from "./camera.ts";
 import { course, failures } from "./course.ts";

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { temporaryDirectory } from "../../surroundings.ts";
+import { temporaryDirectory } from "../../support/surroundings.ts";
 
 const MODULE = join(import.meta.dirname!, "../../../lib/consensus/embedded");
 

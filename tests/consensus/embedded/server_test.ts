@@ -13,7 +13,7 @@ import {
 } from "../../../lib/consensus/embedded/mod.ts";
 import { decodeState, encodeRecord } from "../../../lib/consensus/embedded/wire.ts";
 import { play, type World } from "../../../lib/course/scenarios/world.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 
 /** Three servers whose messages and callbacks the test controls. */
 class Trio {

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { AgeRolls } from "../../../lib/consensus/multiraft/age_rolls.ts";
 import { MaintenancePacer } from "../../../lib/consensus/multiraft/maintenance_pacer.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 
 Deno.test("when the budget is spent, only a roll that cannot wait happens at once", async () => {
   const clock = new VirtualClock();

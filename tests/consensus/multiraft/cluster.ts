@@ -20,7 +20,7 @@ import { SimDisk } from "../../../lib/verify/sim/disk.ts";
 import { SimNetwork } from "../../../lib/verify/sim/network.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
-import { VirtualTime } from "../../virtual_time.ts";
+import { VirtualTime } from "../../support/virtual_time.ts";
 import { before } from "../storage/hooks.ts";
 
 export const TIMING = { heartbeatMs: 50, electionTimeoutMs: 300 };

@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { processMetricFamilies } from "../../../lib/consensus/multiraft/process_metrics.ts";
 import { raftViewMethod } from "../../../lib/consensus/node/raft_view.ts";
 import { replicaLagsOf } from "../../../lib/monitor/explain/collect_evidence.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 Deno.test("a new leader counts only its own entries as the lag of a silent follower", async () => {
   const cluster = await VirtualCluster.start(1);

@@ -9,7 +9,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { messageToWire } from "../../../lib/consensus/raft/message.ts";
 import { FrameKind, quiesceCodec } from "../../../lib/consensus/multiraft/frames.ts";
 import { transferLeaderships } from "../../../lib/consensus/multiraft/leadership_transfer.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { TestCluster, withLeader } from "./cluster.ts";
 import { answerText } from "./answer_text.ts";
 import { before, refuseSyncs } from "../storage/hooks.ts";

@@ -7,7 +7,7 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { GroupService } from "../../../lib/consensus/node/group_service.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { type Node, TestCluster, TIMING, withLeader } from "./cluster.ts";
 import { answerText } from "./answer_text.ts";
 

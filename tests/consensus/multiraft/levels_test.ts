@@ -17,7 +17,7 @@ import {
 import { AppliedState } from "../../../lib/consensus/multiraft/applied_state.ts";
 import { UPGRADE_TERM_OFFSET } from "../../../lib/consensus/storage/first_terms.ts";
 import { Register } from "./cluster.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 import { before } from "../storage/hooks.ts";
 import { change, command, membershipOf } from "../storage/fixtures.ts";
 

@@ -5,7 +5,7 @@ import { batched } from "../../../lib/base/batched.ts";
 import { concatBytes } from "../../../lib/base/bytes.ts";
 import { pack, type Packable } from "../../../lib/base/msgpack.ts";
 import { StateReader, streamOf } from "../../../lib/consensus/multiraft/state_stream.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 
 const VALUES: Packable[] = [1, "two", [3, [4]], new Uint8Array(300).fill(5), null, "rest"];
 

@@ -13,7 +13,7 @@ import { Connection } from "../../../lib/consensus/net/connection.ts";
 import { newCounters } from "../../../lib/consensus/net/counters.ts";
 import type { Socket } from "../../../lib/consensus/net/socket.ts";
 import { decodeFrames, encodeFrames } from "./helpers.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 import { concatBytes } from "../../../lib/base/bytes.ts";
 
 /** A socket whose reads and writes finish only when the test completes them. */

@@ -9,7 +9,7 @@ import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { FrameDecoder, FrameEncoder } from "../../../lib/consensus/net/frame.ts";
 import { decodeFrames, drain, encodeFrames } from "./helpers.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 
 Deno.test("a frame is a 4-byte big-endian length followed by MessagePack", () => {
   assertEquals([...encodeFrames([0, "g", null])], [0, 0, 0, 5, 0x93, 0, 0xa1, 0x67, 0xc0]);

@@ -25,7 +25,7 @@ import {
   userCredential,
 } from "../../../lib/consensus/net/keys.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 import { admissionFor } from "./helpers.ts";
 
 interface PolicyChanges {

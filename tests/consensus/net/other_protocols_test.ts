@@ -5,7 +5,7 @@ import { concatBytes } from "../../../lib/base/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { OtherConnection, OtherProtocol } from "../../../lib/consensus/net/other_protocols.ts";
 import { HeldClock, newClient, RawSocket, TestNode, until } from "./helpers.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
 /** The length 4, followed by the API key and version of a Kafka request. */
 const KAFKA_BYTES = Uint8Array.of(0, 0, 0, 4, 0, 18, 0, 3);

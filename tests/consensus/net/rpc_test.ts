@@ -12,7 +12,7 @@ import {
 } from "../../../lib/consensus/net/keys.ts";
 import { PasswordKeys, verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { eventually } from "../../e2e/waiting.ts";
-import { rejectsWith, throwsWith } from "../../refusals.ts";
+import { rejectsWith, throwsWith } from "../../support/refusals.ts";
 import {
   LOOPBACK,
   newClient,

@@ -13,7 +13,7 @@ import { clientToken, tokenCredential } from "../../../lib/consensus/net/keys.ts
 import { PROPOSE_METHOD } from "../../../lib/consensus/node/group_service.ts";
 import { encodeFrames, newClient, RawSocket } from "../net/helpers.ts";
 import { Nodes } from "./nodes.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
 const TOKEN = "the secret of this cluster";
 

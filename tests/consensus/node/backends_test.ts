@@ -21,7 +21,7 @@ import {
   RemoteBackend,
 } from "../../../lib/consensus/node/backends.ts";
 import { STATUS } from "./node_status.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
 /** A node that echoes its requests and records their deadlines. */
 class Echo {

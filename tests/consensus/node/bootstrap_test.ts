@@ -16,8 +16,8 @@ import {
 import { JOIN_METHOD, joinCodec, joinResponseCodec } from "../../../lib/consensus/node/protocol.ts";
 import { SimClock } from "../../../lib/verify/sim/clock.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
-import { VirtualTime } from "../../virtual_time.ts";
-import { codeOf } from "../../refusals.ts";
+import { VirtualTime } from "../../support/virtual_time.ts";
+import { codeOf } from "../../support/refusals.ts";
 
 const PEERS = ["a1", "a2", "a3"].map((name) => ({ name, address: `${name}:1` }));
 

@@ -12,7 +12,7 @@ import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { GroupService } from "../../../lib/consensus/node/group_service.ts";
 import { openSessionCommand, SessionMachine } from "../../../lib/consensus/node/sessions.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { Echo, serviceOf } from "./echo.ts";
 
 const lost = () => new TrilogError("outcome_unknown", "Cannot answer: leadership was lost");

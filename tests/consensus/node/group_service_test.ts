@@ -6,10 +6,10 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
 import { responseOf } from "../../../lib/consensus/node/turn_batches.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { answerText } from "../multiraft/answer_text.ts";
 import { Echo, serviceOf } from "./echo.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
 /**
  * Returns a leading node. `fails` may replace the response to an applied proposal with an error.

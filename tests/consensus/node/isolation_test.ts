@@ -5,7 +5,7 @@ import { changeIsolation } from "../../../lib/apps/replicated_app/isolation_comm
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Isolation } from "../../../lib/consensus/net/isolation.ts";
 import { LocalBackend } from "../../../lib/consensus/node/backends.ts";
-import { TIMEOUT_MS } from "../../real_time.ts";
+import { TIMEOUT_MS } from "../../support/real_time.ts";
 import { Nodes } from "./nodes.ts";
 
 Deno.test("an isolated leader is replaced, exchanges no calls, and catches up when it is healed", async () => {

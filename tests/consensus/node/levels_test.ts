@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
-import { eventually } from "../../real_time.ts";
+import { eventually } from "../../support/real_time.ts";
 import { Register } from "../multiraft/cluster.ts";
 import { Nodes } from "./nodes.ts";
 

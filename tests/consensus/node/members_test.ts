@@ -19,7 +19,7 @@ import type { MemberChange, MemberState } from "../../../lib/consensus/node/prot
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
 import { type Node, Register, TestCluster, TIMING } from "../multiraft/cluster.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
 const TAKEOVER_MS = 10_000;
 const QUIESCENT = "Cannot admit n4 yet: the group was quiescent";

@@ -6,8 +6,8 @@ import type { NodeInfo } from "../../../lib/consensus/raft/types.ts";
 import { Node, type NodeOptions } from "../../../lib/consensus/node/node.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import { freePort, isFree } from "../../e2e/ports.ts";
-import { eventually, serverOptions, TIMEOUT_MS } from "../../real_time.ts";
-import { temporaryDirectory } from "../../surroundings.ts";
+import { eventually, serverOptions, TIMEOUT_MS } from "../../support/real_time.ts";
+import { temporaryDirectory } from "../../support/surroundings.ts";
 import { Register } from "../multiraft/cluster.ts";
 
 /** The nodes of one cluster, all in this process. */

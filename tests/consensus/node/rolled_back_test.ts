@@ -8,7 +8,7 @@ import type { AppendResponse, HeartbeatResponse } from "../../../lib/consensus/r
 import { PromiseTracker } from "../../../lib/consensus/multiraft/acknowledged.ts";
 import { type Node, TestCluster } from "../multiraft/cluster.ts";
 import { appendResponse, granted } from "../raft/requests.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
 type DiskState = ReturnType<Node["disk"]["snapshotState"]>;
 

@@ -7,10 +7,10 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
 import { SessionWindow } from "../../../lib/consensus/node/session_window.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { answerText } from "../multiraft/answer_text.ts";
 import { Echo, serviceOf } from "./echo.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
 Deno.test("sequence numbers are assigned in order while the window has capacity", async () => {
   const window = new SessionWindow(new VirtualClock(), 3);

@@ -16,7 +16,7 @@ import {
 } from "../../../lib/consensus/node/sessions.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { answerText } from "../multiraft/answer_text.ts";
-import { codeOf } from "../../refusals.ts";
+import { codeOf } from "../../support/refusals.ts";
 
 /** A state machine that appends every command to a text and responds with the whole text. */
 class Journal implements StateMachine {

@@ -21,8 +21,8 @@ import {
   IDENTITY_FILE,
 } from "../../../lib/consensus/storage/layout.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
-import { rejectsWith, throwsWith } from "../../refusals.ts";
-import { temporaryDirectory } from "../../surroundings.ts";
+import { rejectsWith, throwsWith } from "../../support/refusals.ts";
+import { temporaryDirectory } from "../../support/surroundings.ts";
 import { membershipOf } from "../storage/fixtures.ts";
 
 const CLUSTER = "00000000000000c1";

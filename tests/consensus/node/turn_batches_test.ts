@@ -8,7 +8,7 @@ import {
   responseOf,
   TurnBatches,
 } from "../../../lib/consensus/node/turn_batches.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 
 const BAD = 99;
 

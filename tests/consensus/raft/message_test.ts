@@ -9,7 +9,7 @@ import { messageFromWire, messageToWire } from "../../../lib/consensus/raft/mess
 import { EntryKind, type Message } from "../../../lib/consensus/raft/types.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { membershipOf } from "./disks.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 import { appendResponse, granted, voteRequest } from "./requests.ts";
 
 const envelope = { from: "a", to: "b", term: 7 };

@@ -12,7 +12,7 @@ import type { Disk } from "../../../lib/consensus/storage/disk.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import { SimDisk } from "../../../lib/verify/sim/disk.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import {
   allEntries,
   change,

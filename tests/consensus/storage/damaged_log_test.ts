@@ -6,7 +6,7 @@ import { EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { DamagedLog } from "../../../lib/consensus/storage/damaged_log.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
-import { temporaryDirectory } from "../../surroundings.ts";
+import { temporaryDirectory } from "../../support/surroundings.ts";
 
 function entries(first: number, last: number, term: number, bytes = 8) {
   return Array.from({ length: last - first + 1 }, (_, at) => {

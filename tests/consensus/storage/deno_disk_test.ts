@@ -7,10 +7,10 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { fromFileUrl, join } from "@std/path";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { DenoDisk, lockHolder, writeFully } from "../../../lib/consensus/storage/deno_disk.ts";
-import { rejectsWith, throwsWith } from "../../refusals.ts";
-import { temporaryDirectory } from "../../surroundings.ts";
+import { rejectsWith, throwsWith } from "../../support/refusals.ts";
+import { temporaryDirectory } from "../../support/surroundings.ts";
 import { allEntries, commands, directory, openLog, storeSnapshot, trim } from "./fixtures.ts";
-import { skipIf } from "../../skipping.ts";
+import { skipIf } from "../../runner/skipping.ts";
 
 Deno.test("a file system that cannot sync directories causes one warning and is still used", () => {
   const root = temporaryDirectory();

@@ -17,7 +17,7 @@ import {
   trim,
 } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
-import { codeOf } from "../../refusals.ts";
+import { codeOf } from "../../support/refusals.ts";
 import { before, onOpened, refuseSyncs } from "./hooks.ts";
 
 const vote = (term: number) => ({ term, vote: "r2", commit: 0 });

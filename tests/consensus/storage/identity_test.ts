@@ -19,7 +19,7 @@ import {
 } from "../../../lib/consensus/storage/identity.ts";
 import { compareGroups } from "../../../lib/consensus/storage/groups.ts";
 import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 import { commands, initialMembership, opening, openLog } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 

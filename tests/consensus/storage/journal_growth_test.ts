@@ -7,7 +7,7 @@ import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { quickDisk, SimDisk } from "../../../lib/verify/sim/disk.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { before, onOpened } from "./hooks.ts";
 import { appendTo, MIB, openAt, start } from "./journaled.ts";
 

@@ -16,7 +16,7 @@ import { allEntries, command, commands, opening, openLog } from "./fixtures.ts";
 import { type Image, JournalDisk } from "./journal_disk.ts";
 import { appendTo, MIB, openAt, start } from "./journaled.ts";
 import { before, onOpened, refuseSyncs } from "./hooks.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 
 function openBoth(disk: JournaledDisk): LogStore[] {
   return [openAt(disk, 1), openAt(disk, 2)];

@@ -15,7 +15,7 @@ import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { directory, opening, openLog, storeSnapshot } from "./fixtures.ts";
 import { type Image, JournalDisk } from "./journal_disk.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 
 function written(state: Uint8Array): Image {
   const disk = new JournalDisk();

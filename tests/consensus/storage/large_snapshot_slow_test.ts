@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
-import { temporaryDirectory } from "../../surroundings.ts";
+import { temporaryDirectory } from "../../support/surroundings.ts";
 import { directory, initialMembership, openLog } from "./fixtures.ts";
 
 const GIB = 2 ** 30;

@@ -13,7 +13,7 @@ import { PooledDisk } from "../../../lib/consensus/storage/pooled_disk.ts";
 import { allEntries, command, commands, openLog, storeSnapshot } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 import { before } from "./hooks.ts";
-import { codeOf, throwsWith } from "../../refusals.ts";
+import { codeOf, throwsWith } from "../../support/refusals.ts";
 
 /** A disk that counts its open files and limits them like a process. */
 class CountingDisk extends JournalDisk {

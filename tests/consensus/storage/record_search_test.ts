@@ -14,7 +14,7 @@ import {
 import { RecordSearch } from "../../../lib/consensus/storage/record_search.ts";
 import { command, directory, openLog } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 
 Deno.test("the checksum of any range equals CRC-32, for any seed", () => {
   const random = new Prng(7);

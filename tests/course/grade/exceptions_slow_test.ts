@@ -4,7 +4,7 @@ import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { dirname, join } from "@std/path";
 import { grade } from "../../../lib/course/grade/grading.ts";
 import type { ScenarioGrade } from "../../../lib/course/grade/results.ts";
-import { temporaryDirectory } from "../../surroundings.ts";
+import { temporaryDirectory } from "../../support/surroundings.ts";
 import { solution } from "./solution.ts";
 
 const THROW = `throw new RangeError("oops")`;

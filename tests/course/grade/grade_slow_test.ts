@@ -14,7 +14,7 @@ import { basename, join } from "@std/path";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { grade, type GradeOptions, handOut } from "../../../lib/course/grade/grading.ts";
 import { submissionsIn } from "../../../lib/course/grade/submissions.ts";
-import { temporaryDirectory } from "../../surroundings.ts";
+import { temporaryDirectory } from "../../support/surroundings.ts";
 import { solution, VOTES_TWICE } from "./solution.ts";
 
 const ROOT = join(import.meta.dirname!, "../../..");

@@ -5,7 +5,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { type CommandTable, runProgram } from "../../../lib/terminal/program.ts";
-import { stubMethods, temporaryFile } from "../../surroundings.ts";
+import { stubMethods, temporaryFile } from "../../support/surroundings.ts";
 import { FakeTerminal } from "../../terminal/fake_terminal.ts";
 
 const commands: CommandTable = { lab: () => import("../../../cmd/lab.ts") };

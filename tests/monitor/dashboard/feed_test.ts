@@ -1,6 +1,6 @@
 /** These tests check a page's event stream: the snapshot, the changes, and reconnection. */
 
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { assert, assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import type { Client } from "../../../lib/queue/client/client.ts";

@@ -1,6 +1,6 @@
 /** These tests check how the dashboard handles servers that have failed or are removed. */
 
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { Observer } from "../../../lib/monitor/dashboard/observer.ts";

@@ -10,7 +10,7 @@ import { Recorder } from "../../../lib/monitor/dashboard/recorder.ts";
 import { startBrokerCommand, startManagerCommand } from "../../../lib/monitor/explain/commands.ts";
 import { readRecentHistory } from "../../../lib/monitor/explain/recent_history.ts";
 import { broker, cluster } from "../../queue/manager/status_fixture.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { clientOf } from "../dashboard/managers.ts";
 
 const server = broker("m2", { address: "m2:9001" });

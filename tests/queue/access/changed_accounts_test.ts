@@ -15,7 +15,7 @@ import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { ClusterApi } from "../../../lib/server/cluster_api.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { RawKafkaClient } from "../kafka/client.ts";
 import { DEADLINE_MS, SecuredCluster } from "./secured_cluster.ts";
 

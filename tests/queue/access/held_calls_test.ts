@@ -5,8 +5,8 @@
 
 import { assert } from "@std/assert";
 import { groupHeartbeatMethod, joinGroupMethod } from "../../../lib/queue/protocol/mod.ts";
-import { heldMemory } from "../../memory.ts";
-import { eventually } from "../../real_time.ts";
+import { heldMemory } from "../../support/memory.ts";
+import { eventually } from "../../support/real_time.ts";
 import { WholeCluster } from "./whole_cluster.ts";
 
 /**

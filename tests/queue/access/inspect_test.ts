@@ -3,7 +3,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { jobLines } from "../../../lib/cli/job/job_view.ts";
 import { describeWork, oldestAtMs } from "../../../lib/queue/client/jobs/work_groups.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { SecuredCluster } from "./secured_cluster.ts";
 
 /** Returns a web server's user, whose job `0` is dead and whose job `1` is ready. */

@@ -1,7 +1,7 @@
 /** This test checks that docs/permissions.md matches the table that the permission tests run. */
 
 import { assertEquals } from "@std/assert";
-import { readReadmeTable } from "../../readme_table.ts";
+import { readReadmeTable } from "../../support/readme_table.ts";
 import { documentedRows, PAGE, PROTOCOLS, WRITE_PAGE } from "./table/mod.ts";
 
 Deno.test("permissions: docs/permissions.md shows the table", () => {

@@ -10,7 +10,7 @@ import {
   userDirectoryMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { registerMethod } from "../../../lib/queue/registrations/manager_methods.ts";
-import { eventually } from "../../real_time.ts";
+import { eventually } from "../../support/real_time.ts";
 import { fetchRequest } from "../kafka/client.ts";
 import { WholeCluster } from "./whole_cluster.ts";
 

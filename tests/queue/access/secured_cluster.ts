@@ -16,7 +16,7 @@ import type { HttpRequest, HttpResponse } from "../../../lib/queue/http/message.
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { ClusterApi } from "../../../lib/server/cluster_api.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { RawKafkaClient } from "../kafka/client.ts";
 
 export const DEADLINE_MS = 30_000;

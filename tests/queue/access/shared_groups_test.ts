@@ -5,7 +5,7 @@ import { toTrilogError } from "../../../lib/base/errors.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { SecuredCluster, type UserSession } from "./secured_cluster.ts";
 
 /** Another group with the same coordinator partition as `mail`. */

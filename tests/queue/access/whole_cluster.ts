@@ -31,8 +31,8 @@ import { ClusterHttp } from "../../../lib/server/cluster_http.ts";
 import { startManager } from "../../../lib/server/manager.ts";
 import { newClient } from "../../consensus/net/helpers.ts";
 import { freePort } from "../../e2e/ports.ts";
-import { eventually, serverOptions } from "../../real_time.ts";
-import { temporaryDirectory } from "../../surroundings.ts";
+import { eventually, serverOptions } from "../../support/real_time.ts";
+import { temporaryDirectory } from "../../support/surroundings.ts";
 import { RawKafkaClient } from "../kafka/client.ts";
 
 const TOKEN = "the secret of this cluster";

@@ -15,7 +15,7 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
-import { eventually } from "../../real_time.ts";
+import { eventually } from "../../support/real_time.ts";
 import { coordinatorOfMail, WholeCluster, workerRequest } from "./whole_cluster.ts";
 
 /** Another group with the same coordinator partition as `mail`. */

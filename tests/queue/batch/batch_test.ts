@@ -24,7 +24,7 @@ import { compressions } from "../../../lib/queue/batch/compression.ts";
 import { crc32c } from "../../../lib/base/crc32c.ts";
 import { varintSize, writeVarint } from "../../../lib/queue/batch/varint.ts";
 import { batchWith, randomBytes, randomMessages } from "./support.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 
 function refused(bytes: Uint8Array, because = "", code: ErrorCode = "invalid_batch"): void {
   throwsWith(code, () => validateBatch(bytes), because);

@@ -11,7 +11,7 @@ import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.
 import { compress, decompress } from "../../../lib/queue/batch/compression.ts";
 import { xxHash32 } from "../../../lib/queue/batch/xxhash32.ts";
 import { randomBytes } from "./support.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 /**
  * The recorded data was written by libsnappy 1.1.9, the lz4 tool 1.9.4, python-lz4 and kafka-python
  * 2.0.2.

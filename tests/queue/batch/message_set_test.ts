@@ -9,7 +9,7 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
 import { compress } from "../../../lib/queue/batch/compression.ts";
 import { batchOfMessageSet, isMessageSet } from "../../../lib/queue/batch/message_set.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 /** The recorded sets were written by kafka-python 2.0.2. */
 import recorded from "./recorded.json" with { type: "json" };
 

@@ -6,7 +6,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
 import { isSplittable, splitBatch } from "../../../lib/queue/batch/split.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { largeBatch, lineOf } from "./large_batch.ts";
 
 const COUNT = 4_000;

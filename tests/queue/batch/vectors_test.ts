@@ -15,7 +15,7 @@ import {
   writeVarint,
   writeVarlong,
 } from "../../../lib/queue/batch/varint.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 
 Deno.test("CRC-32C matches the vectors of RFC 3720 and the standard check string", () => {
   assertEquals(crc32c(utf8("123456789")), 0xe3069283);

@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { createTopicMethod } from "../../../lib/queue/protocol/mod.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const PARTITIONS = 60;
 const SYNC_MS = 3;

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { BrokerMetrics } from "../../../lib/queue/broker/monitoring/broker_metrics.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { batchOf } from "../partition/support.ts";
 import { PartitionWorld } from "./partition_world.ts";
 

@@ -14,8 +14,8 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { dequeueMethod } from "../../../lib/queue/registrations/broker_methods.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
-import { heldMemory } from "../../memory.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { heldMemory } from "../../support/memory.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { codeOf, TARGET, TestBrokers } from "./cluster.ts";
 import { batchOf, sentBy } from "../partition/support.ts";
 

@@ -46,9 +46,9 @@ import type { DiskFile } from "../../../lib/consensus/storage/disk.ts";
 import { callMethod, serve } from "../../../lib/queue/protocol/calls.ts";
 import { LOOPBACK, newClient, TestNode } from "../../consensus/net/helpers.ts";
 import { type Attempt, eventually, TIMEOUT_MS } from "../../e2e/waiting.ts";
-import { serverOptions } from "../../real_time.ts";
-import { temporaryDirectory } from "../../surroundings.ts";
-import { FlowingTime } from "../../virtual_time.ts";
+import { serverOptions } from "../../support/real_time.ts";
+import { temporaryDirectory } from "../../support/surroundings.ts";
+import { FlowingTime } from "../../support/virtual_time.ts";
 import { groupOf, unlimited } from "../metadata/fixture.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 

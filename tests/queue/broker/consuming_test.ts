@@ -8,7 +8,7 @@ import { CoordinatorLink } from "../../../lib/queue/broker/links/coordinator_lin
 import { dequeue } from "../../../lib/queue/registrations/broker_service.ts";
 import { CommittedOffsets } from "../../../lib/queue/broker/links/committed_offsets.ts";
 import { MESSAGE_BYTES, PartitionWorld } from "./partition_world.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
 const positions = new CommittedOffsets(new CoordinatorLink(null, () => 1));
 const request = { raftGroupId: "g", epoch: 1, consumer: 1, requestId: "r", sequence: 0 };

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { movePartitionMethod, recoverPartitionMethod } from "../../../lib/queue/protocol/mod.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const RETENTION_MS = 80_000;
 

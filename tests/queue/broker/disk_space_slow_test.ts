@@ -7,7 +7,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { reportsIn } from "../../../lib/monitor/explain/collect_evidence.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { codeOf } from "./cluster.ts";
 
 const KIB = 1024;

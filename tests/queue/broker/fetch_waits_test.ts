@@ -7,7 +7,7 @@ import {
   FetchWaits,
   type WaitOutcome,
 } from "../../../lib/queue/broker/fetch/fetch_waits.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 
 /** Starts a wait for three partitions. */
 function startWait(timeoutMs: number, clock = new VirtualClock(), waits = new FetchWaits(clock)) {

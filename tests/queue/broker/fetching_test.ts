@@ -12,7 +12,7 @@ import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { type Node, TestCluster } from "../../consensus/multiraft/cluster.ts";
 import { sentBy } from "../partition/support.ts";
 import { PartitionWorld } from "./partition_world.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
 Deno.test("a leader that was deposed while it was suspended serves no linearizable fetch", async () => {
   const cluster = new TestCluster(3, ["g"], 1, { newMachine: () => new PartitionMachine() });

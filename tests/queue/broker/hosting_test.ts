@@ -1,7 +1,7 @@
 /** These tests check how replicas are placed, lost, moved, removed and rebuilt. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { copySync, existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -14,7 +14,7 @@ import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
 import { groupDirectory, HOSTING_FILE } from "../../../lib/consensus/storage/layout.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
-import { resultOrCode } from "../../refusals.ts";
+import { resultOrCode } from "../../support/refusals.ts";
 import { ATTEMPT_MS, CLUSTER, codeOf, NAMES, TestBrokers } from "./cluster.ts";
 import { batchOf, sentBy } from "../partition/support.ts";
 

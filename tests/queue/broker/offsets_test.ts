@@ -13,7 +13,7 @@ import { CoordinatorLink } from "../../../lib/queue/broker/links/coordinator_lin
 import { commitKafkaOffset } from "../../../lib/queue/coordinator/service/offset_service.ts";
 import { listOffsets } from "../../../lib/queue/broker/fetch/offsets.ts";
 import { CommittedOffsets } from "../../../lib/queue/broker/links/committed_offsets.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { MESSAGE_BYTES, PartitionWorld } from "./partition_world.ts";
 import { forwardedOffsets } from "../../../lib/queue/compat/broker/offset_forwarding.ts";
 

@@ -17,7 +17,7 @@ import { MessageCache } from "../../../lib/queue/coordinator/work_groups/dispatc
 import { encodeCommand } from "../../../lib/queue/partition/commands.ts";
 import { entriesOfLarge } from "../../../lib/queue/partition/pieces.ts";
 import { fetchMethod, MAX_FETCHED_RANGES } from "../../../lib/queue/protocol/mod.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { PartitionWorld } from "./partition_world.ts";
 
 type Ranges = { from: number; to: number }[];

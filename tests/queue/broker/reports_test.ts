@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Hosting } from "../../../lib/queue/broker/replicas/hosting.ts";
 import { ReplicaReports } from "../../../lib/queue/broker/links/reports.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 
 Deno.test("a heartbeat reuses the last lists while all partitions are quiescent, and is current otherwise", async () => {
   const clock = new VirtualClock();

@@ -10,7 +10,7 @@ import { silentLogger } from "../../../lib/base/logger.ts";
 import { dropTrimmed, Retention } from "../../../lib/queue/broker/retention/retention.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { decodeCommand } from "../../../lib/queue/partition/commands.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { Applier, batchOf, sentBy } from "../partition/support.ts";
 import { TestBrokers } from "./cluster.ts";
 

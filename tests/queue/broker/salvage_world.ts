@@ -8,7 +8,7 @@ import {
   recoverPartitionMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { callMethod } from "../../../lib/queue/protocol/calls.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 export const NEXT_EPOCH = 10 ** 12;
 

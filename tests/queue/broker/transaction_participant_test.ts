@@ -16,7 +16,7 @@ import { listOffsets } from "../../../lib/queue/broker/fetch/offsets.ts";
 import type { Coordinators } from "../../../lib/queue/broker/produce/transaction_participant.ts";
 import { produce } from "../../../lib/queue/broker/produce/producing.ts";
 import type { EndedTransaction } from "../../../lib/queue/partition/commands.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { PartitionWorld } from "./partition_world.ts";
 
 const P = 2 ** 51;

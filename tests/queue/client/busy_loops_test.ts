@@ -7,7 +7,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { BUSY_SLICE_MS, busyLoopYielder } from "../../../lib/base/busy_loops.ts";
 import { sleep } from "../../../lib/base/clock.ts";
 import type { Client } from "../../../lib/queue/client/client.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const STEPS = 200;
 const WORK_MS = 10;

@@ -18,8 +18,8 @@ import {
   metadataUpdateMethod,
   type TopicMetadata,
 } from "../../../lib/queue/protocol/mod.ts";
-import { rejectsWith } from "../../refusals.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { rejectsWith } from "../../support/refusals.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { brokerOf, topicOf } from "./topic_metadata.ts";
 
 /** A manager and a broker with one topic, on virtual time. */

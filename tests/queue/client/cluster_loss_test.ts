@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { ClusterLoss } from "../../../lib/queue/client/connection/cluster_loss.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 
 const foreign = new TrilogError("wrong_cluster", "Cannot connect: foreign", { answered: true });
 const silent = new TrilogError("unavailable", "Cannot connect: refused");

@@ -7,8 +7,8 @@ import { assert } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { raftGroupName } from "../../../lib/queue/broker/replicas/replica_manifest.ts";
 import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
-import { sweepSize } from "../../sweeps.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
+import { sweepSize } from "../../runner/sweeps.ts";
 
 /** The virtual time between failures, which lets the failed broker return and catch up. */
 const EVERY_MS = 2_000;

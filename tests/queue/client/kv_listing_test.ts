@@ -6,7 +6,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { storeCommands } from "../../../lib/queue/protocol/store_format.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { MemoryStore } from "../http/memory_store.ts";
 
 /** Three such values fill a page. */

@@ -11,7 +11,7 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { LeaderWatch } from "../../../lib/queue/client/connection/leader_watch.ts";
 import { leadersMethod } from "../../../lib/queue/protocol/mod.ts";
 import { type Route, Routing } from "../../../lib/queue/client/connection/routing.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { brokerOf, topicOf } from "./topic_metadata.ts";
 
 const PARTITIONS = 20;

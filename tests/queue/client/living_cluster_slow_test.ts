@@ -7,7 +7,7 @@ import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import { eventually, type Harness, nowMs, processes } from "../../e2e/harness.ts";
 import { QueueCluster } from "../../e2e/queue_cluster.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
 /** Starts a cluster with a topic `t` that has a leader, and connects a client. */
 async function started(harness: Harness): Promise<{ cluster: QueueCluster; client: Client }> {

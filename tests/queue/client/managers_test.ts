@@ -12,8 +12,8 @@ import {
   movePartitionMethod,
   setPasswordMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { VirtualClock } from "../../virtual_time.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { NO_METADATA } from "./topic_metadata.ts";
 
 type Behaviour = () => Promise<Packable>;

@@ -15,7 +15,7 @@ import { StoreRequests } from "../../../lib/queue/client/store/kv.ts";
 import type { StoreBackend } from "../../../lib/queue/client/store/kv_calls.ts";
 import { Locks } from "../../../lib/queue/client/store/locks.ts";
 import { type StoreCommand, storeCommands } from "../../../lib/queue/protocol/store_format.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 
 const POLL_MS = 50;
 

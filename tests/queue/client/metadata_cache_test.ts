@@ -15,9 +15,9 @@ import {
   type TopicMetadata,
 } from "../../../lib/queue/protocol/mod.ts";
 import { Routing } from "../../../lib/queue/client/connection/routing.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { brokerOf, topicOf } from "./topic_metadata.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
 /** Fake managers that record their requests, on virtual time. */
 class World {

@@ -9,7 +9,7 @@ import type { PartitionAccess } from "../../../lib/queue/client/connection/acces
 import { Producer } from "../../../lib/queue/client/producer/producer.ts";
 import type { Route } from "../../../lib/queue/client/connection/routing.ts";
 import type { produceMethod, RequestOf } from "../../../lib/queue/protocol/mod.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { topicOf } from "./topic_metadata.ts";
 
 /**

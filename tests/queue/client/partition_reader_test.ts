@@ -11,7 +11,7 @@ import {
   PartitionReader,
   type ReaderOptions,
 } from "../../../lib/queue/client/consumer/partition_reader.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { FakeProcess, type World, worldWith } from "./consumer_world.ts";
 
 /** Returns a world with the messages a to d. */

@@ -9,7 +9,7 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { ProducerOptions } from "../../../lib/queue/client/producer/producer_options.ts";
-import { rejectsWith, throwsWith } from "../../refusals.ts";
+import { rejectsWith, throwsWith } from "../../support/refusals.ts";
 import { FakePartition, numbered, prepared, produceAll, unprepared } from "./producer_world.ts";
 
 Deno.test("messages get the offsets of the log, in the order in which they were sent", async () => {

@@ -11,7 +11,7 @@ import type { PartitionAccess } from "../../../lib/queue/client/connection/acces
 import { Producer } from "../../../lib/queue/client/producer/producer.ts";
 import type { ProducerOptions } from "../../../lib/queue/client/producer/producer_options.ts";
 import type { produceMethod, ProduceResponse, RequestOf } from "../../../lib/queue/protocol/mod.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { Applier } from "../partition/support.ts";
 import { topicOf } from "./topic_metadata.ts";
 

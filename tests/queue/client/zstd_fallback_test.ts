@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
 import { PartitionReads, recordsFrom } from "../../../lib/queue/client/consumer/partition_reads.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 Deno.test("a client without zstd gets every message, and no zstd batch", async () => {
   const cluster = await VirtualCluster.start(1, { managers: 1 });

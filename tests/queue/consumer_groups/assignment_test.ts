@@ -8,7 +8,7 @@ import {
   type Subscriber,
 } from "../../../lib/queue/coordinator/consumer_groups/state/assign.ts";
 import type { AssignmentStrategy } from "../../../lib/queue/protocol/mod.ts";
-import { processorMs } from "../../processor_time.ts";
+import { processorMs } from "../../support/processor_time.ts";
 
 const strategies: readonly AssignmentStrategy[] = ["range", "round_robin"];
 

@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { Batcher } from "../../../lib/base/batcher.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 
 /**
  * Creates a batcher whose commands take 5 ms, with a delay of 100 ms between them. `batches`

@@ -22,7 +22,7 @@ import type {
 } from "../../../lib/queue/coordinator/consumer_groups/state/group_records.ts";
 import { assignmentOf, KafkaMembers, type Member } from "../manager/kafka_group_fixture.ts";
 import { second } from "../manager/manager_fixture.ts";
-import { processorMs } from "../../processor_time.ts";
+import { processorMs } from "../../support/processor_time.ts";
 import { joinRequest } from "../metadata/fixture.ts";
 
 /** Returns members `a`, `b`, ... of one stable generation, with `a` as the group leader. */

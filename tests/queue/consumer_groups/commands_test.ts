@@ -36,8 +36,8 @@ import {
 import { deleteGroup } from "../../../lib/queue/coordinator/consumer_groups/state/group_removal.ts";
 import { alterTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { type Cluster, clusterOf, joining } from "../metadata/fixture.ts";
-import { processorMs } from "../../processor_time.ts";
-import { throwsWith } from "../../refusals.ts";
+import { processorMs } from "../../support/processor_time.ts";
+import { throwsWith } from "../../support/refusals.ts";
 
 /**
  * Returns a cluster with a topic `t` and a group `g`, which the given members have joined in order.

@@ -11,7 +11,7 @@ import type { PartitionRequests } from "../../../lib/queue/client/connection/acc
 import { ConsumedPartition } from "../../../lib/queue/client/consumer/consumed_partition.ts";
 import { consumerSettings } from "../../../lib/queue/client/consumer/consumer_options.ts";
 import type { FetchRequest } from "../../../lib/queue/protocol/mod.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 
 /**
  * Seeks to offset 7 the given number of microtasks after the out-of-range response has arrived.

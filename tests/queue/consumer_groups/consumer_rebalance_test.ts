@@ -10,7 +10,7 @@ import { textOf } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { TopicPartition } from "../../../lib/queue/client/consumer/consumer_options.ts";
 import { deleteTopicMethod, groupHeartbeatMethod } from "../../../lib/queue/protocol/mod.ts";
-import { rejectsWith, throwsWith } from "../../refusals.ts";
+import { rejectsWith, throwsWith } from "../../support/refusals.ts";
 import {
   duplicatesOf,
   type Member,

@@ -16,7 +16,7 @@ import {
   worldWith,
   worldWithMessages,
 } from "../client/consumer_world.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
 /**
  * Drops the responses to the first `count` requests of a method. The returned function counts the

@@ -11,7 +11,7 @@ import {
   consumerSettings,
 } from "../../../lib/queue/client/consumer/consumer_options.ts";
 import { deleteTopicMethod } from "../../../lib/queue/protocol/mod.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import {
   type Member,
   produceToAll,

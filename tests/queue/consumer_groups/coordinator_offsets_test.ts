@@ -12,7 +12,7 @@ import { encodeCommand, type OffsetCommand } from "../../../lib/queue/partition/
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import type { PartitionRef } from "../../../lib/queue/protocol/coordinators.ts";
 import { Applier, batchOf, kafkaCommit, randomOffsetCommand } from "../partition/support.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { CoordinatorLog } from "./coordinator_log.ts";
 
 function topicPartition(partition: number): PartitionRef {

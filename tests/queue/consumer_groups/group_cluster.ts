@@ -13,7 +13,7 @@ import {
   createCoordinatorTopicMethod,
   deleteTopicMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const REQUEST_MS = 20_000;
 

@@ -5,7 +5,7 @@
 
 import { assertEquals } from "@std/assert";
 import { groupResponse } from "../../../lib/queue/partition/commands.ts";
-import { resultOrCode } from "../../refusals.ts";
+import { resultOrCode } from "../../support/refusals.ts";
 import { Applier, committedBy, kafkaCommit } from "../partition/support.ts";
 
 /** Returns a partition state machine and a function that commits as a Kafka client does. */

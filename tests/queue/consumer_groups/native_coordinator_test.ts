@@ -17,8 +17,8 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { groupOf, joinRequest, verifiersOf } from "../metadata/fixture.ts";
 import { levelOneManagers, type Managers, second } from "../manager/manager_fixture.ts";
-import { processorMs } from "../../processor_time.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { processorMs } from "../../support/processor_time.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
 Deno.test("large idle groups use little of the leading manager's time", async () => {
   using managers = await levelOneManagers();

@@ -24,7 +24,7 @@ import { reserveGeneration } from "../../../lib/queue/coordinator/consumer_group
 import { clusterOf, joining, joinRequest } from "../metadata/fixture.ts";
 import { KafkaMembers } from "../manager/kafka_group_fixture.ts";
 import { Managers } from "../manager/manager_fixture.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 
 const minute = 60_000;
 

@@ -14,7 +14,7 @@ import type { HttpRequest } from "../../../lib/queue/http/message.ts";
 import type { Observation } from "../../../lib/queue/http/observation.ts";
 import { alterTopicMethod } from "../../../lib/queue/protocol/mod.ts";
 import type { DeploymentOptions } from "../../../lib/verify/sim/deployment/options.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { FaultyQueue } from "./faulty_queue.ts";
 
 export interface ApiResponse {

@@ -4,7 +4,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { Parameters } from "../../../lib/queue/http/parameters.ts";
 import { ROUTES } from "../../../lib/queue/http/reference.ts";
-import { codeOf, throwsWith } from "../../refusals.ts";
+import { codeOf, throwsWith } from "../../support/refusals.ts";
 
 function of(query: string, body: string | Uint8Array = ""): Parameters {
   return Parameters.of({ query, body: typeof body === "string" ? utf8(body) : body });

@@ -10,7 +10,7 @@ import { HttpServer } from "../../../lib/queue/http/system_server.ts";
 import { HttpAdapter } from "../../../lib/queue/http/system_stream.ts";
 import { jsonDialect } from "../../../lib/queue/sqs/json_dialect.ts";
 import { TestNode, until } from "../../consensus/net/helpers.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 
 const MIB = 2 ** 20;
 

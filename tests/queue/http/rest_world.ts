@@ -14,7 +14,7 @@ import { failureSchema, successSchema } from "../../../lib/queue/http/openapi.ts
 import { ROUTES } from "../../../lib/queue/http/reference.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { ClusterApi } from "../../../lib/server/cluster_api.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 // deno-lint-ignore no-explicit-any
 export type Fields = Record<string, any>;

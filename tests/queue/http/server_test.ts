@@ -8,7 +8,7 @@ import { type Clock, sleep } from "../../../lib/base/clock.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { type HttpRequest, success } from "../../../lib/queue/http/message.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
-import { eventually } from "../../real_time.ts";
+import { eventually } from "../../support/real_time.ts";
 import { listening } from "./listening.ts";
 import { RawSocket } from "../../consensus/net/helpers.ts";
 

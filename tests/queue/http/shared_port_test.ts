@@ -10,7 +10,7 @@ import { type HttpRequest, success } from "../../../lib/queue/http/message.ts";
 import { HttpServer } from "../../../lib/queue/http/system_server.ts";
 import { HttpAdapter } from "../../../lib/queue/http/system_stream.ts";
 import { newClient, RawSocket, TestNode, until } from "../../consensus/net/helpers.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 
 /** Starts a node whose port also serves HTTP. It stops at the end of the block. */
 function nodeWithHttp(arrivalMs = 60_000, clock: Clock = systemClock) {

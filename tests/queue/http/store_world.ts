@@ -7,7 +7,7 @@ import { Access } from "../../../lib/queue/access/access.ts";
 import { storeRoutes } from "../../../lib/queue/http/api.ts";
 import type { HttpRequest, HttpResponse } from "../../../lib/queue/http/message.ts";
 import { HttpRouter } from "../../../lib/queue/http/router.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { MemoryStore } from "./memory_store.ts";
 import type { Fields } from "./rest_world.ts";
 

@@ -7,7 +7,7 @@ import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../../lib/queue/batch/batch_h
 import { idHashOf } from "../../../lib/queue/client/jobs/job_ids.ts";
 import { type CommandOf, produceResponse } from "../../../lib/queue/partition/commands.ts";
 import { IdTable } from "../../../lib/queue/partition/id_table.ts";
-import { resultOrCode } from "../../refusals.ts";
+import { resultOrCode } from "../../support/refusals.ts";
 import { Applier, batchOf, sentBy } from "../partition/support.ts";
 
 const FIVE_MINUTES_MS = 300_000;

@@ -19,7 +19,7 @@ import { STORE_PARTITION } from "../../../lib/queue/protocol/store.ts";
 import { restoreKeysMethod, saveKeysMethod } from "../../../lib/queue/protocol/store_backups.ts";
 import { cluster as statusOf } from "../manager/status_fixture.ts";
 import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const HOUR_MS = 3_600_000;
 

@@ -18,8 +18,8 @@ import { Deployment } from "../../../lib/verify/sim/deployment/deployment.ts";
 import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
 import { EarlyDeliveries } from "../../../lib/verify/sim/mix/workloads/jobs/early_deliveries.ts";
 import { serversOptions } from "../../server/virtual_servers.ts";
-import { temporaryFile } from "../../surroundings.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { temporaryFile } from "../../support/surroundings.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import type { Names } from "./drivers/driver.ts";
 
 export const SERVER_FAULTS = [

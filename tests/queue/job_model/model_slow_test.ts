@@ -5,7 +5,7 @@ import { runEarlySeed } from "./early_run.ts";
 import { runOrderedSeed } from "./ordered_run.ts";
 import { runQueueSeed, runResultSeed, runSeed } from "./random_run.ts";
 import { runScenario, SCENARIOS } from "./scenarios.ts";
-import { sweepSize } from "../../sweeps.ts";
+import { sweepSize } from "../../runner/sweeps.ts";
 
 for (const [name, scenario] of Object.entries(SCENARIOS)) {
   for (const driver of scenario.drivers.slice(scenario.isSlow ? 0 : 1)) {

@@ -6,7 +6,7 @@ import {
   storedOffsetMethod,
   storeOffsetMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 Deno.test("a commit keeps its leader epoch if it falls back to the partition of a new cluster", async () => {
   const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 });

@@ -11,9 +11,9 @@ import { UnreadResponses } from "../../../lib/queue/kafka/fetch/fetching.ts";
 import { writeRequest } from "../../../lib/queue/kafka/wire/frames.ts";
 import { ProduceOrder } from "../../../lib/queue/kafka/time_slicing.ts";
 import { sleep } from "../../e2e/waiting.ts";
-import { VirtualClock } from "../../virtual_time.ts";
-import { heldMemory } from "../../memory.ts";
-import { eventually } from "../../real_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
+import { heldMemory } from "../../support/memory.ts";
+import { eventually } from "../../support/real_time.ts";
 import { produceRequest } from "./client.ts";
 import { PEER } from "./peer.ts";
 

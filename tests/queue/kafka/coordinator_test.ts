@@ -9,7 +9,7 @@ import {
   createTopicMethod,
   deleteTopicMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { eventually } from "../../real_time.ts";
+import { eventually } from "../../support/real_time.ts";
 import { WholeCluster } from "../access/whole_cluster.ts";
 import type { RawKafkaClient } from "./client.ts";
 import { commitOf, joinOf, NO_MEMBER, subscription } from "./groups/fixture.ts";

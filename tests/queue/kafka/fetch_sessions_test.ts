@@ -14,7 +14,7 @@ import {
 import { fetchHandler, UnreadResponses } from "../../../lib/queue/kafka/fetch/fetching.ts";
 import { topicIdOf } from "../../../lib/queue/kafka/cluster/topic_ids.ts";
 import { before } from "../../consensus/storage/hooks.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { CLUSTER } from "../broker/cluster.ts";
 import { batchOf, batchOfBytes } from "../partition/support.ts";
 import { fetchRequest } from "./client.ts";

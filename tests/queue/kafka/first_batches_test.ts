@@ -11,7 +11,7 @@ import { ABANDONED_AFTER_MS } from "../../../lib/queue/broker/produce/arrivals.t
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { readAll } from "../../../lib/verify/sim/deployment/clients.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { KafkaCluster, succeed, TOPIC } from "../transactions/kafka_cluster.ts";
 import { produceRequest, RawKafkaClient } from "./client.ts";
 

@@ -10,7 +10,7 @@ import { silentLogger } from "../../../lib/base/logger.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { writeRequest } from "../../../lib/queue/kafka/wire/frames.ts";
 import { initProducerIdHandler } from "../../../lib/queue/kafka/transactions/transactions.ts";
-import { collectGarbage, heldMemory } from "../../memory.ts";
+import { collectGarbage, heldMemory } from "../../support/memory.ts";
 import { batchWith } from "../batch/support.ts";
 import { root } from "../metadata/fixture.ts";
 import { batchOf, batchOfBytes } from "../partition/support.ts";
@@ -18,8 +18,8 @@ import { REAL } from "../broker/cluster.ts";
 import { fetchRequest } from "./client.ts";
 import { HOST, PEER } from "./peer.ts";
 import { KafkaWorld } from "./world.ts";
-import { processorMs } from "../../processor_time.ts";
-import { eventually } from "../../real_time.ts";
+import { processorMs } from "../../support/processor_time.ts";
+import { eventually } from "../../support/real_time.ts";
 
 const HEADER = { version: 11, correlationId: 1, clientId: null };
 

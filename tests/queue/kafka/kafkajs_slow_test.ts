@@ -4,7 +4,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { eventually } from "../../real_time.ts";
+import { eventually } from "../../support/real_time.ts";
 // @ts-types="kafkajs/types/index.d.ts"
 import kafkajs from "kafkajs/index.js";
 import { WholeCluster } from "../access/whole_cluster.ts";

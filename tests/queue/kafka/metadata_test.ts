@@ -16,7 +16,7 @@ import {
 import { TopicConfigs } from "../../../lib/queue/kafka/settings/topic_configs.ts";
 import { nodeNumbersMethod } from "../../../lib/queue/protocol/mod.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/work.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { batchOf } from "../partition/support.ts";
 import { produceRequest } from "./client.ts";
 import { dispatch, HOST, PEER } from "./peer.ts";

@@ -9,7 +9,7 @@ import { join } from "@std/path";
 import type { AnyApi } from "../../../lib/queue/kafka/wire/api.ts";
 import { apis } from "../../../lib/queue/kafka/messages/mod.ts";
 import type { Fields } from "../../../lib/queue/kafka/wire/schema.ts";
-import { skipWithoutData } from "../../skipping.ts";
+import { skipWithoutData } from "../../runner/skipping.ts";
 
 /**
  * The schema folders of an earlier Kafka release, which still has the old message versions, and of

@@ -9,7 +9,7 @@ import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import type { RemoteCluster } from "../../../lib/queue/kafka/remote/cluster.ts";
 import { RemoteProducer } from "../../../lib/queue/kafka/remote/producer.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 
 interface ProduceRequest {
   readonly topicData: readonly { partitionData: readonly { records: Uint8Array[] }[] }[];

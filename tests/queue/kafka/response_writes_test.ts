@@ -9,7 +9,7 @@ import { UnreadResponses } from "../../../lib/queue/kafka/fetch/fetching.ts";
 import { FrameReader } from "../../../lib/queue/kafka/wire/frame_reader.ts";
 import { writeRequest } from "../../../lib/queue/kafka/wire/frames.ts";
 import { WireWriter } from "../../../lib/queue/kafka/wire/wire.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { PEER } from "./peer.ts";
 
 const ANSWER = { responses: [] };

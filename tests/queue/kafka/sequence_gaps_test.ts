@@ -10,7 +10,7 @@ import { FIRST_KAFKA_PRODUCER_ID } from "../../../lib/queue/batch/batch_header.t
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { DELAYED_COPY_MS } from "../../../lib/queue/kafka/produce/sequence_gaps.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { produceRequest, RawKafkaClient } from "./client.ts";
 
 const {

@@ -8,7 +8,7 @@ import type { Compression } from "../../../lib/queue/batch/compression.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { messageLimitChanges } from "../../../lib/queue/protocol/message_limit.ts";
 import { configureTopicMethod } from "../../../lib/queue/protocol/mod.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { batchWith } from "../batch/support.ts";
 import { batchOfBytes } from "../partition/support.ts";
 import { produceRequest, RawKafkaClient } from "./client.ts";

@@ -14,7 +14,7 @@ import { counterNames } from "../../../lib/queue/metadata/state.ts";
 import { addUser, usersVersion } from "../../../lib/queue/metadata/users.ts";
 import { assignmentsView } from "../../../lib/queue/metadata/views.ts";
 import { type Cluster, clusterOf, leaderReport, root } from "../metadata/fixture.ts";
-import { codeOf } from "../../refusals.ts";
+import { codeOf } from "../../support/refusals.ts";
 
 /**
  * Returns a cluster of `brokers` brokers, in which the first three are the reported voters of

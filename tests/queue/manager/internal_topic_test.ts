@@ -19,7 +19,7 @@ import {
   metricsMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import type { ManagerMachine } from "../../../lib/verify/sim/deployment/servers.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const deadlineMs = 10_000;
 

@@ -26,7 +26,7 @@ import type { MetadataView } from "../../../lib/queue/metadata/state.ts";
 import type { ReplicaMoveSettings } from "../../../lib/queue/manager/replica_mover.ts";
 import type { Call, Handler } from "../../../lib/consensus/net/rpc.ts";
 import type { NodeStatus } from "../../../lib/consensus/node/protocol.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { unlimited } from "../metadata/fixture.ts";
 import { InstantCoordinators } from "./instant_coordinators.ts";
 

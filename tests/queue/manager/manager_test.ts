@@ -19,8 +19,8 @@ import {
   metadataMethod,
   registerBrokerMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { rejectsWith } from "../../refusals.ts";
-import { stubMethods } from "../../surroundings.ts";
+import { rejectsWith } from "../../support/refusals.ts";
+import { stubMethods } from "../../support/surroundings.ts";
 import { led, unlimited } from "../metadata/fixture.ts";
 import {
   heartbeatRequest,

@@ -10,7 +10,7 @@ import {
   removeBrokerMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { type Managers, managersWith, second } from "./manager_fixture.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { led } from "../metadata/fixture.ts";
 
 const REPLACE_AFTER_MS = 60 * second;

@@ -44,10 +44,10 @@ import { encodeCommand } from "../../../lib/queue/metadata/command.ts";
 import { addUser } from "../../../lib/queue/metadata/users.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { delegated } from "../../../lib/queue/access/delegation.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { joinRequest, unlimited, verifiersOf } from "../metadata/fixture.ts";
 import { levelOneManagers, type Managers, managersWith, second } from "./manager_fixture.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import type { Clock } from "../../../lib/base/clock.ts";
 
 const consistency = "linearizable";

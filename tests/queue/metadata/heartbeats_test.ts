@@ -9,7 +9,7 @@ import { deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { assignmentsView } from "../../../lib/queue/metadata/views.ts";
 import type { LedPartition } from "../../../lib/queue/protocol/mod.ts";
 import { type Cluster, clusterOf, hostedReplica, led } from "./fixture.ts";
-import { processorMs } from "../../processor_time.ts";
+import { processorMs } from "../../support/processor_time.ts";
 
 const raftGroupId = "p/1/0";
 const initialMembers = ["r-b1", "r-b2", "r-b3"];

@@ -11,8 +11,8 @@ import { declareLiveness, initialise } from "../../../lib/queue/metadata/brokers
 import { encodeCommand } from "../../../lib/queue/metadata/command.ts";
 import { alterTopic, createTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { type Cluster, clusterOf, unlimited } from "./fixture.ts";
-import { processorMs } from "../../processor_time.ts";
-import { throwsWith } from "../../refusals.ts";
+import { processorMs } from "../../support/processor_time.ts";
+import { throwsWith } from "../../support/refusals.ts";
 
 /** Asserts that `run` is refused with `code` and leaves the state unchanged. */
 function refuses(cluster: Cluster, code: ErrorCode, run: () => void): void {

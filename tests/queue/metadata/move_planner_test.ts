@@ -16,7 +16,7 @@ import {
 } from "../../../lib/queue/metadata/move_planner.ts";
 import { COORDINATOR_PARTITIONS, COORDINATOR_TOPIC } from "../../../lib/queue/protocol/work.ts";
 import { type Cluster, clusterOf, leaderReport } from "./fixture.ts";
-import { processorMs } from "../../processor_time.ts";
+import { processorMs } from "../../support/processor_time.ts";
 
 const off: MovePlanOptions = {
   isDeadTooLong: () => false,

@@ -19,7 +19,7 @@ import {
   type RegistrationKind,
 } from "../../../lib/queue/registrations/manager_methods.ts";
 import { type Cluster, clusterOf } from "./fixture.ts";
-import { codeOf } from "../../refusals.ts";
+import { codeOf } from "../../support/refusals.ts";
 
 function add(cluster: Cluster, kind: RegistrationKind, topic: string, requestId = ""): number {
   return cluster.run(register, { kind, topic, partition: null, mayMakeTopic: true }, requestId).id;

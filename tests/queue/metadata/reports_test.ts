@@ -8,7 +8,7 @@ import type { ErrorCode } from "../../../lib/base/errors.ts";
 import { movePartition } from "../../../lib/queue/metadata/moves.ts";
 import { deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { type Cluster, clusterOf, leaderReport } from "./fixture.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 
 const raftGroupId = "p/1/0";
 

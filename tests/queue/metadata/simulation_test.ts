@@ -13,8 +13,8 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { METADATA_GROUP } from "../../../lib/verify/sim/deployment/machine.ts";
 import type { BrokerMachine } from "../../../lib/verify/sim/deployment/servers.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
-import { sweepSize } from "../../sweeps.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
+import { sweepSize } from "../../runner/sweeps.ts";
 
 const liveness = { intervalMs: 500, timeToDeadMs: 5_000, takeoverMs: 10_000 };
 const moveSettings = { replaceAfterMs: 2_000, rebalancing: "auto" } as const;

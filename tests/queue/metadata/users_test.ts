@@ -16,7 +16,7 @@ import {
 } from "../../../lib/queue/metadata/users.ts";
 import type { AuditEntry, Grant } from "../../../lib/queue/protocol/users.ts";
 import { clusterOf, verifiersOf } from "./fixture.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 
 const administers: Grant = { right: "admin", topics: "*" };
 

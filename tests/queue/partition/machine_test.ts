@@ -19,7 +19,7 @@ import {
   produceResponse,
 } from "../../../lib/queue/partition/commands.ts";
 import { TimeIndex } from "../../../lib/queue/partition/time_index.ts";
-import { resultOrCode, throwsWith } from "../../refusals.ts";
+import { resultOrCode, throwsWith } from "../../support/refusals.ts";
 import { Applier, batchOf, committedBy, consumerIn, sentBy } from "./support.ts";
 
 /** Applies the batches, and returns the base offset or the error code of each. */

@@ -8,7 +8,7 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../../lib/queue/batch/batch_header.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { boundsResponse, deletedResponse } from "../../../lib/queue/partition/commands.ts";
-import { resultOrCode } from "../../refusals.ts";
+import { resultOrCode } from "../../support/refusals.ts";
 import { PartitionModel, type SentBatch } from "./model.ts";
 import { Applier, batchOf, consumerIn, sentBy } from "./support.ts";
 

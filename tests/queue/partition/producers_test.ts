@@ -15,7 +15,7 @@ import {
 import { produceResponse } from "../../../lib/queue/partition/commands.ts";
 import { MAX_PRODUCERS, ProducerTable } from "../../../lib/queue/partition/producers.ts";
 import { MAX_REQUESTS, RequestTable } from "../../../lib/queue/partition/requests.ts";
-import { resultOrCode } from "../../refusals.ts";
+import { resultOrCode } from "../../support/refusals.ts";
 import { Applier, sentBy } from "./support.ts";
 
 const header = readBatchHeader(sentBy(0, 0));

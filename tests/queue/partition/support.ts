@@ -14,7 +14,7 @@ import {
   produceResponse,
 } from "../../../lib/queue/partition/commands.ts";
 import { lookUpOffset } from "../../../lib/queue/coordinator/consumer_groups/state/offset_tables.ts";
-import { resultOrCode } from "../../refusals.ts";
+import { resultOrCode } from "../../support/refusals.ts";
 
 /** Returns a batch of `count` small messages. */
 export function batchOf(count: number, options: FinishOptions = {}, timestampMs = 1_000) {

@@ -1,7 +1,7 @@
 /** These tests check results under wrong clocks, on full disks, and in a queue of SQS. */
 
 import { assert, assertEquals } from "@std/assert";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { TestQueue } from "../sqs_queues/queue_world.ts";
 import { failure } from "./scenario.ts";
 

@@ -5,7 +5,7 @@ import { raftGroupName } from "../../../lib/queue/broker/replicas/replica_manife
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const WAIT = { timeoutMs: 8_000 };
 

@@ -18,7 +18,7 @@ import { CronTicks } from "../../../lib/queue/coordinator/schedules/cron.ts";
 import { Scheduler } from "../../../lib/queue/coordinator/schedules/scheduler.ts";
 import { type CommandOf, produceResponse } from "../../../lib/queue/partition/commands.ts";
 import { MAX_SCHEDULES, type ScheduleDefinition } from "../../../lib/queue/protocol/mod.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { Applier } from "../partition/support.ts";
 
 const MINUTE_MS = 60_000;

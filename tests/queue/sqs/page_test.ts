@@ -7,7 +7,7 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { limits } from "../../../lib/base/limits.ts";
 import { partsOf, readPage } from "../../clients/docs/page.ts";
-import { readReadmeTable } from "../../readme_table.ts";
+import { readReadmeTable } from "../../support/readme_table.ts";
 import { SHAPES } from "../../../lib/queue/sqs/shapes.ts";
 
 const PAGE = join(import.meta.dirname!, "../../../docs/sqs.md");

@@ -6,7 +6,7 @@ import { Access } from "../../../lib/queue/access/access.ts";
 import type { HttpRequest } from "../../../lib/queue/http/message.ts";
 import type { ActionName, Input, Output, SqsMessage } from "../../../lib/queue/sqs/action.ts";
 import { ClusterApi } from "../../../lib/server/cluster_api.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { jsonRequest, outcomeOf, urlOf } from "./requests.ts";
 
 export function arnOf(queue: string): string {

@@ -14,7 +14,7 @@ import { saveWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { beforeRequests, World } from "../../cli/backup/world.ts";
-import { temporaryFile } from "../../surroundings.ts";
+import { temporaryFile } from "../../support/surroundings.ts";
 import { failure } from "../results/scenario.ts";
 import { aroundRequests, leaderOf, stepPagesOf, wait } from "./backup_world.ts";
 import { messagesIn, untilState } from "./observations.ts";

@@ -7,7 +7,7 @@ import {
 } from "../../../lib/queue/client/connection/coordinators.ts";
 import { JobSteps } from "../../../lib/queue/client/steps/job_steps.ts";
 import { alterTopicMethod, deliverNoticesMethod } from "../../../lib/queue/protocol/mod.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { failure, scenario } from "../results/scenario.ts";
 import { messagesIn, untilState } from "./observations.ts";
 

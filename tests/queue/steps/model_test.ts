@@ -14,7 +14,7 @@ import { MixSimulation } from "../../../lib/verify/sim/mix/simulation.ts";
 import { PART_KINDS } from "../../../lib/verify/sim/mix/workloads/steps/settings.ts";
 import { drawWorkflow } from "../../../lib/verify/sim/mix/workloads/steps/workflows.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
-import { IS_FULL_SWEEP } from "../../sweeps.ts";
+import { IS_FULL_SWEEP } from "../../runner/sweeps.ts";
 
 const SEED = 2;
 const WORKFLOWS = 8;

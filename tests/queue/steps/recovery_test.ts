@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
-import { destroyReplicas, recoverWithLoss } from "../../unclean_recovery.ts";
+import { destroyReplicas, recoverWithLoss } from "../../support/unclean_recovery.ts";
 import { scenario } from "../results/scenario.ts";
 
 const LOSSES = [

@@ -16,7 +16,7 @@ import {
   produceMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { ClientProcess, readAll } from "../../../lib/verify/sim/deployment/clients.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const NAMED = { id: "app" };
 const GIVES_UP = new TrilogError("invalid_argument", "Cannot go on: the program gives up");

@@ -5,9 +5,9 @@ import { textOf } from "../../../lib/base/bytes.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import type { Consumer } from "../../../lib/queue/client/consumer/consumer.ts";
 import { createTopicMethod } from "../../../lib/queue/protocol/mod.ts";
-import { eventually } from "../../real_time.ts";
+import { eventually } from "../../support/real_time.ts";
 import { WholeCluster } from "../access/whole_cluster.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
 type Test = (client: Client, another: () => Client) => Promise<void>;
 

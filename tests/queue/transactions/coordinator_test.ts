@@ -18,8 +18,8 @@ import {
   type PartitionRef,
   type ProducerIdentity,
 } from "../../../lib/queue/protocol/mod.ts";
-import { rejectsWith } from "../../refusals.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { rejectsWith } from "../../support/refusals.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { CoordinatorLog } from "../consumer_groups/coordinator_log.ts";
 
 const part = (partition: number): PartitionRef => ({

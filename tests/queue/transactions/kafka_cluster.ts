@@ -16,7 +16,7 @@ import type {
 import { COORDINATOR_TOPIC, type ProducerIdentity } from "../../../lib/queue/protocol/mod.ts";
 import { readAll } from "../../../lib/verify/sim/deployment/clients.ts";
 import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { produceRequest, RawKafkaClient } from "../kafka/client.ts";
 import { commitOf, NO_MEMBER } from "../kafka/groups/fixture.ts";
 

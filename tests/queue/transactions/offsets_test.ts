@@ -11,7 +11,7 @@ import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { CLASSIC_GROUP_MEMBER } from "../../../lib/queue/coordinator/consumer_groups/membership_state.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { encodeCommand as encodePosition } from "../../../lib/queue/partition/commands.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { commitOf, NO_MEMBER } from "../kafka/groups/fixture.ts";
 import { type Connection, GROUP, KafkaCluster, succeed, TOPIC } from "./kafka_cluster.ts";
 

@@ -14,7 +14,7 @@ import {
   type EndedTransaction,
   produceResponse,
 } from "../../../lib/queue/partition/commands.ts";
-import { resultOrCode } from "../../refusals.ts";
+import { resultOrCode } from "../../support/refusals.ts";
 import { Applier, batchOf } from "../partition/support.ts";
 
 const P = 2 ** 51;

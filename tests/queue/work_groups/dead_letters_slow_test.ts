@@ -22,7 +22,7 @@ import {
 import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
 import { produceMethod } from "../../../lib/queue/protocol/mod.ts";
 import { World } from "../../cli/backup/world.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import {
   ALL,
   blockLetters,

@@ -13,7 +13,7 @@ import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { workGroups } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { addUserMethod, openRestoreMethod } from "../../../lib/queue/protocol/mod.ts";
 import { PASSWORD, World } from "../../cli/backup/world.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 import { ALL, blockLetters, coordinatorOf, reject, rejectAll, start } from "./letters_world.ts";
 
 for (const [frozen, forMs] of [["coordinator", 10_000], ["majority", 2_200]] as const) {

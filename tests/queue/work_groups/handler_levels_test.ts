@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
 import { describeWork } from "../../../lib/queue/client/jobs/work_groups.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 Deno.test("at feature level 2, a handler prefetches and fails jobs although its errors are not stored", async () => {
   const cluster = await VirtualCluster.start(1, { managers: 1 }, SECOND_LEVEL);

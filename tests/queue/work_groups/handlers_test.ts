@@ -7,7 +7,7 @@ import { ClientClosedError, TrilogError } from "../../../lib/base/errors.ts";
 import type { Job } from "../../../lib/queue/client/workers/job.ts";
 import { PermanentError, reportedErrorOf } from "../../../lib/queue/client/workers/job_errors.ts";
 import { jobValue } from "../../../lib/queue/client/jobs/job_message.ts";
-import { stubEnv } from "../../surroundings.ts";
+import { stubEnv } from "../../support/surroundings.ts";
 import { HandlerWorld } from "./handler_world.ts";
 
 const DAY_MS = 24 * 3_600_000;

@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { PartitionJobs } from "../../../lib/queue/coordinator/work_groups/dispatch/partition_jobs.ts";
 import { MetadataState } from "../../../lib/queue/metadata/state.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const MINUTE_MS = 60_000;
 

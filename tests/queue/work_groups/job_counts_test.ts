@@ -7,7 +7,7 @@ import { callCoordinatorOf } from "../../../lib/queue/client/connection/coordina
 import { describeWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
 import { jobCountsMethod } from "../../../lib/queue/protocol/mod.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 /** Sends ten jobs to two partitions, of which a worker completes one and then leaves. */
 async function withBacklog(maxLevel?: number): Promise<VirtualCluster> {

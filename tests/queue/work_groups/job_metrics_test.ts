@@ -9,7 +9,7 @@ import {
 } from "../../../lib/queue/coordinator/work_groups/job_metrics.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
 import { WorkTable } from "../../../lib/queue/coordinator/work_groups/table/work_table.ts";
-import { VirtualClock } from "../../virtual_time.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 
 /** Returns a group with one partition of each topic. In a topic named `bad`, jobs die and are lost. */
 function groupOf(name: string, ...topics: string[]): CoordinatedGroup {

@@ -6,7 +6,7 @@
 import { assert } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const HOP_MS = 0.1;
 const SYNC_MS = 0.4;

@@ -9,7 +9,7 @@ import { FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/level
 import { Prng } from "../../../lib/base/prng.ts";
 import { applyAction } from "../../../lib/queue/coordinator/work_groups/job_search.ts";
 import type { Outcome, WorkJob } from "../../../lib/queue/protocol/work.ts";
-import { sweepSize } from "../../sweeps.ts";
+import { sweepSize } from "../../runner/sweeps.ts";
 import { ask, offsetsOf, resultOf, TestWorker, WorkWorld } from "./work_world.ts";
 
 const HOUR_MS = 3_600_000;

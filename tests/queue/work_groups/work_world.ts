@@ -27,7 +27,7 @@ import type {
 import { exactClock, SimClock } from "../../../lib/verify/sim/clock.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
-import { VirtualTime } from "../../virtual_time.ts";
+import { VirtualTime } from "../../support/virtual_time.ts";
 import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
 
 /** A worker's first request, for all available jobs. */

@@ -2,7 +2,7 @@
 
 import { play } from "../../../lib/course/scenarios/world.ts";
 import { kvScenarios } from "../../../lib/course/scenarios/kv/kv_scenarios.ts";
-import { sweepSize } from "../../sweeps.ts";
+import { sweepSize } from "../../runner/sweeps.ts";
 
 const SEEDS = sweepSize({ sample: 1, full: 3 });
 

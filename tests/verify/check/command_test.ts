@@ -4,7 +4,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { jsonLine } from "../../../lib/apps/history/recorder.ts";
 import { runProgram } from "../../../lib/terminal/program.ts";
-import { temporaryDirectory } from "../../surroundings.ts";
+import { temporaryDirectory } from "../../support/surroundings.ts";
 import { FakeTerminal, runCommandLine } from "../../terminal/fake_terminal.ts";
 import { type Bar, eventsOf } from "./bars.ts";
 

@@ -7,7 +7,7 @@ import { assertEquals } from "@std/assert";
 import { type Operation, readHistory } from "../../../lib/verify/check/history.ts";
 import { checkHistory } from "../../../lib/verify/check/linearizability.ts";
 import { canonicalText } from "../../../lib/apps/history/values.ts";
-import { throwsWith } from "../../refusals.ts";
+import { throwsWith } from "../../support/refusals.ts";
 
 /** Returns the fields of an operation that all formats share. */
 function commonFields({ process, f, key, input, outcome, output, error }: Operation) {

@@ -2,7 +2,7 @@
 
 import { assert } from "@std/assert";
 import { cleanSweep, seedsFrom } from "./clean_run.ts";
-import { sweepSize } from "../../sweeps.ts";
+import { sweepSize } from "../../runner/sweeps.ts";
 
 /** Each sweep continues until its first kind of fault has happened. */
 const SWEEPS = [

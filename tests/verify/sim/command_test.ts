@@ -8,7 +8,7 @@ import {
   assertStringIncludes,
 } from "@std/assert";
 import { simulate } from "../../../lib/verify/sim/simulate.ts";
-import { temporaryFile } from "../../surroundings.ts";
+import { temporaryFile } from "../../support/surroundings.ts";
 import { runCommandLine } from "../../terminal/fake_terminal.ts";
 
 const commands = { sim: () => import("../../../cmd/sim.ts") };

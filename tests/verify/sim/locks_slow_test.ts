@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { LOCK_FAULT_KINDS } from "../../../lib/verify/sim/mix/workloads/locks/mod.ts";
 import { cleanSweep, seedsFrom } from "./clean_run.ts";
-import { sweepSize } from "../../sweeps.ts";
+import { sweepSize } from "../../runner/sweeps.ts";
 
 const SEEDS = 30;
 

@@ -11,7 +11,7 @@ import type { SystemName } from "../../../lib/verify/sim/options.ts";
 import { DENSE_FROM } from "../../../lib/verify/sim/seed_options.ts";
 import { MUTANTS } from "../../mutants/mutants.ts";
 import { copyOfTree, mutated } from "../../mutants/tree.ts";
-import { runDeno } from "../../programs.ts";
+import { runDeno } from "../../support/programs.ts";
 
 interface Mistake {
   readonly system: SystemName;

@@ -1,7 +1,7 @@
 /** This test checks that the system `steps` passes, and that its runs exercise what they check. */
 
 import { assert, assertEquals } from "@std/assert";
-import { sweepSize } from "../../sweeps.ts";
+import { sweepSize } from "../../runner/sweeps.ts";
 import { cleanSweep, seedsFrom } from "./clean_run.ts";
 
 const SEEDS = 20;

@@ -8,7 +8,7 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { TlaTrace } from "../../../lib/verify/sim/tla_trace.ts";
 import { runCommandLine } from "../../terminal/fake_terminal.ts";
 import { TestCluster } from "../../consensus/multiraft/cluster.ts";
-import { temporaryFile } from "../../surroundings.ts";
+import { temporaryFile } from "../../support/surroundings.ts";
 import { checkTrace } from "./tla/check.ts";
 import type {
   Position,

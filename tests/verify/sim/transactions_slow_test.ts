@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { TRANSACTION_FAULT_KINDS } from "../../../lib/verify/sim/mix/workloads/streams/transactions/mod.ts";
-import { sweepSize } from "../../sweeps.ts";
+import { sweepSize } from "../../runner/sweeps.ts";
 import { cleanSweep, seedsFrom } from "./clean_run.ts";
 
 const SEEDS = 40;

@@ -7,7 +7,7 @@
 
 import type { FaultKind, SystemName } from "../../../lib/verify/sim/options.ts";
 import { simulate } from "../../../lib/verify/sim/simulate.ts";
-import { processorMs } from "../../processor_time.ts";
+import { processorMs } from "../../support/processor_time.ts";
 
 const [system, first, count, seconds, ...faults] = Deno.args;
 const kinds = faults.length === 0 ? {} : { kinds: faults as FaultKind[] };

@@ -6,7 +6,7 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { heldMemory } from "../../memory.ts";
+import { heldMemory } from "../../support/memory.ts";
 import { positiveNumber, refuse } from "../../runner/arguments.ts";
 import { FULL_YEAR } from "./calendar.ts";
 import { growthOf, leaksOf, totalDiskBytes, totalOf } from "./growth.ts";

@@ -7,7 +7,7 @@ import type { Deployment } from "../../../lib/verify/sim/deployment/deployment.t
 import { healthProblems } from "../../../lib/verify/sim/deployment/health.ts";
 import { BrokenInvariant } from "../../../lib/verify/sim/oracle.ts";
 import { serversOptions } from "../../server/virtual_servers.ts";
-import { VirtualCluster } from "../../virtual_cluster.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 export const HOUR_MS = 3_600_000;
 export const DAY_MS = 24 * HOUR_MS;

@@ -4,7 +4,7 @@ import { dirname } from "@std/path";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { Rejections } from "../../../lib/verify/sim/rejections.ts";
-import { temporaryFile } from "../../surroundings.ts";
+import { temporaryFile } from "../../support/surroundings.ts";
 import { type Calendar, MONTHS, type Trouble } from "./calendar.ts";
 import { Jobs } from "./jobs.ts";
 import { Locks } from "./locks.ts";

@@ -4,7 +4,7 @@
  */
 
 import { freePort, type Harness } from "../../../tests/e2e/harness.ts";
-import { findProgram } from "../../../tests/programs.ts";
+import { findProgram } from "../../../tests/support/programs.ts";
 import type { JobQueue } from "../job_queues.ts";
 import type { Measurement } from "../steps/trilog_loads.ts";
 import { startNodeProgram } from "./node_program.ts";

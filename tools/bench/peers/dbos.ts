@@ -5,7 +5,7 @@
  */
 
 import { freePort, type Harness } from "../../../tests/e2e/harness.ts";
-import { findProgram, outputOf } from "../../../tests/programs.ts";
+import { findProgram, outputOf } from "../../../tests/support/programs.ts";
 import type { Measurement } from "../steps/trilog_loads.ts";
 import { startNodeProgram } from "./node_program.ts";
 import { versionOf } from "./peer.ts";

@@ -5,7 +5,7 @@
 
 import { join } from "@std/path";
 import { eventually, freePort } from "../../../tests/e2e/harness.ts";
-import { outputOf } from "../../../tests/programs.ts";
+import { outputOf } from "../../../tests/support/programs.ts";
 import {
   classPath,
   hasJava,

@@ -4,7 +4,7 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { quickMaven } from "../../../tests/clients/kafka/java.ts";
 import { type Harness, nowMs, type RunningProcess } from "../../../tests/e2e/harness.ts";
-import { findProgram, findPython, outputOf } from "../../../tests/programs.ts";
+import { findProgram, findPython, outputOf } from "../../../tests/support/programs.ts";
 import type { Figures, KafkaEndpoint } from "./peer.ts";
 
 export const KAFKA_VERSION = "4.4.0";

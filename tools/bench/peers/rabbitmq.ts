@@ -6,7 +6,7 @@
 import { existsSync } from "@std/fs";
 import { dirname, join } from "@std/path";
 import { freePort, type Harness } from "../../../tests/e2e/harness.ts";
-import { outputOf } from "../../../tests/programs.ts";
+import { outputOf } from "../../../tests/support/programs.ts";
 import { GoClient, hasGo } from "./go_client.ts";
 import { type Peer, waitForPorts } from "./peer.ts";
 

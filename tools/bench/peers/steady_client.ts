@@ -6,7 +6,7 @@
 
 import { join } from "@std/path";
 import { type Harness, ROOT, type RunningProcess, TIMEOUT_MS } from "../../../tests/e2e/harness.ts";
-import { outputOf } from "../../../tests/programs.ts";
+import { outputOf } from "../../../tests/support/programs.ts";
 import { withServerMicros } from "../processor_time.ts";
 import type { Figures, Nodes } from "./peer.ts";
 

@@ -11,7 +11,7 @@ import { Client } from "../../../lib/queue/client/mod.ts";
 import { startServer } from "../../../tests/clients/bridges/project.ts";
 import { environmentWith, PACKAGE, pythonWithTools } from "../../../tests/clients/python/tools.ts";
 import { eventually, freePort, type Harness, withHarness } from "../../../tests/e2e/harness.ts";
-import { findProgram, outputOf } from "../../../tests/programs.ts";
+import { findProgram, outputOf } from "../../../tests/support/programs.ts";
 import { formatInteger, measureInterleaved, median, report } from "../figures.ts";
 import { versionOf, waitForPorts } from "../peers/peer.ts";
 

@@ -2,7 +2,7 @@
 
 import { join } from "@std/path";
 import type { Harness } from "../../../e2e/harness.ts";
-import { findProgram, outputOf } from "../../../programs.ts";
+import { findProgram, outputOf } from "../../../support/programs.ts";
 import { startKafka, startSecuredTrilog, startTrilog } from "./servers.ts";
 
 const PROGRAM = join(import.meta.dirname!, "../../../../dist/kafka-differential");

@@ -4,7 +4,7 @@ import { join } from "@std/path";
 import { classPath } from "../../../../tools/bench/peers/kafka_clients.ts";
 import { waitForPorts } from "../../../../tools/bench/peers/peer.ts";
 import { freePort, type Harness } from "../../../e2e/harness.ts";
-import { findProgram, outputOf } from "../../../programs.ts";
+import { findProgram, outputOf } from "../../../support/programs.ts";
 import { QUICK_START } from "../java.ts";
 
 /** The JVM options for a fast start next to other tests. */

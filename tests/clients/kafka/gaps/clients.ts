@@ -11,8 +11,8 @@
  */
 
 import { join } from "@std/path";
-import { findProgram, findPython, outputOf } from "../../../programs.ts";
-import { skipIf } from "../../../skipping.ts";
+import { findProgram, findPython, outputOf } from "../../../support/programs.ts";
+import { skipIf } from "../../../runner/skipping.ts";
 import { CACHE, installOnce } from "../../installation.ts";
 import { findJavaPrograms } from "../java.ts";
 

@@ -5,8 +5,8 @@
  */
 
 import type { Harness } from "../../../e2e/harness.ts";
-import { findProgram } from "../../../programs.ts";
-import { markdownTable } from "../../../readme_table.ts";
+import { findProgram } from "../../../support/programs.ts";
+import { markdownTable } from "../../../support/readme_table.ts";
 import { type Client, CLIENTS, titleOf } from "./clients.ts";
 import { startSystems } from "./systems.ts";
 import { type Consumer, ISOLATIONS, Trial } from "./trial.ts";

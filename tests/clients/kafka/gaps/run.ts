@@ -2,7 +2,7 @@
 
 import { join } from "@std/path";
 import { ROOT, withHarness } from "../../../e2e/harness.ts";
-import { writeReadmeTable } from "../../../readme_table.ts";
+import { writeReadmeTable } from "../../../support/readme_table.ts";
 import { canRunKafka, compareClients } from "./comparison.ts";
 
 if (!canRunKafka()) Deno.exit(2);

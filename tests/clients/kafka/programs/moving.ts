@@ -9,7 +9,7 @@ import { classPath } from "../../../../tools/bench/peers/kafka_clients.ts";
 import { waitForPorts } from "../../../../tools/bench/peers/peer.ts";
 import { eventually, freePort, type Harness, ROOT, skippedIf } from "../../../e2e/harness.ts";
 import { asText, numberedLines } from "../../../e2e/queue_cluster.ts";
-import { findProgram, outputOf } from "../../../programs.ts";
+import { findProgram, outputOf } from "../../../support/programs.ts";
 import { RawKafkaClient } from "../../../queue/kafka/client.ts";
 import { startKafka } from "../differential/servers.ts";
 import { findJavaPrograms, START_MS } from "../java.ts";

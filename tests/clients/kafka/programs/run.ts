@@ -9,9 +9,9 @@
 
 import { join } from "@std/path";
 import { binary } from "../../../e2e/harness.ts";
-import { execute } from "../../../programs.ts";
-import { markdownTable, readReadmeTable, writeReadmeTable } from "../../../readme_table.ts";
-import { FULL_SWEEPS_VARIABLE } from "../../../sweeps.ts";
+import { execute } from "../../../support/programs.ts";
+import { markdownTable, readReadmeTable, writeReadmeTable } from "../../../support/readme_table.ts";
+import { FULL_SWEEPS_VARIABLE } from "../../../runner/sweeps.ts";
 import { excusedIn } from "../suites/reasons.ts";
 import { runSuite, type SuiteName, suites } from "../suites/run.ts";
 

@@ -6,7 +6,7 @@
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { QueueCluster } from "../../../e2e/queue_cluster.ts";
-import { execute, outputOf } from "../../../programs.ts";
+import { execute, outputOf } from "../../../support/programs.ts";
 import { findJavaPrograms } from "../java.ts";
 import { partsIn, selectorsOf, verdictOf, verdictOfPart } from "./librdkafka_parts.ts";
 import { excusedIn } from "./reasons.ts";

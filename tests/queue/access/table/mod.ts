@@ -5,7 +5,7 @@
  */
 
 import { join } from "@std/path";
-import { markdownTable, writeReadmeTable } from "../../../readme_table.ts";
+import { markdownTable, writeReadmeTable } from "../../../support/readme_table.ts";
 import { httpRows } from "./http.ts";
 import { kafkaRows } from "./kafka.ts";
 import { nativeRows } from "./native.ts";

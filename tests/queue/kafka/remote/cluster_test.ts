@@ -5,7 +5,7 @@ import { systemClock } from "../../../../lib/base/system_clock.ts";
 import type { Socket } from "../../../../lib/consensus/net/socket.ts";
 import { writeResponse } from "../../../../lib/queue/kafka/wire/frames.ts";
 import { RemoteCluster } from "../../../../lib/queue/kafka/remote/cluster.ts";
-import { VirtualClock } from "../../../virtual_time.ts";
+import { VirtualClock } from "../../../support/virtual_time.ts";
 
 /** Returns a socket that responds with fixed bytes, whatever it receives. */
 function answering(bytes: Uint8Array): Socket {

@@ -6,7 +6,7 @@
 import { hasFeatures } from "../../../../lib/verify/sim/mix/features.ts";
 import type { SystemName } from "../../../../lib/verify/sim/options.ts";
 import { mixPlanOf, simulate } from "../../../../lib/verify/sim/simulate.ts";
-import { processorMs } from "../../../processor_time.ts";
+import { processorMs } from "../../../support/processor_time.ts";
 
 const [system, first, limit, ...features] = Deno.args;
 const overrides = { options: { system: system as SystemName } };

@@ -10,7 +10,7 @@ import { drawPlan } from "../../../../lib/verify/sim/mix/generator.ts";
 import type { Plan } from "../../../../lib/verify/sim/mix/plan.ts";
 import { parsePlan, planJson } from "../../../../lib/verify/sim/mix/plan_text.ts";
 import { shrinkPlan } from "../../../../lib/verify/sim/mix/shrink.ts";
-import { temporaryFile } from "../../../surroundings.ts";
+import { temporaryFile } from "../../../support/surroundings.ts";
 import { runCommandLine } from "../../../terminal/fake_terminal.ts";
 
 const commands = { sim: () => import("../../../../cmd/sim.ts") };

@@ -6,8 +6,8 @@
 import { dirname, join, toFileUrl } from "@std/path";
 import type { Mutant } from "../../../mutants/mutant.ts";
 import { MUTANTS } from "../../../mutants/mutants.ts";
-import { runDeno } from "../../../programs.ts";
-import { temporaryDirectory } from "../../../surroundings.ts";
+import { runDeno } from "../../../support/programs.ts";
+import { temporaryDirectory } from "../../../support/surroundings.ts";
 
 const ROOT = join(import.meta.dirname!, "../../../..");
 /** The scripts limit their own processor time, and the machine may be busy. */

@@ -8,7 +8,7 @@ import { SimDisk } from "../../../../lib/verify/sim/disk.ts";
 import { SimProcess } from "../../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../../lib/verify/sim/scheduler.ts";
 import type { Disk } from "../../../../lib/consensus/storage/disk.ts";
-import { throwsWith } from "../../../refusals.ts";
+import { throwsWith } from "../../../support/refusals.ts";
 
 function machine(seed = 1) {
   const scheduler = new Scheduler();

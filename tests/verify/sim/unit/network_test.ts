@@ -7,7 +7,7 @@ import { Prng } from "../../../../lib/base/prng.ts";
 import { type LinkOptions, perfectLink, SimNetwork } from "../../../../lib/verify/sim/network.ts";
 import { SimProcess } from "../../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../../lib/verify/sim/scheduler.ts";
-import { rejectsWith } from "../../../refusals.ts";
+import { rejectsWith } from "../../../support/refusals.ts";
 
 function world(options: Partial<LinkOptions> = {}) {
   const scheduler = new Scheduler();

@@ -3,16 +3,16 @@
  * injects.
  */
 
-import { Prng } from "../lib/base/prng.ts";
-import { createTopicMethod } from "../lib/queue/protocol/mod.ts";
-import { ClientProcess } from "../lib/verify/sim/deployment/clients.ts";
-import { Deployment, MICROTASK_TURNS } from "../lib/verify/sim/deployment/deployment.ts";
+import { Prng } from "../../lib/base/prng.ts";
+import { createTopicMethod } from "../../lib/queue/protocol/mod.ts";
+import { ClientProcess } from "../../lib/verify/sim/deployment/clients.ts";
+import { Deployment, MICROTASK_TURNS } from "../../lib/verify/sim/deployment/deployment.ts";
 import {
   type DeploymentOptions,
   deploymentOptionsOf,
-} from "../lib/verify/sim/deployment/options.ts";
-import { goodLinks } from "../lib/verify/sim/links.ts";
-import { Scheduler } from "../lib/verify/sim/scheduler.ts";
+} from "../../lib/verify/sim/deployment/options.ts";
+import { goodLinks } from "../../lib/verify/sim/links.ts";
+import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
 import { VirtualTime } from "./virtual_time.ts";
 
 /** The default options. The timeouts match the defaults of the commands. */

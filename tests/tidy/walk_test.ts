@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
 
-const LIB = join(import.meta.dirname!, "../lib");
+const LIB = join(import.meta.dirname!, "../../lib");
 const MAX_FUNCTIONS = 25;
 
 /**

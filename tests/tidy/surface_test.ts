@@ -3,13 +3,13 @@
 import { assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
-import { outputOf } from "./programs.ts";
-import { temporaryDirectory } from "./surroundings.ts";
-import { type Patch, RELEASES } from "./releases/builds.ts";
-import { nextRelease } from "./releases/next_build.ts";
-import { surfaceOf } from "./releases/surface.ts";
+import { outputOf } from "../support/programs.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
+import { type Patch, RELEASES } from "../releases/builds.ts";
+import { nextRelease } from "../releases/next_build.ts";
+import { surfaceOf } from "../releases/surface.ts";
 
-const ROOT = join(import.meta.dirname!, "..");
+const ROOT = join(import.meta.dirname!, "../..");
 const present = new Set(await surfaceOf(ROOT));
 
 /**
@@ -36,7 +36,7 @@ for (const release of RELEASES) {
 }
 
 Deno.test("the module paths of 2379b67 resolve to the current modules", async () => {
-  const former = [await import("../lib/client/mod.ts"), await import("../lib/module/mod.ts")];
+  const former = [await import("../../lib/client/mod.ts"), await import("../../lib/module/mod.ts")];
   const modules = [await import("trilog/client"), await import("trilog/raft")];
   assertEquals(former.map(Object.keys), modules.map(Object.keys));
 });

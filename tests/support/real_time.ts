@@ -3,12 +3,12 @@
  * sockets and disk.
  */
 
-import { silentLogger } from "../lib/base/logger.ts";
-import { Prng } from "../lib/base/prng.ts";
-import { systemClock } from "../lib/base/system_clock.ts";
-import { randomIdentity } from "../lib/base/system_random.ts";
+import { silentLogger } from "../../lib/base/logger.ts";
+import { Prng } from "../../lib/base/prng.ts";
+import { systemClock } from "../../lib/base/system_clock.ts";
+import { randomIdentity } from "../../lib/base/system_random.ts";
 
-export { eventually, TIMEOUT_MS } from "./e2e/waiting.ts";
+export { eventually, TIMEOUT_MS } from "../e2e/waiting.ts";
 
 /** Returns the common options for such a server. `name` consists of a letter and a digit. */
 export function serverOptions(name: string) {

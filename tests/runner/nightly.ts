@@ -16,14 +16,14 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { emptyDirSync } from "@std/fs";
 import { join } from "@std/path";
-import { isDeployment, SYSTEMS } from "../lib/verify/sim/options.ts";
-import { DENSE_FROM } from "../lib/verify/sim/seed_options.ts";
-import { parseShard, positiveNumber, refuse } from "./runner/arguments.ts";
-import { ROOT } from "./runner/durations.ts";
-import { isResumable, Progress, stepKey } from "./runner/progress.ts";
-import { CORES } from "./runner/schedule.ts";
-import { allTestFiles } from "./runner/test_files.ts";
-import { enterWorkspace } from "./runner/workspace.ts";
+import { isDeployment, SYSTEMS } from "../../lib/verify/sim/options.ts";
+import { DENSE_FROM } from "../../lib/verify/sim/seed_options.ts";
+import { parseShard, positiveNumber, refuse } from "./arguments.ts";
+import { ROOT } from "./durations.ts";
+import { isResumable, Progress, stepKey } from "./progress.ts";
+import { CORES } from "./schedule.ts";
+import { allTestFiles } from "./test_files.ts";
+import { enterWorkspace } from "./workspace.ts";
 import { FULL_SWEEPS_VARIABLE } from "./sweeps.ts";
 
 const FOLDER = join(ROOT, "dist", "tests", "nightly");
@@ -42,7 +42,8 @@ const JOB_MODEL_SEEDS = 100;
 const options = parseArgs(Deno.args, {
   string: ["seed", "shard", "jobs"],
   boolean: ["list", "restart", "named"],
-  unknown: (word) => !word.startsWith("-") || refuse(`${word} is unknown; see tests/nightly.ts`),
+  unknown: (word) =>
+    !word.startsWith("-") || refuse(`${word} is unknown; see tests/runner/nightly.ts`),
 });
 const jobs = positiveNumber("--jobs", options.jobs) ?? CORES;
 const shard = parseShard(options.shard);
@@ -79,7 +80,7 @@ function stepsOf(seed: number): [name: string, words: string[]][] {
     "seeds/early-jobs": [...jobModel, "--early"],
     "seeds/scenarios": ["task", "scenarios", "--seed", seed],
     "seeds/year": ["task", "year", "--seed", seed],
-    "sweeps": ["run", "-A", "--no-check", "tests/run.ts", "--jobs", jobs, ...sweepFiles()],
+    "sweeps": ["run", "-A", "--no-check", "tests/runner/run.ts", "--jobs", jobs, ...sweepFiles()],
     "crashpoints/crashes": ["task", "crashpoints", "crash points"],
     "crashpoints/disk-errors": ["task", "crashpoints", "disk errors"],
     "crashpoints/flipped-bytes": ["task", "crashpoints", "flipped bytes"],
@@ -118,7 +119,7 @@ function resumeOrStart(): Progress {
 }
 
 async function passes(words: readonly string[]): Promise<boolean> {
-  const env = { [FULL_SWEEPS_VARIABLE]: words.includes("tests/run.ts") ? "1" : "0" };
+  const env = { [FULL_SWEEPS_VARIABLE]: words.includes("tests/runner/run.ts") ? "1" : "0" };
   const command = new Deno.Command(Deno.execPath(), { args: [...words], cwd: ROOT, env });
   return (await command.spawn().status).success;
 }

@@ -5,7 +5,7 @@
  */
 
 import { join } from "@std/path";
-import { skipIf } from "./skipping.ts";
+import { skipIf } from "../runner/skipping.ts";
 
 const cache = new Map<string, string | null>();
 

@@ -2,7 +2,7 @@
  * This script runs tests, and prints the slowest files, the skipped tests and a summary line. Each
  * argument is a kind of test (see README.md), a folder or a file.
  *
- *     deno run -A tests/run.ts fast promises     is `deno task test`; deno.json has the others
+ *     deno run -A tests/runner/run.ts fast promises     is `deno task test`; deno.json has the others
  *
  *     --shard 2/4     runs the second of four parts that take about equally long
  *     --remaining     omits the files that passed in the previous run without skipping anything
@@ -14,20 +14,20 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { existsSync } from "@std/fs";
 import { dirname, join, relative, resolve } from "@std/path";
-import { parseShard, positiveNumber, refuse } from "./runner/arguments.ts";
-import { passedCompletely } from "./runner/batch.ts";
+import { parseShard, positiveNumber, refuse } from "./arguments.ts";
+import { passedCompletely } from "./batch.ts";
 import {
   COMMITTED_DURATIONS,
   MEASURED_DURATIONS,
   readDurations,
   ROOT,
   updateDurations,
-} from "./runner/durations.ts";
-import { batchesOf, shardsOf } from "./runner/plan.ts";
-import { summaryOf } from "./runner/report.ts";
-import { runFiles } from "./runner/schedule.ts";
-import { allTestFiles, KINDS, type TestFile } from "./runner/test_files.ts";
-import { enterWorkspace } from "./runner/workspace.ts";
+} from "./durations.ts";
+import { batchesOf, shardsOf } from "./plan.ts";
+import { summaryOf } from "./report.ts";
+import { runFiles } from "./schedule.ts";
+import { allTestFiles, KINDS, type TestFile } from "./test_files.ts";
+import { enterWorkspace } from "./workspace.ts";
 
 /** The files that passed in the previous run without skipping anything, one on each line. */
 const COMPLETED = join(ROOT, "dist", "tests", "completed.txt");
@@ -62,7 +62,7 @@ async function run(files: readonly TestFile[], concurrency: number | undefined):
 const options = parseArgs(Deno.args, {
   string: ["shard", "jobs"],
   boolean: ["remaining", "list", "save"],
-  unknown: (word) => !word.startsWith("-") || refuse(`${word} is unknown; see tests/run.ts`),
+  unknown: (word) => !word.startsWith("-") || refuse(`${word} is unknown; see tests/runner/run.ts`),
 });
 if (options._.length === 0 && !options.save) {
   refuse(`name a file, a folder, or some of ${KINDS.join(", ")}`);

@@ -11,16 +11,16 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { existsSync, walkSync } from "@std/fs";
 import { join, relative } from "@std/path";
-import { execute, findProgram, runDeno } from "./programs.ts";
-import { type Choice, chooseTests, distancesFrom } from "./runner/affected.ts";
-import { positiveNumber, refuse } from "./runner/arguments.ts";
-import { ROOT } from "./runner/durations.ts";
-import { secondsOf } from "./runner/plan.ts";
-import { summaryOf } from "./runner/report.ts";
-import { CORES, runFiles } from "./runner/schedule.ts";
-import { allTestFiles } from "./runner/test_files.ts";
-import { enterWorkspace } from "./runner/workspace.ts";
-import type { SourceFile } from "./tidy/imports.ts";
+import { execute, findProgram, runDeno } from "../support/programs.ts";
+import { type Choice, chooseTests, distancesFrom } from "./affected.ts";
+import { positiveNumber, refuse } from "./arguments.ts";
+import { ROOT } from "./durations.ts";
+import { secondsOf } from "./plan.ts";
+import { summaryOf } from "./report.ts";
+import { CORES, runFiles } from "./schedule.ts";
+import { allTestFiles } from "./test_files.ts";
+import { enterWorkspace } from "./workspace.ts";
+import type { SourceFile } from "../tidy/imports.ts";
 
 /** With the static checks, this keeps two cores busy for less than a minute. */
 const BUDGET_SECONDS = 25;
@@ -75,7 +75,7 @@ function describeOmitted({ omitted }: Choice): string {
     `Not run: ${omitted.length} affected files, which take ${Math.round(secondsOf(omitted))} s.`,
     ...omitted.slice(0, OMITTED_SHOWN).map(({ path }) => `  ${path}`),
     ...others > 0 ? [`  and ${others} more, which --list names`] : [],
-    "Raise --budget, or run some of them with `deno run -A tests/run.ts FILE...`.",
+    "Raise --budget, or run some of them with `deno run -A tests/runner/run.ts FILE...`.",
   ].join("\n");
 }
 

@@ -3,14 +3,14 @@
  * advances it, so hours pass instantly and every run is identical.
  */
 
-import type { Clock, Timer } from "../lib/base/clock.ts";
-import { Prng } from "../lib/base/prng.ts";
-import type { Sockets } from "../lib/consensus/net/socket.ts";
-import { SimClock } from "../lib/verify/sim/clock.ts";
-import { Links } from "../lib/verify/sim/links.ts";
-import { SimProcess } from "../lib/verify/sim/process.ts";
-import { SimStreams } from "../lib/verify/sim/streams.ts";
-import { Scheduler } from "../lib/verify/sim/scheduler.ts";
+import type { Clock, Timer } from "../../lib/base/clock.ts";
+import { Prng } from "../../lib/base/prng.ts";
+import type { Sockets } from "../../lib/consensus/net/socket.ts";
+import { SimClock } from "../../lib/verify/sim/clock.ts";
+import { Links } from "../../lib/verify/sim/links.ts";
+import { SimProcess } from "../../lib/verify/sim/process.ts";
+import { SimStreams } from "../../lib/verify/sim/streams.ts";
+import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
 
 /** Advances virtual time for tests whose simulated processes have their own clocks. */
 export class VirtualTime {

@@ -6,9 +6,9 @@
 import { assertEquals } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
 import { basename, dirname, join, relative } from "@std/path";
-import { patternOfOutput } from "./clients/docs/expected_output.ts";
-import { allPages, isExempt, partsOf, proseOf, readPage, ROOT } from "./clients/docs/page.ts";
-import { PROGRAMS } from "./clients/docs/script.ts";
+import { patternOfOutput } from "../clients/docs/expected_output.ts";
+import { allPages, isExempt, partsOf, proseOf, readPage, ROOT } from "../clients/docs/page.ts";
+import { PROGRAMS } from "../clients/docs/script.ts";
 
 const SHELL = ["sh", "console"];
 const DATA = ["text", "json", "yaml", "ini", "http", "mermaid", "properties"];
@@ -65,7 +65,7 @@ Deno.test("a code block that no test would run is reported", () => {
     untestedBlocksOf("docs/none", `${annotation}\n\`\`\`${language}\nx\n\`\`\`\n`).length;
   assertEquals([count("", "sh"), count("", "json"), count("<!-- program -->", "js")], [0, 0, 0]);
   const annotations = ["", "<!-- file: a.js -->", "<!-- not run: Docker -->"];
-  for (const annotation of [...annotations, "<!-- tested by: tests/run.ts -->"]) {
+  for (const annotation of [...annotations, "<!-- tested by: tests/runner/run.ts -->"]) {
     assertEquals(count(annotation, "js"), 1, annotation);
   }
 });

@@ -7,7 +7,7 @@
 import { assertEquals } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
 import { join, relative } from "@std/path";
-import tidy, { MAX_FUNCTION_LINES } from "./tidy/function_length.ts";
+import tidy, { MAX_FUNCTION_LINES } from "./function_length.ts";
 import {
   importCycles,
   importDirection,
@@ -20,11 +20,11 @@ import {
   libFolders,
   type SourceFile,
   withoutProse,
-} from "./tidy/imports.ts";
+} from "./imports.ts";
 
 type Rule = (files: readonly SourceFile[]) => string[];
 
-const ROOT = join(import.meta.dirname!, "..");
+const ROOT = join(import.meta.dirname!, "../..");
 
 /**
  * The folders and files that are PURE or MACHINE even if their opening comment does not state it.
@@ -201,7 +201,7 @@ function foreignPrograms(files: readonly SourceFile[]): string[] {
   const tests = /^tests\/(.*_test|(chaos|clients|e2e|promises|releases)\/.*)\.ts$/;
   return files.filter(({ path }) => tests.test(path)).flatMap(({ path, text }) =>
     [...text.matchAll(SPAWNED)]
-      .map(([, name]) => `${path} starts ${name} without findProgram of tests/programs.ts`)
+      .map(([, name]) => `${path} starts ${name} without findProgram of tests/support/programs.ts`)
   );
 }
 
@@ -345,7 +345,10 @@ for (const { description, rule, bad, good } of RULES) {
 Deno.test("the rule can fail: files that a PURE file imports from its own folder must be pure too", () => {
   const files = [
     { path: "lib/queue/metadata/b.ts", text: `/**\n * MACHINE: b.\n */\nimport "./c.ts";` },
-    { path: "lib/queue/metadata/c.ts", text: `import { rpc } from "../client/routing.ts";` },
+    {
+      path: "lib/queue/metadata/c.ts",
+      text: `import { rpc } from "../client/connection/routing.ts";`,
+    },
   ];
   assertEquals(pureImports(files), [
     "lib/queue/metadata/c.ts is pure and must not import lib/queue/client/connection/routing.ts",

@@ -1,7 +1,7 @@
 /** This module converts refusals into values, so that tests can compare them like results. */
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { type ErrorCode, TrilogError } from "../lib/base/errors.ts";
+import { type ErrorCode, TrilogError } from "../../lib/base/errors.ts";
 
 /** Returns the result of `action`, or the error code if it is refused. Other errors are rethrown. */
 export function resultOrCode<T>(action: () => T): T | string {

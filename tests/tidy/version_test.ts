@@ -1,8 +1,8 @@
 /** These tests check the few places that cannot read the version from deno.json. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { VERSION } from "../lib/base/version.ts";
-import { allPages, readPage } from "./clients/docs/page.ts";
+import { VERSION } from "../../lib/base/version.ts";
+import { allPages, readPage } from "../clients/docs/page.ts";
 
 const NOTES = "docs/upgrade-notes.md";
 /** The pages that name earlier versions on purpose. A figure names the version that was measured. */
