@@ -17,7 +17,8 @@ export const LIBRARIES: readonly Library[] = [
         "StandardSchemaResult StandardSchemaIssue Requeued QueueJobDetails QueueJobPage",
       "Steps, waits and children":
         "StepContext Stored JsonValue WaitForOptions ReceivedSignal SendOptions ChildJob " +
-        "ChildOutcome ChildOutcomes ParentJob JobTimeline TimelineStep TimelineChild PendingSignal",
+        "ChildrenOptions ChildOutcome ChildOutcomes ParentJob JobTimeline TimelineStep " +
+        "TimelineChild PendingSignal",
       "Results and progress": "JobHandle AddedJob JobWaitOptions JobStatus JobStatusState " +
         "JobOutcome JobFailedError JobResult JobResultListOptions JobResultPage JobStatistics " +
         "JobPercentiles",

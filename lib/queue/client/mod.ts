@@ -214,6 +214,7 @@ export type {
 export type { ChildJob, ChildOutcomes } from "./steps/child_job.ts";
 export type {
   ChildOutcome,
+  ChildrenOptions,
   JobTimeline,
   JsonValue,
   ParentJob,

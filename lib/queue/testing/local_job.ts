@@ -180,8 +180,11 @@ export class LocalJob {
     return true;
   }
 
-  /** Returns the outcomes of the children, or null if one of them stays suspended. */
-  private async runChildren(job: Job, { name, messages }: StepCall): Promise<object[] | null> {
+  /** Returns the outcomes of the children, or null if one stays suspended without a timeout. */
+  private async runChildren(
+    job: Job,
+    { name, messages, forMs }: StepCall,
+  ): Promise<object[] | null> {
     const parent = { group: job.topic, topic: job.topic, partition: 0, offset: this.offset };
     const token = stepKeyOf(job.idempotencyKey, name);
     const outcomes = [];
@@ -197,7 +200,8 @@ export class LocalJob {
       const run = await child.run();
       const data = value?.length ? JSON.parse(textOf(value)) : undefined;
       this.history.children.push({ queue: topic, data, ...run });
-      const { state, result, errors } = run;
+      const { result, errors } = run;
+      const state = run.state === "suspended" && forMs !== null ? "cancelled" : run.state;
       const error = state === "dead"
         ? reportedErrorOf(errors.at(-1)).message.slice(0, CHILD_ERROR_CHARACTERS).toWellFormed()
         : null;

@@ -156,9 +156,14 @@ class Job(BaseJob[Input]):
         """Waits for one of `signals`, by default the one called `name`. A timeout gives None."""
         return _steps.signal_of(self._wait(_steps.wait_for(name, signals, timeout)))
 
-    def children(self, name: str, children: Iterable[Child[T]]) -> list[ChildOutcome[T]]:
-        """Creates up to 1,000 jobs exactly once, and waits until all of them have ended."""
-        wait = _steps.children(name, children)
+    def children(
+        self, name: str, children: Iterable[Child[T]], *, timeout: Duration | None = None
+    ) -> list[ChildOutcome[T]]:
+        """Creates up to 1,000 jobs exactly once, and waits until all of them have ended.
+
+        Those that have not ended after `timeout` are cancelled.
+        """
+        wait = _steps.children(name, children, timeout)
         return _steps.outcomes_of(wait, self._wait(wait))
 
     def _wait(self, wait: Wait) -> Any:
@@ -239,9 +244,11 @@ class AsyncJob(BaseJob[Input]):
         """See `Job.wait_for`."""
         return _steps.signal_of(await self._wait(_steps.wait_for(name, signals, timeout)))
 
-    async def children(self, name: str, children: Iterable[Child[T]]) -> list[ChildOutcome[T]]:
+    async def children(
+        self, name: str, children: Iterable[Child[T]], *, timeout: Duration | None = None
+    ) -> list[ChildOutcome[T]]:
         """See `Job.children`."""
-        wait = _steps.children(name, children)
+        wait = _steps.children(name, children, timeout)
         return _steps.outcomes_of(wait, await self._wait(wait))
 
     async def _wait(self, wait: Wait) -> Any:

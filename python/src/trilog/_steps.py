@@ -70,12 +70,14 @@ def wait_for(name: str, signals: Iterable[str] | None, timeout: Duration | None)
     return Wait(name, "signal", {"signals": [name] if signals is None else list(signals), **limit})
 
 
-def children(name: str, given: Iterable[Child[Any]]) -> Wait:
+def children(name: str, given: Iterable[Child[Any]], timeout: Duration | None) -> Wait:
     listed = list(given)
     if not all(isinstance(child, Child) for child in listed):
         reason = "pass a list of the values that queue.child returns"
         raise invalid(f"create the children of {name!r}", reason)
-    return Wait(name, "children", {"children": [child._message for child in listed]}, listed)
+    limit = {} if timeout is None else {"seconds": seconds_of("timeout", timeout)}
+    fields = {"children": [child._message for child in listed], **limit}
+    return Wait(name, "children", fields, listed)
 
 
 def signal_of(answer: Fields | None) -> Signal | None:
@@ -212,7 +214,8 @@ class Steps:
             yield from self._attempt.prepare_child(child._queue)
         fields = wait.fields
         if wait.children:
-            fields = {"children": self.with_contexts(list(map(self._created, fields["children"])))}
+            created = self.with_contexts(list(map(self._created, fields["children"])))
+            fields = {**fields, "children": created}
         self._attempt.is_waiting = True
         try:
             response = yield from self._store("wait", wait.name, fields)

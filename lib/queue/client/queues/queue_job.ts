@@ -10,6 +10,7 @@ import type { FailureOptions, Job, PauseOptions } from "../workers/job.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
 import type { JobSteps } from "../steps/job_steps.ts";
 import type {
+  ChildrenOptions,
   ParentJob,
   ReceivedSignal,
   SendOptions,
@@ -155,8 +156,9 @@ export class QueueJob<Data = unknown> {
   async children<const Children extends readonly ChildJob[]>(
     name: string,
     children: Children,
+    options: ChildrenOptions = {},
   ): Promise<ChildOutcomes<Children>> {
-    return await this.steps.children(name, children) as ChildOutcomes<Children>;
+    return await this.steps.children(name, children, options) as ChildOutcomes<Children>;
   }
 
   /**

@@ -24,6 +24,7 @@ import { jsonOf, parsedJson } from "../jobs/job_json.ts";
 import { nameOption, requireKnownOptions } from "../options.ts";
 import type {
   ChildOutcome,
+  ChildrenOptions,
   ReceivedSignal,
   SendOptions,
   StepContext,
@@ -208,8 +209,13 @@ export class JobSteps {
     return signal && { name: signal.name, value: signal.value };
   }
 
-  async children(name: string, children: readonly ChildJob[]): Promise<ChildOutcome[]> {
+  async children(
+    name: string,
+    children: readonly ChildJob[],
+    options: ChildrenOptions = {},
+  ): Promise<ChildOutcome[]> {
     requireName("create children", name);
+    requireKnownOptions(options, ["timeoutMs"]);
     if (
       !Array.isArray(children) ||
       children.some((child) => typeof child?.source?.encode !== "function")
@@ -218,7 +224,12 @@ export class JobSteps {
       throw invalid("create the children of", name, reason);
     }
     const sources = (children as ChildJob[]).map(({ source }) => source);
-    const wait = () => this.wait(name, "children", () => this.childFieldsOf(name, sources));
+    const { timeoutMs = Infinity } = options;
+    const wait = () =>
+      this.wait(name, "children", async () => ({
+        forMs: timeoutMs === Infinity ? null : validDelayMs("option timeoutMs", timeoutMs),
+        ...await this.childFieldsOf(name, sources),
+      }));
     const answer = await wait().catch((thrown) => {
       const code = thrown instanceof TrilogError && thrown.code;
       if (code !== "no_such_topic" && code !== "no_such_group") throw thrown;

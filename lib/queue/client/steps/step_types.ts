@@ -42,6 +42,15 @@ export interface WaitForOptions {
   readonly timeoutMs?: number | undefined;
 }
 
+/** The options of `job.children`. */
+export interface ChildrenOptions {
+  /**
+   * The time after which the children that have not ended are cancelled, and get the outcome
+   * `cancelled`. By default the wait has no limit.
+   */
+  readonly timeoutMs?: number | undefined;
+}
+
 /** A signal that has ended a wait. */
 export interface ReceivedSignal<Value = unknown> {
   /** The name of the signal. */

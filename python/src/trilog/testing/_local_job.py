@@ -175,8 +175,11 @@ class LocalJob:
         self.run.waits.append(Wait(name, seconds))
         if "children" in wait:
             outcomes = yield from self._run_children(delivery)
-            if any(outcome["state"] == "suspended" for outcome in outcomes):
-                return False
+            for outcome in outcomes:
+                if outcome["state"] == "suspended":
+                    if seconds is None:
+                        return False
+                    outcome["state"] = "cancelled"
             self.store(name, "children", outcomes)
         elif "signals" in wait:
             signals = self._surroundings.signals
