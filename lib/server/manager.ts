@@ -167,7 +167,7 @@ function startRecorder(
   return new Recorder({
     ...options,
     term: () => supportsHistory() ? leadership.term : null,
-    status: () => manager.status("stale"),
+    status: () => manager.views.status("stale"),
     store: (term, observation) => leadership.run(recordHistorySample, { term, seen: observation }),
   });
 }
