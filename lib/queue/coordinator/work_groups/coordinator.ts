@@ -9,37 +9,24 @@
  * replicated.
  */
 
-import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import {
-  JOB_ERRORS_LEVEL,
-  JOB_MANAGEMENT_LEVEL,
-  JOB_SCAN_LEVEL,
-  SUSPECT_JOBS_LEVEL,
-} from "../../../base/levels.ts";
+import { toTrilogError } from "../../../base/errors.ts";
+import { JOB_ERRORS_LEVEL, JOB_MANAGEMENT_LEVEL, JOB_SCAN_LEVEL } from "../../../base/levels.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
-import { unsentLettersError } from "../../protocol/dead_letters.ts";
-import {
-  type Delivery,
-  type GroupJobCounts,
-  type WorkRequest,
-  type WorkResponse,
-} from "../../protocol/work.ts";
+import type { GroupJobCounts, WorkRequest, WorkResponse } from "../../protocol/work.ts";
 import { type Change, type ChangeKind, JobChanges } from "./table/changes.ts";
 import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
 import { SqsDispatcher } from "../sqs_queues/sqs_dispatcher.ts";
-import { changeForOutcome, resolveAbandoned } from "./failures/retries.ts";
 import { DeadLetters } from "./failures/dead_letters.ts";
-import { countFitting, countFittingResults } from "./failures/failure_batch.ts";
-import { GroupLimits, mayPrefetch } from "./limits/group_limits.ts";
+import { countFitting } from "./failures/failure_batch.ts";
+import { GroupLimits } from "./limits/group_limits.ts";
 import { JobTimeouts } from "./failures/job_timeouts.ts";
 import { GroupRegistration } from "./group_registration.ts";
-import { RecentDeliveries, Worker, workerKeyOf, Workers } from "./dispatch/workers.ts";
+import { RecentDeliveries, type Worker, Workers } from "./dispatch/workers.ts";
 import { LeaseExpiry } from "./failures/lease_expiry.ts";
 import { RecentRequests } from "./recent_activity.ts";
 import { jobCounts } from "./job_counts.ts";
 import { blockRevived } from "./job_search.ts";
-import { classesOfQueues } from "./table/job_states.ts";
 import { type JobSource, type JobSourceOptions, JobSupply } from "./dispatch/job_supply.ts";
 import { EarlyDelivery } from "./dispatch/early_delivery.ts";
 import {
@@ -48,20 +35,26 @@ import {
 } from "./dispatch/backdated_due_times.ts";
 import { LogTimeRecorder } from "./dispatch/log_time_recorder.ts";
 import type { MessageSource } from "./message_source.ts";
-import type { JobRequest, Round } from "./dispatch/round.ts";
+import type { Round } from "./dispatch/round.ts";
 import type { ScanBudget } from "./dispatch/scan_budget.ts";
 import { SecondLevelSupply } from "../../compat/work_groups/second_level_supply.ts";
 import { type CoordinatorLeadership, isTopicDeletedError } from "../leadership.ts";
-import { longestLeaseMs, type SharePartition } from "../machine.ts";
+import type { SharePartition } from "../machine.ts";
 import { EMPTY_WORK, ResultTracker } from "./results/result_tracker.ts";
 import { OutboxPauses } from "./outbox/outbox_pauses.ts";
 import { OutboxSender, type OutboxTransport } from "./outbox/outbox_sender.ts";
 import { RestoreWatcher } from "./outbox/restore_watcher.ts";
 import { ChildChecks } from "./steps/child_checks.ts";
 import { StepTracker } from "./steps/step_tracker.ts";
-import { DEFAULT_WORK_SETTINGS } from "./work_rules.ts";
 import { checkTables } from "./invariants/tables.ts";
 import { WithheldGroupsCheck } from "./invariants/withheld_groups.ts";
+import { type Collaborator, notLeaderError } from "./life_cycle.ts";
+import { RemovalGuard } from "./removal_guard.ts";
+import { JobAssignment } from "./requests/job_assignment.ts";
+import { RequestIntake } from "./requests/request_intake.ts";
+import { LONG_WAIT_MS, type PendingRequest, RequestQueues } from "./requests/request_queues.ts";
+import { Responses } from "./requests/responses.ts";
+import { mentionsJobs, WorkerReports } from "./requests/worker_reports.ts";
 
 export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
@@ -93,17 +86,6 @@ interface QueuedChange {
   readonly reject: (reason: unknown) => void;
 }
 
-interface PendingRequest extends JobRequest {
-  /** A key that is equal for requests that the same jobs could satisfy. */
-  readonly matchKey: string;
-  deadlineMs: number;
-  /** Whether the request ends without jobs. */
-  isDismissed?: boolean;
-  readonly isCancelled: () => boolean;
-  readonly resolve: (response: WorkResponse) => void;
-  readonly reject: (reason: unknown) => void;
-}
-
 /** The interval between checks for due jobs and expired leases. */
 const CHECK_INTERVAL_MS = 50;
 /**
@@ -113,8 +95,6 @@ const CHECK_INTERVAL_MS = 50;
 const REST_INTERVAL_MS = 200;
 /** A rest may last half as long again, because it ends at a tick that other timers share. */
 const LONGEST_REST_MS = 1.5 * REST_INTERVAL_MS;
-/** A request that waits this long for jobs allows a rest, and so may time out one rest early. */
-const LONG_WAIT_MS = 10_000;
 /**
  * After a round with this many requests, the next round first reads pending network input, so that
  * more requests share one entry.
@@ -124,7 +104,6 @@ const BUSY_ROUND_REQUESTS = 8;
 const ENDING_KINDS: ReadonlySet<ChangeKind> = new Set(
   ["finish", "cancel", "retry", "release", "reject", "complete", "suspend"],
 );
-const SUSPECTS = classesOfQueues("suspect");
 
 export class WorkGroupCoordinator {
   readonly recentDeliveries = new RecentDeliveries();
@@ -138,17 +117,20 @@ export class WorkGroupCoordinator {
   readonly pauses: OutboxPauses;
   readonly restores: RestoreWatcher;
   readonly early: EarlyDelivery;
-  private readonly childChecks: ChildChecks;
+  readonly removals: RemovalGuard;
   private readonly workers = new Workers();
+  readonly queues = new RequestQueues({ workers: this.workers, schedule: () => this.schedule() });
+  private readonly intake: RequestIntake;
+  private readonly reports: WorkerReports;
+  private readonly assignment: JobAssignment;
+  private readonly responses: Responses;
+  private readonly collaborators: readonly Collaborator[];
   private readonly secondLevelSupply: SecondLevelSupply;
   private readonly thirdLevelSupply: JobSupply;
   /** Reads messages and finds the jobs that can be delivered. It changes only between rounds. */
   private supply: JobSource;
   private withheldGroups: WithheldGroupsCheck | null = null;
   private isRaisingLevel = false;
-  /** The requests that no round has processed yet. */
-  private readonly newRequests: PendingRequest[] = [];
-  private readonly waitingRequests: PendingRequest[] = [];
   private readonly queuedChanges: QueuedChange[] = [];
   private busy = false;
   /** Whether new work has arrived since the last round began. */
@@ -163,48 +145,91 @@ export class WorkGroupCoordinator {
   private readonly leaseExpiry: LeaseExpiry;
   private readonly limits: GroupLimits;
   private readonly backdated: BackdatedDueTimes;
-  private readonly logTime: LogTimeRecorder;
   private readonly timeouts: JobTimeouts;
   private readonly checkTimer: PeriodicTask;
 
   constructor(private readonly options: WorkGroupCoordinatorOptions) {
-    const { clock, machine } = options;
-    const run = (command: CoordinatorCommand) => this.run(command);
-    const { workers } = this;
-    const onUnresponsive = (worker: Worker) => this.dismissRequestsOf(worker);
-    this.leaseExpiry = new LeaseExpiry({
+    const { workers, queues, recentDeliveries } = this;
+    const shared = {
       ...options,
-      run,
       workers,
-      onUnresponsive,
-      checkIntervalMs: CHECK_INTERVAL_MS,
-    });
-    this.early = this.newEarlyDelivery();
-    this.recentRequests = new RecentRequests(clock);
-    this.timeouts = new JobTimeouts({ ...options, workers, onUnresponsive });
+      queues,
+      run: (command: CoordinatorCommand) => this.run(command),
+      changeInRound: this.changeInRound.bind(this),
+      schedule: () => this.schedule(),
+      wake: () => this.wake(),
+      onUnresponsive: (worker: Worker) => queues.dismissRequestsOf(worker),
+    };
+    this.leaseExpiry = new LeaseExpiry({ ...shared, checkIntervalMs: CHECK_INTERVAL_MS });
+    const early = this.early = this.newEarlyDelivery();
+    this.recentRequests = new RecentRequests(options.clock);
+    this.timeouts = new JobTimeouts(shared);
     this.backdated = new BackdatedDueTimes(options);
-    this.logTime = new LogTimeRecorder(options, () => this.writeEmptyEntry());
-    this.results = new ResultTracker({ ...options, run, workers });
-    this.steps = new StepTracker({ ...options, workers, schedule: () => this.schedule() });
-    const outboxOptions = { ...options, writes: this.steps.writes };
+    const results = this.results = new ResultTracker(shared);
+    const steps = this.steps = new StepTracker(shared);
+    const outboxOptions = { ...options, writes: steps.writes };
     this.pauses = new OutboxPauses(outboxOptions);
     this.outbox = new OutboxSender({ ...outboxOptions, pauses: this.pauses });
     this.restores = new RestoreWatcher(outboxOptions);
-    this.childChecks = new ChildChecks(options);
-    this.limits = new GroupLimits({ ...options, onAvailable: () => this.schedule() });
+    const limits = this.limits = new GroupLimits({ ...options, onAvailable: shared.schedule });
     this.registration = new GroupRegistration({
-      ...options,
-      run,
+      ...shared,
       onConfigured: () => {
         this.schedule();
-        this.results.waiters.wakeAll();
+        results.waiters.wakeAll();
       },
     });
-    const supplyOptions: JobSourceOptions = {
-      ...options,
+    const supplyOptions = this.supplyOptions();
+    this.supply = this.secondLevelSupply = new SecondLevelSupply(supplyOptions);
+    const supply = this.thirdLevelSupply = new JobSupply(supplyOptions);
+    this.sqs = new SqsDispatcher({ ...supplyOptions, supply, limits, results });
+    this.deadLetters = new DeadLetters(shared);
+    const parts = { ...shared, recentDeliveries, early, limits, results, steps };
+    this.removals = new RemovalGuard({ ...parts, deadLetters: this.deadLetters, sqs: this.sqs });
+    this.reports = new WorkerReports(parts);
+    this.assignment = new JobAssignment({ ...parts, supply: () => this.supply });
+    this.responses = new Responses(parts);
+    this.intake = new RequestIntake({
+      ...parts,
+      responses: this.responses,
+      registration: this.registration,
+      recentRequests: this.recentRequests,
+      isAtRest: () => this.isAtRest,
+      requireRunning: () => this.requireRunning(),
+    });
+    this.collaborators = this.listCollaborators();
+    const isBusy = () => options.machine.hasWork || queues.waitingRequests.length > 0;
+    const whileBusy = whileNeeded(CHECK_INTERVAL_MS, isBusy);
+    const intervalMs = () => this.isAtRest ? REST_INTERVAL_MS : whileBusy();
+    this.checkTimer = every(options.clock, intervalMs, () => this.check());
+  }
+
+  /** Returns the parts that are checked regularly, told of deleted groups, and stopped. */
+  private listCollaborators(): Collaborator[] {
+    return [
+      this.registration,
+      this.deadLetters,
+      this.limits,
+      new LogTimeRecorder(this.options, () => this.writeEmptyEntry()),
+      this.pauses,
+      this.outbox,
+      this.restores,
+      new ChildChecks(this.options),
+      this.sqs,
+      this.steps.writes,
+      this.results,
+      this.leaseExpiry,
+      this.timeouts,
+      this.queues,
+    ];
+  }
+
+  private supplyOptions(): JobSourceOptions {
+    return {
+      ...this.options,
       isAwaited: (group) =>
         this.sqs.isAwaited(group) ||
-        this.waitingRequests.some(({ request }) => request.group === group),
+        this.queues.waitingRequests.some(({ request }) => request.group === group),
       withholdsFreshJobs: (group) =>
         this.early.isOnHold(group.name) || this.steps.limits.withholdsFreshJobs(group),
       startsOnlyChildren: (group) =>
@@ -213,23 +238,6 @@ export class WorkGroupCoordinator {
       wake: () => this.wake(),
       onReadFailed: (sharePartition, thrown) => this.onReadFailed(sharePartition, thrown),
     };
-    this.supply = this.secondLevelSupply = new SecondLevelSupply(supplyOptions);
-    this.thirdLevelSupply = new JobSupply(supplyOptions);
-    this.sqs = new SqsDispatcher({
-      ...supplyOptions,
-      supply: this.thirdLevelSupply,
-      limits: this.limits,
-      results: this.results,
-    });
-    this.deadLetters = new DeadLetters({
-      ...options,
-      run,
-      changeInRound: this.changeInRound.bind(this),
-    });
-    const isBusy = () => machine.hasWork || this.waitingRequests.length > 0;
-    const whileBusy = whileNeeded(CHECK_INTERVAL_MS, isBusy);
-    const intervalMs = () => this.isAtRest ? REST_INTERVAL_MS : whileBusy();
-    this.checkTimer = every(clock, intervalMs, () => this.check());
   }
 
   private newEarlyDelivery(): EarlyDelivery {
@@ -240,7 +248,7 @@ export class WorkGroupCoordinator {
       scanTo: (sharePartition, offset) =>
         this.catchUp(sharePartition.group, { sharePartition, offset }),
       isAwaited: () =>
-        this.waitingRequests.some(({ request, isCancelled }) =>
+        this.queues.waitingRequests.some(({ request, isCancelled }) =>
           this.early.accepts(request) && !isCancelled()
         ),
       schedule: () => this.schedule(),
@@ -254,14 +262,9 @@ export class WorkGroupCoordinator {
     if (this.stopped) return;
     this.stopped = true;
     this.checkTimer.cancel();
-    this.limits.stop();
-    this.pauses.stop();
-    this.sqs.stop(notLeaderError());
-    this.steps.writes.stop(notLeaderError());
-    this.results.waiters.wakeAll();
-    for (const queue of [this.newRequests, this.waitingRequests, this.queuedChanges]) {
-      for (const { reject } of queue.splice(0)) reject(notLeaderError());
-    }
+    const reason = notLeaderError();
+    for (const collaborator of this.collaborators) collaborator.stop?.(reason);
+    for (const { reject } of this.queuedChanges.splice(0)) reject(reason);
   }
 
   /**
@@ -368,7 +371,7 @@ export class WorkGroupCoordinator {
 
   /** Deletes a group and its progress. Returns whether it existed. */
   async delete(group: string, timeoutMs = Infinity): Promise<boolean> {
-    await this.prepareRemoval(
+    await this.removals.prepareRemoval(
       "delete",
       group,
       this.options.machine.sharePartitionsOf(group),
@@ -376,62 +379,8 @@ export class WorkGroupCoordinator {
     );
     const existed = this.options.machine.group(group) !== undefined;
     if (existed) await this.run({ kind: "delete_group", group });
-    this.registration.forget(group);
-    this.limits.forget(group);
-    this.leaseExpiry.forget(group);
-    this.results.forget(group);
+    for (const collaborator of this.collaborators) collaborator.forget?.(group);
     return existed;
-  }
-
-  /**
-   * Resolves when some share partitions of a group may be deleted or reset, which forgets their dead
-   * jobs. Rejects if the group has workers, or if dead letters would be lost. `timeoutMs` is
-   * the timeout of the request.
-   */
-  async prepareRemoval(
-    operation: string,
-    group: string,
-    sharePartitions: readonly SharePartition[],
-    timeoutMs: number,
-  ): Promise<void> {
-    const hold = this.early.briefEndOfHold(group, `${operation} work group ${group}`);
-    if (hold !== null) await hold;
-    this.requireIdle(operation, group);
-    if (operation === "reset") this.steps.requireNoBegunJobs(group, sharePartitions);
-    const unsent = await this.deadLetters.flush(sharePartitions);
-    const obstacle = unsent.find(({ state }) => state !== "missing");
-    if (obstacle) throw unsentLettersError(`${operation} work group ${group}`, obstacle, timeoutMs);
-    this.requireIdle(operation, group);
-    for (const { count, reason } of unsent) {
-      this.options.marks?.reach("unsent_letters_discarded");
-      this.options.logger.warn("Discarding dead jobs that have no dead letter", {
-        group,
-        count,
-        reason,
-      });
-    }
-  }
-
-  /**
-   * Throws if workers of the group are running jobs or waiting for jobs. After the group is deleted
-   * or reset, such workers would run all finished jobs again.
-   */
-  private requireIdle(operation: string, group: string): void {
-    const isWaitingForJobs = ({ worker, isCancelled }: PendingRequest) =>
-      worker.group === group && !worker.hasLeft && !isCancelled();
-    const hasJobs = this.workers.of(group).some(({ jobs }) => jobs.size > 0);
-    const isPolled = this.sqs.isAwaited(group);
-    if (!hasJobs && !isPolled && !this.waitingRequests.some(isWaitingForJobs)) return;
-    const reason =
-      "stop its workers first. A dead worker counts as running until its lease expires";
-    throw new TrilogError("group_not_empty", `Cannot ${operation} work group ${group}: ${reason}`);
-  }
-
-  /** Ends the waits of the cancelled requests, such as those whose permission has been revoked. */
-  endCancelledRequests(): void {
-    const cancelled = this.waitingRequests.filter(({ isCancelled }) => isCancelled());
-    for (const pending of cancelled) pending.deadlineMs = 0;
-    if (cancelled.length > 0) this.schedule();
   }
 
   /** Resumes the frequent checks, because something may have given the coordinator work. */
@@ -441,122 +390,13 @@ export class WorkGroupCoordinator {
     this.checkTimer.reschedule();
   }
 
-  /**
-   * Returns the live workers of a group, with the jobs that they hold. An idle worker may wait for
-   * jobs for longer than a lease, and is live for as long as it waits.
-   */
   workersOf(group: string): readonly Worker[] {
-    const live = new Map(this.workers.of(group).map((worker) => [worker.id, worker]));
-    for (const { worker, isCancelled } of this.waitingRequests) {
-      if (worker.group !== group || live.has(worker.id) || worker.hasLeft) continue;
-      if (!isCancelled()) live.set(worker.id, worker);
-    }
-    return [...live.values()];
+    return this.queues.workersOf(group);
   }
 
-  /**
-   * Handles a worker's request. `isCancelled` returns whether the worker has stopped waiting for the
-   * response.
-   */
-  async work(
-    request: WorkRequest,
-    host: string,
-    isCancelled: () => boolean = () => false,
-  ): Promise<WorkResponse> {
-    const { group, worker: id, client, sequence } = request;
-    const nowMs = this.options.clock.monotonicMs();
-    const key = workerKeyOf(group, id);
-    const worker = this.workers.recordContact(
-      key,
-      nowMs,
-      () => this.waitingWorker(key) ?? new Worker(id, group, client, host, request.acceptsEarly),
-    );
-    const highestSequence = worker.sequenceReaching(request);
-    if (sequence > 0 && worker.lastResponse?.sequence === sequence) {
-      this.options.marks?.reach("work_request_repeated");
-      const cached = await worker.lastResponse.response;
-      // Since that response, its jobs may have been released, and the lease may have been shortened.
-      const jobs = cached.jobs.filter((job) =>
-        this.workers.leaseOf(job)?.delivery === job.delivery
-      );
-      return { ...cached, jobs, leaseMs: this.announceLease(worker), highestSequence };
-    }
-    worker.recordSequence(request);
-    const response = this.enqueueRequest(this.results.validated(request), worker, isCancelled);
-    if (sequence > 0 && request.maxJobs > 0 && !worker.hasSuperseded(request)) {
-      worker.lastResponse = { sequence, response };
-    }
-    try {
-      return highestSequence === 0 ? await response : { ...await response, highestSequence };
-    } catch (thrown) {
-      // A failed response is not cached, so a retry is processed again.
-      if (worker.lastResponse?.response === response) worker.lastResponse = null;
-      throw thrown;
-    }
-  }
-
-  /** Finds a worker that was removed because its request has waited for longer than a lease. */
-  private waitingWorker(key: string): Worker | undefined {
-    return this.waitingRequests.find(({ worker }) => worker.key === key && !worker.hasLeft)?.worker;
-  }
-
-  private async enqueueRequest(
-    request: WorkRequest,
-    worker: Worker,
-    isCancelled: () => boolean,
-  ): Promise<WorkResponse> {
-    const count = countFittingResults(request.results);
-    if (count < request.results.length) {
-      // The errors and values do not fit into one entry, so the first outcomes are reported separately.
-      this.options.marks?.reach("outcomes_split");
-      const first = {
-        results: request.results.slice(0, count),
-        sequence: 0,
-        maxJobs: 0,
-        leased: null,
-      };
-      const { dead } = await this.enqueueRequest({ ...request, ...first }, worker, isCancelled);
-      const remainder = { ...request, results: request.results.slice(count) };
-      const response = await this.enqueueRequest(remainder, worker, isCancelled);
-      return {
-        ...response,
-        dead: dead === null ? response.dead : [...dead, ...response.dead ?? []],
-      };
-    }
-    await this.registration.prepare(request);
-    this.steps.requireSupport(request);
-    const unrecorded = this.early.unrecorded(request);
-    if (unrecorded.length > 0) await this.adopt(worker, unrecorded);
-    if (request.maxJobs > 0 && this.early.accepts(request)) void this.early.keepConfirmed();
-    if (!this.isAtRest || request.maxWaitMs < LONG_WAIT_MS) this.wake();
-    if (this.stopped) throw notLeaderError();
-    return await new Promise<WorkResponse>((resolve, reject) => {
-      const deadlineMs = this.options.clock.monotonicMs() + request.maxWaitMs;
-      const { group, topics, partitionRefs } = request;
-      if (request.maxJobs > 0) this.recentRequests.record(group);
-      const matchKey = request.maxJobs > 0 ? JSON.stringify([group, topics, partitionRefs]) : "";
-      this.newRequests.push({
-        request,
-        matchKey,
-        worker,
-        deadlineMs,
-        isCancelled,
-        jobs: [],
-        bytes: 0,
-        resolve,
-        reject,
-      });
-      this.schedule();
-    });
-  }
-
-  /** Records the early deliveries whose entry was lost, and gives their leases to the worker. */
-  private async adopt(worker: Worker, deliveries: readonly Delivery[]): Promise<void> {
-    const adopted = await this.early.adopt(worker.group, deliveries);
-    const sinceMs = this.options.clock.monotonicMs();
-    const leaseMs = this.leaseMsOf(worker.group);
-    if (adopted.length > 0) this.options.marks?.reach("early_delivery_adopted");
-    this.workers.assign(worker, adopted, { sinceMs, sequence: 0, leaseMs });
+  /** See {@link RequestIntake.work}. */
+  work(request: WorkRequest, host: string, isCancelled?: () => boolean): Promise<WorkResponse> {
+    return this.intake.work(request, host, isCancelled);
   }
 
   private async run(command: CoordinatorCommand): Promise<number> {
@@ -583,10 +423,10 @@ export class WorkGroupCoordinator {
   private async runRound(): Promise<void> {
     if (this.busy || this.stopped) return;
     this.busy = true;
-    const { writes } = this.steps;
+    const { steps: { writes }, queues: { newRequests, waitingRequests } } = this;
     const writeBytes = this.wereRequestsDisplaced ? 0 : writes.nextBytes;
-    const requests = this.newRequests.splice(0, countFitting(this.newRequests, writeBytes));
-    this.wereRequestsDisplaced = requests.length === 0 && this.newRequests.length > 0;
+    const requests = newRequests.splice(0, countFitting(newRequests, writeBytes));
+    this.wereRequestsDisplaced = requests.length === 0 && newRequests.length > 0;
     this.wasBusyRound = requests.length >= BUSY_ROUND_REQUESTS;
     const queuedChanges = this.queuedChanges.splice(0);
     this.followLevel();
@@ -595,15 +435,15 @@ export class WorkGroupCoordinator {
     const round = { changes, nowMs: this.options.logTimeMs(), time, limits, marks };
     const isPostponing = this.backdated.collect(round);
     if (writeBytes > 0) writes.collect(round);
-    this.isRequested = isPostponing || this.newRequests.length > 0 || !writes.isEmpty;
+    this.isRequested = isPostponing || newRequests.length > 0 || !writes.isEmpty;
     for (const { record } of queuedChanges) record(changes);
     for (const pending of requests) {
-      this.collectOutcomes(pending, changes);
-      this.releaseUndelivered(pending, changes);
+      this.reports.collectOutcomes(pending, changes);
+      this.reports.releaseUndelivered(pending, changes);
     }
     this.leaseExpiry.collect(changes);
     this.timeouts.collect(changes);
-    this.waitingRequests.push(...requests.filter(({ request }) => request.maxJobs > 0));
+    waitingRequests.push(...requests.filter(({ request }) => request.maxJobs > 0));
     // A queued change may cancel a job that the same round delivers.
     if (!isPostponing) {
       this.deliver(round, queuedChanges.length === 0 ? this.early.availableId() : 0);
@@ -629,7 +469,7 @@ export class WorkGroupCoordinator {
       this.onCommitted(changes);
       this.sqs.onCommitted();
       for (const { resolve } of queuedChanges) resolve();
-      this.respondToAll(requests, index);
+      this.responses.respondToAll(requests, index);
       this.supply.onCommitted(changes);
       this.results.waiters.onCommitted(changes);
       this.outbox.check();
@@ -647,116 +487,11 @@ export class WorkGroupCoordinator {
     if (this.isRequested) this.schedule();
   }
 
-  /**
-   * Turns the outcomes that a worker reports into changes, but only for the topics that its request
-   * names.
-   */
-  private collectOutcomes({ request, worker }: PendingRequest, changes: JobChanges): void {
-    const { group, topics, results } = request;
-    const existing = this.options.machine.group(group);
-    if (existing === undefined || results.length === 0) return;
-    const subscribed = [...existing.sharePartitions.values()].filter(({ topic }) =>
-      topics.includes(topic)
-    );
-    const sharePartitions = new Map(
-      subscribed.map((sharePartition) => [sharePartition.number, sharePartition]),
-    );
-    const nowMs = this.options.logTimeMs();
-    const hasSuspects = this.options.level() >= SUSPECT_JOBS_LEVEL;
-    for (const reported of results) {
-      const { sharePartition: number, offset, delivery } = reported;
-      const job = sharePartitions.get(number)?.table.at(offset) ?? null;
-      const { settings } = existing;
-      const result = hasSuspects ? resolveAbandoned(reported, job, settings, changes) : reported;
-      const { outcome, delayMs } = result;
-      const change = changeForOutcome(outcome, job, delivery, {
-        settings,
-        nowMs,
-        delayMs,
-      });
-      if (change === null) continue;
-      changes.add(number, change.kind, offset, offset + 1, change);
-      changes.failures.addResult(result, worker);
-      if (outcome === "done") this.results.addCompletion(group, result, changes);
-      const messages = change.kind === "complete" ? result.completion?.messages : null;
-      if (messages) {
-        changes.steps.add("sent", { sharePartition: number, offset, delivery, messages });
-      }
-    }
-  }
-
-  /**
-   * Releases the jobs of a response that never reached the worker. These jobs are assigned to the
-   * worker, but are missing from the list of running jobs in its request.
-   */
-  private releaseUndelivered({ request, worker }: PendingRequest, changes: JobChanges): void {
-    const { leased, results, sequence } = request;
-    if (leased === null || sequence === 0) return;
-    const keyOf = (job: Delivery) => `${job.sharePartition}/${job.offset}/${job.delivery}`;
-    const reported = new Set([...leased, ...results].map(keyOf));
-    for (const job of worker.jobs) {
-      // An earlier coordinator may have delivered a job in response to any request up to the latest.
-      const isEarlier = job.sequence > 0 ? job.sequence < sequence : !worker.hasSuperseded(request);
-      if (!isEarlier || reported.has(keyOf(job))) continue;
-      this.options.marks?.reach("undelivered_job_released");
-      const { sharePartition, offset, delivery } = job;
-      changes.add(sharePartition, "release", offset, offset + 1, { delivery });
-    }
-  }
-
-  /**
-   * Ends the waiting requests of a worker that may be dead or blocked. They would otherwise receive
-   * the jobs that it has just lost. A worker that can start jobs sends a new request.
-   */
-  private dismissRequestsOf({ key }: Worker): void {
-    for (const pending of this.waitingRequests) {
-      if (pending.worker.key === key) dismiss(pending);
-    }
-  }
-
   private deliver(round: Round, earlyId: number): void {
-    this.serveWaitingRequests(round, earlyId);
+    this.assignment.serveWaitingRequests(round, earlyId);
     this.sqs.serve(round);
     this.supply.endRound(round);
-    if (earlyId > 0 && !round.changes.isEmpty) this.respondEarly(earlyId);
-  }
-
-  private serveWaitingRequests(round: Round, earlyId: number): void {
-    // Hundreds of workers may wait for one message. If a request finds no job, the other requests
-    // with the same `matchKey` are therefore skipped.
-    const exhaustedMatchKeys = new Set<string>();
-    this.limits.beginRound();
-    for (const pending of this.waitingRequests) {
-      const { matchKey, worker, request, jobs } = pending;
-      if (worker.hasSuperseded(request)) dismiss(pending);
-      if (exhaustedMatchKeys.has(matchKey) || pending.isCancelled() || worker.hasLeft) continue;
-      if (pending.isDismissed) continue;
-      pending.earlyId = earlyId > 0 && this.early.accepts(request) ? earlyId : 0;
-      const isJobWithheld = this.assignJobs(pending, round);
-      if (jobs.length === 0 && !isJobWithheld) exhaustedMatchKeys.add(matchKey);
-      // Suspects (see `job_picker.ts`) are never prefetched. A request that only prefetches is
-      // therefore answered at once, and the response tells the worker to stop prefetching.
-      if (isJobWithheld && request.immediate === 0 && worker.mayPrefetch) pending.deadlineMs = 0;
-    }
-  }
-
-  /** Returns whether a job was withheld that another worker could get. */
-  private assignJobs(pending: PendingRequest, round: Round): boolean {
-    const { group: name, maxJobs, immediate } = pending.request;
-    const group = this.options.machine.group(name);
-    if (group === undefined) return false;
-    const wanted = mayPrefetch(group.settings) ? maxJobs : Math.min(maxJobs, immediate ?? maxJobs);
-    if (wanted === 0 || (group.settings.steps && !pending.request.knowsSteps)) return true;
-    const stepAllowance = this.steps.limits.allowance(group, round);
-    if (stepAllowance === 0) this.options.marks?.reach("deliveries_held_back");
-    const allowed = Math.min(wanted, this.limits.allowance(group), stepAllowance);
-    const isJobWithheld = allowed > 0 && this.supply.assign(group, pending, allowed, round);
-    this.limits.recordDeliveries(group, pending.jobs.length);
-    if (stepAllowance === 1 && pending.jobs.length > 0) {
-      this.steps.limits.recordDelivery(group, round);
-    }
-    this.results.addDeliveries(name, pending.jobs, round);
-    return isJobWithheld;
+    if (earlyId > 0 && !round.changes.isEmpty) this.responses.respondEarly(earlyId);
   }
 
   /** Switches to the supply of feature level 3 once the log has that level. */
@@ -806,119 +541,6 @@ export class WorkGroupCoordinator {
     }
   }
 
-  /** Responds to the requests whose jobs may all be sent before the round's entry is committed. */
-  private respondEarly(earlyId: number): void {
-    const isEarly = ({ jobs }: PendingRequest) =>
-      jobs.length > 0 && jobs.every(({ delivery }) => delivery === earlyId);
-    if (!this.waitingRequests.some(isEarly)) return;
-    this.early.recordSent(earlyId);
-    const nowMs = this.options.clock.monotonicMs();
-    for (const pending of this.waitingRequests.splice(0)) {
-      if (!isEarly(pending)) {
-        this.waitingRequests.push(pending);
-        continue;
-      }
-      for (const job of pending.jobs) job.attempt = 1;
-      this.recordDeliveries(pending, nowMs);
-      this.finish(pending, nowMs, true);
-    }
-  }
-
-  private recordDeliveries({ request, worker, jobs }: PendingRequest, sinceMs: number): void {
-    const wallMs = this.options.clock.wallMs();
-    for (const job of jobs) this.recentDeliveries.record(job, worker, wallMs);
-    const leaseMs = this.leaseMsOf(request.group);
-    this.workers.assign(worker, jobs, { sinceMs, sequence: request.sequence, leaseMs });
-  }
-
-  /**
-   * Responds to all requests that are complete. `index` is the log index of the entry that
-   * delivered the jobs.
-   */
-  private respondToAll(requests: readonly PendingRequest[], index: number): void {
-    const nowMs = this.options.clock.monotonicMs();
-    for (const { request } of requests) this.limits.recordEnded(request.group, request.results);
-    for (const pending of requests) if (pending.request.maxJobs === 0) this.finish(pending, nowMs);
-    for (const pending of this.waitingRequests.splice(0)) {
-      if (pending.jobs.length === 0 && nowMs < pending.deadlineMs) {
-        this.waitingRequests.push(pending);
-        continue;
-      }
-      const { request: { group }, jobs } = pending;
-      for (const job of jobs.splice(0)) {
-        const owner = this.options.machine.sharePartition(job.sharePartition);
-        const existing = owner?.table.at(job.offset);
-        job.delivery ||= index;
-        // An earlier entry that appeared to have failed may already have delivered this job.
-        if (existing?.state !== "leased" || existing.deliveryId !== job.delivery) continue;
-        job.attempt = existing.attempts;
-        job.steps = this.steps.deliveredSteps(group, job);
-        jobs.push(job);
-      }
-      this.recordDeliveries(pending, nowMs);
-      if (jobs.length > 0 || nowMs >= pending.deadlineMs) this.finish(pending, nowMs);
-      else this.waitingRequests.push(pending);
-    }
-  }
-
-  private finish(pending: PendingRequest, nowMs: number, isEarly = false): void {
-    const { request, worker, jobs, resolve } = pending;
-    const { group, leased, sequence } = request;
-    const sharePartitions = this.options.machine.sharePartitionsOf(group);
-    const lost = (leased ?? []).filter((reportedJob) => {
-      const sharePartition = sharePartitions.find(({ number }) =>
-        number === reportedJob.sharePartition
-      );
-      const job = sharePartition?.table.at(reportedJob.offset);
-      const isCurrentDelivery = job?.state === "leased" && job.deliveryId === reportedJob.delivery;
-      // Permissions are checked only for the request's topics, and delivery ids can be guessed.
-      const mayHold = isCurrentDelivery && request.topics.includes(sharePartition!.topic);
-      if (mayHold && !this.workers.isLeased(reportedJob)) {
-        const leaseMs = longestLeaseMs(this.options.machine.group(group)!);
-        this.options.marks?.reach("running_job_reclaimed");
-        this.workers.assign(worker, [reportedJob], { sinceMs: nowMs, sequence: 0, leaseMs });
-      }
-      return !isCurrentDelivery;
-    });
-    this.limits.recordEnded(group, lost);
-    this.results.recordProgress(worker, request);
-    if (worker.leavesWith(request) && worker.jobs.size === 0) this.workers.markLeft(worker);
-    // Only a request with sequence number 0 renews the jobs in `leased`. A request for new jobs
-    // lists them only so that lost responses can be detected.
-    const leaseMs = this.announceLease(worker, sequence === 0 ? leased ?? [] : []);
-    // Suspects go only to workers that start them at once.
-    const settings = this.options.machine.group(group)?.settings ?? DEFAULT_WORK_SETTINGS;
-    worker.mayPrefetch = mayPrefetch(settings) && sharePartitions.every(({ table }) => {
-      const dueAtMs = table.earliestMs(SUSPECTS);
-      // Reading the log time takes several clocks, which is too slow for every response.
-      return dueAtMs === Infinity || dueAtMs > this.options.logTimeMs();
-    });
-    resolve({
-      jobs,
-      leaseMs,
-      lost,
-      timeoutMs: settings.timeoutMs,
-      mayPrefetch: worker.mayPrefetch,
-      retries: settings.retries,
-      keepsResults: (settings.keepResultsMs ?? 0) > 0,
-      dead: this.results.deadAmong(request),
-      refused: null,
-      isEarly,
-      highestSequence: 0,
-    });
-  }
-
-  /** Returns the lease length for a response, and records that the worker has received it. */
-  private announceLease({ key, group }: Worker, renewed: readonly Delivery[] = []): number {
-    const leaseMs = this.leaseMsOf(group);
-    this.workers.recordLeaseLength(key, leaseMs, renewed);
-    return leaseMs;
-  }
-
-  private leaseMsOf(group: string): number {
-    return (this.options.machine.group(group)?.settings ?? DEFAULT_WORK_SETTINGS).leaseMs;
-  }
-
   /**
    * Handles a failure to replicate an entry. The supply of jobs is discarded, because the entry may
    * have been committed or may be committed later.
@@ -929,56 +551,31 @@ export class WorkGroupCoordinator {
     this.leaseExpiry.recordFailedProposal();
     this.sqs.onFailed(thrown);
     this.results.waiters.wakeAll();
-    for (const { reject } of [...requests, ...this.waitingRequests.splice(0)]) reject(thrown);
+    for (const { reject } of [...requests, ...this.queues.waitingRequests.splice(0)]) {
+      reject(thrown);
+    }
     // A new request may report an early delivery of that entry, which only its retry would adopt.
-    if (this.early.endRound(false)) this.newRequests.splice(0).forEach((one) => one.reject(thrown));
+    if (this.early.endRound(false)) {
+      this.queues.newRequests.splice(0).forEach((one) => one.reject(thrown));
+    }
   }
 
   private check(): void {
     if (this.options.isOver()) return this.stop();
-    this.deadLetters.check();
-    this.limits.check();
-    this.logTime.check();
-    if (this.backdated.isPending) this.schedule();
-    this.results.check();
-    this.outbox.check();
-    this.restores.check();
-    this.childChecks.check();
+    if (this.isAtRest) this.leaseExpiry.endRest();
+    let needsRound = this.backdated.isPending;
+    for (const collaborator of this.collaborators) if (collaborator.check?.()) needsRound = true;
     if (!this.isRaisingLevel) void this.raiseLevel();
     if (!this.busy) this.followLevel();
-    if (this.isAtRest) this.leaseExpiry.endRest();
     const isSupplyAtRest = this.supply.check(REST_INTERVAL_MS);
-    this.sqs.check();
     this.isAtRest = isSupplyAtRest && !this.deadLetters.hasWork && this.sqs.isAtRest &&
       !this.workers.holdJobs && this.options.machine.outbox.isEmpty &&
-      this.waitingRequests.every(({ request }) => request.maxWaitMs >= LONG_WAIT_MS);
+      this.queues.waitingRequests.every(({ request }) => request.maxWaitMs >= LONG_WAIT_MS);
     const nowMs = this.options.clock.monotonicMs();
-    if (this.isAtRest) this.shortenWaits(nowMs);
-    const hasTimedOutRequest = this.waitingRequests.some(({ deadlineMs }) => deadlineMs <= nowMs);
-    if (this.leaseExpiry.check() || this.timeouts.check() || hasTimedOutRequest) this.schedule();
+    if (this.isAtRest) this.queues.shortenWaits(nowMs, LONGEST_REST_MS);
+    const hasTimedOutRequest = this.queues.waitingRequests.some(({ deadlineMs }) =>
+      deadlineMs <= nowMs
+    );
+    if (needsRound || hasTimedOutRequest) this.schedule();
   }
-
-  /**
-   * Ends the waits that would time out during the next rest. A client would take a late response for
-   * a slow leader, and would then be slower to detect one that hangs.
-   */
-  private shortenWaits(nowMs: number): void {
-    for (const pending of this.waitingRequests) {
-      if (pending.deadlineMs <= nowMs + LONGEST_REST_MS) pending.deadlineMs = nowMs;
-    }
-  }
-}
-
-function dismiss(pending: PendingRequest): void {
-  pending.isDismissed = true;
-  pending.deadlineMs = 0;
-}
-
-function mentionsJobs({ request: { leased, results } }: PendingRequest): boolean {
-  return results.length + (leased?.length ?? 0) > 0;
-}
-
-function notLeaderError(): TrilogError {
-  const message = "Cannot deliver jobs: another broker is now the group's coordinator";
-  return new TrilogError("not_leader", message);
 }

@@ -194,6 +194,10 @@ export class ResultTracker {
     this.timings.forget(group);
   }
 
+  stop(): void {
+    this.waiters.wakeAll();
+  }
+
   /** Wakes the waiters of removed share partitions, and deletes expired results. */
   check(): void {
     const { clock, machine, logTimeMs, time, run } = this.options;

@@ -1,0 +1,54 @@
+/** This module assigns jobs to the waiting requests of workers, within the limits of their groups. */
+
+import { mayPrefetch } from "../limits/group_limits.ts";
+import type { JobSource } from "../dispatch/job_supply.ts";
+import type { Round } from "../dispatch/round.ts";
+import { dismiss, type PendingRequest } from "./request_queues.ts";
+import type { ResponsesOptions } from "./responses.ts";
+
+export interface JobAssignmentOptions extends ResponsesOptions {
+  readonly supply: () => JobSource;
+}
+
+export class JobAssignment {
+  constructor(private readonly options: JobAssignmentOptions) {}
+
+  serveWaitingRequests(round: Round, earlyId: number): void {
+    // Hundreds of workers may wait for one message. If a request finds no job, the other requests
+    // with the same `matchKey` are therefore skipped.
+    const exhaustedMatchKeys = new Set<string>();
+    this.options.limits.beginRound();
+    for (const pending of this.options.queues.waitingRequests) {
+      const { matchKey, worker, request, jobs } = pending;
+      if (worker.hasSuperseded(request)) dismiss(pending);
+      if (exhaustedMatchKeys.has(matchKey) || pending.isCancelled() || worker.hasLeft) continue;
+      if (pending.isDismissed) continue;
+      pending.earlyId = earlyId > 0 && this.options.early.accepts(request) ? earlyId : 0;
+      const isJobWithheld = this.assignJobs(pending, round);
+      if (jobs.length === 0 && !isJobWithheld) exhaustedMatchKeys.add(matchKey);
+      // Suspects (see `job_picker.ts`) are never prefetched. A request that only prefetches is
+      // therefore answered at once, and the response tells the worker to stop prefetching.
+      if (isJobWithheld && request.immediate === 0 && worker.mayPrefetch) pending.deadlineMs = 0;
+    }
+  }
+
+  /** Returns whether a job was withheld that another worker could get. */
+  private assignJobs(pending: PendingRequest, round: Round): boolean {
+    const { group: name, maxJobs, immediate } = pending.request;
+    const group = this.options.machine.group(name);
+    if (group === undefined) return false;
+    const wanted = mayPrefetch(group.settings) ? maxJobs : Math.min(maxJobs, immediate ?? maxJobs);
+    if (wanted === 0 || (group.settings.steps && !pending.request.knowsSteps)) return true;
+    const stepAllowance = this.options.steps.limits.allowance(group, round);
+    if (stepAllowance === 0) this.options.marks?.reach("deliveries_held_back");
+    const allowed = Math.min(wanted, this.options.limits.allowance(group), stepAllowance);
+    const isJobWithheld = allowed > 0 &&
+      this.options.supply().assign(group, pending, allowed, round);
+    this.options.limits.recordDeliveries(group, pending.jobs.length);
+    if (stepAllowance === 1 && pending.jobs.length > 0) {
+      this.options.steps.limits.recordDelivery(group, round);
+    }
+    this.options.results.addDeliveries(name, pending.jobs, round);
+    return isJobWithheld;
+  }
+}

@@ -1,0 +1,136 @@
+/** This module accepts the requests of workers, detects retries, and queues them for a round. */
+
+import type { Delivery, WorkRequest, WorkResponse } from "../../../protocol/work.ts";
+import { countFittingResults } from "../failures/failure_batch.ts";
+import { type GroupRegistration } from "../group_registration.ts";
+import { Worker, workerKeyOf } from "../dispatch/workers.ts";
+import { type RecentRequests } from "../recent_activity.ts";
+import { LONG_WAIT_MS } from "./request_queues.ts";
+import type { Responses, ResponsesOptions } from "./responses.ts";
+
+export interface RequestIntakeOptions extends ResponsesOptions {
+  readonly responses: Responses;
+  readonly registration: GroupRegistration;
+  readonly recentRequests: RecentRequests;
+  readonly isAtRest: () => boolean;
+  readonly wake: () => void;
+  readonly schedule: () => void;
+  readonly requireRunning: () => void;
+}
+
+export class RequestIntake {
+  constructor(private readonly options: RequestIntakeOptions) {}
+
+  /**
+   * Handles a worker's request. `isCancelled` returns whether the worker has stopped waiting for the
+   * response.
+   */
+  async work(
+    request: WorkRequest,
+    host: string,
+    isCancelled: () => boolean = () => false,
+  ): Promise<WorkResponse> {
+    const { group, worker: id, client, sequence } = request;
+    const nowMs = this.options.clock.monotonicMs();
+    const key = workerKeyOf(group, id);
+    const worker = this.options.workers.recordContact(
+      key,
+      nowMs,
+      () =>
+        this.options.queues.waitingWorker(key) ??
+          new Worker(id, group, client, host, request.acceptsEarly),
+    );
+    const highestSequence = worker.sequenceReaching(request);
+    if (sequence > 0 && worker.lastResponse?.sequence === sequence) {
+      this.options.marks?.reach("work_request_repeated");
+      const cached = await worker.lastResponse.response;
+      // Since that response, its jobs may have been released, and the lease may have been shortened.
+      const jobs = cached.jobs.filter((job) =>
+        this.options.workers.leaseOf(job)?.delivery === job.delivery
+      );
+      return {
+        ...cached,
+        jobs,
+        leaseMs: this.options.responses.announceLease(worker),
+        highestSequence,
+      };
+    }
+    worker.recordSequence(request);
+    const response = this.enqueueRequest(
+      this.options.results.validated(request),
+      worker,
+      isCancelled,
+    );
+    if (sequence > 0 && request.maxJobs > 0 && !worker.hasSuperseded(request)) {
+      worker.lastResponse = { sequence, response };
+    }
+    try {
+      return highestSequence === 0 ? await response : { ...await response, highestSequence };
+    } catch (thrown) {
+      // A failed response is not cached, so a retry is processed again.
+      if (worker.lastResponse?.response === response) worker.lastResponse = null;
+      throw thrown;
+    }
+  }
+
+  private async enqueueRequest(
+    request: WorkRequest,
+    worker: Worker,
+    isCancelled: () => boolean,
+  ): Promise<WorkResponse> {
+    const count = countFittingResults(request.results);
+    if (count < request.results.length) {
+      // The errors and values do not fit into one entry, so the first outcomes are reported separately.
+      this.options.marks?.reach("outcomes_split");
+      const first = {
+        results: request.results.slice(0, count),
+        sequence: 0,
+        maxJobs: 0,
+        leased: null,
+      };
+      const { dead } = await this.enqueueRequest({ ...request, ...first }, worker, isCancelled);
+      const remainder = { ...request, results: request.results.slice(count) };
+      const response = await this.enqueueRequest(remainder, worker, isCancelled);
+      return {
+        ...response,
+        dead: dead === null ? response.dead : [...dead, ...response.dead ?? []],
+      };
+    }
+    await this.options.registration.prepare(request);
+    this.options.steps.requireSupport(request);
+    const unrecorded = this.options.early.unrecorded(request);
+    if (unrecorded.length > 0) await this.adopt(worker, unrecorded);
+    if (request.maxJobs > 0 && this.options.early.accepts(request)) {
+      void this.options.early.keepConfirmed();
+    }
+    if (!this.options.isAtRest() || request.maxWaitMs < LONG_WAIT_MS) this.options.wake();
+    this.options.requireRunning();
+    return await new Promise<WorkResponse>((resolve, reject) => {
+      const deadlineMs = this.options.clock.monotonicMs() + request.maxWaitMs;
+      const { group, topics, partitionRefs } = request;
+      if (request.maxJobs > 0) this.options.recentRequests.record(group);
+      const matchKey = request.maxJobs > 0 ? JSON.stringify([group, topics, partitionRefs]) : "";
+      this.options.queues.newRequests.push({
+        request,
+        matchKey,
+        worker,
+        deadlineMs,
+        isCancelled,
+        jobs: [],
+        bytes: 0,
+        resolve,
+        reject,
+      });
+      this.options.schedule();
+    });
+  }
+
+  /** Records the early deliveries whose entry was lost, and gives their leases to the worker. */
+  private async adopt(worker: Worker, deliveries: readonly Delivery[]): Promise<void> {
+    const adopted = await this.options.early.adopt(worker.group, deliveries);
+    const sinceMs = this.options.clock.monotonicMs();
+    const leaseMs = this.options.responses.leaseMsOf(worker.group);
+    if (adopted.length > 0) this.options.marks?.reach("early_delivery_adopted");
+    this.options.workers.assign(worker, adopted, { sinceMs, sequence: 0, leaseMs });
+  }
+}

@@ -1,0 +1,148 @@
+/** This module responds to the requests of workers, and records the leases that they receive. */
+
+import type { Delivery } from "../../../protocol/work.ts";
+import { type GroupLimits, mayPrefetch } from "../limits/group_limits.ts";
+import type { RecentDeliveries, Worker, Workers } from "../dispatch/workers.ts";
+import { classesOfQueues } from "../table/job_states.ts";
+import { type EarlyDelivery } from "../dispatch/early_delivery.ts";
+import type { CoordinatorLeadership } from "../../leadership.ts";
+import { longestLeaseMs } from "../../machine.ts";
+import { type ResultTracker } from "../results/result_tracker.ts";
+import { type StepTracker } from "../steps/step_tracker.ts";
+import { DEFAULT_WORK_SETTINGS } from "../work_rules.ts";
+import type { PendingRequest, RequestQueues } from "./request_queues.ts";
+
+export interface ResponsesOptions extends CoordinatorLeadership {
+  readonly queues: RequestQueues;
+  readonly workers: Workers;
+  readonly recentDeliveries: RecentDeliveries;
+  readonly early: EarlyDelivery;
+  readonly limits: GroupLimits;
+  readonly results: ResultTracker;
+  readonly steps: StepTracker;
+}
+
+const SUSPECTS = classesOfQueues("suspect");
+
+export class Responses {
+  constructor(private readonly options: ResponsesOptions) {}
+
+  /** Responds to the requests whose jobs may all be sent before the round's entry is committed. */
+  respondEarly(earlyId: number): void {
+    const isEarly = ({ jobs }: PendingRequest) =>
+      jobs.length > 0 && jobs.every(({ delivery }) => delivery === earlyId);
+    if (!this.options.queues.waitingRequests.some(isEarly)) return;
+    this.options.early.recordSent(earlyId);
+    const nowMs = this.options.clock.monotonicMs();
+    for (const pending of this.options.queues.waitingRequests.splice(0)) {
+      if (!isEarly(pending)) {
+        this.options.queues.waitingRequests.push(pending);
+        continue;
+      }
+      for (const job of pending.jobs) job.attempt = 1;
+      this.recordDeliveries(pending, nowMs);
+      this.finish(pending, nowMs, true);
+    }
+  }
+
+  private recordDeliveries({ request, worker, jobs }: PendingRequest, sinceMs: number): void {
+    const wallMs = this.options.clock.wallMs();
+    for (const job of jobs) this.options.recentDeliveries.record(job, worker, wallMs);
+    const leaseMs = this.leaseMsOf(request.group);
+    this.options.workers.assign(worker, jobs, { sinceMs, sequence: request.sequence, leaseMs });
+  }
+
+  /**
+   * Responds to all requests that are complete. `index` is the log index of the entry that
+   * delivered the jobs.
+   */
+  respondToAll(requests: readonly PendingRequest[], index: number): void {
+    const nowMs = this.options.clock.monotonicMs();
+    for (const { request } of requests) {
+      this.options.limits.recordEnded(request.group, request.results);
+    }
+    for (const pending of requests) if (pending.request.maxJobs === 0) this.finish(pending, nowMs);
+    for (const pending of this.options.queues.waitingRequests.splice(0)) {
+      if (pending.jobs.length === 0 && nowMs < pending.deadlineMs) {
+        this.options.queues.waitingRequests.push(pending);
+        continue;
+      }
+      const { request: { group }, jobs } = pending;
+      for (const job of jobs.splice(0)) {
+        const owner = this.options.machine.sharePartition(job.sharePartition);
+        const existing = owner?.table.at(job.offset);
+        job.delivery ||= index;
+        // An earlier entry that appeared to have failed may already have delivered this job.
+        if (existing?.state !== "leased" || existing.deliveryId !== job.delivery) continue;
+        job.attempt = existing.attempts;
+        job.steps = this.options.steps.deliveredSteps(group, job);
+        jobs.push(job);
+      }
+      this.recordDeliveries(pending, nowMs);
+      if (jobs.length > 0 || nowMs >= pending.deadlineMs) this.finish(pending, nowMs);
+      else this.options.queues.waitingRequests.push(pending);
+    }
+  }
+
+  private finish(pending: PendingRequest, nowMs: number, isEarly = false): void {
+    const { request, worker, jobs, resolve } = pending;
+    const { group, leased, sequence } = request;
+    const sharePartitions = this.options.machine.sharePartitionsOf(group);
+    const lost = (leased ?? []).filter((reportedJob) => {
+      const sharePartition = sharePartitions.find(({ number }) =>
+        number === reportedJob.sharePartition
+      );
+      const job = sharePartition?.table.at(reportedJob.offset);
+      const isCurrentDelivery = job?.state === "leased" && job.deliveryId === reportedJob.delivery;
+      // Permissions are checked only for the request's topics, and delivery ids can be guessed.
+      const mayHold = isCurrentDelivery && request.topics.includes(sharePartition!.topic);
+      if (mayHold && !this.options.workers.isLeased(reportedJob)) {
+        const leaseMs = longestLeaseMs(this.options.machine.group(group)!);
+        this.options.marks?.reach("running_job_reclaimed");
+        this.options.workers.assign(worker, [reportedJob], {
+          sinceMs: nowMs,
+          sequence: 0,
+          leaseMs,
+        });
+      }
+      return !isCurrentDelivery;
+    });
+    this.options.limits.recordEnded(group, lost);
+    this.options.results.recordProgress(worker, request);
+    if (worker.leavesWith(request) && worker.jobs.size === 0) this.options.workers.markLeft(worker);
+    // Only a request with sequence number 0 renews the jobs in `leased`. A request for new jobs
+    // lists them only so that lost responses can be detected.
+    const leaseMs = this.announceLease(worker, sequence === 0 ? leased ?? [] : []);
+    // Suspects go only to workers that start them at once.
+    const settings = this.options.machine.group(group)?.settings ?? DEFAULT_WORK_SETTINGS;
+    worker.mayPrefetch = mayPrefetch(settings) && sharePartitions.every(({ table }) => {
+      const dueAtMs = table.earliestMs(SUSPECTS);
+      // Reading the log time takes several clocks, which is too slow for every response.
+      return dueAtMs === Infinity || dueAtMs > this.options.logTimeMs();
+    });
+    resolve({
+      jobs,
+      leaseMs,
+      lost,
+      timeoutMs: settings.timeoutMs,
+      mayPrefetch: worker.mayPrefetch,
+      retries: settings.retries,
+      keepsResults: (settings.keepResultsMs ?? 0) > 0,
+      dead: this.options.results.deadAmong(request),
+      refused: null,
+      isEarly,
+      highestSequence: 0,
+    });
+  }
+
+  /** Returns the lease length for a response, and records that the worker has received it. */
+  announceLease({ key, group }: Worker, renewed: readonly Delivery[] = []): number {
+    const leaseMs = this.leaseMsOf(group);
+    this.options.workers.recordLeaseLength(key, leaseMs, renewed);
+    return leaseMs;
+  }
+
+  leaseMsOf(group: string): number {
+    return (this.options.machine.group(group)?.settings ?? DEFAULT_WORK_SETTINGS).leaseMs;
+  }
+}

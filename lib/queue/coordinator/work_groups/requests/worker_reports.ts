@@ -1,0 +1,80 @@
+/** This module turns what workers report about their jobs into the changes of a round. */
+
+import { SUSPECT_JOBS_LEVEL } from "../../../../base/levels.ts";
+import type { Delivery } from "../../../protocol/work.ts";
+import { JobChanges } from "../table/changes.ts";
+import { changeForOutcome, resolveAbandoned } from "../failures/retries.ts";
+import type { CoordinatorLeadership } from "../../leadership.ts";
+import { type ResultTracker } from "../results/result_tracker.ts";
+import type { PendingRequest } from "./request_queues.ts";
+
+export interface WorkerReportsOptions extends CoordinatorLeadership {
+  readonly results: ResultTracker;
+  /** Returns the feature level of the coordinator partition. */
+  readonly level: () => number;
+}
+
+export class WorkerReports {
+  constructor(private readonly options: WorkerReportsOptions) {}
+
+  /**
+   * Turns the outcomes that a worker reports into changes, but only for the topics that its request
+   * names.
+   */
+  collectOutcomes({ request, worker }: PendingRequest, changes: JobChanges): void {
+    const { group, topics, results } = request;
+    const existing = this.options.machine.group(group);
+    if (existing === undefined || results.length === 0) return;
+    const subscribed = [...existing.sharePartitions.values()].filter(({ topic }) =>
+      topics.includes(topic)
+    );
+    const sharePartitions = new Map(
+      subscribed.map((sharePartition) => [sharePartition.number, sharePartition]),
+    );
+    const nowMs = this.options.logTimeMs();
+    const hasSuspects = this.options.level() >= SUSPECT_JOBS_LEVEL;
+    for (const reported of results) {
+      const { sharePartition: number, offset, delivery } = reported;
+      const job = sharePartitions.get(number)?.table.at(offset) ?? null;
+      const { settings } = existing;
+      const result = hasSuspects ? resolveAbandoned(reported, job, settings, changes) : reported;
+      const { outcome, delayMs } = result;
+      const change = changeForOutcome(outcome, job, delivery, {
+        settings,
+        nowMs,
+        delayMs,
+      });
+      if (change === null) continue;
+      changes.add(number, change.kind, offset, offset + 1, change);
+      changes.failures.addResult(result, worker);
+      if (outcome === "done") this.options.results.addCompletion(group, result, changes);
+      const messages = change.kind === "complete" ? result.completion?.messages : null;
+      if (messages) {
+        changes.steps.add("sent", { sharePartition: number, offset, delivery, messages });
+      }
+    }
+  }
+
+  /**
+   * Releases the jobs of a response that never reached the worker. These jobs are assigned to the
+   * worker, but are missing from the list of running jobs in its request.
+   */
+  releaseUndelivered({ request, worker }: PendingRequest, changes: JobChanges): void {
+    const { leased, results, sequence } = request;
+    if (leased === null || sequence === 0) return;
+    const keyOf = (job: Delivery) => `${job.sharePartition}/${job.offset}/${job.delivery}`;
+    const reported = new Set([...leased, ...results].map(keyOf));
+    for (const job of worker.jobs) {
+      // An earlier coordinator may have delivered a job in response to any request up to the latest.
+      const isEarlier = job.sequence > 0 ? job.sequence < sequence : !worker.hasSuperseded(request);
+      if (!isEarlier || reported.has(keyOf(job))) continue;
+      this.options.marks?.reach("undelivered_job_released");
+      const { sharePartition, offset, delivery } = job;
+      changes.add(sharePartition, "release", offset, offset + 1, { delivery });
+    }
+  }
+}
+
+export function mentionsJobs({ request: { leased, results } }: PendingRequest): boolean {
+  return results.length + (leased?.length ?? 0) > 0;
+}
