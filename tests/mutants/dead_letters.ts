@@ -10,7 +10,7 @@ const SQS = ["tests/queue/sqs/dead_letters_test.ts"];
 export const deadLetterMutants: readonly Mutant[] = [
   {
     name: "group-deleted-before-letters",
-    file: "lib/queue/coordinator/work_groups/coordinator.ts",
+    file: "lib/queue/coordinator/work_groups/removal_guard.ts",
     find: "if (obstacle) throw",
     put: "if (false) throw",
     breaks: "Deleting or resetting a group loses the dead letters in transit.",
@@ -19,7 +19,7 @@ export const deadLetterMutants: readonly Mutant[] = [
   },
   {
     name: "topic-deleted-before-letters",
-    file: "lib/queue/manager/manager.ts",
+    file: "lib/queue/manager/topic_service.ts",
     find: "await this.prepareDeletion(request, call);",
     put: "",
     breaks: "Deleting a topic loses the dead letters in transit.",

@@ -49,7 +49,7 @@ export const earlyDeliveryMutants: readonly Mutant[] = [
   },
   {
     name: "lost-delivery-is-not-adopted",
-    file: `${FOLDER}/coordinator.ts`,
+    file: "lib/queue/coordinator/work_groups/requests/request_intake.ts",
     find: "if (unrecorded.length > 0) await",
     put: "if (false) await",
     breaks: "The outcome of a job is ignored, and its attempt is not counted.",

@@ -33,7 +33,7 @@ export const idleQueueMutants: readonly Mutant[] = [
   {
     name: "resting-coordinator-answers-late",
     file: "lib/queue/coordinator/work_groups/coordinator.ts",
-    find: "if (this.isAtRest) this.shortenWaits(nowMs);",
+    find: "if (this.isAtRest) this.queues.shortenWaits(nowMs, LONGEST_REST_MS);",
     put: "",
     breaks: "A client with idle workers needs a second to detect a leader that hangs.",
     killers: [LOST_POLLS],

@@ -26,7 +26,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   {
     name: "errors-overflow-their-entry",
     file: `${FOLDER}/coordinator.ts`,
-    find: "splice(0, countFitting(this.newRequests, writeBytes))",
+    find: "splice(0, countFitting(newRequests, writeBytes))",
     put: "splice(0)",
     breaks: "Errors are lost when many workers report failures at once.",
     killers: FAILURES,

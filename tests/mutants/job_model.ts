@@ -53,7 +53,7 @@ export const jobModelMutants: readonly Mutant[] = [
   },
   {
     name: "leaving-worker-is-served",
-    file: `${CODE}/coordinator.ts`,
+    file: "lib/queue/coordinator/work_groups/requests/job_assignment.ts",
     find: "if (worker.hasSuperseded(request)) dismiss(pending);",
     put: "",
     breaks: "A worker gets a job in the round in which it leaves, and never runs or releases it.",

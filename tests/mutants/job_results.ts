@@ -89,8 +89,8 @@ export const jobResultMutants: readonly Mutant[] = [
   },
   {
     name: "progress-is-not-recorded",
-    file: `${GROUPS}/coordinator.ts`,
-    find: "this.results.recordProgress(worker, request);",
+    file: "lib/queue/coordinator/work_groups/requests/responses.ts",
+    find: "this.options.results.recordProgress(worker, request);",
     put: "",
     breaks: "A running job shows no progress.",
     ...MODEL,

@@ -14,8 +14,8 @@ export const leakMutants: readonly Mutant[] = [
   {
     name: "deleted-group-keeps-its-orphan-time",
     file: "lib/queue/coordinator/work_groups/coordinator.ts",
-    find: "    this.leaseExpiry.forget(group);\n",
-    put: "",
+    find: "collaborator.forget?.(group);",
+    put: "collaborator === this.leaseExpiry || collaborator.forget?.(group);",
     breaks: "A coordinator keeps an entry for every work group that it has ever had.",
     killers: ["tests/queue/work_groups/leases_test.ts"],
   },

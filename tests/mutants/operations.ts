@@ -19,7 +19,7 @@ export const operationsMutants: readonly Mutant[] = [
   },
   {
     name: "uncommitted-vote-shown",
-    file: "lib/queue/manager/manager.ts",
+    file: "lib/queue/manager/cluster_views.ts",
     find: "pending.includes(member.replicaId)",
     put: "false",
     breaks: "The status shows three voting managers while the first one is still needed.",

@@ -70,7 +70,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "worker-adopts-job-of-other-topic",
-    file: "lib/queue/coordinator/work_groups/coordinator.ts",
+    file: "lib/queue/coordinator/work_groups/requests/responses.ts",
     find: " && request.topics.includes(sharePartition!.topic);",
     put: ";",
     breaks: "After a failover, a user releases a running job of a topic that it may not consume.",
@@ -127,7 +127,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "waiting-worker-outlives-grant",
-    file: "lib/queue/coordinator/service/coordinator_service.ts",
+    file: "lib/queue/coordinator/service/work_group_service.ts",
     find: "call.signal.aborted) || isRevoked()",
     put: "call.signal.aborted)",
     breaks: "A worker that waits gets a job that was produced after its grant was revoked.",

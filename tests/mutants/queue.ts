@@ -46,7 +46,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "undecided-offset-told",
-    file: "lib/queue/coordinator/service/coordinator_service.ts",
+    file: "lib/queue/coordinator/service/committed_offset_service.ts",
     find:
       "undecided = kept !== null && pendingOffsets.has(partitionRef.raftGroupId, owners.group!)",
     put: "undecided = kept !== null && !pendingOffsets",
@@ -489,7 +489,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "any-response-shortens-leases",
-    file: "lib/queue/coordinator/work_groups/coordinator.ts",
+    file: "lib/queue/coordinator/work_groups/requests/responses.ts",
     find: "sequence === 0 ? leased ?? [] : []",
     put: "[...worker.jobs.values()]",
     breaks: "A job's lease expires earlier than the time that its worker was given.",

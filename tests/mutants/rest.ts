@@ -75,15 +75,15 @@ export const restMutants: readonly Mutant[] = [
   },
   {
     name: "long-wait-forgets-the-sequence",
-    file: "lib/queue/coordinator/work_groups/coordinator.ts",
-    find: "this.waitingWorker(key) ?? ",
+    file: "lib/queue/coordinator/work_groups/requests/request_intake.ts",
+    find: "this.options.queues.waitingWorker(key) ??",
     put: "",
     breaks: "A poll that has waited for longer than a lease cannot be ended by a later one.",
     killers: [IDENTIFIED],
   },
   {
     name: "earlier-delivery-hides-a-lost-one",
-    file: "lib/queue/coordinator/work_groups/coordinator.ts",
+    file: "lib/queue/coordinator/work_groups/requests/worker_reports.ts",
     find: "${job.offset}/${job.delivery}`",
     put: "${job.offset}`",
     breaks: "A job of a lost response stays leased if the worker still lists its earlier delivery.",

@@ -98,7 +98,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     name: "new-cluster-refuses-store",
-    file: "lib/queue/manager/manager.ts",
+    file: "lib/queue/manager/topic_service.ts",
     find: "    requireClusterId(machine.state, act);\n",
     put: "",
     breaks: "The first call to a new cluster fails because of its feature level.",

@@ -49,7 +49,7 @@ export const unreportedMutants: readonly Mutant[] = [
   },
   {
     name: "silent-worker-gets-its-jobs-again",
-    file: `${CODE}/coordinator.ts`,
+    file: "lib/queue/coordinator/work_groups/requests/request_queues.ts",
     find: "if (pending.worker.key === key) dismiss(pending);",
     put: "",
     breaks: "The long poll of a dead worker receives a suspect, which then loses an attempt.",

@@ -68,7 +68,7 @@ export const nextRelease: readonly Patch[] = [
     put: '    case "commit_again":\n    case "commit":\n',
   },
   {
-    file: "lib/queue/coordinator/service/coordinator_service.ts",
+    file: "lib/queue/coordinator/service/committed_offset_service.ts",
     find: "changeOffset(leadership.offsetManager, partitionRef, command)",
     put:
       "changeOffset(leadership.offsetManager, partitionRef, coordinatorPartition.replica.level >= " +

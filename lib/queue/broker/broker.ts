@@ -82,10 +82,8 @@ import { collectOffsetMetrics } from "./monitoring/offset_metrics.ts";
 import { responsePathOf } from "./fetch/response_path.ts";
 import { FinishedMessages } from "./retention/finished_messages.ts";
 import { offsetMethods } from "../coordinator/service/offset_service.ts";
-import {
-  CoordinatorService,
-  type CoordinatorServiceOptions,
-} from "../coordinator/service/coordinator_service.ts";
+import { CoordinatorService } from "../coordinator/service/coordinator_service.ts";
+import type { CoordinatorServiceOptions } from "../coordinator/service/leaderships.ts";
 import { Hosting } from "./replicas/hosting.ts";
 import { JobIds } from "./produce/job_ids.ts";
 import { newValidationMutex } from "./produce/large_batches.ts";
@@ -220,7 +218,7 @@ export class Broker {
     this.retention = new Retention({ clock: settledClock, logger, random, marks: options.marks });
     const finishedOffsets = new FinishedOffsets(this.coordinatorLink);
     this.finishedMessages = new FinishedMessages(finishedOffsets, clock, logger);
-    this.offsetCleaner = new OffsetCleaner(queue, this.coordinators, logger);
+    this.offsetCleaner = new OffsetCleaner(queue, this.coordinators.offsets, logger);
     this.jobIds = new JobIds(this.coordinatorLink, () => this.knownLevel(), this.metrics, logger);
     this.logStarts = new LogStarts(caller, logger);
     this.witnesses = new LinkWitnesses(peers, caller, this.assignments);

@@ -110,7 +110,7 @@ Deno.test("a new coordinator gives a running job only to a worker of the job's t
     const request = { sequence: 1, maxJobs: 1, maxWaitMs: 2_000 };
     const { jobs: leased } = await root.work("mail", ["orders"], request);
     const partition = coordinatorPartitionOf("mail");
-    broker.coordinators.stopCoordinators(
+    broker.coordinators.leaderships.stopCoordinators(
       broker.servedReplica(protocol.COORDINATOR_TOPIC, partition),
     );
     await other.work("mail", ["other"], { worker: "w", leased });

@@ -165,7 +165,7 @@ Deno.test("FIFO queues: a release that arrives with the retry does not reveal it
   await queue.receive({ attemptId: "attempt" });
   // The release is served while the retry's entry is still to be written.
   const { broker, served } = queue.coordinator();
-  const { sqs: dispatcher } = broker.broker.coordinators.leaderships.get(served).work;
+  const { sqs: dispatcher } = broker.broker.coordinators.leaderships.all.get(served).work;
   const { change } = dispatcher;
   dispatcher.change = async (...request) => {
     dispatcher.change = change;

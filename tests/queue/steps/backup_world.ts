@@ -13,7 +13,7 @@ export function leaderOf(world: World, group: string) {
   for (const server of world.cluster.deployment.brokers) {
     const served = server.broker?.servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf(group));
     if (!server.running || !served?.replica.isLeader) continue;
-    const { work } = server.broker.coordinators.leaderships.get(served) ?? {};
+    const { work } = server.broker.coordinators.leaderships.all.get(served) ?? {};
     return { server, machine: served.machine, transport: work?.outbox.options.transport };
   }
 }

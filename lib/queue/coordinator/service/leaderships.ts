@@ -1,0 +1,210 @@
+/** This module starts and stops the coordinators of a coordinator partition for each term as its leader. */
+
+import { type Clock, withWallTime } from "../../../base/clock.ts";
+import type { Logger } from "../../../base/logger.ts";
+import { backdatedCommands } from "../../../consensus/multiraft/backdated_entries.ts";
+import type { Call } from "../../../consensus/net/rpc.ts";
+import type { Access } from "../../access/access.ts";
+import type { PartitionRequest } from "../../client/connection/access.ts";
+import type { Client } from "../../client/client.ts";
+import {
+  WorkGroupCoordinator,
+  type WorkGroupCoordinatorOptions,
+} from "../work_groups/coordinator.ts";
+import { MembershipService } from "../consumer_groups/membership_service.ts";
+import { OffsetManager } from "../consumer_groups/offset_manager.ts";
+import { Scheduler } from "../schedules/scheduler.ts";
+import { TransactionCoordinator } from "../transactions/coordinator.ts";
+import { ScanBudget } from "../work_groups/dispatch/scan_budget.ts";
+import {
+  closeTransactionsMethod,
+  exportOffsetsMethod,
+  type Method,
+  type PartitionRef,
+} from "../../protocol/mod.ts";
+import type { Handlers } from "../../protocol/calls.ts";
+import { verifyPartition } from "./transaction_status.ts";
+import { outboxTransport } from "./outbox_transport.ts";
+import { QueueMessages } from "./queue_messages.ts";
+import type { CoordinatorPartition } from "./coordinator_partition.ts";
+import { roomForResults } from "./step_space.ts";
+import type { ServerLimits } from "../../../base/server_limits.ts";
+import type { Marks } from "../../../base/marks.ts";
+
+export interface CoordinatorServiceOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly marks?: Marks | undefined;
+  readonly access: Access;
+  readonly queue: Client;
+  readonly rpc: Handlers<Call>;
+  readonly limits: ServerLimits;
+  readonly afterRound?: WorkGroupCoordinatorOptions["afterRound"];
+  /** Returns the cluster's feature level, or null if it is not known yet. */
+  readonly clusterLevel: () => number | null;
+  /** Returns the coordinator partitions that have a replica on this broker. */
+  readonly coordinatorPartitions: () => Iterable<CoordinatorPartition>;
+  /**
+   * Returns the coordinator partition that a request addresses. Throws `unknown_group` if this
+   * broker has no replica of it.
+   */
+  readonly coordinatorPartition: (raftGroupId: string, epoch: number) => CoordinatorPartition;
+}
+
+const REQUEST_MS = 5_000;
+const CLOSE_MS = 2_500;
+
+/** The coordinators of one coordinator partition during one term as its leader. */
+export interface Leadership {
+  readonly term: number;
+  readonly offsetManager: OffsetManager;
+  readonly groupCoordinator: MembershipService;
+  readonly transactions: TransactionCoordinator;
+  readonly scheduler: Scheduler;
+  /** The work group coordinator. It is null until there is a work group or a request about one. */
+  work: WorkGroupCoordinator | null;
+}
+
+export class Leaderships {
+  readonly all = new Map<CoordinatorPartition, Leadership>();
+  private readonly scanBudget: ScanBudget;
+
+  constructor(private readonly options: CoordinatorServiceOptions) {
+    this.scanBudget = new ScanBudget(options.clock);
+  }
+
+  /**
+   * Returns the coordinators of the current term, and starts them if necessary. Their state
+   * includes every write that was acknowledged before this call.
+   */
+  async leadership(coordinatorPartition: CoordinatorPartition): Promise<Leadership> {
+    coordinatorPartition.requireLeader("ask");
+    const { replica } = coordinatorPartition;
+    const existing = this.all.get(coordinatorPartition);
+    if (existing?.term === replica.raft.term) return existing;
+    await replica.readBarrier();
+    coordinatorPartition.requireLeader("ask");
+    const { term } = replica.raft;
+    const current = this.all.get(coordinatorPartition);
+    if (current?.term === term) return current;
+    if (current !== undefined) this.stopCoordinators(coordinatorPartition);
+    const leadership = this.startCoordinators(coordinatorPartition, term);
+    this.all.set(coordinatorPartition, leadership);
+    return leadership;
+  }
+
+  async coordinator(
+    coordinatorPartition: CoordinatorPartition,
+  ): Promise<WorkGroupCoordinator> {
+    const leadership = await this.leadership(coordinatorPartition);
+    return leadership.work ??= this.newWorkCoordinator(coordinatorPartition, leadership.term);
+  }
+
+  /** Returns the context that all coordinators of one term share. */
+  private contextOf(coordinatorPartition: CoordinatorPartition, term: number) {
+    const { replica } = coordinatorPartition;
+    return {
+      clock: this.options.clock,
+      logger: this.options.logger,
+      marks: this.options.marks,
+      machine: coordinatorPartition.machine,
+      coordinatorPartition: coordinatorPartition.partition,
+      term,
+      isOver: () => !coordinatorPartition.leadsIn(term),
+      logTimeMs: () => replica.logTimeMs(),
+      time: replica.time,
+      propose: (command: Uint8Array) => replica.propose(command),
+    };
+  }
+
+  private startCoordinators(coordinatorPartition: CoordinatorPartition, term: number): Leadership {
+    const { access, queue } = this.options;
+    const context = this.contextOf(coordinatorPartition, term);
+    const callPartition = <Request extends PartitionRequest, Reply>(
+      { topic, partition, raftGroupId }: PartitionRef,
+      method: Method<Request, Reply>,
+      request: Omit<Request, keyof PartitionRequest>,
+      deadlineMs: number,
+    ) =>
+      queue.partitionRequest(topic, partition, method, request, {
+        deadlineMs,
+        pin: { raftGroupId },
+      });
+    const clusterLevel = () =>
+      Math.max(coordinatorPartition.replica.level, this.options.clusterLevel() ?? 0);
+    const groupCoordinator = new MembershipService({
+      ...context,
+      clock: withWallTime(context.clock, () => context.time.settledMs()),
+      epoch: coordinatorPartition.epoch,
+      clusterLevel,
+      barrier: () => coordinatorPartition.replica.readBarrier(),
+      managers: queue.managers,
+      requireConsume: (call, topic) => access.authorize(call.principal, "consume", topic),
+      mayConsume: (call, topic) => access.allows(call.principal, "consume", topic),
+    });
+    const offsetManager = new OffsetManager({
+      ...context,
+      exportedOffsets: (topicPartition) =>
+        callPartition(
+          topicPartition,
+          exportOffsetsMethod,
+          { coordinatorPartition: coordinatorPartition.partition },
+          REQUEST_MS,
+        ),
+    });
+    const transactions = new TransactionCoordinator({
+      ...context,
+      random: queue.random,
+      ensureImported: (topicPartition) => offsetManager.ensureImported(topicPartition),
+      close: (topicPartition, ended) =>
+        callPartition(topicPartition, closeTransactionsMethod, { ended }, CLOSE_MS),
+      outcomeOf: async (producer) =>
+        (await verifyPartition(queue, { ...producer, partitionRef: coordinatorPartition })).ended,
+    });
+    // The work group coordinator starts even if no worker connects, because it copies dead jobs to
+    // the dead-letter topic and reports metrics.
+    const work = coordinatorPartition.machine.hasWork
+      ? this.newWorkCoordinator(coordinatorPartition, term)
+      : null;
+    const scheduler = new Scheduler({ ...context, queue, clusterLevel });
+    return { term, offsetManager, groupCoordinator, transactions, scheduler, work };
+  }
+
+  private newWorkCoordinator(
+    coordinatorPartition: CoordinatorPartition,
+    term: number,
+  ): WorkGroupCoordinator {
+    const { replica } = coordinatorPartition;
+    const coordinator = new WorkGroupCoordinator({
+      ...this.contextOf(coordinatorPartition, term),
+      messages: new QueueMessages(this.options.queue, this.options.limits.scanBytes),
+      transport: outboxTransport(this.options.queue, coordinatorPartition),
+      scanBudget: this.scanBudget,
+      afterRound: this.options.afterRound,
+      level: () => replica.level,
+      clusterLevel: () => this.options.clusterLevel() ?? replica.level,
+      barrier: () => replica.mayReadLocally ? Promise.resolve() : replica.readBarrier(),
+      valueRoomBytes: () => roomForResults(coordinatorPartition),
+      backdatedCommands: (step) => backdatedCommands(replica, step),
+      propose: async (command) => {
+        const { id, response } = await replica.propose(command);
+        return { index: id.index, response };
+      },
+    });
+    // The next leader's first entry sends the waiting requests on sooner than a periodic check.
+    const stopListening = replica.onApplied(() => {
+      if (coordinatorPartition.leadsIn(term)) return;
+      stopListening();
+      coordinator.stop();
+    });
+    return coordinator;
+  }
+
+  stopCoordinators(coordinatorPartition: CoordinatorPartition): void {
+    const { work, groupCoordinator, transactions } = this.all.get(coordinatorPartition)!;
+    this.all.delete(coordinatorPartition);
+    work?.stop();
+    groupCoordinator.stop();
+    transactions.stop();
+  }
+}
