@@ -58,8 +58,6 @@ export class GroupOracle {
   /** The committed commands by index. */
   readonly commands = new Map<Index, AppliedCommand>();
   private readonly invariants = new ClusterInvariants();
-  /** The replicas that have changed since they were last checked. */
-  private readonly changedReplicas = new Set<Replica>();
   /** The candidate of each vote that was cast, keyed by `voter/term`. */
   private readonly votes = new Map<string, ReplicaId>();
   private readonly observedStates = new Map<ReplicaId, ObservedState>();
@@ -70,7 +68,8 @@ export class GroupOracle {
   private readonly acknowledgements = new Map<ReplicaId, LogId[]>();
   private firstViolation: string | null = null;
 
-  constructor(group: string) {
+  /** `changedReplicas` holds those that have changed since their last check. Groups may share it. */
+  constructor(group: string, private readonly changedReplicas = new WeakSet<Replica>()) {
     this.group = group;
   }
 

@@ -233,6 +233,7 @@ export class Deployment extends World<Machine> implements DeploymentContext {
     if (!this.options.hasOracles) return;
     for (const machine of machines) {
       for (const replica of machine.replicas()) {
+        if (!this.oracles.hasChanged(replica)) continue;
         this.oracles.of(replica.group).check(replica);
         if (this.options.growth !== null) this.checkVoters(replica);
       }

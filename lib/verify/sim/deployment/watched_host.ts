@@ -18,11 +18,19 @@ import { watchedTransport } from "../watched_transport.ts";
 /** The oracles of all groups that were ever opened. */
 export class Oracles {
   private readonly groups = new Map<string, GroupOracle>();
+  private readonly changedReplicas = new WeakSet<Replica>();
 
   of(group: string): GroupOracle {
-    const oracle = this.groups.get(group) ?? new GroupOracle(group);
+    const known = this.groups.get(group);
+    if (known !== undefined) return known;
+    const oracle = new GroupOracle(group, this.changedReplicas);
     this.groups.set(group, oracle);
     return oracle;
+  }
+
+  /** Returns whether a replica has changed since its oracle last checked it. */
+  hasChanged(replica: Replica): boolean {
+    return this.changedReplicas.has(replica);
   }
 
   /** The names of the groups, sorted. */

@@ -17,6 +17,10 @@ import type { Job, JobLedger } from "./ledger.ts";
 import { HOUR_MS, type JobPlan, type Via } from "./settings.ts";
 
 const APPENDS: readonly string[] = ["broker.produce", "broker.append_unique"];
+/** Each loss takes its share of a fault's time, because a thousand retries show no more than these. */
+const LOSSES_PER_CALL = 40;
+/** A call whose responses are lost loses the next one within this time, or has ended. */
+const RETRY_GAP_MS = 3_000;
 
 /** One job of a call. */
 interface Addition {
@@ -50,20 +54,31 @@ export class JobAdder {
     });
   }
 
-  /** Loses every response to the library's appends to one partition, until `task` has ended. */
-  async loseAcknowledgements(partition: number, task: Promise<void>): Promise<void> {
-    const { client } = this.session();
+  /**
+   * Loses every response to the library's appends to one partition for some time. After the healing,
+   * it goes on only while a call is still being retried.
+   */
+  async loseAcknowledgements(partition: number, forMs: number): Promise<void> {
+    const session = this.session();
+    const { client } = session;
     const { world, settings: { topic } } = this.ledger;
     const askLeader = client.askLeader.bind(client);
+    const endMs = world.nowMs + forMs;
     let isLosing = true;
+    let lastLossMs = -Infinity;
     client.askLeader = async (route, method, request, ...rest) => {
       const response = await askLeader(route, method, request, ...rest);
       if (!isLosing || !APPENDS.includes(method.name)) return response;
       const target = world.deployment.metadata?.topics.get(topic)?.partitions[partition];
       if (route.raftGroupId !== target?.raftGroupId) return response;
+      lastLossMs = world.nowMs;
+      await session.sleep(forMs / LOSSES_PER_CALL);
       throw new TrilogError("connection_closed", "Cannot add jobs: the connection was reset");
     };
-    await task;
+    await world.sleepUnlessHealed(forMs);
+    while (world.nowMs < Math.min(endMs, lastLossMs + RETRY_GAP_MS)) {
+      await world.sleep(Math.min(endMs - world.nowMs, RETRY_GAP_MS));
+    }
     isLosing = false;
   }
 

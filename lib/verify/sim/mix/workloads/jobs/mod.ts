@@ -256,7 +256,7 @@ const lostAcknowledgements = action({
   describe: ({ partition, forMs }) =>
     `the responses of partition ${partition} to new jobs are lost for ${formatDuration(forMs)}`,
   run: ({ partition, forMs }, { adder, world }) =>
-    world.throughout("reset", "", () => adder.loseAcknowledgements(partition, world.sleep(forMs))),
+    world.throughout("reset", "", () => adder.loseAcknowledgements(partition, forMs)),
 });
 
 export const jobs: Workload<Settings, RunningJobs> = {
