@@ -7,7 +7,8 @@ from typing_extensions import Self, Unpack
 from ._async_transport import AsyncTransport
 from ._connection import ClientOptions, connection_of
 from ._definition import Definition
-from ._options import Settings, fields_of
+from ._invalid_input import InvalidInputGrace
+from ._options import Duration, Settings, fields_of
 from ._queue import AsyncQueue, Queue
 from ._records import Input, Output
 from ._registrations import AsyncConsumer, AsyncProducer, Consumer, Producer, register
@@ -34,12 +35,18 @@ class Client:
         *,
         input: type[Input] | None = None,
         output: type[Output] | None = None,
+        invalid_input_grace: Duration = 0,
         partitions: int = 1,
         **settings: Unpack[Settings],
     ) -> Queue[Input, Output]:
-        """Declares a queue. `input` and `output` are the types to check and convert JSON to."""
+        """Declares a queue. `input` and `output` are the types to check and convert JSON to.
+
+        For `invalid_input_grace` after a job was due, a worker releases it if its input does not
+        fit, so that a worker of another release can run it. Afterwards the job becomes dead.
+        """
         connection, fields = self._transport.connection, fields_of(settings, Settings)
         definition = Definition(connection, name, input, output, partitions, fields)
+        definition.invalid_input = InvalidInputGrace(invalid_input_grace)
         return Queue(self._transport, definition)
 
     def register_producer(self, topic: str) -> Producer:
@@ -83,12 +90,14 @@ class AsyncClient:
         *,
         input: type[Input] | None = None,
         output: type[Output] | None = None,
+        invalid_input_grace: Duration = 0,
         partitions: int = 1,
         **settings: Unpack[Settings],
     ) -> AsyncQueue[Input, Output]:
         """See `Client.queue`."""
         connection, fields = self._transport.connection, fields_of(settings, Settings)
         definition = Definition(connection, name, input, output, partitions, fields)
+        definition.invalid_input = InvalidInputGrace(invalid_input_grace)
         return AsyncQueue(self._transport, definition)
 
     async def register_producer(self, topic: str) -> AsyncProducer:

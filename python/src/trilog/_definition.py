@@ -8,6 +8,7 @@ from typing import Any
 from . import _redirection
 from ._connection import Connection
 from ._errors import TrilogError, invalid
+from ._invalid_input import InvalidInputGrace
 from ._json import convert, dumps
 from ._options import Fields
 from ._requests import Operation, Request, is_outage, path_of
@@ -29,6 +30,7 @@ class Definition:
     concurrency: int = 1
     #: The functions `on_error` and `on_dead`, if they are declared.
     hooks: dict[str, Callable[[BaseException, Any], object]] = field(default_factory=dict)
+    invalid_input: InvalidInputGrace = field(default_factory=InvalidInputGrace)
     #: The cluster on which the queue is known to exist. Each test may have its own.
     created_on: Connection | None = None
 

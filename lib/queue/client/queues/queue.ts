@@ -2,7 +2,9 @@
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { unwrapDiskFull } from "../../../base/retry.ts";
+import { validDelayMs } from "../../protocol/delays.ts";
 import type { TopicMetadata } from "../../protocol/mod.ts";
+import { recordDeclaration } from "./child_queues.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import { ChildJob } from "../steps/child_job.ts";
 import { encodeJob, OPTION_NAMES } from "../jobs/enqueue.ts";
@@ -46,6 +48,8 @@ import type {
 import type { SendOptions, Stored } from "../steps/step_types.ts";
 import { startWorker } from "./queue_worker.ts";
 
+/** The options that the cluster does not store. */
+const PROGRAM_OPTIONS = ["input", "output", "invalidInputGraceMs", "partitions"];
 const QUEUE_SETTINGS = SETTING_NAMES.filter((name) => name !== "topics");
 
 /**
@@ -74,11 +78,13 @@ export class Queue<
     private readonly options: QueueOptions<Input, Output, Data, Result>,
   ) {
     this.name = nameOption("name", name);
-    requireKnownOptions(options, ["input", "output", "partitions", ...QUEUE_SETTINGS]);
-    const { input, output, partitions = 1, ...settings } = options;
+    requireKnownOptions(options, [...PROGRAM_OPTIONS, ...QUEUE_SETTINGS]);
+    const { input, output, invalidInputGraceMs = 0, partitions = 1, ...settings } = options;
+    validDelayMs("option invalidInputGraceMs", invalidInputGraceMs);
     requireSchema("input", input);
     requireSchema("output", output);
     this.setup = new QueueSetup(client, name, settings, integerOption("partitions", partitions, 1));
+    recordDeclaration(client, name, settings.steps === true);
     const schedules = client.schedules(name);
     this.schedules = {
       set: async (schedule, given) => {
@@ -228,7 +234,8 @@ export class Queue<
 
   /**
    * Starts a worker that calls `handler` for each job, and applies the queue's settings. A job with
-   * invalid input becomes dead at once. Stop the worker before you close the client.
+   * invalid input becomes dead at once, or after `invalidInputGraceMs`. Stop the worker before you
+   * close the client.
    */
   process(
     handler: QueueHandler<Data, Output>,

@@ -25,6 +25,12 @@ export interface QueueOptions<
 > extends QueueSettings {
   /** Checks the input, as it is after a conversion to JSON, in `add` and again in the worker. */
   readonly input?: StandardSchema<Input, Data> | undefined;
+  /**
+   * For this long after a job was due, a worker whose validator refuses the input releases the job,
+   * so that a worker of another release can run it. That costs no attempt. Afterwards the job becomes
+   * dead. Choose more than a rolling deployment takes. Defaults to 0.
+   */
+  readonly invalidInputGraceMs?: number | undefined;
   /** Checks the handler's value, as it is after a conversion to JSON, in the worker and in `result`. */
   readonly output?: StandardSchema<Output, Result> | undefined;
   /** The number of partitions if the topic is created. Defaults to 1, which serves any number of workers. */

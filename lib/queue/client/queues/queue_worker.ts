@@ -1,6 +1,8 @@
 /** This module runs the handler of a queue with decoded input, and checks its output. */
 
 import { TrilogError } from "../../../base/errors.ts";
+import { childQueueWarnings } from "./child_queues.ts";
+import { InvalidInputGrace } from "./invalid_input.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import type { Job } from "../workers/job.ts";
 import { PermanentError, UnreportedOutcomeError } from "../workers/job_errors.ts";
@@ -46,12 +48,18 @@ export function startWorker<Input, Output, Data, Result>(
     onDead: onDead && ((error: Error, job: Job) => onDead(error, viewOf(job))),
   };
   const defined = Object.entries(given).filter(([, value]) => value !== undefined);
-  const prepare = (signal: AbortSignal) => setup.prepareWorker(signal, client.warn ?? printWarning);
+  const warn = client.warn ?? printWarning;
+  const prepare = async (signal: AbortSignal) => {
+    await setup.prepareWorker(signal, warn);
+    // By now the program has also declared the queues that follow its call of `process`.
+    if (queue.steps) { for (const line of childQueueWarnings(client, name, handler)) warn(line); }
+  };
+  const grace = new InvalidInputGrace(queue.invalidInputGraceMs ?? 0, client.clock, warn);
   return new JobProcessor(
     client,
     [name],
     { ...Object.fromEntries(defined), group: name },
-    runnerOf(queue, handler),
+    runnerOf(queue, handler, grace),
     prepare,
   );
 }
@@ -60,12 +68,17 @@ export function startWorker<Input, Output, Data, Result>(
 export function runnerOf<Input, Output, Data, Result>(
   queue: QueueOptions<Input, Output, Data, Result>,
   handler: QueueHandler<Data, Output>,
+  grace?: InvalidInputGrace,
 ): (job: Job) => Promise<unknown> {
   return async (job: Job) => {
     const input = job.value?.length ? job.json() : undefined;
-    const data = queue.input === undefined
-      ? input as Data
-      : await validated(queue.input, input, "use the input of the job").catch(asPermanent);
+    let data = input as Data;
+    try {
+      if (queue.input) data = await validated(queue.input, input, "use the input of the job");
+    } catch (thrown) {
+      const delayMs = isVerdict(thrown) ? grace?.releaseDelayMs(job, thrown) ?? null : null;
+      return delayMs === null ? asPermanent(thrown) : void job.release({ delayMs }).catch(() => {});
+    }
     const view = job.view = new QueueJob(job, data);
     const steps = job.steps as JobSteps | null;
     const output = await (steps === null ? handler(view) : steps.run(() => handler(view)));
@@ -82,9 +95,12 @@ async function checkOutput(schema: NonNullable<QueueOptions["output"]>, output: 
 }
 
 /** A validator that throws may depend on a service, so only its verdict makes a job dead. */
+function isVerdict(thrown: unknown): thrown is TrilogError {
+  return thrown instanceof TrilogError && thrown.code === "invalid_argument";
+}
+
 function asPermanent(thrown: unknown): never {
-  const isVerdict = thrown instanceof TrilogError && thrown.code === "invalid_argument";
-  throw isVerdict ? new PermanentError(thrown.message) : thrown;
+  throw isVerdict(thrown) ? new PermanentError(thrown.message) : thrown;
 }
 
 function printFailure(error: Error, job: QueueJob): void {

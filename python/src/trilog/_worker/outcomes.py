@@ -25,7 +25,7 @@ def ended_error() -> TrilogError:
 
 
 def input_of(attempt: Attempt) -> Any:
-    """Raises `PermanentError` for invalid input, which no retry would correct."""
+    """Raises `PermanentError` for invalid input, or `Release` while the queue's grace lasts."""
     text = attempt.job["message"]
     try:
         if "message_base64" in attempt.job:
@@ -37,7 +37,7 @@ def input_of(attempt: Attempt) -> Any:
     try:
         return convert(attempt.queue.input, value, "use the input of the job")
     except TrilogError as error:
-        raise PermanentError(str(error)) from None
+        raise attempt.queue.invalid_input.error_for(attempt.job, str(error)) from None
 
 
 def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:

@@ -15,6 +15,7 @@ import threading
 import time
 from typing import Any
 
+from .._child_queues import warn_about_child_queues
 from .._definition import Definition
 from .._errors import TrilogError, invalid
 from .._json import dumps
@@ -84,6 +85,7 @@ class Worker:
                 reason = "it has no handler. Declare one with its decorator `handler`"
                 raise invalid(f"start a worker of queue {queue.name}", reason)
             self._handlers.append(queue.handler)
+            warn_about_child_queues(queue)
         self._concurrencies = [
             queue.concurrency if concurrency is None else checked_concurrency(concurrency)
             for queue in self._queues

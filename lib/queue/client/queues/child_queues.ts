@@ -1,0 +1,44 @@
+/**
+ * This module warns a starting worker whose handler creates children in a queue that the program has
+ * declared without steps. Nothing but the handler's source says which queues it will use, so the
+ * check reads that. The coordinator refuses the children that it misses.
+ */
+
+/** A program may declare a queue for each of its customers, so only this many are remembered. */
+const MAX_QUEUES = 1_000;
+const CHILD_CALL = /([\p{ID_Continue}$]+)\s*\??\.\s*child\s*\(/gu;
+const CHILDREN_CALL = /\.\s*children\s*\(/;
+
+/** For each client, whether its queues have been declared with steps, by their names. */
+const declaredQueues = new WeakMap<object, Map<string, boolean>>();
+
+export function recordDeclaration(client: object, name: string, hasSteps: boolean): void {
+  const queues = declaredQueues.get(client) ?? new Map<string, boolean>();
+  declaredQueues.set(client, queues);
+  if (queues.size < MAX_QUEUES && !queues.get(name)) queues.set(name, hasSteps);
+}
+
+/** Returns the warnings for the handler of a queue. */
+export function childQueueWarnings(client: object, parent: string, handler: object): string[] {
+  const source = String(handler);
+  if (!CHILDREN_CALL.test(source)) return [];
+  const queues = [...declaredQueues.get(client) ?? []];
+  const variables = new Set(Array.from(source.matchAll(CHILD_CALL), ([, name]) => stemOf(name)));
+  const named = queues.filter(([name]) => variables.has(stemOf(name)));
+  const start = `The handler of queue ${parent} creates children`;
+  const remedy = "Pass steps: true to client.queue for the children, or their parents will fail";
+  if (named.length > 0) {
+    return named.filter(([, hasSteps]) => !hasSteps).map(([name]) =>
+      `${start} in queue ${name}, which is declared without steps. ${remedy}`
+    );
+  }
+  // No variable has the name of its queue, so any of the other queues may be meant.
+  const others = queues.filter(([name]) => name !== parent);
+  if (others.length === 0 || others.some(([, hasSteps]) => hasSteps)) return [];
+  return [`${start}, but no other queue, such as ${others[0][0]}, has steps. ${remedy}`];
+}
+
+/** Gives `photoQueue`, `PHOTOS` and the queue name `photos` the same form. */
+function stemOf(name: string): string {
+  return name.toLowerCase().replace(/[^\p{L}\p{N}]/gu, "").replace(/(?<=.)s?(queue)?$/, "");
+}

@@ -1,0 +1,65 @@
+"""These tests run the workers of two releases of an application on one queue."""
+
+import time
+import types
+from typing import Literal
+
+import pytest
+from processes import PATIENCE, eventually
+
+import trilog
+
+Old, New = Literal["welcome"], Literal["welcome", "invoice"]
+
+
+def test_an_old_worker_leaves_a_job_that_it_refuses_to_a_new_one(client, name, work, caplog):
+    old, new = (
+        client.queue(name, input=kinds, retries=0, invalid_input_grace=600) for kinds in (Old, New)
+    )
+    old.handler(lambda job: "old")
+    new.handler(lambda job: job.attempt)
+    job = new.add("invoice")
+    worker = work(old)
+    eventually(lambda: f"Job {job.address} was released" in caplog.text)
+    worker.stop()
+    work(new)
+    assert job.result(PATIENCE) == 1
+
+
+@pytest.mark.parametrize("options", [{}, {"invalid_input_grace": 0.5}])
+def test_a_refused_job_dies_with_the_reason_once_the_grace_is_over(client, name, work, options):
+    old = client.queue(name, input=Old, **options)
+    old.handler(lambda job: "old")
+    work(old).ready.wait(PATIENCE)
+    with pytest.raises(trilog.JobFailedError, match="Cannot use the input of the job") as failed:
+        client.queue(name).add("invoice").result(PATIENCE)
+    assert (failed.value.state, failed.value.attempts) == ("dead", 1)
+
+
+def test_the_grace_begins_when_a_job_is_due():
+    queue = trilog.Client("127.0.0.1:1").queue("mail", invalid_input_grace=60)
+    error_for = queue._definition.invalid_input.error_for
+    job = {"address": "mail/0/0", "time": "2020-01-01T00:00:00.000Z"}
+    due = {"trilog-not-before": str(int(time.time() * 1000))}
+    assert isinstance(error_for({**job, "headers": due}, "wrong"), trilog.Release)
+    for headers in ({}, {"trilog-not-before": "soon"}, {"trilog-not-before": "1e18"}):
+        assert isinstance(error_for({**job, "headers": headers}, "wrong"), trilog.PermanentError)
+
+
+def test_a_worker_is_told_that_the_queue_of_its_children_is_declared_without_steps(caplog):
+    client = trilog.Client("127.0.0.1:1")
+    photos, videos = client.queue("photos"), client.queue("videos", steps=True)
+    module = types.SimpleNamespace(sounds=client.queue("sounds"))
+
+    def warned_queues(handler):
+        albums = client.queue("albums", steps=True)
+        albums.handler(handler)
+        caplog.clear()
+        trilog.Worker(albums)
+        return [record.args[1] for record in caplog.records]
+
+    def both(job):
+        job.children("all", [photos.child(one) for one in job.data] + [module.sounds.child(0)])
+
+    assert warned_queues(both) == ["photos", "sounds"]
+    assert warned_queues(lambda job: job.children("all", [videos.child(photos.add(0))])) == []

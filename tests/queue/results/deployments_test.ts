@@ -1,0 +1,75 @@
+/** These tests run the workers of two releases of an application on one queue. */
+
+import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
+import { failure, scenario, schema } from "./scenario.ts";
+
+const HOUR_MS = 3_600_000;
+const QUIET = { onError() {} };
+const kinds = (...known: string[]) => schema((kind) => known.includes(kind) ? kind : undefined);
+
+function releasesOf(client, options) {
+  return [kinds("welcome"), kinds("welcome", "invoice")]
+    .map((input) => client.queue("mail", { input, retries: 0, ...options }));
+}
+
+Deno.test("an old worker leaves the jobs that it refuses to a new one, and costs them no attempt", () =>
+  scenario(async ({ client, printed, wait }) => {
+    const [old, current] = releasesOf(client, { invalidInputGraceMs: 600_000 });
+    const workers = [old.process(() => "old")];
+    const jobs = await current.addMany(Array.from({ length: 20 }, () => ({ data: "invoice" })));
+    await wait(3_000);
+    workers.push(current.process((job) => wait(200).then(() => job.attempt)));
+    assertEquals(await Promise.all(jobs.map((job) => job.result())), jobs.map(() => 1));
+    assertEquals(printed.length, 1);
+    assertMatch(printed[0], /^Job mail\/0\/0 was released, and will be dead unless .* is wrong$/);
+    await Promise.all(workers.map((worker) => worker.stop()));
+  }));
+
+Deno.test("a refused job dies with the validator's message once the grace after its due time is over", () =>
+  scenario(async ({ client, wait }) => {
+    const [old, current] = releasesOf(client, { invalidInputGraceMs: 6_000 });
+    const worker = old.process(() => "old", QUIET);
+    const job = await current.add("invoice", { delayMs: 8_000 });
+    await wait(13_000);
+    assert(["delayed", "ready", "running"].includes((await job.status()).state));
+    await failure(job.result({ timeoutMs: 5_000 }), "job_failed", "n: is wrong");
+    assertEquals((await old.get(job.address)).errors.length, 1);
+    await worker.stop();
+  }));
+
+Deno.test("a refused job dies at once without the option, or with a due time that cannot be right", () =>
+  scenario(async ({ client }) => {
+    assertThrows(() => releasesOf(client, { invalidInputGraceMs: -1 }), Error, "it is negative");
+    for (const [options, aheadMs] of [[{}, 0], [{ invalidInputGraceMs: HOUR_MS }, 2 * HOUR_MS]]) {
+      const [old] = releasesOf(client, options);
+      const worker = old.process(() => "old", QUIET);
+      await worker.ready;
+      const producer = client.producer();
+      const timestampMs = client.clock.wallMs() + aheadMs;
+      const { offset } = await producer.send("mail", { value: '"invoice"', timestampMs });
+      await failure(old.job(`mail/0/${offset}`).result({ timeoutMs: 5_000 }), "job_failed");
+      await Promise.all([worker.stop(), producer.close()]);
+    }
+  }));
+
+Deno.test("a starting worker is told that the queue of its children is declared without steps", () =>
+  scenario(async ({ client, printed }) => {
+    const albums = client.queue("albums", { steps: true });
+    const warningsFor = async (handler) => {
+      const worker = albums.process(handler);
+      await worker.ready;
+      await worker.stop();
+      return printed.splice(0);
+    };
+    const [photoQueue, log] = [client.queue("photos"), { child: () => ({}) }];
+    const other = photoQueue;
+    const [named] = await warningsFor((job) => job.children("all", [photoQueue.child(1)]));
+    assertMatch(named, /queue albums creates children in queue photos, which is declared without/);
+    const [guessed] = await warningsFor((job) => job.children("all", [other.child(1)]));
+    assertMatch(guessed, /no other queue, such as photos, has steps/);
+    assertEquals(await warningsFor((job) => job.children("all", [albums.child(1)])), []);
+    assertEquals(await warningsFor(() => log.child()), []);
+    const videos = client.queue("videos", { steps: true });
+    assertEquals(await warningsFor((job) => job.children("all", [videos.child(1)])), []);
+    assertEquals(await warningsFor((job) => job.children("all", [other.child(1)])), []);
+  }));
