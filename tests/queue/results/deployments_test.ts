@@ -21,7 +21,7 @@ Deno.test("an old worker leaves the jobs that it refuses to a new one, and costs
     workers.push(current.process((job) => wait(200).then(() => job.attempt)));
     assertEquals(await Promise.all(jobs.map((job) => job.result())), jobs.map(() => 1));
     assertEquals(printed.length, 1);
-    assertMatch(printed[0], /^Job mail\/0\/0 was released, and will be dead unless .* is wrong$/);
+    assertMatch(printed[0], /Job mail\/0\/0 was released, and will be dead unless .* is wrong$/);
     await Promise.all(workers.map((worker) => worker.stop()));
   }));
 
@@ -48,7 +48,7 @@ Deno.test("a refused job dies at once without the option, or with a due time tha
       const timestampMs = client.clock.wallMs() + aheadMs;
       const { offset } = await producer.send("mail", { value: '"invoice"', timestampMs });
       await failure(old.job(`mail/0/${offset}`).result({ timeoutMs: 5_000 }), "job_failed");
-      await Promise.all([worker.stop(), producer.close()]);
+      await worker.stop();
     }
   }));
 

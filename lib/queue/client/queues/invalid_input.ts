@@ -34,7 +34,8 @@ export class InvalidInputGrace {
     const remainingMs = this.graceMs - ageMs;
     if (this.clock.monotonicMs() - this.warnedAtMs >= WARNING_INTERVAL_MS) {
       this.warnedAtMs = this.clock.monotonicMs();
-      const limit = `will be dead unless a worker accepts it within ${formatDuration(remainingMs)}`;
+      const remaining = formatDuration(Math.ceil(remainingMs / 1_000) * 1_000);
+      const limit = `will be dead unless a worker accepts it within ${remaining}`;
       this.warn(`Job ${job.address} was released, and ${limit}: ${refusal.message}`);
     }
     // Jobs that became due together would all go to the worker that is idle because it refuses them.
