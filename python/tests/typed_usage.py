@@ -1,7 +1,7 @@
 """mypy checks with this file that an application gets the types that it has declared."""
 
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Literal
 
 from typing_extensions import assert_type
 
@@ -43,3 +43,15 @@ async def pack(job: trilog.AsyncJob[str]) -> bool:
 def open_ticket(error: BaseException, job: trilog.Job[Order | None]) -> None:
     assert_type(orders.results(state="dead"), list[trilog.JobResult])
     assert_type(orders.get(job.address), dict[str, Any] | None)
+
+
+union = trilog.Client().queue("union", input=int | str, output=str | None)
+literal = trilog.AsyncClient().queue("literal", input=Literal["daily", "weekly"])
+assert_type(union, trilog.Queue[int | str, str | None])
+assert_type(literal, trilog.AsyncQueue[Literal["daily", "weekly"], Any])
+
+
+@union.handler(concurrency=4)  # type: ignore[arg-type]
+def has_other_types(job: trilog.Job[bytes]) -> int:
+    assert_type(job.step("maybe", lambda _: None, output=Order | None), Order | None)
+    return 1

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from typing_extensions import Self, Unpack
+from typing_extensions import Self, TypeForm, Unpack
 
 from ._async_transport import AsyncTransport
 from ._connection import ClientOptions, connection_of
@@ -33,13 +33,16 @@ class Client:
         self,
         name: str,
         *,
-        input: type[Input] | None = None,
-        output: type[Output] | None = None,
+        input: TypeForm[Input] | None = None,
+        output: TypeForm[Output] | None = None,
         invalid_input_grace: Duration = 0,
         partitions: int = 1,
+        strict_values: bool = False,
         **settings: Unpack[Settings],
     ) -> Queue[Input, Output]:
         """Declares a queue. `input` and `output` are the types to check and convert JSON to.
+
+        A value that would arrive changed causes a warning, or is refused with `strict_values`.
 
         For `invalid_input_grace` after a job was due, a worker releases it if its input does not
         fit, so that a worker of another release can run it. Afterwards the job becomes dead.
@@ -47,6 +50,7 @@ class Client:
         connection, fields = self._transport.connection, fields_of(settings, Settings)
         definition = Definition(connection, name, input, output, partitions, fields)
         definition.invalid_input = InvalidInputGrace(invalid_input_grace)
+        definition.strict_values = strict_values
         return Queue(self._transport, definition)
 
     def register_producer(self, topic: str) -> Producer:
@@ -88,16 +92,18 @@ class AsyncClient:
         self,
         name: str,
         *,
-        input: type[Input] | None = None,
-        output: type[Output] | None = None,
+        input: TypeForm[Input] | None = None,
+        output: TypeForm[Output] | None = None,
         invalid_input_grace: Duration = 0,
         partitions: int = 1,
+        strict_values: bool = False,
         **settings: Unpack[Settings],
     ) -> AsyncQueue[Input, Output]:
         """See `Client.queue`."""
         connection, fields = self._transport.connection, fields_of(settings, Settings)
         definition = Definition(connection, name, input, output, partitions, fields)
         definition.invalid_input = InvalidInputGrace(invalid_input_grace)
+        definition.strict_values = strict_values
         return AsyncQueue(self._transport, definition)
 
     async def register_producer(self, topic: str) -> AsyncProducer:

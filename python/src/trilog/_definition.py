@@ -1,15 +1,14 @@
 """What a program has declared about a queue, and the creation of its topic and work group."""
 
-import json
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
 from . import _redirection
+from ._changes import Values
 from ._connection import Connection
 from ._errors import TrilogError, invalid
 from ._invalid_input import InvalidInputGrace
-from ._json import convert, dumps
 from ._options import Fields
 from ._requests import Operation, Request, is_outage, path_of
 
@@ -33,6 +32,11 @@ class Definition:
     invalid_input: InvalidInputGrace = field(default_factory=InvalidInputGrace)
     #: The cluster on which the queue is known to exist. Each test may have its own.
     created_on: Connection | None = None
+    strict_values: bool = False
+
+    @property
+    def values(self) -> Values:
+        return Values(self.name, self.strict_values)
 
     @property
     def is_created(self) -> bool:
@@ -52,11 +56,7 @@ class Definition:
         return self.topic_path("groups", self.name, route)
 
     def encode(self, data: object, action: str) -> str:
-        """Returns the JSON of an input, which is checked in the form that a worker gets."""
-        text = dumps(data, action)
-        if self.input is not None:
-            convert(self.input, json.loads(text), action)
-        return text
+        return self.values.input_text(data, self.input, action)
 
     def send(self, request: Request) -> Operation[Fields]:
         """Sends a request once the queue exists, and creates it again if it has been deleted."""

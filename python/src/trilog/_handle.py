@@ -9,7 +9,7 @@ from typing import Any, Generic
 from ._async_transport import AsyncTransport
 from ._definition import Definition, topic_exists
 from ._errors import JobFailedError, TrilogError, invalid
-from ._json import as_json, convert
+from ._json import convert
 from ._options import Duration, Fields, seconds_of
 from ._records import JobStatus, Output
 from ._requests import RESPONSE_TIMEOUT, Operation, Pause, Request, is_outage, request_id
@@ -166,7 +166,7 @@ class _Handle:
     def _signal(self, name: str, value: object) -> Operation[bool]:
         fields = {**self._reference, "name": name, **request_id()}
         if value is not None:
-            fields["value"] = as_json(value, "send the signal")
+            fields["value"] = self._queue.values.stored(value, None, "send the signal")
         request = Request("POST", self._queue.group_path("job", "signal"), fields)
         return bool((yield from self._send(request))["stored"])
 

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 from datetime import datetime
 from typing import Any, Generic, TypeVar, overload
 
-from typing_extensions import Unpack
+from typing_extensions import TypeForm, Unpack
 
 from . import _steps
 from ._async_transport import AsyncTransport
@@ -119,7 +119,9 @@ class Job(BaseJob[Input]):
             self._saving = threading.Lock()
 
     @overload
-    def step(self, name: str, run: Callable[[Step], object], *, output: type[Typed]) -> Typed: ...
+    def step(
+        self, name: str, run: Callable[[Step], object], *, output: TypeForm[Typed]
+    ) -> Typed: ...
     @overload
     def step(self, name: str, run: Callable[[Step], T]) -> T: ...
     def step(self, name: str, run: Callable[[Step], object], *, output: Any = None) -> Any:
@@ -130,7 +132,9 @@ class Job(BaseJob[Input]):
         stored = self._steps.claim("run step", name, "step")
         if stored is None:
             with self._tracked(), self._steps.running(name) as (step, scope):
-                stored = {"value": self._run(self._steps.store_step(name, run(step), scope))}
+                stored = {
+                    "value": self._run(self._steps.store_step(name, run(step), scope, output))
+                }
         return convert(output, stored.get("value"), f"use the value of step {name!r}")
 
     def save(self, name: str, value: object) -> None:
@@ -207,7 +211,7 @@ class AsyncJob(BaseJob[Input]):
 
     @overload
     async def step(
-        self, name: str, run: Callable[[Step], Any], *, output: type[Typed]
+        self, name: str, run: Callable[[Step], Any], *, output: TypeForm[Typed]
     ) -> Typed: ...
     @overload
     async def step(self, name: str, run: Callable[[Step], Awaitable[T]]) -> T: ...
@@ -221,7 +225,9 @@ class AsyncJob(BaseJob[Input]):
                 with self._steps.running(name) as (step, scope):
                     value = run(step)
                     value = await value if inspect.isawaitable(value) else value
-                    stored = {"value": await self._run(self._steps.store_step(name, value, scope))}
+                    stored = {
+                        "value": await self._run(self._steps.store_step(name, value, scope, output))
+                    }
         return convert(output, stored.get("value"), f"use the value of step {name!r}")
 
     async def save(self, name: str, value: object) -> None:

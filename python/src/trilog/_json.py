@@ -2,6 +2,8 @@
 
 import dataclasses
 import functools
+import importlib
+import importlib.util
 import json
 import math
 import re
@@ -11,11 +13,12 @@ from collections import abc
 from datetime import date, datetime, time
 from decimal import Decimal
 from enum import Enum
-from typing import Any, Literal, TypeVar, Union, get_args, get_origin
+from typing import Annotated, Any, Literal, TypeVar, Union, get_args, get_origin
 from uuid import UUID
 
 from typing_extensions import NotRequired, Required, get_type_hints, is_typeddict
 
+from ._aliases import with_validation_names, written_names
 from ._errors import TrilogError, invalid
 
 MAX_VALUE_BYTES = 65_536
@@ -25,11 +28,12 @@ _MAX_DEPTH = 100
 _LONG_INTEGER = re.compile(r"(?<!\d)\d{309}")
 
 _COLLECTIONS: dict[Any, Any] = {list: list, abc.Sequence: list, set: set, frozenset: frozenset}
+_JSON_KEYS = (str, int, float, type(None))
 _FROM_TEXT = (datetime, date, time, UUID, Decimal)
 
 
 def _plain(value: Any) -> Any:
-    # Pydantic is recognised by its methods, so that it is never imported.
+    # A model is recognised by its methods, so that Pydantic need not be installed.
     if hasattr(value, "model_dump"):
         return value.model_dump(mode="json", by_alias=True, round_trip=True)
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
@@ -45,27 +49,76 @@ def _plain(value: Any) -> Any:
     raise TypeError(f"a value of type {type(value).__name__} is not JSON")
 
 
+def _plain_by_pydantic(value: Any) -> Any:
+    try:
+        return _plain(value)
+    except TypeError:
+        return importlib.import_module("pydantic_core").to_jsonable_python(value)
+
+
+def _with_plain_keys(value: Any, plain: abc.Callable[[Any], Any]) -> Any:
+    """Converts a whole value, because the encoder passes no keys to its `default` function."""
+    if isinstance(value, _JSON_KEYS):
+        return value
+    if isinstance(value, list | tuple):
+        return [_with_plain_keys(item, plain) for item in value]
+    if not isinstance(value, dict):
+        return _with_plain_keys(plain(value), plain)
+    converted = {}
+    for key, item in value.items():
+        plain_key = _with_plain_keys(key, plain)
+        if not isinstance(plain_key, _JSON_KEYS):
+            raise TypeError(f"a key of type {type(key).__name__} is not JSON")
+        converted[plain_key] = _with_plain_keys(item, plain)
+    if len(converted) < len(value):
+        raise ValueError("two keys of a dict are the same in JSON")
+    return converted
+
+
 _ENCODER = json.JSONEncoder(
     ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_plain
 )
 
 
-def dumps(value: object, action: str, max_bytes: int | None = None) -> str:
+def dumps(value: object, action: str) -> str:
     """Returns compact JSON, or raises an error that says which `action` has failed."""
     try:
-        text = _ENCODER.encode(value)
-        size = len(text.encode())
+        try:
+            text = _ENCODER.encode(value)
+        except TypeError:
+            text = _ENCODER.encode(_with_plain_keys(value, _plain))
+        # This refuses an unpaired surrogate.
+        text.encode()
     except (TypeError, ValueError, RecursionError) as error:
         raise invalid(action, str(error)) from error
-    if max_bytes is not None and size > max_bytes:
-        reason = f"it has {size:,} bytes as JSON, and the limit is {max_bytes:,}"
-        raise TrilogError("value_too_large", f"Cannot {action}: {reason}")
     return text
+
+
+@functools.cache
+def _has_pydantic() -> bool:
+    return importlib.util.find_spec("pydantic_core") is not None
+
+
+def dumps_with_pydantic(value: object) -> str | None:
+    """Like `dumps`, but Pydantic writes the types that this module lacks. None if it cannot."""
+    if not _has_pydantic():
+        return None
+    try:
+        return dumps(_with_plain_keys(value, _plain_by_pydantic), "write the value")
+    except (TrilogError, TypeError, ValueError, RuntimeError):
+        return None
 
 
 def as_json(value: object, action: str, max_bytes: int = MAX_VALUE_BYTES) -> Any:
     """Returns a copy of a value that consists only of JSON's types."""
-    text = dumps(value, action, max_bytes)
+    return parsed_value(dumps(value, action), action, max_bytes)
+
+
+def parsed_value(text: str, action: str, max_bytes: int = MAX_VALUE_BYTES) -> Any:
+    """Parses the JSON of a value, or raises if a server would not store it."""
+    if (size := len(text.encode())) > max_bytes:
+        reason = f"it has {size:,} bytes as JSON, and the limit is {max_bytes:,}"
+        raise TrilogError("value_too_large", f"Cannot {action}: {reason}")
     copy = json.loads(text)
     if _LONG_INTEGER.search(text) and _has_huge_integer(text):
         raise invalid(action, "it has an integer beyond 1.8e308. Convert that to a string")
@@ -129,30 +182,79 @@ def _convert(kind: Any, value: Any, path: str) -> Any:
     origin = get_origin(kind) or kind
     if kind is Any or kind is object or isinstance(kind, TypeVar):
         return value
+    if origin is Annotated:
+        if _has_pydantic():
+            return _convert_by_pydantic(kind, value, path)
+        return _convert(get_args(kind)[0], value, path)
+    if type(kind).__name__ == "TypeAliasType":
+        return _convert(kind.__value__, value, path)
+    if kind is None:
+        return _typed(type(None), value, path)
     if hasattr(kind, "__supertype__"):
         return _convert(kind.__supertype__, value, path)
     if hasattr(origin, "model_validate_json"):
         # A strict model accepts a date as text only if it parses the JSON itself.
-        return origin.model_validate_json(json.dumps(value))
+        return origin.model_validate_json(json.dumps(with_validation_names(origin, value)))
     if origin in (Union, types.UnionType):
         return _first_match(get_args(kind), value, path)
     if origin is Literal:
-        if any(type(one) is type(value) and one == value for one in get_args(kind)):
-            return value
-        raise ValueError(f"{path} is not one of {', '.join(map(repr, get_args(kind)))}")
+        return _literal(get_args(kind), value, path)
     if _is_record(kind):
         return _record(kind, _typed(dict, value, path), path)
     if origin in (dict, abc.Mapping):
         keys, values = get_args(kind) or (Any, Any)
         return {
-            int(key) if keys is int else _convert(keys, key, f"a key of {path}"): _convert(
-                values, item, f"{path}.{key}"
-            )
+            _key(keys, key, f"a key of {path}"): _convert(values, item, f"{path}.{key}")
             for key, item in _typed(dict, value, path).items()
         }
     if origin is tuple or origin in _COLLECTIONS:
         return _collection(origin, get_args(kind), _typed(list, value, path), path)
     return _scalar(kind, value, path)
+
+
+def _literal(choices: tuple[Any, ...], value: Any, path: str) -> Any:
+    for choice in choices:
+        written = choice.value if isinstance(choice, Enum) else choice
+        if type(written) is type(value) and written == value:
+            return choice
+    raise ValueError(f"{path} is not one of {', '.join(map(repr, choices))}")
+
+
+def _key(kind: Any, key: str, path: str) -> Any:
+    """JSON writes a number, a bool or None as text if it is a key."""
+    if kind is int:
+        return int(key)
+    try:
+        return _convert(kind, key, path)
+    except ValueError as error:
+        try:
+            return _convert(kind, json.loads(key), path)
+        except ValueError:
+            raise error from None
+
+
+def _convert_by_pydantic(kind: Any, value: Any, path: str) -> Any:
+    if not _has_pydantic():
+        raise ValueError(f"{path} is declared as {kind}, which needs the package pydantic")
+    try:
+        # The metadata of `Annotated` need not be hashable.
+        adapter = _adapter_of(kind) if _is_hashable(kind) else _adapter_of.__wrapped__(kind)
+    except (TypeError, RuntimeError):
+        raise ValueError(f"{path} is declared as {kind}, which JSON cannot represent") from None
+    return adapter.validate_json(json.dumps(with_validation_names(kind, value)), strict=True)
+
+
+@functools.cache
+def _adapter_of(kind: Any) -> Any:
+    return importlib.import_module("pydantic").TypeAdapter(kind)
+
+
+def _is_hashable(kind: Any) -> bool:
+    try:
+        hash(kind)
+    except TypeError:
+        return False
+    return True
 
 
 def _typed(kind: type, value: Any, path: str) -> Any:
@@ -181,7 +283,8 @@ def _count_unknown_fields(kind: Any, value: Any) -> int:
     if _is_record(kind):
         return len(value.keys() - _hints_of(kind).keys())
     if fields := getattr(origin, "model_fields", None):
-        return len(value.keys() - {*fields, *(field.alias for field in fields.values())})
+        aliases = (field.alias for field in fields.values())
+        return len(value.keys() - {*fields, *aliases, *written_names(origin)})
     return 0
 
 
@@ -222,16 +325,18 @@ def _collection(origin: Any, kinds: tuple[Any, ...], items: list[Any], path: str
 
 
 def _scalar(kind: Any, value: Any, path: str) -> Any:
-    # JSON has one type of number, so 1.0 may arrive as 1.
+    # JSON has one type of number, so 1.0 may arrive as 1, and 1 as 1.0.
     if kind is float and type(value) is int:
         if abs(value) > sys.float_info.max:
             raise ValueError(f"{path} is too large for a float")
         return float(value)
+    if kind is int and type(value) is float and value.is_integer() and abs(value) < 2**53:
+        return int(value)
     if kind in (str, int, float, bool, type(None)):
         return _typed(kind, value, path)
     is_enum = isinstance(kind, type) and issubclass(kind, Enum)
     if not is_enum and kind not in _FROM_TEXT:
-        raise ValueError(f"{path} is declared as {kind}, which needs a Pydantic model")
+        return _convert_by_pydantic(kind, value, path)
     try:
         if is_enum:
             return kind(value)

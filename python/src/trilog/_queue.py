@@ -31,8 +31,15 @@ Declared = TypeVar("Declared", bound=Callable[..., Any])
 Hook = TypeVar("Hook", bound=Callable[[Any, Any], object])
 
 
-class _Decorator(Protocol):
-    def __call__(self, handler: Declared, /) -> Declared: ...
+class _Decorator(Protocol[Input, Output]):
+    @overload
+    def __call__(
+        self, function: Callable[[AsyncJob[Input]], Awaitable[Output]], /
+    ) -> Callable[[AsyncJob[Input]], Awaitable[Output]]: ...
+    @overload
+    def __call__(
+        self, function: Callable[[Job[Input]], Output], /
+    ) -> Callable[[Job[Input]], Output]: ...
 
 
 class Selection(TypedDict, total=False):
@@ -79,7 +86,7 @@ class BaseQueue(Generic[Input, Output]):
         self, function: Callable[[Job[Input]], Output], /
     ) -> Callable[[Job[Input]], Output]: ...
     @overload
-    def handler(self, /, *, concurrency: int = 1) -> _Decorator: ...
+    def handler(self, /, *, concurrency: int = 1) -> _Decorator[Input, Output]: ...
     def handler(self, function: Any = None, /, *, concurrency: int = 1) -> Any:
         """Declares the function that a worker calls for each job. It may be `async`."""
         checked_concurrency(concurrency)

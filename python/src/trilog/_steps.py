@@ -15,7 +15,7 @@ from typing import Any
 
 from ._attempt import Attempt
 from ._errors import PermanentError, Suspended, TrilogError, invalid
-from ._json import as_json, convert, dumps
+from ._json import convert, dumps
 from ._options import Duration, Fields, SendOptions, message_of, seconds_of
 from ._records import Child, ChildOutcome, Signal, Step
 from ._requests import Operation, Request, is_outage
@@ -150,11 +150,11 @@ class Steps:
             scope.is_open = False
             _running_step.reset(token)
 
-    def store_step(self, name: str, value: object, scope: Scope) -> Operation[Any]:
+    def store_step(self, name: str, value: object, scope: Scope, kind: Any) -> Operation[Any]:
         """Returns the stored value, which is an earlier one if the step was stored before."""
         scope.is_open = False
         fields = {
-            **self._storable(value, f"store the value of step {name!r}"),
+            **self._storable(value, f"store the value of step {name!r}", kind),
             "run_seconds": round(time.monotonic() - scope.started_at, 3),
             "messages": self.with_contexts(scope.messages),
         }
@@ -254,10 +254,14 @@ class Steps:
         scope = _running_step.get()
         return scope if scope is not None and scope.owner is self and scope.is_open else None
 
-    def _storable(self, value: object, action: str) -> Fields:
+    def _storable(self, value: object, action: str, kind: Any = None) -> Fields:
         """A retry would return the same value, so a bad one makes the job dead."""
         try:
-            return {} if value is None else {"value": as_json(value, action)}
+            return (
+                {}
+                if value is None
+                else {"value": self._attempt.queue.values.stored(value, kind, action)}
+            )
         except TrilogError as error:
             fatal = PermanentError(str(error))
             self._attempt.end("reject", {"error": str(error)}, fatal)

@@ -10,7 +10,7 @@ from typing import Any
 from .._attempt import Attempt
 from .._errors import PermanentError, Release, Retry, TrilogError
 from .._job import BaseJob
-from .._json import as_json, convert
+from .._json import convert
 from .._options import Fields, seconds_of
 
 log = logging.getLogger("trilog")
@@ -50,7 +50,7 @@ def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:
         action = "store the result of the job"
         try:
             if result is not None:
-                fields["result"] = as_json(result, action)
+                fields["result"] = attempt.queue.values.stored(result, attempt.queue.output, action)
             convert(attempt.queue.output, fields.get("result"), action)
         except TrilogError as error:
             raise PermanentError(str(error)) from None

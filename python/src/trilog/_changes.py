@@ -1,0 +1,188 @@
+"""Finds the part of a value that its receiver would get changed, and tells the sender."""
+
+import dataclasses
+import json
+import logging
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from enum import Enum
+from typing import Any
+
+from ._errors import TrilogError, invalid
+from ._json import convert, dumps, dumps_with_pydantic, parsed_value
+
+log = logging.getLogger("trilog")
+
+#: Pydantic writes this text for a secret.
+_MASK = "**********"
+_JSON_TYPES = (str, int, float, bool, list, dict, type(None))
+_MISSING = object()
+
+_warned: set[tuple[str, str, str]] = set()
+
+
+@dataclasses.dataclass(frozen=True)
+class Values:
+    """Writes the values of one queue. `kind` is the declared type of a value, or None."""
+
+    queue: str
+    #: Whether a value that would change is refused, instead of being sent with a warning.
+    is_strict: bool = False
+
+    def input_text(self, value: object, kind: Any, action: str) -> str:
+        """Returns the JSON of an input, which is checked in the form that a worker gets."""
+        text, is_strict = self._written(value, kind, action)
+        _report(self.queue, kind, _masked_secret(value, text), action, is_strict=True)
+        if kind is not None or is_strict:
+            received = convert(kind, json.loads(text), action)
+            _report(self.queue, kind, _change(value, received, is_strict), action, is_strict)
+        return text
+
+    def stored(self, value: object, kind: Any, action: str) -> Any:
+        """Returns a result, a step, a cursor or a signal in JSON's types.
+
+        A secret causes only a warning, because a refusal would make a job dead after its work.
+        """
+        text, is_strict = self._written(value, kind, action)
+        plain = parsed_value(text, action)
+        change = _masked_secret(value, text)
+        if change is None and (kind is not None or is_strict):
+            try:
+                change = _change(value, convert(kind, plain, action), is_strict)
+            except TrilogError:
+                # The caller converts the value too, and decides what an invalid one means.
+                if is_strict:
+                    raise
+        _report(self.queue, kind, change, action, is_strict)
+        return plain
+
+    def _written(self, value: object, kind: Any, action: str) -> tuple[str, bool]:
+        """No released program can rely on a value that only Pydantic writes, so that is strict."""
+        try:
+            return dumps(value, action), self.is_strict
+        except TrilogError:
+            if kind is None or (text := dumps_with_pydantic(value)) is None:
+                raise
+            return text, True
+
+
+@dataclasses.dataclass(frozen=True)
+class _Change:
+    #: Indices and keys are in brackets.
+    path: str
+    reason: str
+
+
+def _report(queue: str, kind: Any, change: _Change | None, action: str, is_strict: bool) -> None:
+    """The message names the field but not its content, which may be confidential."""
+    if change is None:
+        return
+    reason = f"the value{change.path} {change.reason}"
+    if is_strict:
+        raise invalid(action, reason)
+    subject = (queue, repr(kind), re.sub(r"\[.*\]", "[]", change.path))
+    if subject not in _warned:
+        _warned.add(subject)
+        advice = "Pass strict_values=True to client.queue to refuse such values"
+        log.warning("Queue %s was asked to %s, but %s. %s", queue, action, reason, advice)
+
+
+def _fields_of(value: Any) -> dict[str, Any] | None:
+    """Returns the public fields of a model or a dataclass by their paths, or None for others."""
+    if (declared := getattr(type(value), "model_fields", None)) is not None:
+        extra = {f"[{name!r}]": item for name, item in (value.model_extra or {}).items()}
+        return {**{f".{name}": vars(value).get(name) for name in declared}, **extra}
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        names = [field.name for field in dataclasses.fields(value) if field.compare]
+        return {f".{name}": getattr(value, name) for name in names if not name.startswith("_")}
+    return None
+
+
+def _masked_secret(value: object, text: str) -> _Change | None:
+    """A model whose serializer reveals its secrets leaves no mask in the text."""
+    path = next(_secret_paths(value, ""), None) if _MASK in text else None
+    if path is None:
+        return None
+    reason = "is a secret, which would arrive as asterisks. Send a reference to it, or a str"
+    return _Change(path, reason)
+
+
+def _secret_paths(value: Any, path: str) -> Iterator[str]:
+    parts: Iterable[tuple[str, Any]] = ()
+    if hasattr(value, "get_secret_value"):
+        yield path
+    elif (fields := _fields_of(value)) is not None:
+        parts = fields.items()
+    elif isinstance(value, Mapping):
+        parts = ((f"[{key!r}]", item) for key, item in value.items())
+    elif isinstance(value, list | tuple | set | frozenset):
+        parts = ((f"[{at}]", item) for at, item in enumerate(value))
+    for step, part in parts:
+        yield from _secret_paths(part, path + step)
+
+
+def _change(sent: Any, received: Any, is_strict: bool) -> _Change | None:
+    """Returns the first difference. Only a strict queue minds a record that arrives as a dict."""
+    if received is _MISSING:
+        return _Change("", "would not arrive")
+    parts = _paired_parts(sent, received, is_strict)
+    if parts is None:
+        return None if _is_same(sent, received, is_strict) else _leaf_change(sent, received)
+    for step, sent_part, received_part in parts:
+        if (change := _change(sent_part, received_part, is_strict)) is not None:
+            return _Change(step + change.path, change.reason)
+    return None
+
+
+def _paired_parts(
+    sent: Any, received: Any, is_strict: bool
+) -> Iterable[tuple[str, Any, Any]] | None:
+    """Returns None unless the values can be compared part by part."""
+    if type(sent) in (str, int, float, bool, type(None)):
+        return None
+    if (fields := _fields_of(sent)) is not None:
+        others = _fields_of(received)
+        if others is None or (is_strict and type(received) is not type(sent)):
+            return None
+        return ((path, item, others.get(path, _MISSING)) for path, item in fields.items())
+    if isinstance(sent, Mapping) and isinstance(received, Mapping):
+        if len(sent) == len(received) and all(type(key) is str for key in sent):
+            # The keys may have been given as text, for the declared type to convert.
+            by_position = zip(sent.items(), received.values(), strict=True)
+            return ((f"[{k!r}]", item, received.get(k, other)) for (k, item), other in by_position)
+        if len(sent) == len(received) and any(key not in received for key in sent):
+            return None
+        return ((f"[{key!r}]", item, received.get(key, _MISSING)) for key, item in sent.items())
+    are_sequences = isinstance(sent, list | tuple) and isinstance(received, list | tuple)
+    if not are_sequences or len(sent) != len(received):
+        return None
+    if is_strict and isinstance(sent, tuple) and isinstance(received, list):
+        return None
+    return ((f"[{at}]", item, received[at]) for at, item in enumerate(sent))
+
+
+def _is_same(sent: Any, received: Any, is_strict: bool) -> bool:
+    is_sent_json, is_received_json = type(sent) in _JSON_TYPES, type(received) in _JSON_TYPES
+    if is_sent_json and not is_received_json and sent is not None:
+        # The sender has given the JSON form, for the declared type to convert.
+        return True
+    if not is_strict and type(received) is dict and _fields_of(sent) is not None:
+        return True
+    kind: Any = type(sent)
+    if kind is type(received) and kind.__eq__ is object.__eq__:
+        return sent is received or not isinstance(sent, Enum)
+    try:
+        return bool(sent == received or (sent != sent and received != received))
+    except (TypeError, ValueError, ArithmeticError):
+        # An array of NumPy, for example, has no truth value.
+        return True
+
+
+def _leaf_change(sent: Any, received: Any) -> _Change:
+    if isinstance(sent, Mapping) and isinstance(received, Mapping):
+        return _Change("", "would arrive with strings as its keys. Declare the type of the keys")
+    if type(sent) is not type(received):
+        types = f"{type(received).__name__} instead of {type(sent).__name__}"
+        return _Change("", f"would arrive as {types}. Check its declared type, and its exclusion")
+    reason = "would arrive changed. A validator may convert it twice, or it may be excluded"
+    return _Change("", reason)

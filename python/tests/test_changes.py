@@ -1,0 +1,220 @@
+"""These tests check that a typed value arrives equal, or that its sender is told why not."""
+
+import enum
+import itertools
+import json
+import random
+import uuid
+from collections import deque
+from dataclasses import dataclass
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
+from pathlib import Path
+from typing import Annotated, Any, Literal, NamedTuple, NewType
+
+import pytest
+from processes import fails_with
+from pydantic import (
+    AliasChoices,
+    AliasPath,
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    PlainSerializer,
+    RootModel,
+    SecretStr,
+    create_model,
+)
+from typing_extensions import TypeAliasType
+
+import trilog
+from trilog import _json
+from trilog.testing import run_job
+
+_numbers = itertools.count()
+Color = enum.Enum("Color", {"RED": "red"})
+Level = enum.IntEnum("Level", {"LOW": 1})
+UserId = NewType("UserId", int)
+Cents = Annotated[int, BeforeValidator(lambda dollars: round(float(dollars) * 100))]
+Revealed = Annotated[SecretStr, PlainSerializer(SecretStr.get_secret_value, when_used="json")]
+
+
+class Point(NamedTuple):
+    x: int
+    day: date
+
+
+@dataclass
+class Upload:
+    file: Path
+    keep: timedelta
+
+
+class Purge(BaseModel):
+    dry_run: bool = Field(False, serialization_alias="dryRun")
+
+
+class Price(BaseModel):
+    cents: Cents
+
+
+class Login(BaseModel):
+    token: SecretStr
+
+
+def queue_of(**options):
+    return trilog.Client("127.0.0.1:1").queue(f"changes-{next(_numbers)}", steps=True, **options)
+
+
+def sent_through(kind, value, **options):
+    """Returns what arrives as an input, as the value of a step, and as a result."""
+    queue, seen = queue_of(input=kind, output=kind, **options), []
+
+    @queue.handler
+    def copy(job):
+        seen.extend([job.data, job.step("copy", lambda _: value, output=kind)])
+        return value
+
+    run = run_job(queue, value)
+    assert run.errors == []
+    return [*seen, run.result]
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [
+        (dict[uuid.UUID, int], {uuid.UUID(int=7): 1}),
+        (dict[date, list[dict[Decimal, int]]], {date(2030, 5, 17): [{Decimal("1.10"): 1}]}),
+        (dict[datetime, int], {datetime(2030, 5, 17, tzinfo=timezone.utc): 1}),
+        (dict[Color, int], {Color.RED: 1}),
+        (dict[Level, int], {Level.LOW: 1}),
+        (dict[UserId, int], {907: 1, 15: 2}),
+        (dict[float, bool], {1.5: True}),
+        (dict[bool | None, int], {True: 1, None: 2}),
+        (dict[Literal[1, "a"], int], {1: 1, "a": 2}),
+        (Literal[Color.RED], Color.RED),
+        (TypeAliasType("Days", list[date]), [date(2030, 5, 17)]),
+        (Annotated[Purge, ["not hashable"]], Purge(dry_run=True)),
+        (list[None], [None]),
+        (Point, Point(1, date(2030, 5, 17))),
+        (Upload, Upload(Path("a/b.txt"), timedelta(days=1, microseconds=1))),
+        (deque[int], deque([1, 2])),
+        (bytes, b"text"),
+        (RootModel[list[Purge]], RootModel[list[Purge]]([Purge(dry_run=True)])),
+        (Price | Purge, Purge(dry_run=True)),
+    ],
+)
+def test_a_declared_type_arrives_equal(kind, value):
+    assert repr(sent_through(kind, value, strict_values=True)) == repr([value] * 3)
+
+
+def generated_model(rng, depth=0):
+    """Returns a model, a value of it, and whether the value cannot arrive unchanged."""
+    fields, given, is_lossy = {}, {}, False
+    for name in ("first", "second", "third")[: rng.randint(1, 3)]:
+        kind, value = int, rng.randint(1, 9)
+        if depth < 2 and rng.random() < 0.4:
+            model, inner, is_inner_lossy = generated_model(rng, depth + 1)
+            is_lossy |= is_inner_lossy
+            kind, value = rng.choice(
+                [
+                    (model, inner),
+                    (list[model], [inner]),
+                    (dict[int, model], {7: inner}),
+                    (tuple[int, model], (1, inner)),
+                    (Annotated[model | None, "note"], inner),
+                ]
+            )
+        elif rng.random() < 0.05:
+            kind, is_lossy = Cents, True
+        alias = f"{name}In"
+        choices = [None, alias, AliasChoices(alias, f"{name}Old"), AliasPath(alias, 1, "deep")]
+        read, is_excluded = rng.choice(choices), rng.random() < 0.05
+        is_lossy |= is_excluded
+        written = rng.choice([None, f"{name}Out", alias])
+        field = Field(None, validation_alias=read, serialization_alias=written, exclude=is_excluded)
+        fields[name] = (kind, field)
+        given[alias if read else name] = [0, {"deep": value}] if read is choices[3] else value
+    config = ConfigDict(extra=rng.choice(["ignore", "forbid"]), populate_by_name=rng.random() < 0.3)
+    model = create_model(f"Model{next(_numbers)}", __config__=config, **fields)
+    return model, model(**given), is_lossy
+
+
+def test_a_generated_model_arrives_equal_or_its_sender_is_told(caplog):
+    lossy = 0
+    for seed in range(150):
+        model, value, is_lossy = generated_model(random.Random(seed))
+        caplog.clear()
+        arrived = sent_through(model, value)
+        assert (arrived != [value] * 3, len(caplog.records)) == (is_lossy, is_lossy), seed
+        if is_lossy:
+            lossy += 1
+            with fails_with("invalid_argument", r"the value\.\w+.* would arrive"):
+                queue_of(input=model, strict_values=True).child(value)
+    assert 10 < lossy < 75
+
+
+def test_the_json_of_a_model_keeps_its_serialization_aliases():
+    child = queue_of(input=Purge).child(Purge(dry_run=True))
+    assert json.loads(child._message["text"]) == {"dryRun": True}
+    assert _json.convert(Purge, {"dry_run": True, "dryRun": False}, "read").dry_run
+
+
+def test_a_change_is_reported_once_and_without_its_content(caplog):
+    queue = queue_of(input=list[Price])
+    queue.child([{"cents": "9.99"}])
+    assert caplog.messages == []
+    queue.child([Price(cents="9.99")])
+    queue.child([Price(cents=0), Price(cents="9.99")])
+    [message] = caplog.messages
+    assert "the value[0].cents would arrive changed" in message
+    assert "999" not in message.replace(queue.name, "")
+
+
+@pytest.mark.parametrize("kind", [list[Login], None])
+def test_a_secret_is_refused_as_an_input(kind):
+    with fails_with("invalid_argument", r"value\[0\]\.token is a secret"):
+        queue_of(input=kind).child([Login(token="s3cret")])
+
+
+def test_a_secret_in_a_result_causes_a_warning_and_a_revealed_one_arrives(caplog):
+    queue = queue_of()
+    queue.handler(lambda _: Login(token="s3cret"))
+    assert run_job(queue, None).state == "done"
+    assert "value.token is a secret" in caplog.text
+    model = create_model("Open", token=(Revealed, ...))
+    assert sent_through(model, model(token="s3cret")) == [model(token="s3cret")] * 3
+
+
+@pytest.mark.parametrize(
+    ("value", "reason"),
+    [
+        ({"a": {1: 2}}, r"value\['a'\] would arrive with strings as its keys"),
+        ([(1, 2)], r"value\[0\] would arrive as list instead of tuple"),
+        (Decimal(1), "as str instead of Decimal"),
+        (Purge(), "as dict instead of Purge"),
+    ],
+)
+def test_a_strict_queue_refuses_what_needs_a_declared_type(value, reason):
+    queue = queue_of(strict_values=True)
+    with fails_with("invalid_argument", reason):
+        queue.child(value)
+    queue.handler(lambda job: job.save("cursor", value))
+    assert run_job(queue, None).state == "dead"
+
+
+def test_what_only_pydantic_writes_is_refused_if_it_would_change_or_without_pydantic(monkeypatch):
+    with fails_with("invalid_argument", "as str instead of bytes"):
+        queue_of(input=dict[str, Any]).child({"a": b"text"})
+    monkeypatch.setattr(_json, "_has_pydantic", lambda: False)
+    with fails_with("invalid_argument", "timedelta is not JSON"):
+        queue_of(input=timedelta).child(timedelta(1))
+    assert sent_through(Annotated[date, "note"], date(2030, 5, 17))[0] == date(2030, 5, 17)
+
+
+def test_a_rate_has_no_room_for_an_unknown_field():
+    with fails_with("invalid_argument", "not a trilog.Rate"):
+        queue_of(rate={"limit": 10, "period": 1, "key": "tenant"})
+    with pytest.raises(TypeError, match="key"):
+        trilog.Rate(10, 1, key="tenant")
