@@ -79,18 +79,6 @@ export function describeInvalidJson(text: string): string {
   return mistake === undefined ? "not JSON" : `not JSON: ${mistake[1]}`;
 }
 
-/**
- * Parses a text whose value will only be serialized again. `JSON.stringify` then writes large numbers
- * as they were given.
- */
-export function withExactNumbers(text: string): unknown {
-  if (!MAY_BE_LARGE.test(text)) return JSON.parse(text);
-  const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
-  const revive = (_: string, value: unknown, { source }: { readonly source?: string }) =>
-    typeof value === "number" && source !== undefined ? rawJSON(source) : value;
-  return JSON.parse(text, revive as (name: string, value: unknown) => unknown);
-}
-
 /** Serializes a value that may contain a `bigint`. */
 export function jsonText(value: unknown): string {
   const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
@@ -108,18 +96,15 @@ export function doubleOrInteger(source: string): number | bigint {
   return exactNumber(double.toExponential()) === exact ? double : exact;
 }
 
-/**
- * Serializes what {@link doubleOrInteger} has parsed. A double beyond 2^53 - 1 is written as an
- * integer, or with an exponent, which keeps it apart from integers.
- */
-export function jsonTextWithDoubles(value: unknown, form: "integer" | "exponent"): string {
-  const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
-  return JSON.stringify(value, (_, part) => {
-    if (typeof part === "bigint") return rawJSON(`${part}`);
-    if (!Number.isInteger(part) || Number.isSafeInteger(part)) return part;
-    const text = part.toExponential();
-    return rawJSON(form === "exponent" ? text : `${exactNumber(text)}`);
-  });
+/** Writes a numeric literal such as `1.0` or `1e18` as an integer, and leaves a fraction as it is. */
+export function withoutWholeFraction(source: string): string {
+  const value = Number(source);
+  if (!Number.isInteger(value)) return source;
+  const [, sign, whole, fraction = "", exponent = "0"] = NUMBER.exec(source)!;
+  const digits = `${whole}${fraction}`;
+  const point = Math.max(0, whole.length + Number(exponent));
+  if (/[1-9]/.test(digits.slice(point))) return source;
+  return value === 0 ? "0" : sign + digits.slice(0, point).padEnd(point, "0").replace(/^0+/, "");
 }
 
 /**

@@ -4,6 +4,7 @@
  * stdout, and everything else goes to stderr.
  */
 
+import { serializeJson } from "../base/json_text.ts";
 import { printable } from "../base/visible.ts";
 import { TrilogError } from "../base/errors.ts";
 
@@ -90,5 +91,5 @@ export function printResults(
   objects: readonly unknown[],
   lines: Iterable<string>,
 ): Promise<void> {
-  return printLines(terminal, json ? objects.map((object) => JSON.stringify(object)) : lines);
+  return printLines(terminal, json ? objects.map(serializeJson) : lines);
 }

@@ -2,7 +2,7 @@
 
 import { utf8 } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
-import { withExactNumbers } from "../../base/json.ts";
+import { compactJson, optionalJsonText, serializeJson } from "../../base/json_text.ts";
 import { counted, formatDuration, roundedDuration } from "../../base/units.ts";
 import { printable } from "../../base/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
@@ -54,7 +54,7 @@ export function waitForJob(
       : reader.awaitEnd("result", { timeoutMs })).finally(() =>
         outageReportTimer.cancel()
       );
-    if (json) await terminal.print(JSON.stringify(statusObject(response.job)));
+    if (json) await terminal.print(serializeJson(statusObject(response.job)));
     await terminal.flush();
     const advice = `Run trilog group set ${args.group} --keep-results 1h`;
     const text = resultTextOf(args.group, response, timeoutMs, advice);
@@ -81,8 +81,8 @@ async function followJob(
 
 /** Prints a text as it is, so that a script gets what the worker's command printed. */
 async function printValue(terminal: Terminal, json: string): Promise<void> {
-  const value = withExactNumbers(json);
-  const text = typeof value === "string" ? value : `${JSON.stringify(value)}\n`;
+  const value = JSON.parse(json);
+  const text = typeof value === "string" ? value : `${compactJson(json)}\n`;
   if (!terminal.stdoutIsTerminal) return await terminal.write(utf8(text));
   await printLines(
     terminal,
@@ -109,7 +109,7 @@ export function listResults(
       if (json) {
         await printLines(
           terminal,
-          results.map((result) => JSON.stringify(resultObject(result))),
+          results.map((result) => serializeJson(resultObject(result))),
         );
       } else rows.push(...results.map((result) => resultRow(result, client.clock.wallMs())));
       remaining -= results.length;
@@ -146,7 +146,7 @@ function resultObject(result: ListedResult): object {
     result;
   return {
     ...{ address: formatJobAddress(result), id, state, count, attempts },
-    result: value === null ? null : withExactNumbers(value),
+    result: optionalJsonText(value),
     ...{ error, enqueuedAtMs, endedAtMs, runMs },
   };
 }

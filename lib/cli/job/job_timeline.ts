@@ -1,6 +1,6 @@
 /** This module draws the steps, waits, children and failed attempts of a job for `trilog job show`. */
 
-import { withExactNumbers } from "../../base/json.ts";
+import { optionalJsonText } from "../../base/json_text.ts";
 import { counted, formatDuration, groupedNumber, roundedDuration } from "../../base/units.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import { publicTimelineOf } from "../../queue/client/steps/job_signals.ts";
@@ -37,7 +37,7 @@ const KINDS = {
 
 /** Returns the timeline for `--json`, with the fields of the library's `JobTimeline`. */
 export function timelineObject(timeline: Timeline): object {
-  return publicTimelineOf(timeline, (text) => text === null ? null : withExactNumbers(text));
+  return publicTimelineOf(timeline, optionalJsonText);
 }
 
 /** Returns the timeline and the tables of children, or nothing if the job has stored nothing. */

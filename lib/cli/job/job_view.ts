@@ -1,7 +1,7 @@
 /** This module formats jobs for `trilog job`. Control characters never reach the terminal. */
 
 import { displayText, textOf } from "../../base/bytes.ts";
-import { withExactNumbers } from "../../base/json.ts";
+import { indentedJson, optionalJsonText, serializeJson } from "../../base/json_text.ts";
 import { counted, formatDuration, roundedDuration } from "../../base/units.ts";
 import { printable } from "../../base/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
@@ -67,7 +67,7 @@ export function jobLines(
     ["enqueued", timeText(timestampMs)],
     [isDueLater(state) ? "due" : "ready", timeText(job.readyAtMs)],
     ["died", timeText(job.diedAtMs)],
-    ["progress", job.progress === null ? null : JSON.stringify(job.progress)],
+    ["progress", job.progress === null ? null : serializeJson(job.progress)],
     ["key", key && displayText(key)],
     ...job.headers.filter(({ key }) => parent === null || key !== PARENT_HEADER).map(
       ({ key, value }): [string, string] => {
@@ -94,9 +94,7 @@ export function jobLines(
 /** Returns the status of a job for `--json`, with the fields of the library's `JobStatus`. */
 export function statusObject(job: WireJobStatus): object {
   const { id, state, attempts, error, enqueuedAtMs, readyAtMs, endedAtMs, runMs } = job;
-  const [progress, result] = [job.progress, job.value].map((text) =>
-    text && withExactNumbers(text)
-  );
+  const [progress, result] = [job.progress, job.value].map(optionalJsonText);
   return {
     ...{ address: formatJobAddress(job), id, state, attempts, progress, result, error },
     ...{ enqueuedAtMs, readyAtMs, endedAtMs, runMs },
@@ -112,8 +110,8 @@ export function resultLines(job: WireJobStatus): string[] {
     ended: timeText(job.endedAtMs),
     ran: runMs === null ? null : formatDuration(runMs),
   });
-  const value = job.value === null ? undefined : withExactNumbers(job.value);
-  const text = typeof value === "string" ? value : JSON.stringify(value, null, 2);
+  const value = job.value === null ? undefined : JSON.parse(job.value);
+  const text = typeof value === "string" ? value : indentedJson(job.value ?? "");
   return [
     `job ${formatJobAddress(job)} is ${state}: ${counted(attempts, "attempt")}`,
     ...fields.flatMap(([name, text]) => text === null ? [] : printable(name.padEnd(10) + text)),

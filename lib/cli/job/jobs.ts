@@ -1,5 +1,6 @@
 /** This module implements the subcommands of `trilog job`, which inspect, retry and cancel jobs. */
 
+import { optionalJsonText, serializeJson } from "../../base/json_text.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { counted } from "../../base/units.ts";
 import { visible } from "../../base/visible.ts";
@@ -75,8 +76,8 @@ export function listJobs(
     do {
       const limit = Math.min(remaining, MAX_LISTED_JOBS);
       const options = { state, topic, error, after, limit, onWarning };
-      const { jobs, next } = await client.jobs(group).list(options);
-      if (json) await printLines(terminal, jobs.map((job) => JSON.stringify(jobObject(job))));
+      const { jobs, next } = await client.jobs(group).reading(optionalJsonText).list(options);
+      if (json) await printLines(terminal, jobs.map((job) => serializeJson(jobObject(job))));
       else rows.push(...jobs.map((job) => jobRow(job, client.clock.wallMs())));
       remaining -= jobs.length;
       after = next ?? undefined;
@@ -94,7 +95,7 @@ export function showJob(
 ): Promise<number> {
   const reference = referenceOf("show job", { group, address }, flags.id);
   return withClient(flags, async (client) => {
-    const job = await client.jobs(group).get(reference);
+    const job = await client.jobs(group).reading(optionalJsonText).get(reference);
     const status = job === null ? await statusOf(client, group, reference) : null;
     if (job !== null) await printJob(client, group, job, output);
     else if (status !== null && RESULT_OUTCOMES.some((outcome) => outcome === status.state)) {
@@ -196,7 +197,7 @@ async function unchangedError(
   group: string,
   reference: JobReference,
 ): Promise<TrilogError> {
-  const job = await client.jobs(group).get(reference);
+  const job = await client.jobs(group).reading(optionalJsonText).get(reference);
   if (job === null) return noSuchJob(action, group, reference);
   const reason = `it is ${job.state}, and only dead and delayed jobs can be retried`;
   return new TrilogError("invalid_argument", `Cannot ${action} job ${job.address}: ${reason}`);

@@ -3,6 +3,7 @@
 import { unlessAborted } from "../../base/abort.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { compactJson, partsOfJson } from "../../base/json_text.ts";
 import { readTime } from "../../base/times.ts";
 import { counted, parseDuration } from "../../base/units.ts";
 import { visible } from "../../base/visible.ts";
@@ -61,12 +62,9 @@ export function readJob(line: Uint8Array, defaults: JobDefaults, nowMs: number):
   return encodeJob(value, options as EnqueueOptions, nowMs);
 }
 
-/** Returns a line's value as JSON whose numbers keep all their digits. */
+/** Returns a line's value as JSON whose keys keep their order, and whose numbers keep their digits. */
 function exactValueOf(line: string): Uint8Array {
-  const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
-  const exact = (_: string, value: unknown, context?: { readonly source?: string }) =>
-    typeof value === "number" ? rawJSON(context!.source!) : value;
-  return utf8(JSON.stringify(JSON.parse(line, exact).value));
+  return utf8(compactJson(partsOfJson(line).get("value")!));
 }
 
 export interface JobLinesOptions extends ResultOutput {

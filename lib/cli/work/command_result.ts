@@ -2,7 +2,8 @@
 
 import { textOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { describeInvalidJson, withExactNumbers } from "../../base/json.ts";
+import { describeInvalidJson } from "../../base/json.ts";
+import { compactJson, JsonText } from "../../base/json_text.ts";
 import { jsonOf } from "../../queue/client/jobs/job_json.ts";
 import { MAX_RESULT_BYTES } from "../../queue/protocol/job_results.ts";
 
@@ -41,7 +42,7 @@ export function resultOf(output: Uint8Array, format: ResultFormat, source: Resul
     throw refusal("it is not UTF-8");
   }
   try {
-    if (format === "json") result = withExactNumbers(text.replace(/^\uFEFF/, ""));
+    if (format === "json") result = compacted(text.replace(/^\uFEFF/, ""));
   } catch {
     throw refusal(`it is ${describeInvalidJson(text)}`);
   }
@@ -54,10 +55,16 @@ export function progressOf(line: string): unknown {
   if (!line.startsWith(PROGRESS_PREFIX)) return undefined;
   const text = line.slice(PROGRESS_PREFIX.length).trim();
   try {
-    return withExactNumbers(text);
+    return compacted(text);
   } catch {
     return text;
   }
+}
+
+/** Throws a `SyntaxError` if the text is not JSON. */
+function compacted(text: string): JsonText {
+  JSON.parse(text);
+  return new JsonText(compactJson(text));
 }
 
 export function withoutProgress(errorOutput: string): string {

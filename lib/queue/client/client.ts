@@ -38,6 +38,7 @@ import { LeaderWatch } from "./connection/leader_watch.ts";
 import { withLibraryAdvice } from "./library_advice.ts";
 import { Managers, retryableIfWrongCluster } from "./connection/managers.ts";
 import { MetadataCache } from "./connection/metadata_cache.ts";
+import * as names from "./option_names.ts";
 import { addressesOption } from "./options.ts";
 import { probeServer } from "./connection/probe.ts";
 import { Producer } from "./producer/producer.ts";
@@ -73,6 +74,7 @@ import {
   TopicAdmin,
   type TopicDetails,
 } from "./topic_admin.ts";
+import { type FieldNames, warnAboutUnknownFields } from "./warnings.ts";
 import { Worker } from "./workers/worker.ts";
 import type { WorkOptions } from "./workers/work_options.ts";
 
@@ -134,6 +136,23 @@ export interface ClientOptions {
    */
   readonly warn?: (line: string) => void;
 }
+
+const CLIENT_OPTIONS: FieldNames<ClientOptions> = {
+  bootstrap: true,
+  token: true,
+  tlsCa: true,
+  user: true,
+  password: true,
+  credential: true,
+  caller: true,
+  name: true,
+  openTelemetry: true,
+  clock: true,
+  random: true,
+  newRequestId: true,
+  sockets: true,
+  warn: true,
+};
 
 /** The timeout of an interactive request, in milliseconds. */
 export const REQUEST_TIMEOUT_MS = 5_000;
@@ -202,6 +221,7 @@ export class Client {
     this.tracing = openTelemetry === undefined ? undefined : new Tracing(openTelemetry);
     // Only trilog's own commands and servers can pass these internal options.
     this.reword = (options.credential ?? options.caller) ? undefined : withLibraryAdvice;
+    this.warnAboutUnknown("the client", options, CLIENT_OPTIONS);
     this.connections = options.caller === undefined ? this.createConnections(options) : null;
     this.rpc = this.connections ?? options.caller!;
     const bootstrap = addressesOption("bootstrap", options.bootstrap);
@@ -222,6 +242,12 @@ export class Client {
     this.groups = new GroupRequests(this.clock, this);
     this.transactions = new Transactions(this);
     this.kv = new StoreRequests(new ClusterStoreBackend(this), this);
+  }
+
+  /** Commands and servers pass their own options on together with those of the library. */
+  private warnAboutUnknown(owner: string, options: unknown, known: object): void {
+    if (this.reword === undefined) return;
+    warnAboutUnknownFields(`the options of ${owner}`, options, known);
   }
 
   /** Creates the client's connections, which authenticate with the credentials in the options. */
@@ -332,6 +358,7 @@ export class Client {
 
   /** Creates a producer, which can send to any topic. Stop it before you close the client. */
   producer(options: ProducerOptions = {}): Producer {
+    this.warnAboutUnknown("client.producer", options, names.PRODUCER_OPTIONS);
     return new Producer(this, options);
   }
 
@@ -368,6 +395,7 @@ export class Client {
    * its first member joins.
    */
   consumer(group: string, topics: readonly string[], options: ConsumerOptions = {}): Consumer {
+    this.warnAboutUnknown("client.consumer", options, names.CONSUMER_OPTIONS);
     return new Consumer(this, group, topics, options);
   }
 
@@ -376,6 +404,7 @@ export class Client {
    * or rejected individually. The work group is created when its first worker requests a job.
    */
   work(topics: string | readonly string[], options: WorkOptions): Worker {
+    this.warnAboutUnknown("client.work", options, names.WORK_OPTIONS);
     return new Worker(this, typeof topics === "string" ? [topics] : topics, options);
   }
 
@@ -428,6 +457,7 @@ export class Client {
     work: (transaction: Transaction) => Promise<T>,
     options: TransactionOptions = {},
   ): Promise<T> {
+    this.warnAboutUnknown("client.transaction", options, names.TRANSACTION_OPTIONS);
     return this.transactions.run(work, options);
   }
 
@@ -443,6 +473,7 @@ export class Client {
 
   /** Creates a reader for one partition, starting at a given offset. */
   reader(topic: string, partition: number, options: ReaderOptions): PartitionReader {
+    this.warnAboutUnknown("client.reader", options, names.READER_OPTIONS);
     return new PartitionReader(this, topic, partition, options);
   }
 

@@ -227,6 +227,7 @@ export type {
   TimelineStep,
   WaitForOptions,
 } from "./steps/step_types.ts";
+export type { ValueOptions } from "./values/value_options.ts";
 export type { Queue } from "./queues/queue.ts";
 export { AddManyError } from "./queues/queue_batches.ts";
 export type { QueueJob, Requeued } from "./queues/queue_job.ts";

@@ -1,5 +1,6 @@
 /** This module implements the HTTP routes that manage work groups and their jobs. */
 
+import { optionalJsonText, serializeJson } from "../../base/json_text.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { formatJobAddress, parseJobAddress } from "../client/jobs/job_address.ts";
 import type { JobAction } from "../client/jobs/job_changes.ts";
@@ -30,7 +31,7 @@ const PAGE_CHARACTERS = 4 * 1024 * 1024;
 
 export function groupHandlers(queue: Queue): Handlers<typeof GROUP_ROUTES> {
   const jobsOf = (exchange: Exchange, group: string) =>
-    new JobGroup(callerClient(queue, exchange), group);
+    new JobGroup(callerClient(queue, exchange), group, optionalJsonText);
   return {
     async "GET /groups"(exchange) {
       const summaries = await listJobGroups(callerClient(queue, exchange));
@@ -149,7 +150,7 @@ function pageResponse(page: JobPage, more: JsonFields = {}): HttpResponse {
       return success({ jobs, next: jobs.at(-1)!.address, ...more });
     }
     jobs.push(jobFields(job));
-    characters += JSON.stringify(jobs.at(-1)).length;
+    characters += serializeJson(jobs.at(-1)).length;
   }
   return success({ jobs, next: page.next, ...more });
 }

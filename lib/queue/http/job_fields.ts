@@ -1,6 +1,6 @@
 /** This module converts groups, jobs and schedules to the fields of HTTP responses. */
 
-import { withExactNumbers } from "../../base/json.ts";
+import { optionalJsonText } from "../../base/json_text.ts";
 import { formatJobAddress } from "../client/jobs/job_address.ts";
 import type {
   JobAttempt,
@@ -66,6 +66,7 @@ export function groupFields(description: JobGroupDescription): ValuesOf<typeof g
   };
 }
 
+/** `job` must come from a group that reads JSON as text. */
 export function jobFields(job: JobDetails): ValueOf<typeof listedJob> {
   const { address, id, state, priority, attempts } = job;
   return {
@@ -112,7 +113,7 @@ function endingFields(job: WireJobStatus | ListedResult) {
 }
 
 export function embedded(json: string | null): Json {
-  return json === null ? null : withExactNumbers(json) as Json;
+  return optionalJsonText(json);
 }
 
 export function scheduleFields(schedule: Schedule): ValueOf<typeof scheduleSchema> {

@@ -4,6 +4,7 @@
  */
 
 import { type ErrorCode, isTemporary, TrilogError } from "../../base/errors.ts";
+import { type JsonText, serializeJson } from "../../base/json_text.ts";
 import { limits } from "../../base/limits.ts";
 import { unwrapDiskFull } from "../../base/retry.ts";
 
@@ -73,6 +74,7 @@ export type Json =
   | boolean
   | number
   | string
+  | JsonText
   | readonly Json[]
   | { readonly [name: string]: Json };
 export type JsonFields = { readonly [name: string]: Json };
@@ -169,6 +171,6 @@ function headersFor(status: number): Record<string, string> {
 }
 
 function json(status: number, fields: JsonFields, headers: Record<string, string> = {}) {
-  const body = `${JSON.stringify(fields)}\n`;
+  const body = `${serializeJson(fields)}\n`;
   return { status, headers: { "content-type": "application/json", ...headers }, body };
 }

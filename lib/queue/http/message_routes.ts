@@ -14,7 +14,7 @@ import { callerClient } from "./caller_client.ts";
 import type { MESSAGE_ROUTES, newMessage } from "./declarations/messages.ts";
 import type { Handlers, Queue } from "./exchange.ts";
 import { RequestHash } from "./identities.ts";
-import { optionalMs, type ValueOf } from "./schema.ts";
+import { comparableJson, optionalMs, type ValueOf } from "./schema.ts";
 import { stream } from "./streaming.ts";
 
 type NewMessage = ValueOf<typeof newMessage>;
@@ -58,7 +58,13 @@ export function bodyOf({ json, text, base64 }: NewMessage): string | Uint8Array 
 }
 
 function contentOf(messages: readonly NewMessage[]): string {
-  return JSON.stringify(messages.map((one) => ({ ...one, base64: one.base64?.toBase64() })));
+  return JSON.stringify(
+    messages.map((one) => ({
+      ...one,
+      json: one.json && comparableJson(one.json),
+      base64: one.base64?.toBase64(),
+    })),
+  );
 }
 
 function jobOf(message: NewMessage, nowMs: number): EncodedJob {

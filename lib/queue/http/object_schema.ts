@@ -4,6 +4,7 @@
  */
 
 import type { TrilogError } from "../../base/errors.ts";
+import type { JsonSource } from "../../base/json_text.ts";
 import { suggestion } from "../../base/suggest.ts";
 import { visible } from "../../base/visible.ts";
 import type { Json, JsonFields } from "./message.ts";
@@ -83,11 +84,13 @@ export function object<F extends Fields>(
   rules: Rules = {},
 ): Schema<ValuesOf<F>> {
   return {
-    read(value, path) {
+    read(value, path, source) {
       const given = new Map(entriesOf(value, path));
       const unknownName = given.keys().find((name) => !Object.hasOwn(fields, name));
-      if (unknownName === undefined) return readFields(fields, rules, given, `${path}.`);
-      throw unknownParameter(`${path}.`, unknownName, Object.keys(fields));
+      if (unknownName !== undefined) {
+        throw unknownParameter(`${path}.`, unknownName, Object.keys(fields));
+      }
+      return readFields(fields, rules, given, `${path}.`, (name) => source?.part(name));
     },
     describe: (components) =>
       component(components, title, {
@@ -112,11 +115,13 @@ export function readFields<F extends Fields>(
   rules: Rules,
   given: ReadonlyMap<string, unknown>,
   prefix: string,
+  sourceOf: (name: string) => JsonSource | undefined,
 ): ValuesOf<F> {
   const values: Record<string, unknown> = {};
   for (const [name, field] of Object.entries(fields)) {
-    if (given.has(name)) values[name] = field.schema.read(given.get(name), prefix + name);
-    else if (isRequired(field)) throw invalidParameter(prefix + name, "it is missing");
+    if (given.has(name)) {
+      values[name] = field.schema.read(given.get(name), prefix + name, sourceOf(name));
+    } else if (isRequired(field)) throw invalidParameter(prefix + name, "it is missing");
     else if (!field.isOptional) values[name] = field.fallback;
   }
   checkRules(rules, given, prefix);

@@ -12,6 +12,7 @@ import {
   NumberTooLargeError,
   parseJson,
 } from "../../base/json.ts";
+import { JsonSource } from "../../base/json_text.ts";
 import { fileText } from "../../base/text_encoding.ts";
 import { readTime } from "../../base/times.ts";
 import type { Declaration, InputOf } from "./declaration.ts";
@@ -43,6 +44,7 @@ export class Parameters {
   private constructor(
     private readonly values: ReadonlyMap<string, unknown>,
     private readonly inUrl: ReadonlySet<string>,
+    private readonly body: JsonSource,
   ) {}
 
   /**
@@ -56,11 +58,12 @@ export class Parameters {
   ): Parameters {
     const inUrl = [...inPath, ...queryOf(request.query)];
     const values = new Map<string, unknown>();
-    for (const [name, value] of [...inUrl, ...bodyOf(request.body, maxValues)]) {
+    const body = bodyTextOf(request.body, maxValues);
+    for (const [name, value] of [...inUrl, ...fieldsOf(body)]) {
       if (values.has(name)) throw unreadableRequestError("a parameter is given twice");
       values.set(name, value);
     }
-    return new Parameters(values, new Set(inUrl.map(([name]) => name)));
+    return new Parameters(values, new Set(inUrl.map(([name]) => name)), new JsonSource(() => body));
   }
 
   /**
@@ -79,13 +82,18 @@ export class Parameters {
       }
     }
     const given = new Map<string, unknown>();
+    const sources = new Map<string, JsonSource>();
     for (const [name, { schema: { fromText }, alias = name }] of Object.entries(fields)) {
       const value = this.rawValue([name, alias]);
       if (value === undefined || (isLenient && value === null)) continue;
       const isText = typeof value === "string" && (isLenient || this.inUrl.has(name));
-      given.set(name, isText && fromText !== undefined ? fromText(value) : value);
+      const isConverted = isText && fromText !== undefined;
+      given.set(name, isConverted ? fromText(value) : value);
+      const givenName = this.values.has(name) ? name : alias;
+      if (isConverted) sources.set(name, new JsonSource(() => value));
+      else if (!this.inUrl.has(givenName)) sources.set(name, this.body.part(givenName));
     }
-    return readFields(fields, rules, given, "") as InputOf<D>;
+    return readFields(fields, rules, given, "", (name) => sources.get(name)) as InputOf<D>;
   }
 
   /** Returns a string parameter, under the first of `names` that is present. */
@@ -155,12 +163,15 @@ function queryOf(query: string): Iterable<[string, unknown]> {
   return new URLSearchParams(query).entries();
 }
 
-function bodyOf(body: Uint8Array, maxValues: number): [string, unknown][] {
-  if (body.length === 0) return [];
+function bodyTextOf(body: Uint8Array, maxValues: number): string {
+  if (body.length === 0) return "{}";
   if (body.length > LONG_BODY_BYTES && exceedsJsonLimits(body, maxValues)) {
     throw unreadableRequestError(`the body has too many values; the limit is ${maxValues}`);
   }
-  const text = fileText(body, "the body", "malformed");
+  return fileText(body, "the body", "malformed");
+}
+
+function fieldsOf(text: string): [string, unknown][] {
   let value: unknown;
   try {
     value = parseJson(text, doubleOrInteger);

@@ -1,5 +1,6 @@
 /** This module implements the HTTP routes that return the status of a job, and stored results. */
 
+import { serializeJson } from "../../base/json_text.ts";
 import type { Clock } from "../../base/clock.ts";
 import { isTemporary, toTrilogError } from "../../base/errors.ts";
 import { every } from "../../base/periodic.ts";
@@ -199,5 +200,5 @@ async function* withPauses<Item>(
 
 function eventOf(job: WireJobStatus): string {
   const id = hasEnded(job.state) ? LAST_EVENT_ID : job.version;
-  return `data: ${JSON.stringify(statusFields(job))}\nid: ${id}\n\n`;
+  return `data: ${serializeJson(statusFields(job))}\nid: ${id}\n\n`;
 }

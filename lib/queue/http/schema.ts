@@ -3,8 +3,10 @@
  * describes itself in JSON Schema, so the server and `/openapi.json` cannot disagree.
  */
 
+import { utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { doubleOrInteger, jsonTextWithDoubles, parseJson } from "../../base/json.ts";
+import { exceedsJsonLimits, jsonText, parseJson, withoutWholeFraction } from "../../base/json.ts";
+import { compactJson, type JsonSource } from "../../base/json_text.ts";
 import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
 import type { JsonFields } from "./message.ts";
 
@@ -12,8 +14,11 @@ import type { JsonFields } from "./message.ts";
 export type Components = Map<string, JsonFields>;
 
 export interface Schema<T> {
-  /** Returns the validated value. Throws an error that names the parameter `path`. */
-  read(value: unknown, path: string): T;
+  /**
+   * Returns the validated value. Throws an error that names the parameter `path`. A schema of a
+   * composite value passes the parts of `source` on, so that {@link json} can read them.
+   */
+  read(value: unknown, path: string, source?: JsonSource): T;
   /** Returns the JSON Schema, and adds the named objects that it refers to. */
   describe(components: Components): JsonFields;
   /** Converts text from a URL to the JSON value that it stands for. Other text is returned as is. */
@@ -178,29 +183,32 @@ export const base64: Schema<Uint8Array> = {
   }),
 };
 
-/** The nesting depth of a JSON value. Serializing a much deeper one would overflow the stack. */
+/** The nesting depth of a JSON value. A much deeper one would overflow its reader's stack. */
 export const MAX_JSON_DEPTH = 100;
 
 /**
- * Any JSON value. It is read as its JSON text, in which large integers stay exact. `1e18` is written
- * in full, because consumers of released routes may decode it into an integer type.
+ * Any JSON value. It is read as its compact text, with its keys in their order and with all digits.
+ * `1.0` and `1e18` are written as integers, because consumers of released routes may decode them
+ * into an integer type.
  */
-export const json: Schema<string> = jsonWith("integer");
+export const json: Schema<string> = jsonWith(withoutWholeFraction);
 
-/** Like {@link json}, but `1e18` keeps an exponent, so that Python reads it back as a float. */
-export const jsonWithDoubles: Schema<string> = jsonWith("exponent");
+/** Like {@link json}, but numbers keep their spelling, so that Python reads `1.0` back as a float. */
+export const jsonWithDoubles: Schema<string> = jsonWith();
 
-function jsonWith(form: "integer" | "exponent"): Schema<string> {
+function jsonWith(numberText?: (token: string) => string): Schema<string> {
   return {
-    read(value, path) {
+    read(value, path, source) {
       if (value === undefined) throw invalidParameter(path, "it must be JSON");
-      if (!isDeeperThan(value, MAX_JSON_DEPTH)) return jsonTextWithDoubles(value, form);
+      const text = compactJson(source?.text() ?? jsonText(value), numberText);
+      const mayBeDeep = typeof value === "object" && text.length > 2 * MAX_JSON_DEPTH;
+      if (!mayBeDeep || !exceedsJsonLimits(utf8(text), Infinity, MAX_JSON_DEPTH)) return text;
       throw invalidParameter(path, `it is nested more than ${MAX_JSON_DEPTH} levels deep`);
     },
     describe: () => ({}),
     fromText(text) {
       try {
-        return parseJson(text, doubleOrInteger);
+        return parseJson(text);
       } catch {
         return undefined;
       }
@@ -208,14 +216,17 @@ function jsonWith(form: "integer" | "exponent"): Schema<string> {
   };
 }
 
-function isDeeperThan(value: unknown, depth: number): boolean {
-  if (typeof value !== "object" || value === null) return false;
-  return depth === 0 || Object.values(value).some((part) => isDeeperThan(part, depth - 1));
+/**
+ * Returns the text that release 0.5.0 made of a value of {@link json}. Request ids are derived from
+ * it, so that a request that is repeated on another server during an upgrade is recognised.
+ */
+export function comparableJson(text: string): string {
+  return compactJson(jsonText(parseJson(text)), withoutWholeFraction);
 }
 
 export function nullable<T>(schema: Schema<T>): Schema<T | null> {
   return {
-    read: (value, path) => value === null ? null : schema.read(value, path),
+    read: (value, path, source) => value === null ? null : schema.read(value, path, source),
     describe: (components) => ({ anyOf: [schema.describe(components), { type: "null" }] }),
     fromText: schema.fromText,
   };
@@ -224,7 +235,8 @@ export function nullable<T>(schema: Schema<T>): Schema<T | null> {
 /** Either a string, which `short` reads, or a value of another type, which `long` reads. */
 export function textOr<T>(short: Schema<string>, long: Schema<T>): Schema<string | T> {
   return {
-    read: (value, path) => (typeof value === "string" ? short : long).read(value, path),
+    read: (value, path, source) =>
+      (typeof value === "string" ? short : long).read(value, path, source),
     describe: (components) => ({ anyOf: [short.describe(components), long.describe(components)] }),
   };
 }
@@ -242,13 +254,13 @@ export const numberAsText: Schema<string> = {
 export function list<T>(item: Schema<T>, maxItems?: number, minItems = 1): Schema<readonly T[]> {
   const bounds = maxItems === undefined ? {} : { minItems, maxItems };
   return {
-    read(value, path) {
+    read(value, path, source) {
       if (!Array.isArray(value)) throw invalidParameter(path, "it must be an array");
       if (maxItems !== undefined && !isBetween(value.length, minItems, maxItems)) {
         const reason = `it must have ${minItems} to ${maxItems} items, not ${value.length}`;
         throw invalidParameter(path, reason);
       }
-      return value.map((part, index) => item.read(part, `${path}[${index}]`));
+      return value.map((part, index) => item.read(part, `${path}[${index}]`, source?.part(index)));
     },
     describe: (components) => ({ type: "array", items: item.describe(components), ...bounds }),
   };
@@ -257,9 +269,11 @@ export function list<T>(item: Schema<T>, maxItems?: number, minItems = 1): Schem
 /** An object with arbitrary keys. `title` is the name of its type in generated clients. */
 export function map<T>(title: string, item: Schema<T>): Schema<Readonly<Record<string, T>>> {
   return {
-    read: (value, path) =>
+    read: (value, path, source) =>
       Object.fromEntries(
-        entriesOf(value, path).map(([key, part]) => [text.read(key, path), item.read(part, path)]),
+        entriesOf(value, path).map((
+          [key, part],
+        ) => [text.read(key, path), item.read(part, path, source?.part(key))]),
       ),
     describe: (components) =>
       component(components, title, {

@@ -23,7 +23,7 @@ import {
   entityTagOf,
   preconditionsOf,
 } from "./preconditions.ts";
-import { millisecondsOf, optionalMs } from "./schema.ts";
+import { comparableJson, millisecondsOf, optionalMs } from "./schema.ts";
 import { cursorAfter, entryFields, keyOfCursor } from "./store_fields.ts";
 import { StoreWatches } from "./store_watch.ts";
 
@@ -60,7 +60,8 @@ export function storeHandlers(store: ServedStore): Handlers<typeof STORE_ROUTES>
     "PUT /kv/{key}"(exchange, input) {
       const value = input.value_base64 ?? utf8(input.value ?? input.json!);
       const ttlMs = optionalMs(input.ttl_seconds);
-      return write(access, exchange, input, ["set", value, ttlMs], async (options) => {
+      const content = input.json && input.request_id ? utf8(comparableJson(input.json)) : value;
+      return write(access, exchange, input, ["set", content, ttlMs], async (options) => {
         const { revision } = await kv.set(input.key, value, { ...options, ttlMs });
         if (ttlMs !== undefined && options.requestId && isLockRequest(input.key, options)) {
           // The store may have repeated an earlier response, for a lock that has expired since.

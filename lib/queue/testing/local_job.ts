@@ -3,6 +3,7 @@
  * worker, so that names, values and messages are checked by the same rules.
  */
 
+import { optionalJsonText, serializeJson } from "../../base/json_text.ts";
 import { displayText, textOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
@@ -12,6 +13,7 @@ import { stepKeyOf } from "../client/workers/idempotency_key.ts";
 import { Job, type JobReport } from "../client/workers/job.ts";
 import { asError, PermanentError, reportedErrorOf } from "../client/workers/job_errors.ts";
 import { parsedJson } from "../client/jobs/job_json.ts";
+import type { ValueOptions } from "../client/values/value_options.ts";
 import { JobSteps, type StepCall } from "../client/steps/job_steps.ts";
 import type { QueueHandler, QueueOptions } from "../client/queues/queue_types.ts";
 import { runnerOf } from "../client/queues/queue_worker.ts";
@@ -55,7 +57,7 @@ export function hasResults(
 }
 
 export class LocalJob {
-  readonly record = new LocalRecord();
+  readonly record: LocalRecord;
   private readonly offset = nextOffset++;
   private readonly timestampMs = systemClock.wallMs();
   private readonly childQueues = new Map<string, QueueOptions>();
@@ -67,12 +69,15 @@ export class LocalJob {
     children: [] as ChildRun[],
   };
   private attempt = 1;
+  private resultText: string | null = null;
 
   constructor(
     private readonly surroundings: Surroundings,
     private readonly queue: LocalQueue,
     private readonly content: Content,
-  ) {}
+  ) {
+    this.record = new LocalRecord(queue.declared);
+  }
 
   async run(): Promise<JobRun> {
     for (let deliveries = 0; deliveries < MAX_DELIVERIES; deliveries += 1) {
@@ -85,7 +90,8 @@ export class LocalJob {
       const { outcome, value = null } = end.report;
       if (outcome === "done") {
         this.send((job.steps as JobSteps | null)?.messages ?? []);
-        return this.summary("done", parsedJson(value));
+        this.resultText = value;
+        return this.summary("done", parsedJson(value, this.queue.declared));
       }
       if (outcome === "release") continue;
       if (outcome === "reject" || job.isLastAttempt) return this.summary("dead");
@@ -107,9 +113,9 @@ export class LocalJob {
     const keepsResults = hasResults(declared);
     const job = new Job(
       { ...this.content, topic: name, partition: 0, offset, timestampMs, attempt },
-      { group: name, retries: declared.retries ?? DEFAULT_RETRIES, keepsResults },
+      { group: name, retries: declared.retries ?? DEFAULT_RETRIES, keepsResults, values: declared },
       (report) => Promise.resolve(end({ report })),
-      (value) => history.progress.push(JSON.parse(value)),
+      (value) => history.progress.push(parsedJson(value, declared)),
     );
     job.observer = {
       onError: (error) => history.errors.push(asError(error ?? "The handler gave no reason")),
@@ -118,6 +124,7 @@ export class LocalJob {
     if (declared.steps) {
       job.steps = new JobSteps({
         clock: systemClock,
+        values: declared,
         idempotencyKey: () => job.idempotencyKey,
         endReason: () => job.endReason,
         store: (call) => Promise.resolve(this.store(job, call, end)),
@@ -157,7 +164,7 @@ export class LocalJob {
   }
 
   private send(messages: readonly SentMessage[]): void {
-    this.history.messages.push(...messages.map(publicMessageOf));
+    this.history.messages.push(...messages.map((one) => publicMessageOf(one, this.queue.declared)));
   }
 
   /** Stores the answer of a wait, or returns false if it has none. */
@@ -174,9 +181,9 @@ export class LocalJob {
       const at = signals.findIndex((signal) => wait.signals.includes(signal.name));
       if (at < 0 && durationMs === null) return false;
       const [signal = null] = at < 0 ? [] : signals.splice(at, 1);
-      answer = signal && { name: signal.name, value: parsedJson(signal.value) };
+      answer = signal && { name: signal.name, value: optionalJsonText(signal.value) ?? undefined };
     }
-    this.record.set(name, kind, JSON.stringify(answer) ?? null);
+    this.record.set(name, kind, answer === undefined ? null : serializeJson(answer));
     return true;
   }
 
@@ -198,9 +205,10 @@ export class LocalJob {
       const content = { key, value, headers: [...headers, header] };
       const child = new LocalJob(this.surroundings, this.childQueue(topic), content);
       const run = await child.run();
-      const data = value?.length ? JSON.parse(textOf(value)) : undefined;
+      const data = value?.length ? parsedJson(textOf(value), child.queue.declared) : undefined;
       this.history.children.push({ queue: topic, data, ...run });
-      const { result, errors } = run;
+      const { errors } = run;
+      const result = optionalJsonText(child.resultText) ?? undefined;
       const state = run.state === "suspended" && forMs !== null ? "cancelled" : run.state;
       const error = state === "dead"
         ? reportedErrorOf(errors.at(-1)).message.slice(0, CHILD_ERROR_CHARACTERS).toWellFormed()
@@ -222,21 +230,24 @@ export class LocalJob {
   }
 }
 
-function publicMessageOf({ topic, key, value, headers }: SentMessage): SentJobMessage {
+function publicMessageOf(
+  { topic, key, value, headers }: SentMessage,
+  options: ValueOptions,
+): SentJobMessage {
   const texts = headers.map(({ key, value }) => [key, value === null ? "" : displayText(value)]);
   return {
     topic,
     key: key && displayText(key),
-    value: value && decoded(value),
+    value: value && decoded(value, options),
     headers: Object.fromEntries(texts),
   };
 }
 
-function decoded(bytes: Uint8Array): unknown {
+function decoded(bytes: Uint8Array, options: ValueOptions): unknown {
   let value: unknown = bytes;
   try {
     value = textOf(bytes);
-    return JSON.parse(value as string);
+    return parsedJson(value as string, options);
   } catch {
     return value;
   }

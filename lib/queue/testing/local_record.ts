@@ -1,18 +1,26 @@
 /** This module keeps the steps of a job in memory, in place of a coordinator's job record. */
 
 import { utf8Length } from "../../base/bytes.ts";
+import { optionalJsonText, serializeJson } from "../../base/json_text.ts";
 import { groupedNumber } from "../../base/units.ts";
 import { jsonOf, parsedJson } from "../client/jobs/job_json.ts";
+import type { ValueOptions } from "../client/values/value_options.ts";
 import { MAX_RECORD_BYTES, MAX_STEPS, type StepKind } from "../protocol/job_steps.ts";
 
 export class LocalRecord {
   /** The steps that have ended, each with the JSON text of its value. */
   private readonly ended = new Map<string, { kind: StepKind; value: string | null }>();
 
+  constructor(private readonly options: ValueOptions) {}
+
   /** The JSON text that a delivery carries. */
   get delivered(): string {
-    return JSON.stringify(
-      [...this.ended].map(([name, { kind, value }]) => ({ name, kind, value: parsedJson(value) })),
+    return serializeJson(
+      [...this.ended].map(([name, { kind, value }]) => ({
+        name,
+        kind,
+        value: optionalJsonText(value) ?? undefined,
+      })),
     );
   }
 
@@ -20,7 +28,7 @@ export class LocalRecord {
   get values(): Record<string, unknown> {
     return Object.fromEntries(
       [...this.ended].filter(([, { kind }]) => kind === "step" || kind === "cursor")
-        .map(([name, { value }]) => [name, parsedJson(value)]),
+        .map(([name, { value }]) => [name, parsedJson(value, this.options)]),
     );
   }
 
@@ -30,7 +38,7 @@ export class LocalRecord {
 
   preset(kind: "step" | "cursor", values: Readonly<Record<string, unknown>>): void {
     for (const [name, value] of Object.entries(values)) {
-      this.set(name, kind, jsonOf(value, `${kind} ${name}`));
+      this.set(name, kind, jsonOf(value, `${kind} ${name}`, undefined, this.options));
     }
   }
 

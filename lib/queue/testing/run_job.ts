@@ -6,6 +6,7 @@ import { encodeJob } from "../client/jobs/enqueue.ts";
 import { jsonOf, parsedJson, validated } from "../client/jobs/job_json.ts";
 import type { Queue, QueueHandler } from "../client/mod.ts";
 import { requireKnownOptions } from "../client/options.ts";
+import { warnAboutUnknownFields } from "../client/warnings.ts";
 import { problemOfStepName } from "../protocol/job_steps.ts";
 import { hasResults, LocalJob, type LocalQueue, type Surroundings } from "./local_job.ts";
 import type { JobRun, RunJobOptions } from "./run_types.ts";
@@ -29,13 +30,19 @@ export async function runJob<Input, Output, Data, Result>(
   if (!Array.isArray(signals) || signals.some((one) => problemOfStepName(one?.name) !== null)) {
     throw invalid('its signals are not a list such as [{ name: "approved", value: 1 }]');
   }
+  for (const signal of signals) {
+    warnAboutUnknownFields("option signals", signal, { name: true, value: true });
+  }
   const { name, declared } = queue;
-  const text = jsonOf(data, "the job");
+  const text = jsonOf(data, "the job", undefined, declared);
   if (declared.input !== undefined) {
-    await validated(declared.input, parsedJson(text), "run a job with this input");
+    await validated(declared.input, parsedJson(text, declared), "run a job with this input");
   }
   const surroundings: Surroundings = {
-    signals: signals.map(({ name, value }) => ({ name, value: jsonOf(value, "the signal") })),
+    signals: signals.map(({ name, value }) => ({
+      name,
+      value: jsonOf(value, "the signal", undefined, declared),
+    })),
     handlers: new Map(Object.entries({ [name]: handler, ...children })) as Surroundings["handlers"],
   };
   const { message } = encodeJob(text ?? "", addOptions, systemClock.wallMs());

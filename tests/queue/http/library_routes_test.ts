@@ -96,7 +96,7 @@ Deno.test("large doubles keep their exponent only in results, and a number beyon
     await world.ok(`POST ${WORK}/done`, `{"job":"${job}","result":${numbers}}`);
     assertStringIncludes(
       (await world.raw(`GET ${GROUP}/job?address=mail/0/0`)).body,
-      "[1e+300,-1.5e+16,10000000000000000,9007199254740993]",
+      numbers,
     );
     const { body } = await world.raw(SEND, `{"json":${10n ** 400n}}`);
     assertStringIncludes(body, "a number beyond 1.8e308");

@@ -2,7 +2,7 @@
 // (`TOPIC/PARTITION/OFFSET`).
 
 import { html } from "./preact.js";
-import { callApi } from "./store.js";
+import { readExactly } from "./store.js";
 import { Failure, formatInteger, Note, options, useResponse, Waiting } from "./parts.js";
 import { BulkDialog, RETRY_LABELS } from "./job_forms.js";
 import { findByAddress } from "./job_lookup.js";
@@ -27,7 +27,7 @@ const EMPTY_TEXTS = {
 
 export function JobList({ queue, state, actions }) {
   const { group, topics, counts } = queue;
-  const list = { route: "jobs", fixed: { state }, read: callApi };
+  const list = { route: "jobs", fixed: { state }, read: readExactly };
   const pages = useJobPages(group, list, actions.revision);
   const { search, page } = pages;
   return html`

@@ -1,7 +1,7 @@
 // This module finds one job by its address (`TOPIC/PARTITION/OFFSET`) or its id, in any state. The
 // API describes a finished job by its result, which this module marks with `isFinished`.
 
-import { callApi, readExactly } from "./store.js";
+import { readExactly } from "./store.js";
 import { groupPath } from "./queues.js";
 
 const ADDRESS = /^[\w.-]+\/\d+\/\d+$/;
@@ -16,7 +16,7 @@ const nullIf = (...codes) => (error) => {
 
 async function readUnfinished(group, address) {
   const path = `${groupPath(group)}/jobs/${address.split("/").map(encodeURIComponent).join("/")}`;
-  return (await callApi(path).catch(nullIf("no_such_job")))?.job ?? null;
+  return (await readExactly(path).catch(nullIf("no_such_job")))?.job ?? null;
 }
 
 async function readStatus(group, reference) {
@@ -46,7 +46,9 @@ export function findByAddress(group, address) {
 
 /** Several topics of a queue can each have a job with the id. An unfinished one is preferred. */
 async function findById(group, id) {
-  const { jobs: [job] } = await callApi(`${groupPath(group)}/jobs?${new URLSearchParams({ id })}`);
+  const { jobs: [job] } = await readExactly(
+    `${groupPath(group)}/jobs?${new URLSearchParams({ id })}`,
+  );
   if (job !== undefined) return { ...job, id };
   return await readInAnyState(group, { id }).catch(nullIf("unsupported_version"));
 }

@@ -53,20 +53,54 @@ export function jsonError(text) {
   }
 }
 
+const STRING_OR_KEY = /"([^"\\]*(?:\\.[^"\\]*)*)"(\s*:)?/g;
+
+/**
+ * Parses JSON into a value that `JSON.stringify` writes with its keys in their order, and with the
+ * digits of its numbers if the browser has `JSON.rawJSON`.
+ */
+export function parseExactly(text) {
+  if (!/"\d+"\s*:/.test(text)) return JSON.parse(text, keepDigits);
+  // An object lists the keys that look like integers first, so every key gets a prefix.
+  const prefixed = text.replace(STRING_OR_KEY, (all, key, colon) => colon ? `"_${key}":` : all);
+  return JSON.parse(prefixed, (name, value, context) => {
+    const isObject = typeof value === "object" && value !== null && !Array.isArray(value);
+    if (!isObject) return keepDigits(name, value, context);
+    return orderedObject(Object.entries(value).map(([key, field]) => [key.slice(1), field]));
+  });
+}
+
+function keepDigits(_, value, { source } = {}) {
+  const isInexact = typeof value === "number" && source !== undefined && source !== String(value);
+  return isInexact ? JSON.rawJSON(source) : value;
+}
+
+function orderedObject(entries) {
+  const keys = entries.map(([key]) => key);
+  const object = Object.fromEntries(entries);
+  return keys.some((key) => /^\d+$/.test(key))
+    ? new Proxy(object, { ownKeys: () => keys })
+    : object;
+}
+
 /** Returns a string as it is, and any other value as JSON. */
 export const textOf = (value) => typeof value === "string" ? value : JSON.stringify(value);
 
-const isPercentage = (value) => typeof value === "number" && value >= 0 && value <= 100;
+function percentageOf(value) {
+  const number = JSON.isRawJSON?.(value) ? Number(value.rawJSON) : value;
+  return typeof number === "number" && number >= 0 && number <= 100 ? number : null;
+}
 
 /**
  * Divides the progress of a job into the `percent` for a bar and the remaining `text`. Either is
  * null if there is none.
  */
 export function progressParts(progress) {
-  if (isPercentage(progress)) return { percent: progress, text: null };
-  if (!isPercentage(progress.percent)) return { percent: null, text: textOf(progress) };
-  const { percent, ...rest } = progress;
-  return { percent, text: Object.keys(rest).length === 0 ? null : textOf(rest) };
+  if (percentageOf(progress) !== null) return { percent: percentageOf(progress), text: null };
+  const percent = percentageOf(progress.percent);
+  if (percent === null) return { percent, text: textOf(progress) };
+  const rest = Object.entries(progress).filter(([key]) => key !== "percent");
+  return { percent, text: rest.length === 0 ? null : textOf(orderedObject(rest)) };
 }
 
 /** Formats a measured duration with about three digits, such as `153 ms` or `2 min 5 s`. */

@@ -1,7 +1,7 @@
 // This module shows the messages of a partition and searches for messages by key.
 
 import { html, useEffect, useState } from "./preact.js";
-import { printable } from "./job_text.js";
+import { jsonTokens, printable } from "./job_text.js";
 import { callApi } from "./store.js";
 import {
   bytes,
@@ -200,12 +200,8 @@ export function formatContent(content, form) {
     const hex = Array.from(raw.subarray(0, 512), (byte) => byte.toString(16).padStart(2, "0"));
     return hex.join(" ") + truncationSuffix(Math.min(raw.length, 512));
   }
-  if (form === "JSON") {
-    try {
-      return printable(JSON.stringify(JSON.parse(text), null, 2));
-    } catch {
-      // The value is not JSON or was truncated, so it is shown as text.
-    }
-  }
+  // A value that is not JSON or was truncated is shown as text.
+  const tokens = form === "JSON" ? jsonTokens(text) : null;
+  if (tokens !== null) return printable(tokens.map(([, token]) => token).join(""));
   return printable(text) + truncationSuffix(new TextEncoder().encode(text).length);
 }

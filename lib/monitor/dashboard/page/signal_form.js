@@ -1,11 +1,11 @@
 // This module holds the dialog that sends a signal to a job.
 
 import { html, useRef, useState } from "./preact.js";
-import { callApi, parseExactly } from "./store.js";
+import { callApi } from "./store.js";
 import { useResponse } from "./parts.js";
 import { Dialog, Field } from "./dialog.js";
 import { requestIdFor } from "./job_forms.js";
-import { jsonError, printable } from "./job_text.js";
+import { jsonError, parseExactly, printable } from "./job_text.js";
 import { timelinePath } from "./job_timeline.js";
 import { groupPath } from "./queues.js";
 import { awaitedSignals } from "./timeline_entries.js";

@@ -2,6 +2,7 @@
 // HTTP requests. All URLs are relative to the page, because a proxy may serve it under a path.
 
 import { useEffect, useState } from "./preact.js";
+import { parseExactly } from "./job_text.js";
 
 /** The connection counts as lost after this long without an update. */
 const CONNECTION_TIMEOUT_MS = 4_000;
@@ -153,9 +154,9 @@ export async function signOut() {
 }
 
 /** Reads a response of the API. The error pages of a proxy are not JSON. */
-function fieldsOf(response, reviver) {
+function fieldsOf(response, parse = JSON.parse) {
   const message = `Cannot reach this manager: a proxy answered with status ${response.status}`;
-  return response.text().then((text) => JSON.parse(text, reviver)).catch(() => ({ message }));
+  return response.text().then(parse).catch(() => ({ message }));
 }
 
 /** Calls the API. Throws an error with the server's message and `code` on failure. */
@@ -168,28 +169,17 @@ export function callApi(path, body, method = "POST") {
   return request(path, options);
 }
 
-/**
- * With this reviver, a number that a double cannot represent keeps its digits when it is passed to
- * `JSON.stringify`, if the browser has `JSON.rawJSON`.
- */
-function keepDigits(_, value, { source } = {}) {
-  const isInexact = typeof value === "number" && source !== undefined && source !== String(value);
-  return isInexact ? JSON.rawJSON(source) : value;
-}
-
-export const parseExactly = (text) => JSON.parse(text, keepDigits);
-
 /** Fetches a response that embeds users' JSON. */
-export const readExactly = (path) => request(path, {}, keepDigits);
+export const readExactly = (path) => request(path, {}, parseExactly);
 
-async function request(path, options, reviver) {
+async function request(path, options, parse) {
   let response;
   try {
     response = await fetch(`.${path}`, options);
   } catch {
     throw new Error("Cannot reach this manager: the connection failed");
   }
-  const fields = await fieldsOf(response, reviver);
+  const fields = await fieldsOf(response, parse);
   if (fields.status !== "success") {
     throw Object.assign(new Error(fields.message), { code: fields.code });
   }

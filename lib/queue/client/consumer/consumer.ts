@@ -29,6 +29,7 @@ import {
 } from "../../protocol/mod.ts";
 import { RebalanceListeners } from "./rebalance_listeners.ts";
 import { RepeatedExpulsions } from "./repeated_expulsions.ts";
+import { warnAboutUnknownFields } from "../warnings.ts";
 
 /** The part of the client that a consumer uses. Tests implement it with a fake cluster. */
 export type ConsumerAccess = PartitionRequests & GroupAccess;
@@ -300,6 +301,7 @@ export class Consumer implements AsyncIterable<Message> {
    * case.
    */
   stop(options: StopOptions = {}): Promise<void> {
+    warnAboutUnknownFields("the options of consumer.stop", options, { failed: true, leave: true });
     return this.stopping ??= this.end(options);
   }
 

@@ -5,12 +5,13 @@
 
 import { displayText } from "../../../base/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
+import { optionalJsonText } from "../../../base/json_text.ts";
 import { type BatchRecord, endOffsetOf, recordsOf } from "../../batch/batch_reader.ts";
 import { ID_HEADER } from "../../protocol/job_ids.ts";
 import type { ListedJob } from "../../protocol/jobs.ts";
 import type { PartitionRequests } from "../connection/access.ts";
 import { formatJobAddress } from "./job_address.ts";
-import { parsedJson } from "./job_json.ts";
+import type { JsonReader } from "./job_json.ts";
 import type { JobDetails } from "./job_types.ts";
 import { PartitionReads } from "../consumer/partition_reads.ts";
 
@@ -37,6 +38,7 @@ const DELETED = ["offset_out_of_range", "no_such_topic", "no_such_partition", "t
 export async function readDetails(
   client: PartitionClient,
   jobs: readonly ListedJob[],
+  readProgress: JsonReader = optionalJsonText,
 ): Promise<JobDetails[]> {
   const details = new Map<ListedJob, JobDetails>();
   const runs = runsOf(jobs).values();
@@ -48,13 +50,13 @@ export async function readDetails(
         const records = await readMessages(client, run.slice(at));
         if (records === null) {
           for (const job of run.slice(at)) {
-            details.set(job, { ...detailsOf(job, null), isMessageHidden: true });
+            details.set(job, { ...detailsOf(job, null, readProgress), isMessageHidden: true });
           }
           break;
         }
         for (const record of records) {
           bytes += record === null ? 0 : sizeOf(record);
-          details.set(run[at], detailsOf(run[at], record));
+          details.set(run[at], detailsOf(run[at], record, readProgress));
           at += 1;
         }
       }
@@ -117,7 +119,11 @@ function sizeOf({ key, value, headers }: BatchRecord): number {
   return (key?.length ?? 0) + (value?.length ?? 0) + headerBytes;
 }
 
-function detailsOf(job: ListedJob, record: BatchRecord | null): JobDetails {
+function detailsOf(
+  job: ListedJob,
+  record: BatchRecord | null,
+  readProgress: JsonReader,
+): JobDetails {
   const { state, priority, attempts, readyAtMs, diedAtMs, isDeadLettered, errors } = job;
   const headers = record?.headers ?? [];
   const id = headers.find(({ key }) => key === ID_HEADER)?.value ?? null;
@@ -135,7 +141,7 @@ function detailsOf(job: ListedJob, record: BatchRecord | null): JobDetails {
     key: record?.key?.slice() ?? null,
     value: record?.value?.slice() ?? null,
     headers: headers.map(({ key, value }) => ({ key, value: value?.slice() ?? null })),
-    progress: parsedJson(job.progress) ?? null,
+    progress: readProgress(job.progress) ?? null,
     errors,
   };
 }

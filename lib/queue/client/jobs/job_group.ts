@@ -37,6 +37,7 @@ import {
   warnAboutMissingErrors,
 } from "./job_changes.ts";
 import { readDetails } from "./job_details.ts";
+import { type JsonReader, parsedJson } from "./job_json.ts";
 import {
   limitsForEarlierServers,
   publicSettingsOf,
@@ -77,8 +78,18 @@ export class JobGroup {
   constructor(
     private readonly client: CoordinatorAccess & JobIdAccess & { newRequestId(): string },
     readonly group: string,
+    private readonly read: JsonReader = parsedJson,
   ) {
     nameOption("group", group);
+  }
+
+  /**
+   * Returns the same group, whose lists convert progress and results with `read`.
+   *
+   * @internal
+   */
+  reading(read: JsonReader): JobGroup {
+    return new JobGroup(this.client, this.group, read);
   }
 
   /** Returns the group's topics, settings, counts and workers. */
@@ -113,7 +124,7 @@ export class JobGroup {
     }
     const position = after === null ? null : parseJobAddress(after);
     const page = await this.call(listJobsMethod, { ...queryOf(filter), after: position, limit });
-    const jobs = await readDetails(this.client, page.jobs);
+    const jobs = await readDetails(this.client, page.jobs, this.read);
     if (position === null && onWarning !== undefined) {
       await warnAboutMissingErrors(this.access, queryOf(filter), "listed", onWarning);
     }
@@ -125,7 +136,7 @@ export class JobGroup {
   async get(job: JobReference): Promise<JobDetails | null> {
     for (const position of await this.positionsOf(job)) {
       const found = await this.find(position);
-      if (found !== null) return (await readDetails(this.client, [found]))[0];
+      if (found !== null) return (await readDetails(this.client, [found], this.read))[0];
     }
     return null;
   }
@@ -144,7 +155,7 @@ export class JobGroup {
   /** Returns a page of stored results, newest first. */
   async results(options: JobResultListOptions = {}): Promise<JobResultPage> {
     const { results, next } = await this.listedResults(options);
-    return { results: results.map(publicResultOf), next };
+    return { results: results.map((result) => publicResultOf(result, this.read)), next };
   }
 
   /** @internal */

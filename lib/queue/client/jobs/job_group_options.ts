@@ -5,6 +5,7 @@ import { JOB_STATES, type JobQuery, type LimitsUpdate } from "../../protocol/job
 import type { SettingsUpdate, WorkSettings } from "../../protocol/work.ts";
 import type { JobFilter, JobGroupOptions, JobGroupSettings } from "./job_types.ts";
 import { choiceOption, integerOption, nameOption } from "../options.ts";
+import { warnAboutUnknownFields } from "../warnings.ts";
 
 const FILTER_NAMES = ["state", "topic", "error"];
 export const SETTING_NAMES: readonly string[] = [
@@ -31,6 +32,7 @@ export function settingsRequestOf(
       throw invalid(name, "it is neither true nor false");
     }
   }
+  warnAboutUnknownFields("option rate", rate, { limit: true, periodMs: true });
   const removesDeadLetters = deadLetters === null || deadLetters === "";
   return {
     topics: [...new Set(topics.map((topic) => nameOption("topics", topic)))],

@@ -20,6 +20,7 @@ import type { JobStatus, JobStatusState, JobWaitOptions } from "./job_status_typ
 import type { JobAttempt } from "./job_types.ts";
 import { numberOption, requireKnownOptions } from "../options.ts";
 import type { JobTimeline } from "../steps/step_types.ts";
+import type { ValueOptions } from "../values/value_options.ts";
 
 const DEFAULT_RESULT_TIMEOUT_MS = 60_000;
 
@@ -81,6 +82,7 @@ export interface HandleSource<Result> {
   readonly group: string;
   readonly target: JobTarget;
   readonly reader: JobStatusReader;
+  readonly values?: ValueOptions;
   /** Converts the value of a job that is done. */
   readonly decode?: ((value: unknown) => Promise<Result>) | undefined;
 }
@@ -127,7 +129,7 @@ export class JobHandle<Result = unknown> {
    */
   async signal(name: string, value?: unknown): Promise<boolean> {
     const { client, group, target } = this.source;
-    const text = jsonOf(value, "the signal", MAX_RESULT_BYTES);
+    const text = jsonOf(value, "the signal", MAX_RESULT_BYTES, this.source.values);
     return await sendSignal(client, group, target, {
       name,
       value: text,
@@ -139,8 +141,9 @@ export class JobHandle<Result = unknown> {
 
   /** Returns the steps, waits and children of an unfinished job, and its parent. */
   async timeline(): Promise<JobTimeline> {
-    const { client, group, reader } = this.source;
-    return publicTimelineOf(await readTimeline(client, group, (await reader.read()).job));
+    const { client, group, reader, values } = this.source;
+    const timeline = await readTimeline(client, group, (await reader.read()).job);
+    return publicTimelineOf(timeline, (text) => parsedJson(text, values));
   }
 
   /** Parses the JSON texts of a status. */
@@ -148,7 +151,7 @@ export class JobHandle<Result = unknown> {
     const { id, state, attempts, error, enqueuedAtMs, readyAtMs, endedAtMs, runMs } = job;
     return {
       ...{ address: formatJobAddress(job), id, state, attempts },
-      progress: parsedJson(job.progress) ?? null,
+      progress: parsedJson(job.progress, this.source.values) ?? null,
       result: state === "done" ? await this.decode(job.value) : undefined,
       ...{ error, enqueuedAtMs, readyAtMs, endedAtMs, runMs },
     };
@@ -156,8 +159,9 @@ export class JobHandle<Result = unknown> {
 
   /** Parses a result, and validates it if the queue has a validator. */
   private async decode(text: string | null): Promise<Result> {
-    const { decode } = this.source;
-    return decode === undefined ? parsedJson(text) as Result : await decode(parsedJson(text));
+    const { decode, values } = this.source;
+    const value = parsedJson(text, values);
+    return decode === undefined ? value as Result : await decode(value);
   }
 }
 

@@ -1,32 +1,33 @@
 /**
- * PURE. This module converts the input, the progress and the result of a job to JSON, and checks
+ * This module converts the input, the progress and the result of a job to JSON, and checks
  * them with the validators of a queue.
  */
 
 import { TrilogError } from "../../../base/errors.ts";
+import { JsonText } from "../../../base/json_text.ts";
 import { printable } from "../../../base/visible.ts";
 import { exceededLimitOf } from "../../protocol/job_results.ts";
 import { jobValue } from "./job_message.ts";
 import type { StandardSchema, StandardSchemaIssue } from "../queues/standard_schema.ts";
+import { readJson } from "../values/json_values.ts";
+import type { ValueOptions } from "../values/value_options.ts";
 
 /** An error message names at most this many of a validator's issues. */
 const MAX_ISSUES = 5;
 
-/** Valid JSON that is stored as it is, because parsing it would round large integers. */
-export class JsonText {
-  constructor(readonly text: string) {}
-
-  /** Another copy of the library does not know this class, and serializes this value instead. */
-  toJSON(): unknown {
-    return JSON.parse(this.text);
-  }
-}
+/** Converts the JSON text of a value that may be absent. */
+export type JsonReader = (text: string | null) => unknown;
 
 /**
  * Returns the JSON text of a value, or null for `undefined`. `owner` names the value in errors.
  * Throws `invalid_argument` or `value_too_large`.
  */
-export function jsonOf(value: unknown, owner: string, maxBytes?: number): string | null {
+export function jsonOf(
+  value: unknown,
+  owner: string,
+  maxBytes?: number,
+  options?: ValueOptions,
+): string | null {
   if (value === undefined) return null;
   if (value instanceof ArrayBuffer || ArrayBuffer.isView(value)) {
     const reason = "JSON cannot represent binary data. Encode it as base64, or pass a reference";
@@ -36,21 +37,21 @@ export function jsonOf(value: unknown, owner: string, maxBytes?: number): string
     ? value.text
     : typeof value === "string"
     ? JSON.stringify(value)
-    : jobValue(value, owner) as string;
+    : jobValue(value, owner, options) as string;
   const reason = maxBytes === undefined ? null : exceededLimitOf(text, maxBytes);
   if (reason === null) return text;
   throw new TrilogError("value_too_large", `Cannot store ${owner}: ${reason}`);
 }
 
 /** The inverse of {@link jsonOf}. */
-export function parsedJson(text: string | null): unknown {
-  return text === null ? undefined : JSON.parse(text);
+export function parsedJson(text: string | null, options?: ValueOptions): unknown {
+  return text === null ? undefined : readJson(text, options);
 }
 
 /** Returns the input in a job's message, or `undefined` if the message is absent or is not JSON. */
-export function inputOf(value: Uint8Array | null): unknown {
+export function inputOf(value: Uint8Array | null, options: ValueOptions): unknown {
   try {
-    return value === null ? undefined : JSON.parse(new TextDecoder().decode(value));
+    return value === null ? undefined : readJson(new TextDecoder().decode(value), options);
   } catch {
     return undefined;
   }

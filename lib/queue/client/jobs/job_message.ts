@@ -1,5 +1,5 @@
 /**
- * PURE. This module turns a job's value and options into a message. A job's id, priority, due time
+ * This module turns a job's value and options into a message. A job's id, priority, due time
  * and expiry travel in headers.
  */
 
@@ -8,6 +8,8 @@ import { TrilogError } from "../../../base/errors.ts";
 import { ID_HEADER, MAX_ID_BYTES } from "../../protocol/job_ids.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/work.ts";
 import type { BytesOrText, OutgoingHeader } from "../producer/outgoing.ts";
+import { cannotEncode, writeJson } from "../values/json_values.ts";
+import type { ValueOptions } from "../values/value_options.ts";
 
 export { MAX_ID_BYTES };
 
@@ -49,12 +51,13 @@ export function headerList(
 }
 
 /** Returns text and bytes unchanged, and any other value as JSON. Throws `invalid_argument`. */
-export function jobValue(value: unknown, owner: string = "the job"): BytesOrText {
+export function jobValue(
+  value: unknown,
+  owner: string = "the job",
+  options: ValueOptions = {},
+): BytesOrText {
   if (typeof value === "string" || value instanceof Uint8Array) return value;
-  const refusal = (reason: string, cause?: unknown) =>
-    new TrilogError("invalid_argument", `Cannot encode the value of ${owner}: ${reason}`, {
-      cause,
-    });
+  const refusal = (reason: string) => cannotEncode(owner, reason);
   // JSON would turn binary data into `{}` or into an object with one key per index.
   if (value instanceof ArrayBuffer || ArrayBuffer.isView(value)) {
     throw refusal("binary data must be a Uint8Array");
@@ -64,14 +67,7 @@ export function jobValue(value: unknown, owner: string = "the job"): BytesOrText
   if (value instanceof Map || value instanceof Set) {
     throw refusal("JSON cannot represent a Map or a Set. Convert it to an object or an array");
   }
-  let json: string | undefined;
-  try {
-    json = JSON.stringify(value);
-  } catch (thrown) {
-    throw refusal("it cannot be written as JSON. Remove cycles and BigInt values", thrown);
-  }
-  if (json === undefined) throw refusal(`it is ${typeof value}, which JSON cannot represent`);
-  return json;
+  return writeJson(value, owner, options);
 }
 
 export function isValidJobId(id: string): boolean {

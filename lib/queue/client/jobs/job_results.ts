@@ -10,7 +10,7 @@ import {
 } from "../../protocol/mod.ts";
 import { formatJobAddress } from "./job_address.ts";
 import type { GroupAccess } from "./job_changes.ts";
-import { parsedJson } from "./job_json.ts";
+import type { JsonReader } from "./job_json.ts";
 import type { JobResult, JobResultListOptions } from "./job_status_types.ts";
 import { choiceOption, integerOption, requireKnownOptions } from "../options.ts";
 
@@ -44,9 +44,9 @@ export async function listResults(
   return { results, next: hasMore ? String(results.at(-1)!.sequence) : null };
 }
 
-export function publicResultOf(listed: ListedResult): JobResult {
+export function publicResultOf(listed: ListedResult, read: JsonReader): JobResult {
   const { id, outcome: state, count, attempts, error, enqueuedAtMs, endedAtMs, runMs } = listed;
   const address = formatJobAddress(listed);
-  const result = parsedJson(listed.value);
+  const result = read(listed.value);
   return { address, id, state, count, attempts, result, error, enqueuedAtMs, endedAtMs, runMs };
 }

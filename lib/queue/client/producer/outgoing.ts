@@ -1,5 +1,5 @@
 /**
- * PURE. This module defines the messages that applications pass to a producer, and validates and
+ * This module defines the messages that applications pass to a producer, and validates and
  * encodes them.
  */
 
@@ -7,6 +7,7 @@ import { utf8 } from "../../../base/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import { checkMessage, headersSize, type RecordHeader } from "../../batch/batch_writer.ts";
+import { type FieldNames, warnAboutUnknownFields } from "../warnings.ts";
 
 /** Bytes, or text that is sent as UTF-8. */
 export type BytesOrText = Uint8Array | string;
@@ -55,6 +56,7 @@ export interface EncodedMessage {
   readonly sizeBytes: number;
 }
 
+const HEADER_FIELDS: FieldNames<OutgoingHeader> = { key: true, value: true };
 const NO_HEADERS: readonly RecordHeader[] = [];
 
 /**
@@ -91,7 +93,9 @@ function encodeHeaders(headers: readonly OutgoingHeader[] = NO_HEADERS): readonl
   return headers.length === 0 ? NO_HEADERS : headers.map(encodeHeader);
 }
 
-function encodeHeader({ key, value }: OutgoingHeader): RecordHeader {
+function encodeHeader(header: OutgoingHeader): RecordHeader {
+  warnAboutUnknownFields("a header", header, HEADER_FIELDS);
+  const { key, value } = header;
   if (typeof key !== "string") throw invalid("the key of a header is not text");
   return { key, value: bytesOf(value, "header value") };
 }

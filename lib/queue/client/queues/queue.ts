@@ -46,6 +46,7 @@ import type {
   QueueSettings,
 } from "./queue_types.ts";
 import type { SendOptions, Stored } from "../steps/step_types.ts";
+import { VALUE_OPTION_NAMES, valueOptionsOf } from "../values/json_values.ts";
 import { startWorker } from "./queue_worker.ts";
 
 /** The options that the cluster does not store. */
@@ -78,8 +79,10 @@ export class Queue<
     private readonly options: QueueOptions<Input, Output, Data, Result>,
   ) {
     this.name = nameOption("name", name);
-    requireKnownOptions(options, [...PROGRAM_OPTIONS, ...QUEUE_SETTINGS]);
-    const { input, output, invalidInputGraceMs = 0, partitions = 1, ...settings } = options;
+    requireKnownOptions(options, [...PROGRAM_OPTIONS, ...VALUE_OPTION_NAMES, ...QUEUE_SETTINGS]);
+    const { input, output, invalidInputGraceMs = 0, partitions = 1, ...others } = options;
+    const { exactIntegers, strictValues, ...settings } = others;
+    valueOptionsOf({ exactIntegers, strictValues });
     validDelayMs("option invalidInputGraceMs", invalidInputGraceMs);
     requireSchema("input", input);
     requireSchema("output", output);
@@ -340,21 +343,22 @@ export class Queue<
 
   /** Returns the JSON text of an input. An input of `undefined` is an empty message. */
   private async encode(data: unknown, action: string): Promise<string> {
-    const text = jsonOf(data, "the job");
+    const text = jsonOf(data, "the job", undefined, this.options);
     if (this.options.input !== undefined) {
-      await validated(this.options.input, parsedJson(text), action);
+      await validated(this.options.input, parsedJson(text, this.options), action);
     }
     return text ?? "";
   }
 
   /** The validator does not run, because a list must also show the jobs that it has made dead. */
   private withInput(job: JobDetails): QueueJobDetails<Stored<Input>> {
-    return { ...job, data: inputOf(job.value) as Stored<Input> | undefined };
+    return { ...job, data: inputOf(job.value, this.options) as Stored<Input> | undefined };
   }
 
   /** Runs a management call of the group. */
   private withGroup<T>(run: (group: JobGroup) => Promise<T>): Promise<T> {
-    return this.withQueue(() => run(this.client.jobs(this.name)));
+    const read = (text: string | null) => parsedJson(text, this.options);
+    return this.withQueue(() => run(this.client.jobs(this.name).reading(read)));
   }
 
   /** Like {@link onceCreated}, but reports a full disk with its own code. */
@@ -426,6 +430,7 @@ export class Queue<
       client,
       target,
       reader: new JobStatusReader(client, group, target),
+      values: this.options,
       decode: output && ((value) => validated(output, value, "use the result of the job")),
     };
   }

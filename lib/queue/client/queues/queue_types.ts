@@ -6,6 +6,7 @@ import type { QueueJob, Requeued } from "./queue_job.ts";
 import type { Schedule, ScheduleOptions, Schedules } from "../jobs/schedule_options.ts";
 import type { StandardSchema } from "./standard_schema.ts";
 import type { Stored } from "../steps/step_types.ts";
+import type { ValueOptions } from "../values/value_options.ts";
 
 /**
  * The settings of a queue, which all of its workers share. `concurrency` limits the running jobs of
@@ -22,7 +23,7 @@ export interface QueueOptions<
   Output = unknown,
   Data = Stored<Input>,
   Result = Stored<Output>,
-> extends QueueSettings {
+> extends QueueSettings, ValueOptions {
   /** Checks the input, as it is after a conversion to JSON, in `add` and again in the worker. */
   readonly input?: StandardSchema<Input, Data> | undefined;
   /**

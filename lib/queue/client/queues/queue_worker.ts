@@ -14,6 +14,8 @@ import { QueueJob } from "./queue_job.ts";
 import type { QueueSetup } from "./queue_setup.ts";
 import type { QueueHandler, QueueOptions, QueueProcessOptions } from "./queue_types.ts";
 import { printWarning } from "../system_stderr.ts";
+import { valueOptionsOf } from "../values/json_values.ts";
+import type { ValueOptions } from "../values/value_options.ts";
 
 const OPTION_NAMES = ["concurrency", "prefetch", "name", "onError", "onDead"];
 /** The settings that a worker's first request carries, which works at every feature level. */
@@ -42,6 +44,7 @@ export function startWorker<Input, Output, Data, Result>(
     (job.view ?? new QueueJob(job, undefined)) as QueueJob<Data | undefined>;
   const given = {
     ...own,
+    ...valueOptionsOf(queue),
     ...Object.fromEntries(WORK_SETTINGS.map((setting) => [setting, queue[setting]])),
     deadLetters: queue.deadLetters === null ? "" : queue.deadLetters,
     onError: (error: Error, job: Job) => onError(error, viewOf(job)),
@@ -83,14 +86,18 @@ export function runnerOf<Input, Output, Data, Result>(
     const steps = job.steps as JobSteps | null;
     const output = await (steps === null ? handler(view) : steps.run(() => handler(view)));
     if (queue.output !== undefined && job.needsResult && !job.isAborted) {
-      await checkOutput(queue.output, output).catch(asPermanent);
+      await checkOutput(queue.output, output, queue).catch(asPermanent);
     }
     return output;
   };
 }
 
-async function checkOutput(schema: NonNullable<QueueOptions["output"]>, output: unknown) {
-  const value = parsedJson(jsonOf(output, "the job's result"));
+async function checkOutput(
+  schema: NonNullable<QueueOptions["output"]>,
+  output: unknown,
+  options: ValueOptions,
+) {
+  const value = parsedJson(jsonOf(output, "the job's result", undefined, options), options);
   await validated(schema, value, "store the result of the job");
 }
 

@@ -1,5 +1,6 @@
 /** This module turns the outbox's rows for one queue into jobs, and deletes the rows. */
 
+import { JsonText } from "../../../base/json_text.ts";
 import type { Clock } from "../../../base/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
@@ -8,13 +9,14 @@ import { counted } from "../../../base/units.ts";
 import { printable } from "../../../base/visible.ts";
 import { isIdOfRow } from "../workers/idempotency_key.ts";
 import { asError, reportedErrorOf } from "../workers/job_errors.ts";
-import { JsonText, refusalOf } from "../jobs/job_json.ts";
+import { refusalOf } from "../jobs/job_json.ts";
 import type { OutboxRow, OutboxTable } from "./outbox_table.ts";
 import type { Queue } from "../queues/queue.ts";
 import { AddManyError } from "../queues/queue_batches.ts";
 import type { AddOptions, JobToAdd } from "../queues/queue_types.ts";
 import type { InvalidOutboxRow } from "./relay_types.ts";
 import type { StandardSchema } from "../queues/standard_schema.ts";
+import { parseWithBigInts } from "../values/exact_integers.ts";
 
 /** With the 30 seconds for which a request is repeated, this is the shortest lifetime of an id. */
 const MAX_READ_AGE_MS = 30_000;
@@ -100,9 +102,11 @@ export class OutboxMover {
 
   /** Marks the rows that the queue's validator refuses, and returns the others. */
   private async validRows(rows: readonly OutboxRow[]): Promise<readonly OutboxRow[]> {
-    const { input } = this.queue.declared;
+    const { input, exactIntegers = false } = this.queue.declared;
     if (input === undefined) return rows;
-    const checks = await Promise.all(rows.map((row) => checkRow(this.clock, input, row)));
+    const checks = await Promise.all(
+      rows.map((row) => checkRow(this.clock, input, row, exactIntegers)),
+    );
     const [valid, failures]: [OutboxRow[], Error[]] = [[], []];
     for (const [at, { refusal, failure }] of checks.entries()) {
       if (refusal === undefined) valid.push(rows[at]);
@@ -179,12 +183,13 @@ async function checkRow(
   clock: Clock,
   input: StandardSchema,
   { data, dataBytes }: OutboxRow,
+  exactIntegers: boolean,
 ): Promise<{ refusal?: unknown; failure?: Error }> {
   // Such data was not loaded, and `jobOf` refuses its row.
   if (dataBytes > limits.largeMessageBytes) return {};
   let value: unknown;
   try {
-    value = data === null ? undefined : parsedColumn("data", data);
+    value = data === null ? undefined : parsedColumn("data", data, exactIntegers);
   } catch (refusal) {
     return { refusal };
   }
@@ -234,9 +239,9 @@ function jobOf(row: OutboxRow, uniqueForMs: number): JobToAdd<unknown> {
   };
 }
 
-function parsedColumn(name: string, text: string): unknown {
+function parsedColumn(name: string, text: string, exactIntegers = false): unknown {
   try {
-    return JSON.parse(text);
+    return exactIntegers ? parseWithBigInts(text) : JSON.parse(text);
   } catch {
     throw new TrilogError("invalid_argument", `Cannot use column ${name}: it is not JSON`);
   }

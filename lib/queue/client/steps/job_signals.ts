@@ -14,7 +14,7 @@ import {
 import type { PartitionRequests } from "../connection/access.ts";
 import { callCoordinatorOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
-import { parsedJson } from "../jobs/job_json.ts";
+import type { JsonReader } from "../jobs/job_json.ts";
 import type { JobTarget } from "../jobs/job_status_reader.ts";
 import type { JobTimeline, TimelineChild } from "./step_types.ts";
 
@@ -85,7 +85,7 @@ export async function readTimeline(
 
 function publicChildOf(
   { group, topic, partition, offset, isSent, ending }: ChildEntry,
-  parse: typeof parsedJson,
+  parse: JsonReader,
 ): TimelineChild {
   const { state = null, value = null, error = null, isOmitted = false } = isSent && ending || {};
   const address = isSent && offset !== null ? `${topic}/${partition}/${offset}` : null;
@@ -94,7 +94,7 @@ function publicChildOf(
 
 export function publicTimelineOf(
   { parent, steps, signals }: Omit<WireTimeline, "next">,
-  parse: typeof parsedJson = parsedJson,
+  parse: JsonReader,
 ): JobTimeline {
   return {
     parent: parent && { group: parent.group, address: formatJobAddress(parent) },

@@ -21,6 +21,7 @@ import { encodeJob } from "../jobs/enqueue.ts";
 import { stepKeyOf } from "../workers/idempotency_key.ts";
 import { PermanentError } from "../workers/job_errors.ts";
 import { jsonOf, parsedJson } from "../jobs/job_json.ts";
+import { jobValue } from "../jobs/job_message.ts";
 import { nameOption, requireKnownOptions } from "../options.ts";
 import type {
   ChildOutcome,
@@ -31,12 +32,14 @@ import type {
   WaitForOptions,
 } from "./step_types.ts";
 import type { AttemptTrace } from "../tracing/attempt_trace.ts";
+import type { ValueOptions } from "../values/value_options.ts";
 
 export type StepCall = Omit<StepRequest, "sharePartition" | "offset" | "delivery">;
 
 /** The attempt to which steps belong, and the place where they are stored. */
 export interface StepHost {
   readonly clock: Clock;
+  readonly values?: ValueOptions | undefined;
   readonly idempotencyKey: () => string;
   /** Returns why the attempt can store nothing more, or null while it can. */
   readonly endReason: () => Error | null;
@@ -104,7 +107,8 @@ export class JobSteps {
 
   /** `delivered` is the JSON text of the steps that have ended. */
   constructor(private readonly host: StepHost, delivered: string) {
-    for (const step of JSON.parse(delivered) as EndedStep[]) this.ended.set(step.name, step);
+    const steps = parsedJson(delivered, host.values) as EndedStep[];
+    for (const step of steps) this.ended.set(step.name, step);
   }
 
   /** The messages to send if this attempt completes the job. */
@@ -290,7 +294,8 @@ export class JobSteps {
 
   private messageOf(topic: string, value: unknown, options: SendOptions): SentMessage {
     requireKnownOptions(options, SEND_OPTIONS);
-    const { message } = encodeJob(value, options, this.host.clock.wallMs());
+    const body = jobValue(value, "the job", this.host.values);
+    const { message } = encodeJob(body, options, this.host.clock.wallMs());
     return {
       topic,
       key: message.key,
@@ -325,7 +330,7 @@ export class JobSteps {
   /** Returns the JSON text of a value. A retry would return the same value, so a bad one is fatal. */
   private storable(value: unknown, owner: string): string | null {
     try {
-      return jsonOf(value, owner, MAX_RESULT_BYTES);
+      return jsonOf(value, owner, MAX_RESULT_BYTES, this.host.values);
     } catch (thrown) {
       throw this.fatal(toTrilogError(thrown).message);
     }
@@ -396,7 +401,7 @@ export class JobSteps {
   private async store(call: Partial<StepCall> & Pick<StepCall, "kind" | "name">): Promise<unknown> {
     this.requireRunning();
     const { status, value, error } = await this.host.store({ ...NO_FIELDS, ...call });
-    if (status === "stored") return parsedJson(value);
+    if (status === "stored") return parsedJson(value, this.host.values);
     if (status === "suspended") return never();
     if (status === "dead") throw this.fatal(error!.message);
     if (error === null) throw this.host.endReason();

@@ -2,6 +2,7 @@
 
 import type { RevisionSet } from "../../../base/revision_set.ts";
 import type { BytesOrText } from "../producer/outgoing.ts";
+import type { ValueOptions } from "../values/value_options.ts";
 
 /** Options of every request to the store. */
 export interface KvRequestOptions {
@@ -68,7 +69,7 @@ export interface KvEntry {
   /** Returns the value as text. Throws `malformed` if it is not valid UTF-8. */
   text(): string;
   /** Returns the value parsed as JSON, without checking it against `T`. Throws `malformed`. */
-  json<T = unknown>(): T;
+  json<T = unknown>(options?: Pick<ValueOptions, "exactIntegers">): T;
 }
 
 /** Options of `list`. */
@@ -113,7 +114,7 @@ export interface KvChange {
   /** Returns the new value as text, or "" if there is none. Throws `malformed`. */
   text(): string;
   /** Returns the new value parsed as JSON, or null if there is none. Throws `malformed`. */
-  json<T = unknown>(): T | null;
+  json<T = unknown>(options?: Pick<ValueOptions, "exactIntegers">): T | null;
 }
 
 /** Options of `watch`. */

@@ -19,6 +19,9 @@ import type { KeyValue, WatchedChange } from "../../protocol/store_format.ts";
 import { jobValue } from "../jobs/job_message.ts";
 import type { KvChange, KvEntry, KvWriteOptions } from "./kv_types.ts";
 import { integerOption } from "../options.ts";
+import { readJson } from "../values/json_values.ts";
+import type { ValueOptions } from "../values/value_options.ts";
+import { warnAboutUnknownFields } from "../warnings.ts";
 import type { BytesOrText } from "../producer/outgoing.ts";
 
 /** Up to this length, a loop encodes a key faster than `TextEncoder`. */
@@ -92,6 +95,7 @@ export function conditionsOf({ ifRevision, ifRevisionIn, fence }: KvWriteOptions
   if (fence !== undefined && (typeof fence !== "object" || fence === null)) {
     throw new TrilogError("invalid_argument", "Cannot use option fence: it is not a lock");
   }
+  warnAboutUnknownFields("option fence", fence, { key: true, token: true });
   return {
     ifRevision: ifRevision === undefined
       ? ifRevisionIn ?? null
@@ -110,10 +114,10 @@ function valueText(key: Uint8Array, value: Uint8Array): string {
   }
 }
 
-function valueJson<T>(key: Uint8Array, value: Uint8Array): T {
+function valueJson<T>(key: Uint8Array, value: Uint8Array, options?: ValueOptions): T {
   const text = valueText(key, value);
   try {
-    return JSON.parse(text);
+    return readJson(text, options) as T;
   } catch (cause) {
     const message = `Cannot read ${quotedKey(key)}: its value is not JSON`;
     throw new TrilogError("malformed", message, { cause });
@@ -140,8 +144,8 @@ export class ReceivedEntry implements KvEntry {
     return valueText(this.keyBytes, this.value);
   }
 
-  json<T = unknown>(): T {
-    return valueJson(this.keyBytes, this.value);
+  json<T = unknown>(options?: ValueOptions): T {
+    return valueJson(this.keyBytes, this.value, options);
   }
 }
 
@@ -164,7 +168,7 @@ export class ReceivedChange implements KvChange {
     return valueText(this.keyBytes, this.value ?? EMPTY_BYTES);
   }
 
-  json<T = unknown>(): T | null {
-    return this.value && valueJson(this.keyBytes, this.value);
+  json<T = unknown>(options?: ValueOptions): T | null {
+    return this.value && valueJson(this.keyBytes, this.value, options);
   }
 }

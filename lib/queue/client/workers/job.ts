@@ -8,6 +8,8 @@ import { MAX_PROGRESS_BYTES, MAX_RESULT_BYTES } from "../../protocol/job_results
 import { idempotencyKeyOf } from "./idempotency_key.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
 import { jsonOf } from "../jobs/job_json.ts";
+import { readJson } from "../values/json_values.ts";
+import type { ValueOptions } from "../values/value_options.ts";
 import { PermanentError, type ReportedError, reportedErrorOf } from "./job_errors.ts";
 import type { Message } from "../consumer/message.ts";
 import { requireKnownOptions } from "../options.ts";
@@ -64,6 +66,7 @@ export interface JobContext {
   readonly group: string;
   readonly retries: number;
   readonly keepsResults: boolean;
+  readonly values?: ValueOptions | undefined;
 }
 
 /** Is told about the failed attempts of jobs, with the value that describes the failure. */
@@ -206,7 +209,7 @@ export class Job {
   json<T = unknown>(): T {
     try {
       // The value may be the first line of a file, whose byte order mark `trilog produce` keeps.
-      return JSON.parse(this.text().replace(/^\uFEFF/, ""));
+      return readJson(this.text().replace(/^\uFEFF/, ""), this.context.values) as T;
     } catch (cause) {
       throw new PermanentError("Cannot read the job: its value is not JSON", { cause });
     }
@@ -225,7 +228,9 @@ export class Job {
     if (this.reported !== null) return this.reported;
     let value = null;
     try {
-      if (this.needsResult) value = jsonOf(options?.result, "the job's result", MAX_RESULT_BYTES);
+      if (this.needsResult) {
+        value = jsonOf(options?.result, "the job's result", MAX_RESULT_BYTES, this.context.values);
+      }
     } catch (thrown) {
       // A retry would repeat the work and return the same value.
       const error = new PermanentError(toTrilogError(thrown).message);
@@ -250,7 +255,8 @@ export class Job {
    * the latest value at most four times a second. It is not stored, and ends with the attempt.
    */
   progress(value: unknown): void {
-    const text = jsonOf(value, "the job's progress", MAX_PROGRESS_BYTES) ?? "null";
+    const text = jsonOf(value, "the job's progress", MAX_PROGRESS_BYTES, this.context.values) ??
+      "null";
     if (this.reported === null) this.reportProgress(text);
   }
 

@@ -35,9 +35,10 @@ import {
   coordinatorPartitionOf,
   isCoordinatorTopicMissing,
 } from "../connection/coordinators.ts";
-import { Job, type JobReport } from "./job.ts";
+import { Job, type JobContext, type JobReport } from "./job.ts";
 import { JobProgress } from "./job_progress.ts";
 import { integerOption, labelOption, nameOption } from "../options.ts";
+import { valueOptionsOf } from "../values/json_values.ts";
 import { JobSteps, type StepCall } from "../steps/job_steps.ts";
 import { RunningJobs } from "./running_jobs.ts";
 import { StepSender } from "../steps/step_sender.ts";
@@ -121,7 +122,7 @@ export class JobPrefetcher {
   private readonly stepSender: StepSender;
   private readonly progress = new JobProgress();
   private isSendingProgress = false;
-  private readonly context: { group: string; retries: number; keepsResults: boolean };
+  private readonly context: { -readonly [Name in keyof JobContext]: JobContext[Name] };
   /** Whether the coordinator runs a release that knows results, progress and the times of jobs. */
   private knowsResults = false;
   private readonly name: string;
@@ -193,7 +194,12 @@ export class JobPrefetcher {
       options.name ?? access.name ?? "",
     );
     const retries = this.settings.retries ?? DEFAULT_RETRIES;
-    this.context = { group: options.group, retries, keepsResults: false };
+    this.context = {
+      group: options.group,
+      retries,
+      keepsResults: false,
+      values: valueOptionsOf(options),
+    };
   }
 
   /** Returns between one and `maxJobs` jobs, or none if the worker was stopped. */
@@ -228,6 +234,7 @@ export class JobPrefetcher {
   private stepsOf(delivered: WorkJob, job: Job): JobSteps {
     return new JobSteps({
       clock: this.clock,
+      values: this.context.values,
       idempotencyKey: () => job.idempotencyKey,
       endReason: () => job.endReason,
       store: (call) => this.storeStep(delivered, job, call),

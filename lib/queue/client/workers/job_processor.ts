@@ -11,10 +11,12 @@ import type { FailureObserver, Job } from "./job.ts";
 import { asError, PermanentError } from "./job_errors.ts";
 import { RELEASE_UNSTARTED_AFTER_MS } from "./job_prefetcher.ts";
 import { integerOption, numberOption, requireKnownOptions } from "../options.ts";
+import { VALUE_OPTION_NAMES } from "../values/json_values.ts";
 import { environmentVariable } from "../system_environment.ts";
 import { printWarning } from "../system_stderr.ts";
 import type { WorkAccess, WorkOptions } from "./work_options.ts";
 import { Worker } from "./worker.ts";
+import { warnAboutUnknownFields } from "../warnings.ts";
 
 /** The options of `client.process`. */
 export interface ProcessOptions extends WorkOptions {
@@ -96,7 +98,7 @@ function requireProcessOptions(options: ProcessOptions): void {
       `it is a setting of the group. Call client.jobs(group).configure({ ${setting} })`;
     throw new TrilogError("invalid_argument", `Cannot use option ${setting}: ${reason}`);
   }
-  requireKnownOptions(options, OPTION_NAMES);
+  requireKnownOptions(options, [...OPTION_NAMES, ...VALUE_OPTION_NAMES]);
   requireCallbacks(options);
 }
 
@@ -186,7 +188,9 @@ export class JobProcessor {
    * failed attempt. Resolves when all outcomes have been reported. During an outage it gives up,
    * and passes the affected jobs to `onError` or prints them. A later call can shorten the wait.
    */
-  async stop({ graceMs = defaultGraceMs() }: StopProcessingOptions = {}): Promise<void> {
+  async stop(options: StopProcessingOptions = {}): Promise<void> {
+    warnAboutUnknownFields("the options of worker.stop", options, { graceMs: true });
+    const { graceMs = defaultGraceMs() } = options;
     const delayMs = numberOption("graceMs", graceMs, 0);
     const timer = afterLongDelay(this.clock, delayMs, () => this.releaseRunning());
     this.stopping.abort();

@@ -3,12 +3,13 @@
 import type { PartitionRequests } from "../connection/access.ts";
 import type { Managers } from "../connection/managers.ts";
 import type { Tracing } from "../tracing/tracing.ts";
+import type { ValueOptions } from "../values/value_options.ts";
 
 /**
  * The options of a worker. When the worker starts, the retry, lease, dead-letter and ordering
  * options become the settings of its whole group. Omitted settings keep their current values.
  */
-export interface WorkOptions {
+export interface WorkOptions extends ValueOptions {
   /** The name of the work group. All workers of a group share its jobs. */
   readonly group: string;
   /** The number of times that a failed job is retried. Defaults to 12 for a new group. */
