@@ -55,6 +55,7 @@ import { stepLimitMutants } from "./step_limits.ts";
 import { storeMutants } from "./store.ts";
 import { storeHttpMutants } from "./store_http.ts";
 import { ticketMutants } from "./tickets.ts";
+import { valueMutants } from "./values.ts";
 import { transactionMutants } from "./transactions.ts";
 import { upgradeMutants } from "./upgrades.ts";
 import { workerMutants } from "./workers.ts";
@@ -92,6 +93,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...earlyDeliveryMutants,
   ...storeMutants,
   ...storeHttpMutants,
+  ...valueMutants,
   ...sqsWireMutants,
   ...sqsDeliveryMutants,
   ...transactionMutants,
