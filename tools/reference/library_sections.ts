@@ -12,7 +12,8 @@ export const LIBRARIES: readonly Library[] = [
     name: "trilog/client",
     sections: {
       "Connecting": "Client ClientOptions OpenTelemetryApi",
-      "Queues": "Queue QueueOptions QueueSettings AddOptions JobToAdd AddManyError QueueJob " +
+      "Queues":
+        "Queue QueueOptions ValueOptions QueueSettings AddOptions JobToAdd AddManyError QueueJob " +
         "QueueHandler QueueProcessOptions QueueSchedules QueueScheduleOptions StandardSchema " +
         "StandardSchemaResult StandardSchemaIssue Requeued QueueJobDetails QueueJobPage",
       "Steps, waits and children":

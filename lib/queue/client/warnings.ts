@@ -1,6 +1,5 @@
 /** This module warns about mistakes that released programs may make, and that therefore stay allowed. */
 
-import { suggestion } from "../../base/suggest.ts";
 import { visible } from "../../base/visible.ts";
 import { printWarning } from "./system_stderr.ts";
 
@@ -39,7 +38,7 @@ export function warnAboutUnknownFields(owner: string, given: unknown, known: obj
   if (prototype !== null && Object.getPrototypeOf(prototype) !== null) return;
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || Object.hasOwn(known, name)) continue;
-    const hint = suggestion(name, Object.keys(known)) || ". Remove it";
-    warnOnce(`The field ${visible(name)} of ${owner} is unknown, and has no effect${hint}`);
+    const advice = "Correct its name, or remove it";
+    warnOnce(`The field ${visible(name)} of ${owner} is unknown, and has no effect. ${advice}`);
   }
 }

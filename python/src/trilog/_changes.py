@@ -168,8 +168,8 @@ def _is_same(sent: Any, received: Any, is_strict: bool) -> bool:
         return True
     if not is_strict and type(received) is dict and _fields_of(sent) is not None:
         return True
-    kind: Any = type(sent)
-    if kind is type(received) and kind.__eq__ is object.__eq__:
+    defines_equality = any("__eq__" in vars(base) for base in type(sent).__mro__[:-1])
+    if type(sent) is type(received) and not defines_equality:
         return sent is received or not isinstance(sent, Enum)
     try:
         return bool(sent == received or (sent != sent and received != received))

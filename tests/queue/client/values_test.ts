@@ -90,8 +90,8 @@ Deno.test("an unknown field of an option is named once", async () => {
       client.queue("a", { rate: { limit: 1, periodMs: 1, key: "tenant" } }),
     '"ttl" of option fence': () => conditionsOf({ fence: { key: "a", token: 1, ttl: 1 } }),
     '"type" of a header': () => encodeJob("", { headers: [{ key: "a", value: "", type: 1 }] }, 0),
-    "did you mean lingerMs": (client) => client.producer({ linger: 1 }),
-    "did you mean tlsCa": () =>
+    '"linger" of the options of client.producer': (client) => client.producer({ linger: 1 }),
+    '"tlsCA" of the options of the client': () =>
       Client.unconnected({ bootstrap: ["127.0.0.1:1"], tlsCA: "" }).close(),
   };
   for (const [text, run] of Object.entries(cases)) {
