@@ -1,6 +1,7 @@
 """The clients, which hold the connections to a cluster and declare queues."""
 
 from collections.abc import Sequence
+from typing import Any
 
 from typing_extensions import Self, TypeForm, Unpack
 
@@ -13,6 +14,9 @@ from ._queue import AsyncQueue, Queue
 from ._records import Input, Output
 from ._registrations import AsyncConsumer, AsyncProducer, Consumer, Producer, register
 from ._transport import Transport
+
+#: With `TypeForm[Input] | None`, mypy would not infer a union or a literal.
+_UNDECLARED: Any = None
 
 
 class Client:
@@ -33,8 +37,8 @@ class Client:
         self,
         name: str,
         *,
-        input: TypeForm[Input] | None = None,
-        output: TypeForm[Output] | None = None,
+        input: TypeForm[Input] = _UNDECLARED,
+        output: TypeForm[Output] = _UNDECLARED,
         invalid_input_grace: Duration = 0,
         partitions: int = 1,
         strict_values: bool = False,
@@ -92,8 +96,8 @@ class AsyncClient:
         self,
         name: str,
         *,
-        input: TypeForm[Input] | None = None,
-        output: TypeForm[Output] | None = None,
+        input: TypeForm[Input] = _UNDECLARED,
+        output: TypeForm[Output] = _UNDECLARED,
         invalid_input_grace: Duration = 0,
         partitions: int = 1,
         strict_values: bool = False,
