@@ -29,7 +29,8 @@ const PUBLIC_TIMES = {
   "lib/queue/batch/batch_reader.ts timestampMs": "date",
 };
 /** These modules compute one kind of time from the others. */
-const CONVERTERS = /\/multiraft\/(cluster_time|log_clock|peer_clocks|time_steps)\.ts$/;
+const CONVERTERS =
+  /\/multiraft\/(cluster_time|disciplined_clock|log_clock|peer_clocks|time_steps)\.ts$/;
 const CALENDAR_KINDS = ["date", "wall", "cluster", "settled"];
 
 const { SyntaxKind: Syntax } = ts;

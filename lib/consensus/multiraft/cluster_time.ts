@@ -12,6 +12,7 @@ import type { ClockExchange, ClockReading } from "../net/clock_readings.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import type { ClockJump } from "../storage/clock_jump.ts";
 import type { StepRecords } from "../storage/time_step_file.ts";
+import { DisciplinedClock } from "./disciplined_clock.ts";
 import { JUMP_ACCEPTED_AFTER_MS, MAX_STEP_MS, SLEW, SteadyTime } from "./log_clock.ts";
 import { AGREEMENT_MS, PeerClocks } from "./peer_clocks.ts";
 import { TimeSteps } from "./time_steps.ts";
@@ -43,6 +44,7 @@ export class ClusterTime implements ClockExchange, Dates {
   readonly clusterSteps: TimeSteps;
   /** The time steps of all other logs, which follow the settled time. */
   readonly settledSteps: TimeSteps;
+  private readonly clock: Pick<Clock, "wallMs" | "monotonicMs">;
   private readonly promptTime: SteadyTime;
   private readonly settledTime: SteadyTime;
   private readonly peers: PeerClocks;
@@ -61,11 +63,12 @@ export class ClusterTime implements ClockExchange, Dates {
   private agreedNow: Moment | null = null;
 
   constructor(
-    private readonly clock: Pick<Clock, "wallMs" | "monotonicMs">,
+    ownClock: Pick<Clock, "wallMs" | "monotonicMs">,
     private readonly server: string = "",
     private readonly jumps: JumpStore = NOT_KEPT,
     steps: Kept<StepRecords> = NOT_KEPT,
   ) {
+    const clock = this.clock = new DisciplinedClock(ownClock);
     this.promptTime = new SteadyTime(clock, JUMP_FOLLOWED_AFTER_MS);
     this.settledTime = new SteadyTime(clock);
     this.peers = new PeerClocks(clock, server);

@@ -194,3 +194,23 @@ Deno.test("cluster time: one clock of two that falls behind does not undo a jump
   for (let ping = 0; ping < 10; ping += 1) server.hear("a", -48);
   assertEquals([server.time.nowMs(), server.time.wallMs()], [server.trueMs, server.trueMs]);
 });
+
+Deno.test("cluster time: readings from before a long pause do not add its drift", () => {
+  for (const errorMs of [25_000, -25_000, 3_000]) {
+    const server = new Server();
+    server.hear("a", 0);
+    server.hear("b", 0);
+    server.elapsedMs += 8 * HOUR_MS;
+    server.errorHours = errorMs / HOUR_MS;
+    assertEquals(Math.round((server.time.nowMs() - server.trueMs) / 1_000), errorMs / 1_000);
+  }
+});
+
+Deno.test("cluster time: a jump during a long pause is still outvoted", () => {
+  const server = new Server();
+  server.hear("a", 0);
+  server.hear("b", 0);
+  server.elapsedMs += 8 * HOUR_MS;
+  server.errorHours = 0.1;
+  assertEquals(server.time.wallMs(), server.trueMs);
+});

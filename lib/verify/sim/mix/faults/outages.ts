@@ -68,6 +68,8 @@ const pauseAll = sharedAction({
       if (operation !== "make_directory" || !world.isApplicationRunning) return;
       disarm();
       for (const { process } of machines) process.block(forMs + random.below(SPREAD_MS));
+      // The broker reads its clock again within this event, at the end of the pause.
+      world.clocks.synchronize();
       world.during("pause", "", forMs);
       pause = world.throughout("outage", "", () => passWithoutServers(world, forMs, false));
     };
