@@ -36,6 +36,20 @@ const FAULTS: readonly Omit<Mutant, "killers" | "filter">[] = [
     put: '["wrong_cluster", "no_such_topic"].includes(error.code)',
     breaks: "A send gets QueueDoesNotExist, although its message was stored and received.",
   },
+  {
+    name: "drift-of-a-pause-outvotes-the-clock",
+    file: "lib/consensus/multiraft/disciplined_clock.ts",
+    find: "if (isDrift) this.correctionMs += driftMs;",
+    put: "",
+    breaks: "After a pause of hours, old readings of the peers make a tick seconds early.",
+  },
+  {
+    name: "sqs-repeated-visibility-change-refused",
+    file: "lib/queue/client/jobs/sqs_queue.ts",
+    find: "() => isRepeated = true",
+    put: "() => {}",
+    breaks: "ChangeMessageVisibility is refused, although it has made its message visible.",
+  },
 ];
 
 export const foundByMixMutants: readonly Mutant[] = FAULTS.map((fault) => (

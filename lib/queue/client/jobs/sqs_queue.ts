@@ -4,7 +4,7 @@
  * nor Amazon's limits.
  */
 
-import { toTrilogError } from "../../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import {
   cancelMoveMethod,
   changeMessagesMethod,
@@ -144,11 +144,22 @@ export class SqsQueue {
     return this.change(receipts.map((receipt) => ({ receipt, visibilityMs: null })));
   }
 
-  /** Hides messages for a time that counts from now. */
-  changeVisibility(
+  /**
+   * Hides messages for a time that counts from now. An attempt whose response is lost may end a
+   * delivery, so that its repetition finds the receipt outdated. That is no refusal.
+   */
+  async changeVisibility(
     changes: readonly { readonly receipt: Receipt; readonly visibilityMs: number }[],
   ): Promise<readonly ReceiptResult[]> {
-    return this.change(changes);
+    let isRepeated = false;
+    const results = await this.change(changes, () => isRepeated = true);
+    return results.map((result, at) => {
+      if (!isRepeated || result === "done" || result === "too_long") return result;
+      if (changes[at].visibilityMs === 0) return "done";
+      const action = `change the visibility of a message in ${this.settings.name}`;
+      const reason = "a response was lost, and the message is no longer hidden for this receipt";
+      throw new TrilogError("outcome_unknown", `Cannot ${action}: ${reason}`);
+    });
   }
 
   /** Returns counts that include the messages sent before the call, and no expired ones. */
@@ -231,9 +242,14 @@ export class SqsQueue {
     );
   }
 
-  private async change(changes: readonly MessageChange[]): Promise<readonly ReceiptResult[]> {
+  private async change(
+    changes: readonly MessageChange[],
+    onUnknownOutcome?: () => void,
+  ): Promise<readonly ReceiptResult[]> {
     if (changes.length === 0) return [];
-    return (await this.call(changeMessagesMethod, { name: this.settings.name, changes })).results;
+    const request = { name: this.settings.name, changes };
+    const options = { deadlineMs: REQUEST_MS, onUnknownOutcome };
+    return (await this.call(changeMessagesMethod, request, options)).results;
   }
 
   /** Runs a request, and repeats it once if the cached topic has been deleted or replaced. */
