@@ -74,7 +74,10 @@ export interface ServerLimits {
 
   /** The job ids of a partition that have not expired. */
   readonly jobIds: number;
-  /** The schedules whose last tick a partition remembers individually. */
+  /**
+   * The schedules whose last tick a partition remembers individually. It must not be below
+   * `schedules`, because the ticks of an evicted schedule count as those of every unknown one.
+   */
   readonly tickHistories: number;
   /** The size of the producers, and of the single-message requests, that a partition remembers. */
   readonly partitionProducersBytes: number;

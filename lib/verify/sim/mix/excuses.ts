@@ -60,6 +60,7 @@ export const EXCUSES = {
     page: "jobs/ids.md",
     sentence: "adding partitions can admit one duplicate of each current id",
   },
+  purged_ids: { page: "jobs/ids.md", sentence: "SQS's `PurgeQueue` frees all ids of its topic." },
   late_retry: { page: "jobs/rest.md", sentence: "is repeated unchanged within a minute" },
   evicted_result: { page: "guarantees.md", sentence: "evict it sooner" },
   wrong_clocks: {

@@ -76,6 +76,8 @@ function withRelations(drawn: ServerLimits): ServerLimits {
     signalBytesPerJob: Math.min(drawn.signalBytesPerJob, Math.floor(drawn.stepBytesPerJob / 4)),
     // Copied jobs cannot fill a table by themselves.
     copiedJobs: Math.min(drawn.copiedJobs, Math.floor(drawn.tableSpans / 4)),
+    // A partition evicts only the ticks of deleted schedules.
+    tickHistories: Math.max(drawn.tickHistories, drawn.schedules),
     entriesPerFetchSession: Math.min(drawn.entriesPerFetchSession, drawn.entriesOfAllFetchSessions),
   };
 }

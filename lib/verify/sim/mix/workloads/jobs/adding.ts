@@ -140,8 +140,9 @@ export class JobAdder {
     const loss = history.losses.find(({ cause, ...loss }) =>
       (loss.topic ?? topic) === topic && cause.startMs <= toMs && cause.effectUntilMs >= fromMs
     );
+    const isPurged = history.possibleCalls(["purge"], topic, fromMs, toMs).length > 0;
     judge.requireExcuse(
-      isGrown ? "added_partition" : loss?.excuse ?? null,
+      isGrown ? "added_partition" : isPurged ? "purged_ids" : loss?.excuse ?? null,
       "While a topic remembers a job's id, that id adds no second job",
       () => `${job.message.id} and ${other.message.id} both have the id ${job.plan!.id}`,
     );

@@ -184,7 +184,7 @@ class JobAudit {
       (ledger.excuseOf(message) ?? (plan.cluster.limits?.copiedJobs ? this.lostLetter(job) : null));
     judge.requireExcuse(
       messages.excuseForLoss(message) ?? (isDropped || null) ??
-        (isDiscarded ? ledger.excuseOf(message) : isSkipped ? "new_share_group" : null),
+        (isDiscarded ? ledger.excuseOf(message) : null) ?? (isSkipped ? "new_share_group" : null),
       "A job stays until it is done, dead, cancelled or expired",
       () => `job ${message.id} at ${job.address} is gone after ${job.deliveries.length} deliveries`,
     );

@@ -1,5 +1,6 @@
 /** This module manages the group of the workload `jobs`, through the library and HTTP. */
 
+import { JUMP_FOLLOWED_AFTER_MS } from "../../../../../consensus/multiraft/cluster_time.ts";
 import type { JobGroup } from "../../../../../queue/client/jobs/job_group.ts";
 import type { JobPage } from "../../../../../queue/client/jobs/job_types.ts";
 import { describeWork, resetWorkTo } from "../../../../../queue/client/jobs/work_groups.ts";
@@ -90,8 +91,9 @@ export class JobOperator {
       await Promise.all((page?.jobs ?? []).map(({ value, address, state }) => {
         const job = ledger.jobOf(value, address);
         if (job === null || job.plan === null || state === "dead") return null;
+        const sinceMs = job.message.call.startMs - JUMP_FOLLOWED_AFTER_MS;
         const isHeld = job.plan.expiresInMs !== undefined &&
-          history.periodsBetween(["sleep"], job.message.call.startMs, nowMs).length > 0;
+          history.periodsBetween(["sleep"], sinceMs, nowMs).length > 0;
         if (isHeld) return this.act("cancel", { address }, "library");
         const isLong = state === "delayed" && job.plan.delayMs === HOUR_MS;
         return isLong ? this.act("retry", { address }, "library") : null;
