@@ -143,6 +143,8 @@ export const FIFTH_LEVEL = 5;
 
 /** An HTTP worker may keep one identity across its requests, which every server must respect. */
 export const WORKER_IDENTITY_LEVEL = FIFTH_LEVEL;
+/** The save of a cursor may send messages. */
+export const SAVE_MESSAGES_LEVEL = FIFTH_LEVEL;
 /** A time step does not age the job ids, producers, requests and waits from after its jump. */
 export const BACKDATED_STATE_LEVEL = FIFTH_LEVEL;
 

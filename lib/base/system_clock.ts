@@ -51,6 +51,14 @@ export const systemClock: Clock = {
 };
 systemClock.yieldIfBusy = busyLoopYielder(systemClock);
 
+const originalSetImmediate = setImmediate;
+
+/** A system clock whose turns go on while an application's test has installed fake timers. */
+export const turnClock: Clock = {
+  ...systemClock,
+  nextTurn: (run) => void originalSetImmediate(run),
+};
+
 /**
  * The number of `afterMicrotasks` calls that may cause each other within one event. A leader needs
  * three: it sends its entries, syncs them, and handles the result of the sync.

@@ -16,7 +16,6 @@ from trilog import _handle
 from trilog._requests import Pause
 from trilog._worker import identity
 from trilog._worker import worker as worker_module
-from trilog.testing import run_job
 
 
 @pytest.fixture
@@ -292,19 +291,6 @@ def test_concurrent_saves_are_stored_in_the_order_of_their_calls(proxy, name):
     proxy.work(queue)
     assert queue.add(None).result(PATIENCE) == ["a", "b", "c"]
     assert list(map("".join, stored)) == ["a", "a", "ab", "abc"]
-
-
-def test_a_save_that_a_later_one_has_overtaken_is_not_stored(client, name):
-    queue = client.queue(name, steps=True)
-
-    @queue.handler
-    def run(job):
-        # The first thread is held up before it gets the lock.
-        earlier = job._steps.save("page", 1)
-        job.save("page", 2)
-        job._run(earlier)
-
-    assert run_job(queue, None).steps == {"page": 2}
 
 
 def test_a_full_disk_is_reported_with_the_jobs_that_were_stored(proxy, name):

@@ -7,7 +7,7 @@ import type { Mutant } from "./mutant.ts";
 
 const COORDINATOR = "lib/queue/coordinator";
 const STEP_TRACKER = `${COORDINATOR}/work_groups/steps/step_tracker.ts`;
-const PYTHON_STEPS = "python/src/trilog/_steps.py";
+const PYTHON_STEPS = "python/src/trilog/_steps/steps.py";
 const STEP_LIMITS_TEST = "tests/queue/steps/step_limits_test.ts";
 const CHANGES_TEST = "tests/queue/steps/changes_test.ts";
 const pytest = { killers: ["tests/clients/python_test.ts"], filter: "passes pytest" };

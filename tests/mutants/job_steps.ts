@@ -41,8 +41,8 @@ export const jobStepMutants: readonly Mutant[] = [
   {
     name: "step-is-stored-without-its-messages",
     file: WRITES,
-    find: "  sendAll(context, owner.group, write.messages);\n",
-    put: "",
+    find: `kind === "step" || write.sendsWithSave`,
+    put: "write.sendsWithSave",
     breaks: "The messages of a step are lost, because a retry skips the step.",
     ...MODEL,
   },

@@ -16,8 +16,8 @@ export const LIBRARIES: readonly Library[] = [
         "Queue QueueOptions ValueOptions QueueSettings AddOptions JobToAdd AddManyError QueueJob " +
         "QueueHandler QueueProcessOptions QueueSchedules QueueScheduleOptions StandardSchema " +
         "StandardSchemaResult StandardSchemaIssue Requeued QueueJobDetails QueueJobPage",
-      "Steps, waits and children":
-        "StepContext Stored JsonValue WaitForOptions ReceivedSignal SendOptions ChildJob " +
+      "Steps, waits and children": "RunningStep StepContext SaveOptions MessageToSend " +
+        "Stored JsonValue WaitForOptions ReceivedSignal SendOptions ChildJob " +
         "ChildrenOptions ChildOutcome ChildOutcomes ParentJob JobTimeline TimelineStep " +
         "TimelineChild PendingSignal",
       "Results and progress": "JobHandle AddedJob JobWaitOptions JobStatus JobStatusState " +

@@ -31,7 +31,15 @@ interface StepInput {
   readonly value?: string;
 }
 
-const NO_FIELDS = { runMs: 0, sequence: 0, forMs: null, untilMs: null, signals: [], messages: [] };
+const NO_FIELDS = {
+  runMs: 0,
+  sequence: 0,
+  forMs: null,
+  untilMs: null,
+  signals: [],
+  messages: [],
+  sendsWithSave: false,
+};
 
 export function stepHandlers(queue: Queue): Handlers<typeof STEP_ROUTES> {
   return {
@@ -46,7 +54,9 @@ export function stepHandlers(queue: Queue): Handlers<typeof STEP_ROUTES> {
       return success({ value: embedded(value), attempt });
     },
     async "POST /topics/{topic}/groups/{group}/save"(exchange, input) {
-      const fields = { kind: "cursor", sequence: input.sequence ?? 0 } as const;
+      const messages = input.messages?.map((one) => sentMessageOf(one, queue.clock.wallMs())) ?? [];
+      const sent = { messages, sendsWithSave: messages.length > 0 };
+      const fields = { kind: "cursor", sequence: input.sequence ?? 0, ...sent } as const;
       return success({ attempt: (await store(queue, exchange, input, fields)).attempt });
     },
     async "POST /topics/{topic}/groups/{group}/wait"(exchange, input) {

@@ -5,7 +5,7 @@
 
 import { utf8Length } from "../../base/bytes.ts";
 import * as t from "../../base/codec.ts";
-import { JOB_STEPS_LEVEL } from "../../base/levels.ts";
+import { JOB_STEPS_LEVEL, SAVE_MESSAGES_LEVEL } from "../../base/levels.ts";
 import { sentMessage } from "./job_messages.ts";
 import { pinnedAddress, RESULT_OUTCOMES } from "./job_results.ts";
 import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
@@ -56,8 +56,10 @@ const stepRequest = t.record({
   /** The date at which a sleep or a wait for signals ends, if it has no `forMs`. */
   untilMs: t.nullable(t.whole),
   signals: t.list(t.text),
-  /** The messages that a step sends, or the children to create. */
+  /** The messages that a step or a save sends, or the children to create. */
   messages: t.list(sentMessage),
+  /** Marks a save that has messages, which an older server would store without them. */
+  sendsWithSave: t.since(SAVE_MESSAGES_LEVEL, t.flag, false),
 });
 export type StepRequest = t.Decoded<typeof stepRequest>;
 

@@ -6,7 +6,7 @@
 import { optionalJsonText, serializeJson } from "../../base/json_text.ts";
 import { displayText, textOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock, turnClock } from "../../base/system_clock.ts";
 import { groupedNumber } from "../../base/units.ts";
 import { visible } from "../../base/visible.ts";
 import { stepKeyOf } from "../client/workers/idempotency_key.ts";
@@ -14,7 +14,9 @@ import { Job, type JobReport } from "../client/workers/job.ts";
 import { asError, PermanentError, reportedErrorOf } from "../client/workers/job_errors.ts";
 import { parsedJson } from "../client/jobs/job_json.ts";
 import type { ValueOptions } from "../client/values/value_options.ts";
-import { JobSteps, type StepCall } from "../client/steps/job_steps.ts";
+import { JobSteps } from "../client/steps/job_steps.ts";
+import type { StepCall } from "../client/steps/step_host.ts";
+import { printWarning } from "../client/system_stderr.ts";
 import type { QueueHandler, QueueOptions } from "../client/queues/queue_types.ts";
 import { runnerOf } from "../client/queues/queue_worker.ts";
 import type { SentMessage } from "../protocol/job_messages.ts";
@@ -123,12 +125,11 @@ export class LocalJob {
     };
     if (declared.steps) {
       job.steps = new JobSteps({
-        clock: systemClock,
         values: declared,
-        idempotencyKey: () => job.idempotencyKey,
-        endReason: () => job.endReason,
+        clock: turnClock,
+        job,
         store: (call) => Promise.resolve(this.store(job, call, end)),
-        reject: (error) => void job.reject({ error }),
+        warn: printWarning,
         prepareChild: ({ queue, declared }) => void this.childQueues.set(queue, declared),
       }, this.record.delivered);
     }
@@ -156,10 +157,8 @@ export class LocalJob {
       return { ...response, status: "suspended" };
     }
     this.record.set(name, kind, value);
-    if (kind === "step") {
-      this.send(messages);
-      Object.assign(job, { attempt: this.attempt = 1 });
-    }
+    this.send(messages);
+    if (kind === "step") Object.assign(job, { attempt: this.attempt = 1 });
     return { ...response, status: "stored" };
   }
 

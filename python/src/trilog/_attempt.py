@@ -42,6 +42,8 @@ class Attempt:
         self.aborted_at: float | None = None
         self.is_waiting = False
         self.on_abort: Callable[[], object] | None = None
+        #: Is called when the attempt ends without completing its job.
+        self.on_interrupted: Callable[[], object] | None = None
         self.trace: AttemptTrace | None = None
         self._lock = threading.Lock()
         self._aborted: threading.Event | None = None
@@ -71,6 +73,8 @@ class Attempt:
         if route in ("retry", "reject"):
             self.failure = cause
         try:
+            if route != "done" and self.on_interrupted is not None:
+                self.on_interrupted()
             if self.trace is not None:
                 self.trace.end(route, cause, is_last=self.is_last)
         finally:

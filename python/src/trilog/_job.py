@@ -1,31 +1,31 @@
 """The running job that a handler receives."""
 
 import asyncio
-import contextlib
 import inspect
 import threading
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable
 from datetime import datetime
 from typing import Any, Generic, TypeVar, overload
 
 from typing_extensions import TypeForm, Unpack
 
-from . import _steps
 from ._async_transport import AsyncTransport
 from ._attempt import Attempt
-from ._errors import invalid
+from ._errors import TrilogError, invalid
 from ._json import as_json, convert, time_of
 from ._options import Duration, SendOptions
-from ._records import Child, ChildOutcome, Input, Parent, Signal, Step
+from ._records import Child, ChildOutcome, Input, NewMessage, Parent, Signal, Step
 from ._requests import T
-from ._steps import Steps, Wait
+from ._steps import waits
+from ._steps.names import Ended
+from ._steps.steps import Steps
+from ._steps.task_order import TaskOrder
+from ._steps.thread_order import ThreadOrder
 from ._transport import Transport
 
 Typed = TypeVar("Typed")
 
 _MAX_PROGRESS_BYTES = 1_024
-#: In this many turns of the event loop, an exception passes through several nested gathers.
-_PROPAGATION_TURNS = 16
 _OPTION_HEADERS = {"trilog-id", "trilog-priority", "trilog-not-before", "trilog-expires"}
 
 
@@ -35,8 +35,7 @@ class BaseJob(Generic[Input]):
     def __init__(self, attempt: Attempt, data: Input) -> None:
         self._attempt = attempt
         self._own_steps = Steps(attempt) if "steps" in attempt.job else None
-        #: The number of steps and cursors that are running or being stored.
-        self._running = 0
+        self._missing_steps: TrilogError | None = None
         #: The input, converted to the queue's `input` type.
         self.data = data
         #: The address, `topic/partition/offset`, which names the job in commands and in the API.
@@ -90,13 +89,14 @@ class BaseJob(Generic[Input]):
 
     def saved(self, name: str, default: Any = None) -> Any:
         """Returns the value that this or an earlier attempt has last saved."""
-        cursor = self._steps.claim("read cursor", name, "cursor")
-        return default if cursor is None else cursor.get("value")
+        cursor = self._steps.saved(name)
+        return default if cursor is None else cursor.value
 
     def send(self, topic: str, value: object, **options: Unpack[SendOptions]) -> None:
         """Sends a message exactly once: with the enclosing step, or else when the job is done.
 
-        Text and bytes are sent unchanged, and other values as JSON.
+        Text and bytes are sent unchanged, and other values as JSON. Inside a step, prefer the
+        `send` of the argument that its function receives.
         """
         self._steps.send(topic, value, options)
 
@@ -104,8 +104,15 @@ class BaseJob(Generic[Input]):
     def _steps(self) -> Steps:
         if self._own_steps is None:
             reason = f"queue {self._attempt.queue.name} does not have steps. Pass steps=True to it"
-            raise invalid("use steps, waits or messages", reason)
+            self._missing_steps = invalid("use steps, waits or messages", reason)
+            raise self._missing_steps
         return self._own_steps
+
+    def _unless_steps_were_missing(self, result: T) -> T:
+        """A mistake of usage fails the attempt, even if the handler has caught its error."""
+        if self._missing_steps is not None:
+            raise self._missing_steps
+        return result
 
 
 class Job(BaseJob[Input]):
@@ -115,8 +122,7 @@ class Job(BaseJob[Input]):
         super().__init__(attempt, data)
         self._run = transport.run
         if self._own_steps is not None:
-            self._changed = threading.Condition()
-            self._saving = threading.Lock()
+            self._order = ThreadOrder(self._own_steps.names.count)
 
     @overload
     def step(
@@ -129,36 +135,42 @@ class Job(BaseJob[Input]):
 
         The value has passed through JSON on the first run too. `output` converts it to a type.
         """
-        stored = self._steps.claim("run step", name, "step")
-        if stored is None:
-            with self._tracked(), self._steps.running(name) as (step, scope):
-                stored = {
-                    "value": self._run(self._steps.store_step(name, run(step), scope, output))
-                }
-        return convert(output, stored.get("value"), f"use the value of step {name!r}")
+        if ended := self._steps.claim_step(name, run):
+            self._order.turn(ended.position)
+            value = ended.value
+        else:
+            with self._order.running() as begin_write, self._steps.running(name) as step:
+                operation = step.store(run(step.argument), output)
+                begin_write()
+                value = self._run(operation)["value"]
+        return convert(output, value, f"use the value of step {name!r}")
 
-    def save(self, name: str, value: object) -> None:
-        """Stores a cursor, which is a JSON value that the job can overwrite."""
-        operation = self._steps.save(name, value)
-        with self._tracked(), self._saving:
+    def save(self, name: str, value: object, *, messages: Iterable[NewMessage] = ()) -> None:
+        """Stores a cursor, which is a JSON value that the job can overwrite.
+
+        `messages` are sent exactly once, if this value is stored. They need feature level 5.
+        """
+        operation = self._steps.save(name, value, messages)
+        with self._order.running() as begin_write:
+            begin_write()
             self._run(operation)
 
     def sleep(self, name: str, duration: Duration) -> None:
         """Waits without holding a worker. Like every wait, it raises `Suspended`.
 
-        Afterwards the handler starts again, and passes the wait.
+        Afterwards the handler starts again, and passes the wait. A negative duration counts as 0.
         """
-        self._wait(_steps.sleep(name, duration))
+        self._wait(waits.sleep(name, duration))
 
     def sleep_until(self, name: str, time: datetime) -> None:
         """Like `sleep`, but until a time, which needs a time zone."""
-        self._wait(_steps.sleep_until(name, time))
+        self._wait(waits.sleep_until(name, time))
 
     def wait_for(
         self, name: str, *, signals: Iterable[str] | None = None, timeout: Duration | None = None
     ) -> Signal | None:
         """Waits for one of `signals`, by default the one called `name`. A timeout gives None."""
-        return _steps.signal_of(self._wait(_steps.wait_for(name, signals, timeout)))
+        return waits.signal_of(self._wait(waits.wait_for(name, signals, timeout)))
 
     def children(
         self, name: str, children: Iterable[Child[T]], *, timeout: Duration | None = None
@@ -167,34 +179,31 @@ class Job(BaseJob[Input]):
 
         Those that have not ended after `timeout` are cancelled.
         """
-        wait = _steps.children(name, children, timeout)
-        return _steps.outcomes_of(wait, self._wait(wait))
+        wait = waits.children(name, children, timeout)
+        return waits.outcomes_of(wait, self._wait(wait))
 
-    def _wait(self, wait: Wait) -> Any:
-        with self._steps.waiting(wait) as stored:
-            if stored is not None:
-                return stored.get("value")
-            # The lock keeps further steps from starting until the wait has its response.
-            with self._changed:
-                self._settle()
-                return self._run(self._steps.store_wait(wait))
+    def _wait(self, wait: waits.Wait) -> Any:
+        claimed = self._steps.claim_wait(wait)
+        if isinstance(claimed, Ended):
+            self._order.turn(claimed.position)
+            return claimed.value
+        with self._steps.waiting(wait.name), self._order.idle(for_wait=True):
+            return self._run(self._steps.store_wait(wait, claimed))
 
-    @contextlib.contextmanager
-    def _tracked(self) -> Iterator[None]:
-        with self._changed:
-            self._running += 1
+    def _call(self, handler: Callable[[Any], Any]) -> Any:
+        """Runs the handler, and ends once it has nothing left to start."""
+        steps = self._own_steps
+        if steps is None:
+            return self._unless_steps_were_missing(handler(self))
+        result, error = None, None
         try:
-            yield
-        finally:
-            with self._changed:
-                self._running -= 1
-                self._changed.notify_all()
-
-    def _settle(self) -> None:
-        """Waits for the steps of other threads, so that the next run repeats none of them."""
-        if self._running:
-            with self._changed:
-                self._changed.wait_for(lambda: self._running == 0)
+            with steps.scopes.in_handler():
+                result = handler(self)
+        except BaseException as raised:
+            error = raised
+        with self._order.idle(steps.end_handler(error)):
+            steps.end_run(error)
+        return result
 
 
 class AsyncJob(BaseJob[Input]):
@@ -204,10 +213,7 @@ class AsyncJob(BaseJob[Input]):
         super().__init__(attempt, data)
         self._run = transport.run
         if self._own_steps is not None:
-            self._sending_wait = asyncio.Lock()
-            #: An earlier value of a cursor must not overtake a later one.
-            self._saving = asyncio.Lock()
-            self._idle = asyncio.Event()
+            self._order = TaskOrder(self._own_steps.names.count)
 
     @overload
     async def step(
@@ -219,71 +225,73 @@ class AsyncJob(BaseJob[Input]):
     async def step(self, name: str, run: Callable[[Step], T]) -> T: ...
     async def step(self, name: str, run: Callable[[Step], Any], *, output: Any = None) -> Any:
         """See `Job.step`. `run` may be `async`."""
-        stored = self._steps.claim("run step", name, "step")
-        if stored is None:
-            async with self._tracked():
-                with self._steps.running(name) as (step, scope):
-                    value = run(step)
+        if ended := self._steps.claim_step(name, run):
+            value = await self._replayed(name, ended)
+        else:
+            async with self._order.running():
+                with self._steps.running(name) as step:
+                    value = run(step.argument)
                     value = await value if inspect.isawaitable(value) else value
-                    stored = {
-                        "value": await self._run(self._steps.store_step(name, value, scope, output))
-                    }
-        return convert(output, stored.get("value"), f"use the value of step {name!r}")
+                    operation = step.store(value, output)
+                    value = (await self._order.write(lambda: self._run(operation)))["value"]
+        return convert(output, value, f"use the value of step {name!r}")
 
-    async def save(self, name: str, value: object) -> None:
+    async def save(self, name: str, value: object, *, messages: Iterable[NewMessage] = ()) -> None:
         """See `Job.save`."""
-        operation = self._steps.save(name, value)
-        async with self._tracked(), self._saving:
-            await self._run(operation)
+        operation = self._steps.save(name, value, messages)
+        async with self._order.running():
+            await self._order.write(lambda: self._run(operation))
 
     async def sleep(self, name: str, duration: Duration) -> None:
         """See `Job.sleep`."""
-        await self._wait(_steps.sleep(name, duration))
+        await self._wait(waits.sleep(name, duration))
 
     async def sleep_until(self, name: str, time: datetime) -> None:
         """See `Job.sleep_until`."""
-        await self._wait(_steps.sleep_until(name, time))
+        await self._wait(waits.sleep_until(name, time))
 
     async def wait_for(
         self, name: str, *, signals: Iterable[str] | None = None, timeout: Duration | None = None
     ) -> Signal | None:
         """See `Job.wait_for`."""
-        return _steps.signal_of(await self._wait(_steps.wait_for(name, signals, timeout)))
+        return waits.signal_of(await self._wait(waits.wait_for(name, signals, timeout)))
 
     async def children(
         self, name: str, children: Iterable[Child[T]], *, timeout: Duration | None = None
     ) -> list[ChildOutcome[T]]:
         """See `Job.children`."""
-        wait = _steps.children(name, children, timeout)
-        return _steps.outcomes_of(wait, await self._wait(wait))
+        wait = waits.children(name, children, timeout)
+        return waits.outcomes_of(wait, await self._wait(wait))
 
-    async def _wait(self, wait: Wait) -> Any:
-        with self._steps.waiting(wait) as stored:
-            if stored is not None:
-                return stored.get("value")
-            # Gathered steps must have time to start, and then to fail the attempt, because a
-            # suspension would hide their failure until the wait has ended.
-            quiet_turns = 0
-            while quiet_turns < _PROPAGATION_TURNS:
-                await asyncio.sleep(0)
-                quiet_turns = 0 if self._running else quiet_turns + 1
-                await self._settle()
-            async with self._sending_wait:
-                return await self._run(self._steps.store_wait(wait))
+    async def _wait(self, wait: waits.Wait) -> Any:
+        claimed = self._steps.claim_wait(wait)
+        if isinstance(claimed, Ended):
+            return await self._replayed(wait.name, claimed)
+        with self._steps.waiting(wait.name):
+            async with self._order.idle(for_wait=True):
+                return await self._run(self._steps.store_wait(wait, claimed))
 
-    @contextlib.asynccontextmanager
-    async def _tracked(self) -> AsyncIterator[None]:
-        async with self._sending_wait:
-            self._running += 1
-            self._idle.clear()
+    async def _replayed(self, name: str, ended: Ended) -> Any:
         try:
-            yield
-        finally:
-            self._running -= 1
-            if self._running == 0:
-                self._idle.set()
+            await self._order.turn(ended.position)
+        except asyncio.CancelledError:
+            self._steps.names.release(name)
+            raise
+        return ended.value
 
-    async def _settle(self) -> None:
-        """Waits for the steps of other tasks, so that the next run repeats none of them."""
-        while self._running:
-            await self._idle.wait()
+    async def _call(self, handler: Callable[[Any], Any]) -> Any:
+        """See `Job._call`."""
+        steps = self._own_steps
+        if steps is None:
+            return self._unless_steps_were_missing(await handler(self))
+        result, error = None, None
+        try:
+            with steps.scopes.in_handler():
+                result = await handler(self)
+        except GeneratorExit:
+            raise
+        except BaseException as raised:
+            error = raised
+        async with self._order.idle(steps.end_handler(error)):
+            steps.end_run(error)
+        return result

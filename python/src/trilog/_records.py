@@ -1,12 +1,14 @@
 """The plain records that calls take and return."""
 
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Generic, Literal
 
 from typing_extensions import TypeVar, Unpack
 
-from ._options import AddOptions, Fields, Priority
+from ._errors import invalid
+from ._options import AddOptions, Fields, Priority, SendOptions
 
 Input = TypeVar("Input", default=Any)
 Output = TypeVar("Output", default=Any)
@@ -20,6 +22,15 @@ class NewJob(Generic[Input]):
 
     def __init__(self, data: Input, **options: Unpack[AddOptions]) -> None:
         self.data = data
+        self.options = options
+
+
+class NewMessage:
+    """A message that `job.save` sends. Text and bytes go unchanged, and other values as JSON."""
+
+    def __init__(self, topic: str, value: object, **options: Unpack[SendOptions]) -> None:
+        self.topic = topic
+        self.value = value
         self.options = options
 
 
@@ -135,6 +146,23 @@ class Step:
 
     name: str
     idempotency_key: str
+    _send: Callable[[str, object, SendOptions], None] | None = field(
+        default=None, repr=False, compare=False
+    )
+
+    def send(self, topic: str, value: object, **options: Unpack[SendOptions]) -> None:
+        """Sends a message exactly once, when this step is stored.
+
+        Unlike `job.send`, it also knows its step in a thread pool, a limiter or a callback.
+        """
+        if self._send is None:
+            reason = "only the process that runs the step can send its messages"
+            raise invalid(f"send a message in step {self.name!r}", reason)
+        self._send(topic, value, options)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # A process pool pickles its arguments, and the running job cannot be pickled.
+        return Step, (self.name, self.idempotency_key)
 
 
 @dataclass(frozen=True)

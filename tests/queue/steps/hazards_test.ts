@@ -5,6 +5,7 @@ import {
   callCoordinatorOf,
   coordinatorPartitionOf,
 } from "../../../lib/queue/client/connection/coordinators.ts";
+import { systemClock } from "../../../lib/base/system_clock.ts";
 import { JobSteps } from "../../../lib/queue/client/steps/job_steps.ts";
 import { alterTopicMethod, deliverNoticesMethod } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
@@ -135,7 +136,7 @@ Deno.test("the last of several saves of a cursor wins, even if an earlier one is
     stored.push(value);
     return { status: "stored", value };
   };
-  const steps = new JobSteps({ store, endReason: () => null }, "[]");
+  const steps = new JobSteps({ store, clock: systemClock, job: { endReason: null } }, "[]");
   await Promise.all([steps.save("at", 1), steps.save("at", 2)]);
   assertEquals([stored, steps.saved("at")], [["1", "2"], 2]);
 });

@@ -13,8 +13,9 @@ import type {
   ChildrenOptions,
   ParentJob,
   ReceivedSignal,
+  RunningStep,
+  SaveOptions,
   SendOptions,
-  StepContext,
   Stored,
   WaitForOptions,
 } from "../steps/step_types.ts";
@@ -111,16 +112,18 @@ export class QueueJob<Data = unknown> {
    * value without running the function. The value has passed through JSON on the first run too. This
    * and the following methods need a queue with `steps: true`, and a name that is unique in the job.
    */
-  async step<Value>(
+  step<Value>(
     name: string,
-    run: (step: StepContext) => Value | Promise<Value>,
+    run: (step: RunningStep) => Value | Promise<Value>,
   ): Promise<Stored<Value>> {
-    return await this.steps.step(name, run) as Stored<Value>;
+    if (this.job.steps === null) return Promise.reject(this.failWithoutSteps());
+    // An async method would wrap the promise, which must see whether it takes part in a race.
+    return this.steps.step(name, run) as Promise<Stored<Value>>;
   }
 
-  /** Stores a cursor, which is a JSON value that the job can overwrite. */
-  async save(name: string, value: unknown): Promise<void> {
-    await this.steps.save(name, value);
+  /** Stores a cursor, which is a JSON value that the job can overwrite, together with its messages. */
+  async save(name: string, value: unknown, options: SaveOptions = {}): Promise<void> {
+    await this.steps.save(name, value, options);
   }
 
   /** Returns the value that this or an earlier attempt has last saved, or undefined. */
@@ -131,6 +134,7 @@ export class QueueJob<Data = unknown> {
   /**
    * Waits without holding a worker. Like every wait, it ends this run of the handler: its promise never
    * settles, and `finally` blocks do not run. Afterwards the handler starts again, and passes the wait.
+   * A negative duration counts as 0.
    */
   async sleep(name: string, durationMs: number): Promise<void> {
     await this.steps.sleep(name, durationMs);
@@ -163,7 +167,8 @@ export class QueueJob<Data = unknown> {
 
   /**
    * Sends a message exactly once: when the enclosing step is stored, or else when this attempt completes
-   * the job. Text and bytes are sent unchanged, and other values as JSON.
+   * the job. Text and bytes are sent unchanged, and other values as JSON. Inside a step, prefer the `send`
+   * that its function receives.
    */
   send(topic: string, value: unknown, options: SendOptions = {}): void {
     this.steps.send(topic, value, options);
@@ -172,8 +177,20 @@ export class QueueJob<Data = unknown> {
   /** @internal */
   private get steps(): JobSteps {
     if (this.job.steps !== null) return this.job.steps as JobSteps;
+    throw this.failWithoutSteps();
+  }
+
+  /**
+   * Fails the attempt, so that the handler cannot hide the mistake by catching the error.
+   *
+   * @internal
+   */
+  private failWithoutSteps(): TrilogError {
     const reason = `queue ${this.job.topic} does not have steps. Pass steps: true to client.queue`;
-    throw new TrilogError("invalid_argument", `Cannot use steps, waits or messages: ${reason}`);
+    const message = `Cannot use steps, waits or messages: ${reason}`;
+    const error = new TrilogError("invalid_argument", message);
+    this.job.retry({ error }).catch(() => {});
+    return error;
   }
 
   /** Fails this attempt, and can choose the delay before the next one. Return it from the handler. */

@@ -1,70 +1,48 @@
 /**
- * This module runs the steps and waits of one attempt of a job. It matches them by name with those
- * that earlier attempts have stored, and collects the messages that the job sends.
+ * This module runs the steps, cursors and waits of one attempt of a job, and decides how the attempt
+ * ends. DESIGN.md in this folder states the rules, which Python's library shares.
  */
 
-import { AsyncLocalStorage } from "node:async_hooks";
-import type { Clock } from "../../../base/clock.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { visible } from "../../../base/visible.ts";
-import { validDelayMs } from "../../protocol/delays.ts";
-import { bytesOfSent, exceededSendLimit, type SentMessage } from "../../protocol/job_messages.ts";
+import type { SentMessage } from "../../protocol/job_messages.ts";
 import { MAX_RESULT_BYTES } from "../../protocol/job_results.ts";
-import {
-  problemOfStepName,
-  type StepKind,
-  type StepRequest,
-  type StepResponse,
-} from "../../protocol/job_steps.ts";
-import type { ChildJob, ChildSource } from "./child_job.ts";
-import { encodeJob } from "../jobs/enqueue.ts";
+import type { StepKind, StepResponse } from "../../protocol/job_steps.ts";
+import { jsonOf, parsedJson } from "../jobs/job_json.ts";
+import { requireKnownOptions } from "../options.ts";
+import type { AttemptTrace } from "../tracing/attempt_trace.ts";
 import { stepKeyOf } from "../workers/idempotency_key.ts";
 import { PermanentError } from "../workers/job_errors.ts";
-import { jsonOf, parsedJson } from "../jobs/job_json.ts";
-import { jobValue } from "../jobs/job_message.ts";
-import { nameOption, requireKnownOptions } from "../options.ts";
+import type { ChildJob, ChildSource } from "./child_job.ts";
+import { MessageList, messageOf } from "./message_list.ts";
+import { MessageScopes, type Scope } from "./message_scopes.ts";
+import { RaceWatch } from "./race_watch.ts";
+import type { StepCall, StepHost } from "./step_host.ts";
+import { type DeliveredStep, invalidCall, StepNames } from "./step_names.ts";
+import { StepOrder } from "./step_order.ts";
 import type {
   ChildOutcome,
   ChildrenOptions,
   ReceivedSignal,
+  RunningStep,
+  SaveOptions,
   SendOptions,
-  StepContext,
   WaitForOptions,
 } from "./step_types.ts";
-import type { AttemptTrace } from "../tracing/attempt_trace.ts";
-import type { ValueOptions } from "../values/value_options.ts";
+import * as waits from "./waits.ts";
 
-export type StepCall = Omit<StepRequest, "sharePartition" | "offset" | "delivery">;
+type Call = Partial<StepCall> & Pick<StepCall, "kind" | "name">;
+type Ending = { readonly output: unknown } | { readonly error: unknown };
 
-/** The attempt to which steps belong, and the place where they are stored. */
-export interface StepHost {
-  readonly clock: Clock;
-  readonly values?: ValueOptions | undefined;
-  readonly idempotencyKey: () => string;
-  /** Returns why the attempt can store nothing more, or null while it can. */
-  readonly endReason: () => Error | null;
-  /** Sends a call to the coordinator, and repeats it until it has a response. */
-  readonly store: (call: StepCall) => Promise<StepResponse>;
-  /** Makes the job dead. */
-  readonly reject: (error: PermanentError) => void;
-  /** Is called instead of creating the queue of a child, by a host that has no server. */
-  readonly prepareChild?: (source: ChildSource<unknown>) => void;
+/** A step or a save that is running. `race` is null while its value is being stored. */
+interface Task {
+  race: RaceWatch | null;
 }
 
-interface EndedStep {
-  readonly name: string;
-  readonly kind: StepKind;
-  readonly value?: unknown;
-}
-
-/** The messages of one step, or of the attempt outside its steps. */
-interface Scope {
-  readonly owner: JobSteps;
-  readonly messages: SentMessage[];
-  bytes: number;
-  isOpen: boolean;
-}
-
+/** How long a run waits for a step whose value its handler no longer needs. */
+const LOSER_PATIENCE_MS = 5_000;
+/** The same for a step that a timer seems to have beaten, but which may be needed after all. */
+const SUSPECTED_LOSER_PATIENCE_MS = 30_000;
 const NO_FIELDS = {
   value: null,
   runMs: 0,
@@ -73,18 +51,10 @@ const NO_FIELDS = {
   untilMs: null,
   signals: [],
   messages: [],
-};
-const SEND_OPTIONS = ["id", "key", "headers", "delayMs", "expiresInMs", "priority"];
-const NO_RESULT: Omit<ChildOutcome, "address" | "state"> = {
-  result: undefined,
-  error: null,
-  isOmitted: false,
+  sendsWithSave: false,
 };
 
-/** The step whose function is running. Steps run in parallel, so a field could not tell. */
-const runningStep = new AsyncLocalStorage<Scope>();
-
-/** A handler's `catch` would swallow an exception, so a suspended handler is never resumed. */
+/** A handler's `catch` would swallow an exception, so a wait that ends the run never settles. */
 function never(): Promise<never> {
   return new Promise(() => {});
 }
@@ -92,123 +62,186 @@ function never(): Promise<never> {
 export class JobSteps {
   /** The spans of this attempt, or null if the client does not trace. */
   trace: AttemptTrace | null = null;
-  private readonly ended = new Map<string, EndedStep>();
-  private readonly usedNames = new Set<string>();
-  /** The steps and cursors that are running or being stored. None of these promises rejects. */
-  private readonly running = new Set<Promise<unknown>>();
+  private readonly names: StepNames;
+  private readonly order: StepOrder<Task>;
+  private readonly scopes = new MessageScopes((predicate) => this.warn(predicate));
   /** The last save of each cursor. A save that is repeated could otherwise overwrite a later one. */
   private readonly lastSaves = new Map<string, Promise<void>>();
-  private readonly attempt: Scope = { owner: this, messages: [], bytes: 0, isOpen: true };
   private saveCount = 0;
   private waitName: string | null = null;
-  /** Resolves when the wait that has been sent does not suspend the job, and else never. */
-  private sentWait: Promise<unknown> | null = null;
-  private hasHandlerEnded = false;
+  /** The wait that has been sent. It resolves with whether it has suspended the job. */
+  private sentWait: Promise<boolean> | null = null;
+  private phase: "running" | "returned" | "failed" = "running";
+  /** Whether the run is over, so that it starts and stores nothing more. */
+  private isOver = false;
+  private hasStepFailed = false;
+  /** The steps that have failed during the present wait, and that the handler has not repeated. */
+  private readonly failedDuringWait = new Set<string>();
+  /** The first mistake of usage. If a step may have made it, no running step can be trusted. */
+  private mistake: { readonly error: Error; readonly mayBeInStep: boolean } | null = null;
+  private endRun: (ending: Ending) => void = () => {};
 
   /** `delivered` is the JSON text of the steps that have ended. */
   constructor(private readonly host: StepHost, delivered: string) {
-    const steps = parsedJson(delivered, host.values) as EndedStep[];
-    for (const step of steps) this.ended.set(step.name, step);
+    const steps = parsedJson(delivered, host.values) as DeliveredStep[];
+    this.names = new StepNames(steps);
+    this.order = new StepOrder(host.clock, steps.length);
+    host.job.onInterrupted = () => this.scopes.discard();
   }
 
   /** The messages to send if this attempt completes the job. */
   get messages(): readonly SentMessage[] {
-    return this.trace?.withContexts(this.attempt.messages) ?? this.attempt.messages;
+    return this.traced(this.scopes.attempt.messages);
   }
 
-  /**
-   * Runs a handler, and then waits for its running steps, so that the next attempt repeats none of
-   * them. Rejects if the handler returns during a wait, because the job would silently skip it.
-   */
+  /** Runs a handler, and settles once it has nothing left to start, so that no step runs twice. */
   async run(handler: () => unknown): Promise<unknown> {
-    try {
-      const output = await handler();
-      if (this.waitName === null) return output;
+    const ending = await new Promise<Ending>((resolve) => {
+      this.endRun = resolve;
+      this.scopes.runHandler(async () => await handler())
+        .then((output) => resolve({ output }), (error) => resolve({ error }));
+    });
+    if ("output" in ending && this.waitName !== null) {
       const reason = `its handler returned during wait ${visible(this.waitName)}. Await every ` +
         "wait, and pass none to Promise.race";
-      throw new TrilogError("invalid_argument", `Cannot finish the job: ${reason}`);
-    } finally {
-      this.hasHandlerEnded = true;
-      await this.settled();
+      const error = new TrilogError("invalid_argument", `Cannot finish the job: ${reason}`);
+      this.mistake ??= { error, mayBeInStep: false };
     }
+    this.phase = "output" in ending && this.mistake === null ? "returned" : "failed";
+    if (this.order.isBusy) await this.idle();
+    this.isOver = true;
+    if (this.mistake !== null) throw this.mistake.error;
+    if ("error" in ending) throw ending.error;
+    if (this.host.job.endReason === null) this.scopes.complete();
+    return ending.output;
   }
 
-  async step(name: string, run: (context: StepContext) => unknown): Promise<unknown> {
-    requireName("run step", name);
-    if (typeof run !== "function") {
-      throw invalid("run step", name, "its second argument is not a function");
-    }
-    const ended = this.claim("run step", name, "step");
-    if (ended !== undefined) return ended.value;
-    const runAndStore = async () => {
-      const { clock, idempotencyKey } = this.host;
-      const scope: Scope = { owner: this, messages: [], bytes: 0, isOpen: true };
-      const context = {
-        get idempotencyKey() {
-          return stepKeyOf(idempotencyKey(), name);
-        },
-      };
-      const startedMs = clock.monotonicMs();
-      try {
-        const result = await runningStep.run(scope, run, context);
-        scope.isOpen = false;
-        const value = this.storable(result, `step ${visible(name)}`);
-        const runMs = Math.round(clock.monotonicMs() - startedMs);
-        const messages = this.trace?.withContexts(scope.messages) ?? scope.messages;
-        return await this.store({ kind: "step", name, value, runMs, messages });
-      } catch (thrown) {
-        scope.isOpen = false;
-        this.usedNames.delete(name);
-        throw thrown;
+  private idle(): Promise<void> {
+    return this.order.idle(({ race }) => {
+      if (this.mistake?.mayBeInStep) return 0;
+      if (race === null) return Infinity;
+      if (this.phase === "returned" || race.hasLost) return LOSER_PATIENCE_MS;
+      const mayHaveLost = this.phase === "failed" && !this.hasStepFailed && race.mayRaceWithTimer;
+      return mayHaveLost ? SUSPECTED_LOSER_PATIENCE_MS : Infinity;
+    });
+  }
+
+  /** Runs a check of the handler's call. What it refuses fails the attempt, even if it is caught. */
+  private checked<Value>(check: () => Value): Value {
+    try {
+      return check();
+    } catch (error) {
+      if (error instanceof TrilogError && error.code === "invalid_argument") {
+        const mayBeInStep = this.scopes.caller !== this.scopes.attempt ||
+          this.mistake?.mayBeInStep === true;
+        this.mistake = { error: this.mistake?.error ?? error, mayBeInStep };
+        this.endRun({ error });
+        this.order.scheduleTurn();
       }
-    };
-    return await this.tracked(() => this.trace?.step(name, runAndStore) ?? runAndStore());
+      throw error;
+    }
   }
 
-  async save(name: string, given: unknown): Promise<void> {
-    this.claim("save cursor", name, "cursor");
+  step(name: string, run: (step: RunningStep) => unknown): Promise<unknown> {
+    const race = new RaceWatch();
+    return race.watched(this.valueOfStep(name, run, { race }));
+  }
+
+  private async valueOfStep(name: string, run: (step: RunningStep) => unknown, task: Task) {
+    const ended = this.checked(() => {
+      const ended = this.names.claim("run step", name, "step");
+      if (ended !== undefined || typeof run === "function") return ended;
+      throw invalidCall("run step", name, "its second argument is not a function");
+    });
+    if (ended !== undefined) return await this.order.turnOf(ended.position).then(() => ended.value);
+    const runAndStore = () => this.runAndStore(name, run, task);
+    return await this.start(name, task, () => this.trace?.step(name, runAndStore) ?? runAndStore());
+  }
+
+  private async runAndStore(name: string, run: (step: RunningStep) => unknown, task: Task) {
+    const { clock, job } = this.host;
+    const startedMs = clock.monotonicMs();
+    this.failedDuringWait.delete(name);
+    const stepOf = (scope: Scope): RunningStep => ({
+      get idempotencyKey() {
+        return stepKeyOf(job.idempotencyKey, name);
+      },
+      send: (topic, value, options = {}) => this.send(topic, value, options, scope),
+    });
+    try {
+      return await this.scopes.runStep(name, (scope) => run(stepOf(scope)), async (result, own) => {
+        task.race = null;
+        const value = this.storable(result, `step ${visible(name)}`);
+        // A rejection that the handler does not await would end the worker's process.
+        if (this.isOver && this.phase === "returned") return parsedJson(value, this.host.values);
+        const runMs = Math.round(clock.monotonicMs() - startedMs);
+        const messages = this.traced(own.messages);
+        return await this.store({ kind: "step", name, value, runMs, messages });
+      });
+    } catch (thrown) {
+      this.hasStepFailed = true;
+      if (this.waitName !== null) this.failedDuringWait.add(name);
+      this.names.release(name);
+      throw thrown;
+    }
+  }
+
+  async save(name: string, given: unknown, options: SaveOptions = {}): Promise<void> {
+    const messages = this.checked(() => {
+      this.names.claim("save cursor", name, "cursor");
+      return this.messagesOfSave(name, options);
+    });
     const value = this.storable(given, `cursor ${visible(name)}`);
+    const call = { kind: "cursor", name, value, messages } as const;
     const previous = this.lastSaves.get(name);
-    const saved = this.tracked(async () => {
+    const saved = this.start(name, { race: null }, async () => {
+      this.scopes.noteSave();
       await previous;
-      const stored = await this.store({ kind: "cursor", name, value, sequence: ++this.saveCount });
-      this.ended.set(name, { name, kind: "cursor", value: stored });
+      const fields = { sequence: ++this.saveCount, sendsWithSave: messages.length > 0 };
+      this.names.setCursor(name, await this.store({ ...call, ...fields }));
     });
     this.lastSaves.set(name, saved.catch(() => {}));
     await saved;
   }
 
+  private messagesOfSave(name: string, options: SaveOptions): readonly SentMessage[] {
+    requireKnownOptions(options, ["messages"]);
+    const { messages = [] } = options;
+    if (!Array.isArray(messages) || messages.some((one) => typeof one?.topic !== "string")) {
+      const reason = "its messages are not a list such as [{ topic, value }]";
+      throw invalidCall("save cursor", name, reason);
+    }
+    const list = new MessageList();
+    for (const { topic, value, ...own } of messages) {
+      list.add(messageOf(this.host, topic, value, own));
+    }
+    for (const message of list.messages) this.trace?.create(message);
+    return this.traced(list.messages);
+  }
+
   saved(name: string): unknown {
-    return this.claim("read cursor", name, "cursor")?.value;
+    this.scopes.noteCursorRead();
+    return this.checked(() => this.names.claim("read cursor", name, "cursor"))?.value;
+  }
+
+  send(topic: string, value: unknown, options: SendOptions, scope?: Scope): void {
+    this.checked(() => {
+      const message = messageOf(this.host, topic, value, options);
+      this.scopes.add(scope ?? this.scopes.implied(), message);
+      this.trace?.create(message);
+    });
   }
 
   async sleep(name: string, durationMs: number): Promise<void> {
-    requireName("begin wait", name);
-    const forMs = validDelayMs("the duration of a sleep", durationMs);
-    await this.wait(name, "sleep", () => ({ forMs }));
+    await this.wait(name, "sleep", () => waits.sleepFields(durationMs));
   }
 
   async sleepUntil(name: string, time: Date | number): Promise<void> {
-    requireName("begin wait", name);
-    const timeMs = time instanceof Date ? time.getTime() : time;
-    if (!Number.isFinite(timeMs) || timeMs > Number.MAX_SAFE_INTEGER) {
-      throw invalid(
-        "begin wait",
-        name,
-        "its time is neither a valid Date nor a number of milliseconds",
-      );
-    }
-    await this.wait(name, "sleep", () => ({ untilMs: Math.max(0, Math.ceil(timeMs)) }));
+    await this.wait(name, "sleep", () => waits.sleepUntilFields(name, time));
   }
 
   async waitFor(name: string, options: WaitForOptions): Promise<ReceivedSignal | null> {
-    requireKnownOptions(options, ["signals", "timeoutMs"]);
-    const { signals = [name], timeoutMs = Infinity } = options;
-    if (!Array.isArray(signals) || signals.some((signal) => problemOfStepName(signal) !== null)) {
-      throw invalid("begin wait", name, "its signals are not a list of valid names");
-    }
-    const forMs = timeoutMs === Infinity ? null : validDelayMs("option timeoutMs", timeoutMs);
-    const answer = await this.wait(name, "signal", () => ({ signals, forMs }));
+    const answer = await this.wait(name, "signal", () => waits.signalFields(name, options));
     const signal = answer as ReceivedSignal | null;
     return signal && { name: signal.name, value: signal.value };
   }
@@ -218,22 +251,9 @@ export class JobSteps {
     children: readonly ChildJob[],
     options: ChildrenOptions = {},
   ): Promise<ChildOutcome[]> {
-    requireName("create children", name);
-    requireKnownOptions(options, ["timeoutMs"]);
-    if (
-      !Array.isArray(children) ||
-      children.some((child) => typeof child?.source?.encode !== "function")
-    ) {
-      const reason = "pass a list of the values that queue.child returns";
-      throw invalid("create the children of", name, reason);
-    }
-    const sources = (children as ChildJob[]).map(({ source }) => source);
-    const { timeoutMs = Infinity } = options;
-    const wait = () =>
-      this.wait(name, "children", async () => ({
-        forMs: timeoutMs === Infinity ? null : validDelayMs("option timeoutMs", timeoutMs),
-        ...await this.childFieldsOf(name, sources),
-      }));
+    const sources = waits.sourcesOf(children);
+    const fieldsOf = () => waits.childrenFields(name, children, options);
+    const wait = () => this.wait(name, "children", fieldsOf, sources);
     const answer = await wait().catch((thrown) => {
       const code = thrown instanceof TrilogError && thrown.code;
       if (code !== "no_such_topic" && code !== "no_such_group") throw thrown;
@@ -241,90 +261,120 @@ export class JobSteps {
       for (const { reset } of sources) reset();
       return wait();
     });
-    const outcomes = answer as (Omit<ChildOutcome, "isOmitted"> & { omitted: boolean })[];
-    return await Promise.all(outcomes.map(async ({ omitted, ...outcome }, at) => {
-      // A deployment may have changed the list since the children were created.
-      const isOwn = (source?: ChildSource<unknown>) =>
-        source !== undefined && outcome.address?.startsWith(`${source.queue}/`);
-      const source = isOwn(sources[at]) ? sources[at] : sources.find(isOwn);
-      const decode = outcome.state === "done" && !omitted && source?.decode;
-      const result = decode ? await decode(outcome.result) : outcome.result;
-      return { ...NO_RESULT, ...outcome, result, isOmitted: omitted };
-    }));
+    return await waits.childOutcomesOf(answer, sources);
   }
 
-  private async childFieldsOf(
-    name: string,
-    sources: readonly ChildSource<unknown>[],
-  ): Promise<Partial<StepCall>> {
+  private async messagesOfChildren(name: string, sources: readonly ChildSource<unknown>[]) {
     const messages = await Promise.all(sources.map(async (source) => {
       const { queue, encode, create, options } = source;
       const text = await encode();
       await (this.host.prepareChild ?? create)(source);
-      return { ...this.messageOf(queue, text, options), childGroup: queue };
+      return {
+        ...this.checked(() => messageOf(this.host, queue, text, options)),
+        childGroup: queue,
+      };
     }));
-    const bytes = messages.reduce((sum, message) => sum + bytesOfSent(message), 0);
-    const exceeded = exceededSendLimit(messages.length, bytes);
-    if (exceeded === null) {
-      for (const message of messages) this.trace?.create(message);
-      return { messages: this.trace?.withContexts(messages) ?? messages };
-    }
-    const action = `Cannot create the children of ${visible(name)}`;
-    const reason = `${exceeded}. Let each child create a part of them`;
-    throw new TrilogError("message_too_large", `${action}: ${reason}`);
+    waits.requireRoomForChildren(name, messages);
+    for (const message of messages) this.trace?.create(message);
+    return this.traced(messages);
   }
 
-  send(topic: string, value: unknown, options: SendOptions): void {
-    if (typeof topic !== "string") {
-      const reason = "the first argument must be the name of a topic, such as queue.name";
-      throw new TrilogError("invalid_argument", `Cannot send a message: ${reason}`);
+  private async wait(
+    name: string,
+    kind: StepKind,
+    fieldsOf: () => waits.WaitFields,
+    children?: readonly ChildSource<unknown>[],
+  ): Promise<unknown> {
+    const isInStep = this.scopes.isCalledByStep;
+    try {
+      const ended = this.checked(() => this.claimWait(name, kind, isInStep));
+      if (ended !== undefined) {
+        return await this.order.turnOf(ended.position).then(() => ended.value);
+      }
+      return await this.beginWait({ ...this.checked(fieldsOf), kind, name }, children);
+    } catch (thrown) {
+      // Only a step must unwind. A rejection that the handler does not await would end the process.
+      if (!isInStep && this.hasHandlerEnded) return never();
+      throw thrown;
     }
-    const scope = this.enclosingStep() ?? this.attempt;
-    const message = this.messageOf(nameOption("topic", topic), value, options);
-    const bytes = scope.bytes + bytesOfSent(message);
-    const exceeded = exceededSendLimit(scope.messages.length + 1, bytes);
-    if (exceeded !== null) {
-      const reason = `${exceeded}. Send some of them in each of several steps`;
-      throw new TrilogError("message_too_large", `Cannot send the messages of the job: ${reason}`);
-    }
-    this.trace?.create(message);
-    scope.messages.push(message);
-    scope.bytes = bytes;
   }
 
-  private messageOf(topic: string, value: unknown, options: SendOptions): SentMessage {
-    requireKnownOptions(options, SEND_OPTIONS);
-    const body = jobValue(value, "the job", this.host.values);
-    const { message } = encodeJob(body, options, this.host.clock.wallMs());
-    return {
-      topic,
-      key: message.key,
-      value: message.value,
-      headers: message.headers,
-      childGroup: null,
-    };
+  private get hasHandlerEnded(): boolean {
+    return this.phase !== "running" || this.mistake !== null;
   }
 
-  /** A callback that a step has left behind keeps the step's scope, even in another job. */
-  private enclosingStep(): Scope | null {
-    const scope = runningStep.getStore();
-    return scope?.owner === this && scope.isOpen ? scope : null;
+  private claimWait(name: string, kind: StepKind, isInStep: boolean) {
+    const ended = this.names.claim("begin wait", name, kind);
+    if (isInStep) {
+      throw invalidCall("begin wait", name, "a step cannot wait. Move the wait out of the step");
+    }
+    if (ended !== undefined || this.waitName === null) return ended;
+    const reason = `the job is already in wait ${visible(this.waitName)}. Await one at a time`;
+    throw invalidCall("begin wait", name, reason);
   }
 
-  /** Reserves a name, and returns its step if that has ended. Only a cursor's name may repeat. */
-  private claim(action: string, name: string, kind: StepKind): EndedStep | undefined {
-    requireName(action, name);
-    const ended = this.ended.get(name);
-    if (ended !== undefined && ended.kind !== kind) {
-      const reason = "the job has stored this name for another kind of step. Choose a new name";
-      throw invalid(action, name, reason);
+  private async beginWait(call: Call, children?: readonly ChildSource<unknown>[]) {
+    this.waitName = call.name;
+    try {
+      const messages = children ? await this.messagesOfChildren(call.name, children) : [];
+      if (this.hasHandlerEnded) return never();
+      await this.idle();
+      if (this.hasHandlerEnded) return never();
+      this.requireAttempt();
+      const sent = this.host.store({ ...NO_FIELDS, ...call, messages });
+      this.sentWait = sent.then(({ status }) => status === "suspended", () => false);
+      const response = await sent;
+      for (const step of response.status === "suspended" ? this.failedDuringWait : []) {
+        this.warn(
+          `was suspended although step ${visible(step)} had failed. It runs after the wait`,
+        );
+      }
+      return await this.resultOf(response);
+    } catch (thrown) {
+      this.names.release(call.name);
+      throw thrown;
+    } finally {
+      this.waitName = this.sentWait = null;
+      this.failedDuringWait.clear();
     }
-    if (this.usedNames.has(name)) {
-      const reason = "the handler has used this name already. In a loop, add the item to the name";
-      throw invalid(action, name, reason);
+  }
+
+  /** Starts something that must be stored before the job is suspended or its attempt ends. */
+  private async start<Value>(name: string, task: Task, run: () => Promise<Value>): Promise<Value> {
+    while (this.sentWait !== null) {
+      if (!await this.sentWait) continue;
+      this.warn(
+        `was suspended before it called step ${visible(name)}, which now follows the wait. ` +
+          "In a branch beside a wait, await nothing but steps",
+      );
+      return never();
     }
-    if (kind !== "cursor") this.usedNames.add(name);
-    return ended;
+    if (this.mistake !== null) throw this.mistake.error;
+    this.requireAttempt();
+    return await this.order.run(task, run);
+  }
+
+  private requireAttempt(): void {
+    const reason = this.host.job.endReason;
+    if (reason !== null) throw reason;
+    if (!this.isOver) return;
+    throw new TrilogError("fenced", "Cannot continue the job: its attempt has ended");
+  }
+
+  /** Returns the stored value, which is an earlier one if the step was stored before. */
+  private async store(call: Call): Promise<unknown> {
+    while (this.sentWait !== null) if (await this.sentWait) return never();
+    if (this.mistake?.mayBeInStep) throw this.mistake.error;
+    this.requireAttempt();
+    return this.resultOf(await this.host.store({ ...NO_FIELDS, ...call }));
+  }
+
+  private resultOf({ status, value, error }: StepResponse): unknown {
+    if (status === "stored") return parsedJson(value, this.host.values);
+    if (status === "suspended") return never();
+    if (status === "dead") throw this.fatal(error!.message);
+    if (error === null) throw this.host.job.endReason;
+    throw new TrilogError(isErrorCode(error.code) ? error.code : "invalid_argument", error.message);
   }
 
   /** Returns the JSON text of a value. A retry would return the same value, so a bad one is fatal. */
@@ -338,87 +388,15 @@ export class JobSteps {
 
   private fatal(message: string): PermanentError {
     const error = new PermanentError(message);
-    this.host.reject(error);
+    this.host.job.reject({ error }).catch(() => {});
     return error;
   }
 
-  private async settled(): Promise<void> {
-    while (this.running.size > 0) await Promise.all(this.running);
+  private traced(messages: readonly SentMessage[]): readonly SentMessage[] {
+    return this.trace?.withContexts(messages) ?? messages;
   }
 
-  /** Runs something that must be stored before the job is suspended or its attempt ends. */
-  private async tracked<Value>(run: () => Promise<Value>): Promise<Value> {
-    while (this.sentWait !== null) await this.sentWait;
-    this.requireRunning();
-    const done = run();
-    const settled: Promise<unknown> = done.catch(() => {}).then(() => this.running.delete(settled));
-    this.running.add(settled);
-    return await done;
+  private warn(predicate: string): void {
+    this.host.warn(`Job ${this.host.job.address} ${predicate}`);
   }
-
-  private async wait(
-    name: string,
-    kind: StepKind,
-    fieldsOf: () => Partial<StepCall> | Promise<Partial<StepCall>>,
-  ): Promise<unknown> {
-    if (this.enclosingStep() !== null) {
-      throw invalid("begin wait", name, "a step cannot wait. Move the wait out of the step");
-    }
-    if (this.waitName !== null) {
-      const reason = `the job is already in wait ${visible(this.waitName)}. Await one at a time`;
-      throw invalid("begin wait", name, reason);
-    }
-    const ended = this.claim("begin wait", name, kind);
-    if (ended !== undefined) return ended.value;
-    this.waitName = name;
-    try {
-      const fields = await fieldsOf();
-      // The end of one step may start another, or fail the attempt, within the same turn.
-      while (this.running.size > 0) {
-        await this.settled();
-        await new Promise<void>((resolve) => this.host.clock.nextTurn(resolve));
-      }
-      if (this.hasHandlerEnded) return never();
-      const answer = this.store({ ...fields, kind, name });
-      this.sentWait = answer.catch(() => {});
-      return await answer;
-    } catch (thrown) {
-      // A rejection that the handler does not await would end the worker's process.
-      if (this.hasHandlerEnded) return never();
-      this.usedNames.delete(name);
-      throw thrown;
-    } finally {
-      this.waitName = this.sentWait = null;
-    }
-  }
-
-  private requireRunning(): void {
-    const reason = this.host.endReason();
-    if (reason !== null) throw reason;
-  }
-
-  /** Returns the stored value, which is an earlier one if the step was stored before. */
-  private async store(call: Partial<StepCall> & Pick<StepCall, "kind" | "name">): Promise<unknown> {
-    this.requireRunning();
-    const { status, value, error } = await this.host.store({ ...NO_FIELDS, ...call });
-    if (status === "stored") return parsedJson(value, this.host.values);
-    if (status === "suspended") return never();
-    if (status === "dead") throw this.fatal(error!.message);
-    if (error === null) throw this.host.endReason();
-    throw new TrilogError(isErrorCode(error.code) ? error.code : "invalid_argument", error.message);
-  }
-}
-
-function requireName(action: string, name: unknown): void {
-  const problem = typeof name === "string"
-    ? problemOfStepName(name)
-    : "the first argument must be a name that is unique in the job";
-  if (problem !== null) throw new TrilogError("invalid_argument", `Cannot ${action}: ${problem}`);
-}
-
-function invalid(action: string, name: string, reason: string): TrilogError {
-  return new TrilogError(
-    "invalid_argument",
-    `Cannot ${action} ${visible(String(name))}: ${reason}`,
-  );
 }

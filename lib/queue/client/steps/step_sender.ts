@@ -40,7 +40,8 @@ export class StepSender {
       const response = await new Promise<StepResponse>((resolve, reject) => {
         const step = { request, isAbandoned, resolve, reject };
         // The check of children needs other servers, and must not delay the steps of other jobs.
-        if (request.kind === "children") return void this.sendAll([step]);
+        // Nor must they share the refusal of an older server, which a save with messages gets.
+        if (request.kind === "children" || request.sendsWithSave) return void this.sendAll([step]);
         this.pending.push(step);
         this.schedule();
       });

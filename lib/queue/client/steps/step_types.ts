@@ -3,13 +3,22 @@
 import type { EnqueueOptions } from "../jobs/enqueue_options.ts";
 import type { JobOutcome } from "../jobs/job_status_types.ts";
 
-/** What the function of a step receives. */
+/** What identifies a step to other systems. */
 export interface StepContext {
   /**
    * A key for other systems, which is the same whenever this step of this job runs. The function runs
    * again if its worker fails before its value is stored.
    */
   readonly idempotencyKey: string;
+}
+
+/** What the function of a step receives. */
+export interface RunningStep extends StepContext {
+  /**
+   * Sends a message exactly once, when this step is stored. Unlike `job.send`, it also knows its step
+   * behind a limiter, a pool or a callback. It takes the same arguments.
+   */
+  readonly send: (topic: string, value: unknown, options?: SendOptions) => void;
 }
 
 /** A value that JSON represents exactly. */
@@ -64,6 +73,20 @@ export interface ReceivedSignal<Value = unknown> {
  * the job itself ensures that it is sent once.
  */
 export type SendOptions = Omit<EnqueueOptions, "uniqueForMs">;
+
+/** A message that is sent with the save of a cursor. */
+export interface MessageToSend extends SendOptions {
+  /** The name of the topic. */
+  readonly topic: string;
+  /** Text and bytes are sent unchanged, and other values as JSON. */
+  readonly value: unknown;
+}
+
+/** The options of `job.save`. */
+export interface SaveOptions {
+  /** The messages to send exactly once, if this value is stored. They need feature level 5. */
+  readonly messages?: readonly MessageToSend[] | undefined;
+}
 
 /** How a child has ended. */
 export interface ChildOutcome<Result = unknown> {

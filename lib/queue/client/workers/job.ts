@@ -121,6 +121,12 @@ export class Job {
    */
   onEnded: ((outcome: AttemptOutcome | "suspend", cause?: unknown) => void) | null = null;
   /**
+   * Called whenever it becomes clear that this attempt will not complete the job.
+   *
+   * @internal
+   */
+  onInterrupted: (() => void) | null = null;
+  /**
    * Called after the job has timed out.
    *
    * @internal
@@ -244,6 +250,7 @@ export class Job {
       isAbandoned: false,
       value,
       onRefused: this.steps === null ? undefined : (error, isDead) => {
+        this.onInterrupted?.();
         this.observer?.onError(error, this);
         if (isDead) this.observer?.onDead(error, this);
       },
@@ -352,12 +359,14 @@ export class Job {
   markSuspended(): void {
     this.reported ??= Promise.resolve();
     this.onEnded?.("suspend");
+    this.onInterrupted?.();
     this.onSuspended?.();
   }
 
   /** @internal */
   abort(reason: Error): void {
     this.abortReason ??= reason;
+    this.onInterrupted?.();
     this.controller?.abort(reason);
   }
 
@@ -395,6 +404,7 @@ export class Job {
       onDead,
     });
     this.onEnded?.(outcome, cause);
+    this.onInterrupted?.();
     observer?.onError(cause, this);
     return reported;
   }

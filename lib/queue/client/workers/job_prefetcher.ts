@@ -39,8 +39,10 @@ import { Job, type JobContext, type JobReport } from "./job.ts";
 import { JobProgress } from "./job_progress.ts";
 import { integerOption, labelOption, nameOption } from "../options.ts";
 import { valueOptionsOf } from "../values/json_values.ts";
-import { JobSteps, type StepCall } from "../steps/job_steps.ts";
+import { JobSteps } from "../steps/job_steps.ts";
+import type { StepCall } from "../steps/step_host.ts";
 import { RunningJobs } from "./running_jobs.ts";
+import { printWarning } from "../system_stderr.ts";
 import { StepSender } from "../steps/step_sender.ts";
 import type { WorkAccess, WorkOptions } from "./work_options.ts";
 
@@ -235,10 +237,9 @@ export class JobPrefetcher {
     return new JobSteps({
       clock: this.clock,
       values: this.context.values,
-      idempotencyKey: () => job.idempotencyKey,
-      endReason: () => job.endReason,
+      job,
       store: (call) => this.storeStep(delivered, job, call),
-      reject: (error) => void job.reject({ error }).catch(() => {}),
+      warn: this.access.warn ?? printWarning,
     }, delivered.steps!);
   }
 

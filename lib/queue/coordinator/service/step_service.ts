@@ -127,7 +127,9 @@ async function checkedStep(
     if (!machine.group(group.name)!.settings.steps) throw stepsDisabledError(action, group.name);
     const request = normalized(given, action);
     const isRepeated = stepNamed(machine.records.get(sharePartition, offset), name) !== undefined;
-    if (isRepeated) return { request: { ...request, messages: [] }, origin: null };
+    if (isRepeated && !request.sendsWithSave) {
+      return { request: { ...request, messages: [] }, origin: null };
+    }
     await requireRetention(options, group, owner, request, action);
     const messages = await options.sentMessages.accepted(principal, request.messages, action);
     if (kind !== "children") return { request: { ...request, messages }, origin: null };
@@ -155,14 +157,19 @@ function normalized(request: StepRequest, action: string): StepRequest {
   if (messages.some(({ childGroup }) => (childGroup !== null) !== (kind === "children"))) {
     throw invalid("a child needs a group, and no other message has one");
   }
+  const sendsWithSave = kind === "cursor" && request.sendsWithSave;
+  if (sendsWithSave && request.sequence === 0) {
+    throw invalid("a save with messages needs a sequence, or its repetition would send them again");
+  }
   return {
     ...request,
+    sendsWithSave,
     value: kind === "step" || kind === "cursor" ? request.value : null,
     runMs: kind === "step" ? request.runMs : 0,
     forMs: hasDeadline ? forMs : null,
     untilMs: hasDeadline ? untilMs : null,
     signals: kind === "signal" ? signals : [],
-    messages: kind === "step" || kind === "children" ? messages : [],
+    messages: kind === "step" || kind === "children" || sendsWithSave ? messages : [],
   };
 }
 

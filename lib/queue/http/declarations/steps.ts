@@ -81,6 +81,11 @@ export const STEP_ROUTES = {
         "A number from 1 that rises with each save of this delivery. A save that arrives after a " +
           "later one is then ignored.",
       ),
+      messages: optional(
+        sentMessages,
+        "Messages that are sent once, if this value is stored. They need `sequence`, and feature " +
+          "level 5.",
+      ),
     },
     answers: { attempt },
   },

@@ -43,8 +43,6 @@ def input_of(attempt: Attempt) -> Any:
 def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:
     if attempt.end_reason is not None:
         return
-    if job._own_steps is not None:
-        job._own_steps.require_no_wait()
     fields: Fields = {"run_seconds": round(time.monotonic() - attempt.started_at, 3)}
     if attempt.terms["keeps_results"]:
         action = "store the result of the job"
@@ -54,8 +52,8 @@ def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:
             convert(attempt.queue.output, fields.get("result"), action)
         except TrilogError as error:
             raise PermanentError(str(error)) from None
-    if job._own_steps is not None and job._own_steps.scope.messages:
-        fields["messages"] = job._own_steps.with_contexts(job._own_steps.scope.messages)
+    if job._own_steps is not None and (messages := job._own_steps.messages):
+        fields["messages"] = messages
     attempt.end("done", fields, ended_error())
 
 

@@ -62,10 +62,7 @@ class ThreadRunner:
         try:
             attempt.start_trace()
             job = Job(self._transport, attempt, input_of(attempt))
-            try:
-                result = self._handler(job)
-            finally:
-                job._settle()
+            result = job._call(self._handler)
             if inspect.iscoroutine(result):
                 result.close()
                 raise PermanentError("Cannot await the handler: declare it with async def")
@@ -126,10 +123,7 @@ class TaskRunner:
             attempt.require_running()
             attempt.start_trace()
             job = AsyncJob(self._transport, attempt, input_of(attempt))
-            try:
-                result = await self._handler(job)
-            finally:
-                await job._settle()
+            result = await job._call(self._handler)
             complete(attempt, job, result)
         except asyncio.CancelledError as error:
             # `asyncio.run` ends by cancelling all tasks, and the worker's own may come last.

@@ -72,8 +72,8 @@ class Delivery(Attempt):
             self.wait = fields
             return {"suspended": True}
         owner.store(name, "step" if route == "step" else "cursor", value)
+        owner.send(fields.get("messages", []))
         if route == "step":
-            owner.send(fields["messages"])
             owner.attempt = 1
         return {"value": copy.deepcopy(value), "attempt": owner.attempt}
 

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../../../base/codec.ts";
-import { BACKDATED_STATE_LEVEL } from "../../../../base/levels.ts";
+import { BACKDATED_STATE_LEVEL, SAVE_MESSAGES_LEVEL } from "../../../../base/levels.ts";
 import { storedLogTime } from "../../../../base/time_kinds.ts";
 import { sentMessage } from "../../../protocol/job_messages.ts";
 import { notice, STEP_KINDS } from "../../../protocol/job_steps.ts";
@@ -38,6 +38,7 @@ const stepWrite = t.record({
   origin: t.nullable(childOrigin),
   /** Whether `untilMs` comes from a date, which a time step must not postpone. */
   endsAtDate: t.since(BACKDATED_STATE_LEVEL, t.flag, false),
+  sendsWithSave: t.since(SAVE_MESSAGES_LEVEL, t.flag, false),
 });
 export type StepWrite = t.Decoded<typeof stepWrite>;
 

@@ -6,7 +6,11 @@
 import { type ErrorCode, TrilogError } from "../../../../base/errors.ts";
 import { counted, groupedNumber } from "../../../../base/units.ts";
 import { visible } from "../../../../base/visible.ts";
-import { BACKDATED_STATE_LEVEL } from "../../../../base/levels.ts";
+import {
+  BACKDATED_STATE_LEVEL,
+  levelTooLowError,
+  SAVE_MESSAGES_LEVEL,
+} from "../../../../base/levels.ts";
 import { bytesOfAllSent } from "../../../protocol/job_messages.ts";
 import { MAX_RESULT_BYTES } from "../../../protocol/job_results.ts";
 import {
@@ -195,6 +199,11 @@ export class StepTracker {
   /** Returns the response to a request that must not be stored. Past a limit, its job becomes dead. */
   private refusalOf(request: StepRequest, round: Round): StepResponse | null {
     const { sharePartition, offset, delivery, kind, name } = request;
+    const level = this.options.level();
+    if (request.sendsWithSave && level < SAVE_MESSAGES_LEVEL) {
+      const error = levelTooLowError("send messages with a save", SAVE_MESSAGES_LEVEL, level);
+      return refused(error.code, error.message);
+    }
     const problem = this.exceededLimitOf(request, round);
     const job = this.runningJob(request);
     if (job === null) return problem === null ? null : FENCED;
@@ -306,7 +315,8 @@ function writeOf(
   const write = { sharePartition, offset, delivery, kind, name, value, runMs, signals, messages };
   const untilMs = deadlineOf(request, round);
   const endsAtDate = level >= BACKDATED_STATE_LEVEL && untilMs !== null && request.forMs === null;
-  return { ...write, sequence: request.sequence, untilMs, origin, endsAtDate };
+  const { sequence, sendsWithSave } = request;
+  return { ...write, sequence, untilMs, origin, endsAtDate, sendsWithSave };
 }
 
 function deadlineOf({ forMs, untilMs }: StepRequest, { nowMs, time }: Round): number | null {

@@ -40,9 +40,8 @@ export function applyWrite(context: StepContext, write: StepWrite): void {
   const lastSave = kind === "cursor" ? { delivery, sequence: write.sequence } : null;
   const ended = { ...step, value: write.value, endedAtMs: context.timeMs, lastSave };
   state.records.set(withStep(record, ended));
-  if (kind === "cursor") return;
-  sendAll(context, owner.group, write.messages);
-  context.change(owner, "advance", offset, { delivery });
+  if (kind === "step" || write.sendsWithSave) sendAll(context, owner.group, write.messages);
+  if (kind === "step") context.change(owner, "advance", offset, { delivery });
 }
 
 /** A save that its worker has given up and repeated can still arrive, even after later ones. */

@@ -1,0 +1,21 @@
+/** This module declares what the steps of an attempt need from a worker, or from a test's stand-in. */
+
+import type { Clock } from "../../../base/clock.ts";
+import type { StepRequest, StepResponse } from "../../protocol/job_steps.ts";
+import type { ValueOptions } from "../values/value_options.ts";
+import type { Job } from "../workers/job.ts";
+import type { ChildSource } from "./child_job.ts";
+
+export type StepCall = Omit<StepRequest, "sharePartition" | "offset" | "delivery">;
+
+export interface StepHost {
+  readonly clock: Clock;
+  readonly values?: ValueOptions | undefined;
+  /** The attempt to which the steps belong. */
+  readonly job: Job;
+  /** Sends a call to the coordinator, and repeats it until it has a response. */
+  readonly store: (call: StepCall) => Promise<StepResponse>;
+  readonly warn: (line: string) => void;
+  /** Is called instead of creating the queue of a child, by a host that has no server. */
+  readonly prepareChild?: (source: ChildSource<unknown>) => void;
+}

@@ -1,0 +1,59 @@
+/** PURE. This module matches the calls of a handler by name with the steps that its job has stored. */
+
+import { TrilogError } from "../../../base/errors.ts";
+import { visible } from "../../../base/visible.ts";
+import { problemOfStepName, type StepKind } from "../../protocol/job_steps.ts";
+
+/** A step, a cursor or a wait that has ended, as a delivery carries it. */
+export interface DeliveredStep {
+  readonly name: string;
+  readonly kind: StepKind;
+  readonly value?: unknown;
+}
+
+export interface EndedStep extends DeliveredStep {
+  /** The number of steps that were stored before it. */
+  readonly position: number;
+}
+
+export class StepNames {
+  private readonly ended = new Map<string, EndedStep>();
+  private readonly used = new Set<string>();
+
+  constructor(delivered: readonly DeliveredStep[]) {
+    delivered.forEach((step, position) => this.ended.set(step.name, { ...step, position }));
+  }
+
+  /** Reserves a name, and returns its step if that has ended. Only a cursor's name may repeat. */
+  claim(action: string, name: string, kind: StepKind): EndedStep | undefined {
+    const problem = typeof name === "string"
+      ? problemOfStepName(name)
+      : "the first argument must be a name that is unique in the job";
+    if (problem !== null) throw new TrilogError("invalid_argument", `Cannot ${action}: ${problem}`);
+    const ended = this.ended.get(name);
+    if (ended !== undefined && ended.kind !== kind) {
+      const reason = "the job has stored this name for another kind of step. Choose a new name";
+      throw invalidCall(action, name, reason);
+    }
+    if (this.used.has(name)) {
+      const reason = "the handler has used this name already. In a loop, add the item to the name";
+      throw invalidCall(action, name, reason);
+    }
+    if (kind !== "cursor") this.used.add(name);
+    return ended;
+  }
+
+  /** Lets the handler repeat a call that has failed. */
+  release(name: string): void {
+    this.used.delete(name);
+  }
+
+  setCursor(name: string, value: unknown): void {
+    this.ended.set(name, { name, kind: "cursor", value, position: this.ended.size });
+  }
+}
+
+export function invalidCall(action: string, name: string, reason: string): TrilogError {
+  const message = `Cannot ${action} ${visible(String(name))}: ${reason}`;
+  return new TrilogError("invalid_argument", message);
+}

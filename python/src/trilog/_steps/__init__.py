@@ -1,0 +1,8 @@
+"""The steps, cursors, waits and messages of a job.
+
+lib/queue/client/steps/DESIGN.md states the rules, which the TypeScript library shares.
+"""
+
+from .names import step_key
+
+__all__ = ["step_key"]

@@ -1,0 +1,166 @@
+"""Decides to which step or attempt a message belongs, and warns about messages that are lost."""
+
+import contextlib
+import json
+from collections.abc import Callable, Iterator
+from contextvars import ContextVar
+from typing import Literal
+
+from .._errors import TrilogError, invalid
+from .._json import dumps
+from .._options import Fields, SendOptions, message_of
+
+MAX_MESSAGES = 1_000
+MAX_MESSAGE_BYTES = 256 * 1024
+
+
+def encoded(topic: str, value: object, options: SendOptions) -> tuple[Fields, int]:
+    """Returns a message of the API, and a lower bound for the size that the server counts."""
+    if not isinstance(topic, str):
+        raise invalid("send the message", "its topic must be a name, such as queue.name")
+    body = value if isinstance(value, str | bytes) else dumps(value, "send the message")
+    message = {"topic": topic, **message_of(body, options, SendOptions)}
+    return json.loads(dumps(message, "send the message")), len(body)
+
+
+class MessageList:
+    """Messages that are stored together, so that one request must carry them."""
+
+    def __init__(self) -> None:
+        self.messages: list[Fields] = []
+        self._size = 0
+
+    def add(self, message: Fields, size: int) -> None:
+        if len(self.messages) == MAX_MESSAGES or self._size + size > MAX_MESSAGE_BYTES:
+            limit = f"the limit is {MAX_MESSAGES:,} and 256 KiB"
+            reason = f"{limit}. Send some in each of several steps or saves"
+            raise TrilogError("message_too_large", f"Cannot send the messages of the job: {reason}")
+        self.messages.append(message)
+        self._size += size
+
+
+class Scope(MessageList):
+    """The messages of one step, or of the attempt outside its steps."""
+
+    def __init__(self, owner: "Scopes", step_name: str | None) -> None:
+        super().__init__()
+        self.owner = owner
+        self.step_name = step_name
+        self.state: Literal["open", "returned", "raised"] = "open"
+        #: The number of messages that were sent after the run had read or saved a cursor.
+        self.count_after_cursor = 0
+        #: The number of those that a save has followed, so that a later run may skip their code.
+        self.count_between_saves = 0
+
+
+#: The scope whose code is running. Steps run in parallel, so an attribute could not tell.
+_context: ContextVar[Scope | None] = ContextVar("trilog_scope", default=None)
+
+
+class Scopes:
+    def __init__(self, warn: Callable[[str], None]) -> None:
+        """`warn` receives the rest of a sentence that begins with the job."""
+        self._warn = warn
+        self.attempt = Scope(self, None)
+        #: The steps whose messages are neither stored nor discarded yet.
+        self._unstored: list[Scope] = []
+        self.has_used_cursor = False
+        self._is_job_done = False
+
+    @property
+    def caller(self) -> Scope | None:
+        """The scope of the calling code, or None if it is unknown.
+
+        A pool or a limiter runs a task without a context, or in that of an earlier task.
+        """
+        scope = _context.get()
+        return scope if scope and scope.owner is self and scope.state == "open" else None
+
+    @property
+    def is_called_by_step(self) -> bool:
+        return self.caller not in (None, self.attempt)
+
+    @contextlib.contextmanager
+    def in_handler(self) -> Iterator[None]:
+        token = _context.set(self.attempt)
+        try:
+            yield
+        finally:
+            _context.reset(token)
+
+    @contextlib.contextmanager
+    def in_step(self, name: str) -> Iterator[Scope]:
+        """Encloses the function of a step and the storing of its value."""
+        scope = Scope(self, name)
+        self._unstored.append(scope)
+        token = _context.set(scope)
+        try:
+            yield scope
+        except BaseException:
+            scope.state = "raised"
+            self._warn_about_discarded([scope])
+            raise
+        finally:
+            self._unstored.remove(scope)
+            _context.reset(token)
+
+    def implied(self) -> Scope:
+        """Returns the scope that `job.send` means, unless that is ambiguous."""
+        if caller := self.caller:
+            return caller
+        steps = self._open_steps()
+        if len(steps) < 2:
+            return steps[0] if steps else self.attempt
+        reason = (
+            f"job.send was called through a pool, a limiter or a callback while steps "
+            f"{steps[0].step_name!r} and {steps[1].step_name!r} were running. "
+            "Use step.send, of the argument that a step's function receives"
+        )
+        raise invalid("tell which step sends a message", reason)
+
+    def add(self, scope: Scope, message: Fields, size: int) -> None:
+        if self._is_job_done:
+            topic = message["topic"]
+            self._warn(f"has discarded a message to {topic!r}, because it was done already")
+        elif scope.state == "returned":
+            reason = "its function has returned already. Wait for the code that sends the message"
+            raise invalid(f"send a message in step {scope.step_name!r}", reason)
+        else:
+            scope.add(message, size)
+            scope.count_after_cursor += self.has_used_cursor
+
+    def note_save(self) -> None:
+        self.has_used_cursor = True
+        caller = self.caller
+        for scope in [caller] if caller else [self.attempt, *self._open_steps()]:
+            scope.count_between_saves = scope.count_after_cursor
+
+    def discard(self) -> None:
+        """Is called when the attempt ends without completing its job."""
+        self._warn_about_discarded([self.attempt, *self._unstored])
+
+    def complete(self) -> None:
+        """Is called when the attempt is about to complete its job."""
+        self._is_job_done = True
+        for scope in self._open_steps():
+            if scope.messages:
+                messages = f"{_counted(len(scope.messages))} of step {scope.step_name!r}"
+                self._warn(f"has discarded {messages}, because its handler did not wait for it")
+
+    def _open_steps(self) -> list[Scope]:
+        # Other threads may change the list meanwhile.
+        return [scope for scope in self._unstored.copy() if scope.state == "open"]
+
+    def _warn_about_discarded(self, scopes: list[Scope]) -> None:
+        count = sum(scope.count_between_saves for scope in scopes)
+        for scope in scopes:
+            scope.count_between_saves = 0
+        if count:
+            self._warn(
+                f"has discarded {_counted(count)} that it sent between two saves of a cursor. "
+                "Pass such messages to job.save, in its option messages"
+            )
+
+
+def _counted(count: int) -> str:
+    return "1 message" if count == 1 else f"{count:,} messages"

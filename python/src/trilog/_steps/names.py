@@ -1,0 +1,71 @@
+"""Matches the calls of a handler by name with the steps that its job has stored."""
+
+import hashlib
+import unicodedata
+from dataclasses import dataclass
+from typing import Any
+
+from .._errors import invalid
+from .._options import Fields
+
+MAX_NAME_BYTES = 128
+
+
+def step_key(job_key: str, name: str) -> str:
+    """Applications store these keys, and TypeScript derives the same, so it must never change."""
+    return hashlib.sha256(f"{job_key}\n{name}".encode()).hexdigest()[:32]
+
+
+def is_name(name: object) -> bool:
+    if not isinstance(name, str):
+        return False
+    is_text = name.isprintable() or not any(
+        unicodedata.category(character) in ("Cc", "Cs") for character in name
+    )
+    return is_text and 1 <= len(name.encode()) <= MAX_NAME_BYTES
+
+
+@dataclass(frozen=True)
+class Ended:
+    """A step, a cursor or a wait that has its value."""
+
+    kind: str
+    value: Any
+    #: The number of steps and waits that were stored before it.
+    position: int
+
+
+class Names:
+    def __init__(self, delivered: list[Fields]) -> None:
+        self._ended: dict[str, Ended] = {}
+        self._used: set[str] = set()
+        #: The number of steps and waits that earlier runs have stored.
+        self.count = 0
+        for step in delivered:
+            self._ended[step["name"]] = Ended(step["kind"], step.get("value"), self.count)
+            self.count += step["kind"] != "cursor"
+
+    def claim(self, action: str, name: str, kind: str) -> Ended | None:
+        """Reserves a name, and returns its step if that has ended. Only a cursor's may repeat."""
+        if not is_name(name):
+            reason = (
+                f"a name must be text of 1 to {MAX_NAME_BYTES} bytes without control characters"
+            )
+            raise invalid(action, reason)
+        ended = self._ended.get(name)
+        if ended is not None and ended.kind != kind:
+            reason = "the job has stored this name for another kind of step. Choose a new name"
+            raise invalid(f"{action} {name!r}", reason)
+        if name in self._used:
+            reason = "the handler has used this name already. In a loop, add the item to the name"
+            raise invalid(f"{action} {name!r}", reason)
+        if kind != "cursor":
+            self._used.add(name)
+        return ended
+
+    def release(self, name: str) -> None:
+        """Lets the handler repeat a call that has failed."""
+        self._used.discard(name)
+
+    def set_cursor(self, name: str, value: object) -> None:
+        self._ended[name] = Ended("cursor", value, self.count)

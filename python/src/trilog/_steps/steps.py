@@ -1,0 +1,295 @@
+"""Runs the steps, cursors and waits of one attempt, for both forms of a job.
+
+The caller supplies the order of the calls, which differs between threads and tasks.
+"""
+
+import asyncio
+import contextlib
+import functools
+import itertools
+import logging
+import math
+import time
+from collections.abc import Iterable, Iterator
+from typing import Any, Literal
+
+from .._attempt import Attempt
+from .._errors import PermanentError, Suspended, TrilogError, invalid
+from .._options import Fields, SendOptions
+from .._records import NewMessage, Step
+from .._requests import Operation, Request, is_outage
+from .messages import MessageList, Scope, Scopes, encoded
+from .names import Ended, Names, step_key
+from .waits import Wait
+
+log = logging.getLogger("trilog")
+
+#: How many seconds a run waits for a step whose value its handler no longer needs.
+LOSER_PATIENCE = 5.0
+
+
+class Steps:
+    def __init__(self, attempt: Attempt) -> None:
+        self._attempt = attempt
+        self.names = Names(attempt.job["steps"])
+        self.scopes = Scopes(self._warn)
+        self._save_numbers = itertools.count(1)
+        self._wait_name: str | None = None
+        #: The steps that have failed during the present wait, and that have not been repeated.
+        self._failed_during_wait: set[str] = set()
+        self._phase: Literal["running", "returned", "failed"] = "running"
+        #: Whether the run is over, so that it starts and stores nothing more.
+        self._is_over = False
+        #: The first mistake of usage. If a step may have made it, no running step can be trusted.
+        self._mistake: TrilogError | None = None
+        self._may_mistake_be_in_step = False
+        attempt.on_interrupted = self.scopes.discard
+
+    @property
+    def messages(self) -> list[Fields]:
+        """The messages to send if this attempt completes the job."""
+        return self._traced(self.scopes.attempt.messages)
+
+    def end_handler(self, error: BaseException | None) -> float:
+        """Returns how many seconds the run waits for the steps that are still running."""
+        if error is None and self._wait_name is not None:
+            reason = f"its handler returned during wait {self._wait_name!r}. Await every wait"
+            self._mistake = self._mistake or invalid("finish the job", reason)
+        self._phase = "returned" if error is None and self._mistake is None else "failed"
+        return LOSER_PATIENCE if self._phase == "returned" else math.inf
+
+    def end_run(self, error: BaseException | None) -> None:
+        """Raises what fails the attempt. The handler must have nothing left to start."""
+        self._is_over = True
+        is_stopped = isinstance(error, asyncio.CancelledError | KeyboardInterrupt | SystemExit)
+        if self._mistake is not None and not is_stopped:
+            raise self._mistake
+        if error is not None:
+            raise error
+        if self._attempt.end_reason is None:
+            self.scopes.complete()
+
+    @contextlib.contextmanager
+    def _checked(self) -> Iterator[None]:
+        """Encloses the checks of a call. What they refuse fails the attempt, even if caught."""
+        try:
+            yield
+        except TrilogError as error:
+            if error.code == "invalid_argument":
+                self._mistake = self._mistake or error
+                self._may_mistake_be_in_step |= self.scopes.caller is not self.scopes.attempt
+            raise
+
+    def claim_step(self, name: str, run: object) -> Ended | None:
+        with self._checked():
+            ended = self.names.claim("run step", name, "step")
+            if ended is None and not callable(run):
+                raise invalid(f"run step {name!r}", "its second argument is not a function")
+            return ended
+
+    @contextlib.contextmanager
+    def running(self, name: str) -> Iterator["RunningStep"]:
+        """Encloses the function of a step and the storing of its value."""
+        trace = self._attempt.trace
+        try:
+            self._require_to_start(name)
+            self._failed_during_wait.discard(name)
+            with (
+                self.scopes.in_step(name) as scope,
+                contextlib.nullcontext() if trace is None else trace.step(name),
+            ):
+                yield RunningStep(self, name, scope)
+        except BaseException as error:
+            self.names.release(name)
+            if self._wait_name is not None and isinstance(error, Exception):
+                self._failed_during_wait.add(name)
+            raise
+
+    def _require_to_start(self, name: str) -> None:
+        if isinstance(self._attempt.end_reason, Suspended):
+            self._warn(
+                f"was suspended before it called step {name!r}, which now follows the wait. "
+                "In a branch beside a wait, wait for nothing but steps"
+            )
+        if self._mistake is not None:
+            raise self._mistake
+        self._require_attempt()
+
+    def _require_attempt(self) -> None:
+        self._attempt.require_running()
+        if self._is_over:
+            raise TrilogError("fenced", "Cannot continue the job: its attempt has ended")
+
+    def saved(self, name: str) -> Ended | None:
+        self.scopes.has_used_cursor = True
+        with self._checked():
+            return self.names.claim("read cursor", name, "cursor")
+
+    def save(self, name: str, value: object, messages: Iterable[NewMessage]) -> Operation[None]:
+        """Copies the value and the messages at once. The caller runs one write at a time."""
+        listed = MessageList()
+        with self._checked():
+            self.names.claim("save cursor", name, "cursor")
+            for message in messages:
+                if not isinstance(message, NewMessage):
+                    reason = "its messages are not a list of trilog.NewMessage(topic, value)"
+                    raise invalid(f"save cursor {name!r}", reason)
+                fields, size = encoded(message.topic, message.value, message.options)
+                listed.add(self._created(fields), size)
+        fields = self._storable(value, f"store the value of cursor {name!r}")
+        self._require_to_start(name)
+        self.scopes.note_save()
+        # An older server refuses even an empty list.
+        sent = {"messages": self._traced(listed.messages)} if listed.messages else {}
+        return self._save(name, {**fields, **sent})
+
+    def _save(self, name: str, fields: Fields) -> Operation[None]:
+        yield from self._store("save", name, {**fields, "sequence": next(self._save_numbers)})
+        self.names.set_cursor(name, fields.get("value"))
+
+    def send(
+        self, topic: str, value: object, options: SendOptions, scope: Scope | None = None
+    ) -> None:
+        with self._checked():
+            message, size = encoded(topic, value, options)
+            self.scopes.add(scope or self.scopes.implied(), self._created(message), size)
+
+    def claim_wait(self, wait: Wait) -> Ended | Fields:
+        """Returns the step of a wait that has ended, and otherwise the fields of its request."""
+        action, is_in_step = f"begin wait {wait.name!r}", self.scopes.is_called_by_step
+        try:
+            with self._checked():
+                ended = self.names.claim("begin wait", wait.name, wait.kind)
+                if is_in_step:
+                    raise invalid(action, "a step cannot wait. Move the wait out of the step")
+                if ended is None and self._wait_name is not None:
+                    reason = f"the job is already in wait {self._wait_name!r}. Await one at a time"
+                    raise invalid(action, reason)
+                return ended or wait.fields()
+        except TrilogError as error:
+            if is_in_step:
+                raise
+            # The run ends as at any wait, so that `except Exception` does not undo its steps.
+            raise Suspended from error
+
+    @contextlib.contextmanager
+    def waiting(self, name: str) -> Iterator[None]:
+        """Encloses a wait, from its call until its response."""
+        self._wait_name = name
+        try:
+            yield
+        except BaseException:
+            self.names.release(name)
+            raise
+        finally:
+            self._wait_name = None
+            self._failed_during_wait.clear()
+
+    def store_wait(self, wait: Wait, fields: Fields) -> Operation[Any]:
+        """Returns the answer of a wait, or suspends the job."""
+        if self._phase != "running" or self._mistake is not None:
+            raise Suspended
+        try:
+            return (yield from self._store_wait(wait, fields))
+        except TrilogError as error:
+            if not wait.children or error.code not in ("no_such_topic", "no_such_group"):
+                raise
+        # Like `add`, the call creates a queue again if it has been deleted.
+        for child in wait.children:
+            child._queue.is_created = False
+        return (yield from self._store_wait(wait, fields))
+
+    def _store_wait(self, wait: Wait, fields: Fields) -> Operation[Any]:
+        for child in wait.children:
+            yield from self._attempt.prepare_child(child._queue)
+        if wait.children:
+            created = self._traced(list(map(self._created, fields["children"])))
+            fields = {**fields, "children": created}
+        self._attempt.is_waiting = True
+        try:
+            response = yield from self._store("wait", wait.name, fields)
+            if response["suspended"]:
+                for name in sorted(self._failed_during_wait):
+                    failure = f"step {name!r} had failed"
+                    self._warn(f"was suspended although {failure}. It runs after the wait")
+                self._attempt.end(None, {}, Suspended())
+                raise Suspended
+        finally:
+            self._attempt.is_waiting = False
+        self._attempt.require_running()
+        return response["value"]
+
+    def _warn(self, predicate: str) -> None:
+        log.warning("Job %s %s", self._attempt.job["address"], predicate)
+
+    def _traced(self, messages: list[Fields]) -> list[Fields]:
+        trace = self._attempt.trace
+        return messages if trace is None else trace.with_contexts(messages)
+
+    def _created(self, message: Fields) -> Fields:
+        trace = self._attempt.trace
+        return message if trace is None else trace.create(message)
+
+    def _storable(self, value: object, action: str, kind: Any = None) -> Fields:
+        """A retry would return the same value, so a bad one makes the job dead."""
+        try:
+            values = self._attempt.queue.values
+            return {} if value is None else {"value": values.stored(value, kind, action)}
+        except TrilogError as error:
+            fatal = PermanentError(str(error))
+            self._attempt.end("reject", {"error": str(error)}, fatal)
+            raise fatal from error
+
+    def _store(self, route: str, name: str, fields: Fields) -> Operation[Fields]:
+        """The worker keeps its jobs during an outage, so the request has no timeout."""
+        attempt = self._attempt
+        if self._mistake is not None and self._may_mistake_be_in_step:
+            raise self._mistake
+        self._require_attempt()
+        try:
+            response = yield Request(
+                "POST",
+                attempt.queue.work_path(route),
+                {"job": attempt.name, "name": name, **fields},
+                timeout=math.inf,
+                is_obsolete=lambda: attempt.end_reason is not None,
+            )
+        except TrilogError as error:
+            if error.code == "fenced" and route == "wait" and error._follows_lost_response:
+                # The lost attempt has probably suspended the job, which has since finished.
+                attempt.end(None, {}, Suspended())
+            elif error.code == "fenced":
+                attempt.abort(None, {}, error, time.monotonic())
+            elif error.code == "value_too_large":
+                # The job has exceeded a limit of its steps, and is dead already.
+                attempt.end("reject", {"error": str(error)}, PermanentError(str(error)))
+            if is_outage(error) or error.code in ("fenced", "value_too_large"):
+                attempt.require_running()
+            raise
+        if "attempt" in response:
+            attempt.number = response["attempt"]
+            attempt.is_last = attempt.number > attempt.terms["retries"]
+        return response
+
+
+class RunningStep:
+    """A step from the call of its function until its value is stored."""
+
+    def __init__(self, steps: Steps, name: str, scope: Scope) -> None:
+        self._steps = steps
+        self._scope = scope
+        self._started_at = time.monotonic()
+        key = step_key(steps._attempt.job["idempotency_key"], name)
+        #: What the function receives.
+        self.argument = Step(name, key, functools.partial(steps.send, scope=scope))
+
+    def store(self, value: object, kind: Any) -> Operation[Fields]:
+        """Copies the value at once. The response has an earlier value if one was stored before."""
+        steps, name = self._steps, self.argument.name
+        self._scope.state = "returned"
+        fields = {
+            **steps._storable(value, f"store the value of step {name!r}", kind),
+            "run_seconds": round(time.monotonic() - self._started_at, 3),
+            "messages": steps._traced(self._scope.messages),
+        }
+        return steps._store("step", name, fields)

@@ -1,0 +1,136 @@
+"""Decides when the tasks of an `async` handler learn results, and when they have nothing to do.
+
+A handler that calls steps from its own task alone needs a turn only before a wait.
+"""
+
+import asyncio
+import contextlib
+import heapq
+import itertools
+import math
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Any
+
+from .._requests import T
+
+#: In this many iterations of the event loop, a result passes through several nested task groups.
+_ITERATIONS_PER_TURN = 32
+
+
+class TaskOrder:
+    def __init__(self, next_position: int) -> None:
+        """`next_position` is the number of steps that earlier runs have stored."""
+        self._loop = asyncio.get_running_loop()
+        self._handler_task = asyncio.current_task()
+        self._is_parallel = False
+        self._positions = itertools.count(next_position)
+        self._arrivals = itertools.count()
+        #: The results that tasks have asked for and not yet received, by their positions.
+        self._ready: list[tuple[float, int, asyncio.Future[None]]] = []
+        self._iterations_left = 0
+        self._running = 0
+        self._writing = asyncio.Lock()
+        self._writes: set[asyncio.Task[Any]] = set()
+        self._ended = asyncio.Event()
+        self._held = asyncio.Lock()
+
+    async def turn(self, position: int) -> None:
+        """Returns in a turn of its own, once no result with a lower position is waiting."""
+        if self._note_caller():
+            await self._await_turn(position)
+
+    @contextlib.asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        """Encloses a step or a save. Its result follows all that are known when it ends."""
+        self._note_caller()
+        async with self._held:
+            self._running += 1
+        is_cancelled = False
+        try:
+            yield
+        except (asyncio.CancelledError, GeneratorExit):
+            is_cancelled = True
+            raise
+        finally:
+            self._running -= 1
+            self._ended.set()
+            if not is_cancelled:
+                await self.turn(next(self._positions))
+
+    async def write(self, send: Callable[[], Awaitable[T]]) -> T:
+        """Writes take turns, so that their results follow each other in the order of the record."""
+
+        async def in_turn() -> T:
+            async with self._writing:
+                return await send()
+
+        if not self._is_parallel:
+            return await in_turn()
+        # A task group cancels a step whose function has ended too, which must not run again.
+        task = self._loop.create_task(in_turn())
+        self._writes.add(task)
+        task.add_done_callback(self._after_write)
+        return await asyncio.shield(task)
+
+    def _after_write(self, task: "asyncio.Task[Any]") -> None:
+        self._writes.discard(task)
+        self._ended.set()
+        if not task.cancelled():
+            task.exception()  # Its step may be cancelled, and asyncio would then log the error.
+
+    @contextlib.asynccontextmanager
+    async def idle(
+        self, patience: float = math.inf, *, for_wait: bool = False
+    ) -> AsyncIterator[None]:
+        """Waits until the handler has nothing left to start, and holds new steps back meanwhile.
+
+        A step whose function is still running after `patience` seconds does not count.
+        """
+        deadline = self._loop.time() + patience
+        # A task that the handler has just created may not have called its step yet.
+        while self._note_caller() or for_wait:
+            await self._await_turn(math.inf)
+            if self._ready and self._ready[0][0] < math.inf:
+                continue
+            if not self._writes and (not self._running or self._loop.time() >= deadline):
+                break
+            await self._await_ending(math.inf if self._writes else deadline)
+        async with self._held:
+            yield
+
+    async def _await_ending(self, deadline: float) -> None:
+        self._ended.clear()
+        timer = None if deadline == math.inf else self._loop.call_at(deadline, self._ended.set)
+        try:
+            await self._ended.wait()
+        finally:
+            if timer is not None:
+                timer.cancel()
+
+    def _note_caller(self) -> bool:
+        self._is_parallel |= asyncio.current_task() is not self._handler_task
+        return self._is_parallel
+
+    async def _await_turn(self, position: float) -> None:
+        future: asyncio.Future[None] = self._loop.create_future()
+        heapq.heappush(self._ready, (position, next(self._arrivals), future))
+        self._begin_turn()
+        await future
+
+    def _begin_turn(self) -> None:
+        if self._iterations_left == 0:
+            self._loop.call_soon(self._iterate)
+        self._iterations_left = _ITERATIONS_PER_TURN
+
+    def _iterate(self) -> None:
+        self._iterations_left -= 1
+        # The turn ends early if the loop has nothing else to run, which only asyncio's own shows.
+        if self._iterations_left > 0 and getattr(self._loop, "_ready", True):
+            self._loop.call_soon(self._iterate)
+            return
+        self._iterations_left = 0
+        future = heapq.heappop(self._ready)[2]
+        if not future.cancelled():
+            future.set_result(None)
+        if self._ready:
+            self._begin_turn()

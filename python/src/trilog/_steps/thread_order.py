@@ -1,0 +1,124 @@
+"""Decides when the threads of a blocking handler learn results, and when they have nothing to do.
+
+Threads have no turns, so a short pause stands for the time that they need to react to a result.
+A handler that calls steps from its own thread alone pauses only before a wait.
+"""
+
+import collections
+import contextlib
+import heapq
+import itertools
+import math
+from collections.abc import Callable, Iterator
+from threading import Condition, get_ident
+from time import monotonic
+
+#: The seconds between two results.
+_TURN = 0.002
+#: The seconds that other threads get to call a step before a later one or a wait overtakes it.
+_LONG_TURN = 0.02
+
+
+class ThreadOrder:
+    def __init__(self, next_position: int) -> None:
+        """`next_position` is the number of steps that earlier runs have stored."""
+        self._changed = Condition()
+        self._changed_at = monotonic()
+        self._handler_thread = get_ident()
+        self._is_parallel = False
+        self._positions = itertools.count(next_position)
+        #: The positions of the results that threads have asked for and not yet received.
+        self._ready: list[int] = []
+        self._highest_delivered = -1
+        self._running = 0
+        #: One token for each write, in order. Only the first may send its request.
+        self._writers: collections.deque[object] = collections.deque()
+        self._is_held = False
+
+    def turn(self, position: int) -> None:
+        """Returns once no result with a lower position is waiting."""
+        with self._changed:
+            self._await_turn(position)
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[Callable[[], None]]:
+        """Encloses a step or a save, and gives the function that it must call before it writes.
+
+        Writes take turns, so that their results follow each other in the order of the record.
+        """
+        token = object()
+
+        def begin_write() -> None:
+            with self._changed:
+                self._writers.append(token)
+                while self._writers[0] is not token:
+                    self._changed.wait()
+
+        with self._changed:
+            self._note_caller()
+            while self._is_held:
+                self._changed.wait()
+            self._running += 1
+        try:
+            yield begin_write
+        finally:
+            with self._changed:
+                self._running -= 1
+                if token in self._writers:
+                    self._writers.remove(token)
+                self._await_turn(next(self._positions))
+
+    @contextlib.contextmanager
+    def idle(self, patience: float = math.inf, *, for_wait: bool = False) -> Iterator[None]:
+        """Waits until the handler has nothing left to start, and holds new steps back meanwhile.
+
+        A step whose function is still running after `patience` seconds does not count.
+        """
+        with self._changed:
+            self._note_caller()
+            # A thread that the handler has just started may not have called its step yet.
+            if self._is_parallel or for_wait:
+                self._note_change()
+                deadline = monotonic() + patience
+                while (remaining := self._time_until_idle(deadline)) > 0:
+                    self._wait(remaining)
+            self._is_held = True
+        try:
+            yield
+        finally:
+            with self._changed:
+                self._is_held = False
+                self._changed.notify_all()
+
+    def _time_until_idle(self, deadline: float) -> float:
+        if self._ready or self._writers or self._is_held:
+            return math.inf
+        quiet_at = self._changed_at + (_LONG_TURN if self._is_parallel else _TURN)
+        return (max(quiet_at, deadline) if self._running else quiet_at) - monotonic()
+
+    def _await_turn(self, position: int) -> None:
+        self._note_caller()
+        if self._is_parallel:
+            heapq.heappush(self._ready, position)
+            self._note_change()
+            while (remaining := self._time_until_turn(position)) > 0:
+                self._wait(remaining)
+            heapq.heappop(self._ready)
+            self._note_change()
+        self._highest_delivered = max(self._highest_delivered, position)
+
+    def _time_until_turn(self, position: int) -> float:
+        if self._ready[0] != position:
+            return math.inf
+        overtakes = position > self._highest_delivered + 1
+        return self._changed_at + (_LONG_TURN if overtakes else _TURN) - monotonic()
+
+    def _note_caller(self) -> None:
+        self._is_parallel |= get_ident() != self._handler_thread
+
+    def _note_change(self) -> None:
+        self._changed_at = monotonic()
+        self._changed.notify_all()
+
+    def _wait(self, seconds: float) -> None:
+        self._changed.wait(None if seconds == math.inf else seconds)

@@ -1,0 +1,95 @@
+"""Turns the arguments of waits into requests, and their answers into results."""
+
+import itertools
+import math
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any
+
+from .._errors import invalid
+from .._json import convert
+from .._options import Duration, Fields, seconds_of
+from .._records import Child, ChildOutcome, Signal
+from .names import is_name
+
+
+@dataclass(frozen=True)
+class Wait:
+    name: str
+    kind: str
+    #: Checks the arguments, which a wait that has ended does not need.
+    fields: Callable[[], Fields]
+    children: Sequence[Child[Any]] = ()
+
+
+def _duration(option: str, duration: Duration) -> Fields:
+    """A negative duration is a deadline that has passed.
+
+    A job that wakes from a wait for `deadline - now` has one, and its delivery does not show that
+    the wait has begun.
+    """
+    seconds = duration.total_seconds() if isinstance(duration, timedelta) else duration
+    has_passed = isinstance(seconds, int | float) and seconds < 0
+    return {"seconds": 0 if has_passed else seconds_of(option, duration)}
+
+
+def _timeout(timeout: Duration | None) -> Fields:
+    return {} if timeout is None else _duration("timeout", timeout)
+
+
+def sleep(name: str, duration: Duration) -> Wait:
+    return Wait(name, "sleep", lambda: _duration("duration", duration))
+
+
+def sleep_until(name: str, moment: datetime) -> Wait:
+    def fields() -> Fields:
+        if not isinstance(moment, datetime) or moment.utcoffset() is None:
+            raise invalid(f"begin wait {name!r}", "its time is not a datetime with a time zone")
+        return {"until_ms": max(0, math.ceil(moment.timestamp() * 1000))}
+
+    return Wait(name, "sleep", fields)
+
+
+def wait_for(name: str, signals: Iterable[str] | None, timeout: Duration | None) -> Wait:
+    def fields() -> Fields:
+        names = [name] if signals is None else list(signals)
+        if isinstance(signals, str) or not names or not all(map(is_name, names)):
+            raise invalid(f"begin wait {name!r}", "its signals are not a list of names")
+        return {"signals": names, **_timeout(timeout)}
+
+    return Wait(name, "signal", fields)
+
+
+def children(name: str, given: Iterable[Child[Any]], timeout: Duration | None) -> Wait:
+    listed = list(given)
+    valid = [child for child in listed if isinstance(child, Child)]
+
+    def fields() -> Fields:
+        if len(valid) < len(listed):
+            reason = "pass a list of the values that queue.child returns"
+            raise invalid(f"create the children of {name!r}", reason)
+        return {"children": [child._message for child in valid], **_timeout(timeout)}
+
+    return Wait(name, "children", fields, valid)
+
+
+def signal_of(answer: Fields | None) -> Signal | None:
+    return None if answer is None else Signal(answer["name"], answer.get("value"))
+
+
+def outcomes_of(wait: Wait, answer: list[Fields]) -> list[ChildOutcome[Any]]:
+    outcomes = []
+    for at, child in enumerate(answer):
+        result, omitted = child.get("result"), child.get("omitted", False)
+        if child["state"] == "done" and not omitted:
+            # A deployment may have changed the list since the children were created.
+            topic = child["address"].partition("/")[0]
+            listed = itertools.chain(wait.children[at : at + 1], wait.children)
+            output = next((one._queue.output for one in listed if one._queue.name == topic), None)
+            result = convert(output, result, "use the result of a child")
+        outcome = ChildOutcome(
+            child["address"], child["state"], result, child.get("error"), omitted
+        )
+        outcomes.append(outcome)
+    return outcomes
