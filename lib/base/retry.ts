@@ -120,14 +120,3 @@ export function unwrapDiskFull(error: TrilogError): TrilogError {
   while (last.code === "unavailable" && last.cause instanceof TrilogError) last = last.cause;
   return last.code === "disk_full" ? last : error;
 }
-
-/**
- * Returns the error for a request that was refused. A final `unavailable` error only means that the
- * client was closed. If an earlier attempt may have taken effect, that error is therefore replaced
- * by `outcome_unknown`.
- */
-export function refusal(error: TrilogError, mayHaveHappened: boolean): TrilogError {
-  return mayHaveHappened && error.code === "unavailable"
-    ? retriesExhaustedError(error, true)
-    : error;
-}

@@ -31,7 +31,7 @@ const FAULTS: readonly Omit<Mutant, "killers" | "filter">[] = [
   },
   {
     name: "sqs-stored-message-reported-as-missing-queue",
-    file: "lib/queue/client/connection/append_request.ts",
+    file: "lib/queue/client/connection/unknown_outcomes.ts",
     find: 'error.code === "wrong_cluster"',
     put: '["wrong_cluster", "no_such_topic"].includes(error.code)',
     breaks: "A send gets QueueDoesNotExist, although its message was stored and received.",

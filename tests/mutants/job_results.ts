@@ -33,9 +33,9 @@ export const jobResultMutants: readonly Mutant[] = [
   },
   {
     name: "refusal-hides-a-lost-response",
-    file: "lib/queue/client/connection/append_request.ts",
-    find: "mayBeStored = true",
-    put: "mayBeStored = false",
+    file: "lib/queue/client/client.ts",
+    find: "failureOf(result, method, isLost || retry.mayHaveHappened)",
+    put: 'failureOf(result, method, result.kind === "expired" && retry.mayHaveHappened)',
     breaks: "A stored job is reported as refused if a permission ends before the repetition.",
     ...killedBy("failed_adds", "a refusal after a lost response"),
   },

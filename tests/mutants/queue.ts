@@ -429,8 +429,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "refusal-of-repeated-move-is-final",
     file: "lib/queue/client/connection/managers.ts",
-    find: "inDoubt && method.dependsOnBrokers === true",
-    put: "false",
+    find: "method, retry.mayHaveHappened)",
+    put: 'method, result.kind === "expired" && retry.mayHaveHappened)',
     breaks: "A move is reported as refused, and its delayed first attempt then takes effect.",
     killers: ["tests/queue/client/managers_test.ts"],
   },

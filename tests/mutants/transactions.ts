@@ -31,9 +31,9 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: "refused-retry-means-aborted",
-    file: "lib/queue/client/transactions/transactional_producer.ts",
-    find: "mayRefuseRetry: true",
-    put: "mayRefuseRetry: false",
+    file: "lib/queue/client/connection/unknown_outcomes.ts",
+    find: "(conclusive?.includes(error.code) ?? false)",
+    put: '["producer_fenced", ...conclusive ?? []].includes(error.code)',
     breaks: "A committed transaction is reported as `producer_fenced`.",
     killers: [STATES],
   },

@@ -18,7 +18,13 @@ import {
 import type { Call, RpcServer } from "../../consensus/net/rpc.ts";
 import { serve } from "../protocol/calls.ts";
 import { type Requester, requesterFields } from "../protocol/coordinators.ts";
-import { batchMethod, type Method, method, omittingLaterFields } from "../protocol/method.ts";
+import {
+  batchMethod,
+  carrying,
+  type Method,
+  method,
+  omittingLaterFields,
+} from "../protocol/method.ts";
 
 /** Sends requests to the managers. `Managers` in `lib/queue/client/connection/managers.ts` implements it. */
 export interface ManagerRequests {
@@ -61,14 +67,10 @@ export function delegated(
   const requester = requesterOf(login.principal, from);
   return {
     async request(method, request, deadlineMs, longPollMs) {
-      const { name, request: codec, answer, changesUsers, dependsOnBrokers } = method;
+      const { name, request: codec, answer } = method;
       const params = codec.encode(request);
       const wrapped = { ...requester, method: name, params, fingerprint: login.fingerprint };
-      const wrapper = {
-        ...delegatedMethod,
-        ...changesUsers && { changesUsers },
-        ...dependsOnBrokers && { dependsOnBrokers },
-      };
+      const wrapper = carrying(delegatedMethod, method);
       const result = await managers.request(wrapper, wrapped, deadlineMs, longPollMs);
       return answer.decode(result, name);
     },

@@ -9,7 +9,7 @@ import type { Clock } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { COORDINATOR_LEVEL, isUnsupportedVersion } from "../../base/levels.ts";
 import type { Random } from "../../base/prng.ts";
-import { refusal, retriesExhaustedError, Retry, withTimeout } from "../../base/retry.ts";
+import { Retry, withTimeout } from "../../base/retry.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { newCounters } from "../../consensus/net/counters.ts";
@@ -39,6 +39,7 @@ import { withLibraryAdvice } from "./library_advice.ts";
 import { Managers, retryableIfWrongCluster } from "./connection/managers.ts";
 import { MetadataCache } from "./connection/metadata_cache.ts";
 import * as names from "./option_names.ts";
+import { failureOf } from "./connection/unknown_outcomes.ts";
 import { addressesOption } from "./options.ts";
 import { probeServer } from "./connection/probe.ts";
 import { Producer } from "./producer/producer.ts";
@@ -555,19 +556,21 @@ export class Client {
     partition: number,
     method: Method<Request, Result>,
     request: Omit<Request, keyof PartitionRequest>,
-    { deadlineMs, signal, pin, group, mayRefuseRetry, onUnknownOutcome }: RequestOptions,
+    { deadlineMs, signal, pin, group, onUnknownOutcome }: RequestOptions,
   ): Promise<Result> {
+    let isLost = false;
     if (group !== undefined) {
       // A routing error is ignored here, because the attempts below will report it.
       const route = await this.pinnedRoute(topic, partition, pin).catch(() => null);
-      const response = route &&
+      const sent = route &&
         await this.offsetRequests.sendToCoordinator(
           group,
           { topic, partition, ...route },
           method,
           request,
         );
-      if (response !== null) return response;
+      if (sent !== null && "response" in sent) return sent.response;
+      isLost = sent?.isLost ?? false;
     }
     const retry = new Retry(this.clock, this.clock.monotonicMs() + deadlineMs);
     let route: Route | null = null;
@@ -592,9 +595,7 @@ export class Client {
       return delayMs !== null && signal?.aborted ? Infinity : delayMs;
     });
     if (result.kind === "answered") return result.response;
-    const inDoubt = retry.mayHaveHappened && !method.isRead;
-    const isRefused = result.kind === "refused" && !(inDoubt && mayRefuseRetry);
-    throw (isRefused ? refusal : retriesExhaustedError)(result.error!, inDoubt);
+    throw failureOf(result, method, isLost || retry.mayHaveHappened);
   }
 
   /** Like {@link pinnedRoute}, but with a timeout. A cached route needs no timer. */

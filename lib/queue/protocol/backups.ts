@@ -20,6 +20,7 @@ import {
   partitionFields,
   readMethod,
   type ResponseOf,
+  withConclusive,
 } from "./method.ts";
 import { createConfiguredTopicMethod } from "./topic_options.ts";
 import { userRecord } from "./users.ts";
@@ -146,28 +147,34 @@ const outboxMark = t.record({
  * `--until-done` could delete messages that the backup needs, it first pins the partition, which
  * suspends those deletions.
  */
-export const cutPartitionMethod = method(
-  "broker.cut",
-  { ...partitionFields, backupId: t.token, pinMs: t.whole },
-  {
-    startOffset: t.whole,
-    /** The end offset, including the messages of open transactions. */
-    endOffset: t.whole,
-    open: t.list(t.record({ producerId: t.whole, firstOffset: t.whole })),
-    isPinned: t.flag,
-    /** The last batch from each outbox before `endOffset`, or null if there is none. */
-    outboxMarks: t.since(JOB_STEPS_LEVEL, t.nullable(t.list(outboxMark)), null),
-  },
-  BACKUP,
+export const cutPartitionMethod = withConclusive(
+  "all",
+  method(
+    "broker.cut",
+    { ...partitionFields, backupId: t.token, pinMs: t.whole },
+    {
+      startOffset: t.whole,
+      /** The end offset, including the messages of open transactions. */
+      endOffset: t.whole,
+      open: t.list(t.record({ producerId: t.whole, firstOffset: t.whole })),
+      isPinned: t.flag,
+      /** The last batch from each outbox before `endOffset`, or null if there is none. */
+      outboxMarks: t.since(JOB_STEPS_LEVEL, t.nullable(t.list(outboxMark)), null),
+    },
+    BACKUP,
+  ),
 );
 export type PartitionCut = ResponseOf<typeof cutPartitionMethod>;
 
 /** Renews a pin for `pinMs`, or releases it if that is 0. An expired pin stays expired. */
-export const renewPinMethod = method(
-  "broker.renew_pin",
-  { ...partitionFields, backupId: t.token, pinMs: t.whole },
-  {},
-  BACKUP,
+export const renewPinMethod = withConclusive(
+  "all",
+  method(
+    "broker.renew_pin",
+    { ...partitionFields, backupId: t.token, pinMs: t.whole },
+    {},
+    BACKUP,
+  ),
 );
 
 /**
@@ -224,15 +231,12 @@ export const stageUsersMethod = method(
  * Opens all topics of a restore and adds its users, in one log entry. `topics` and `users` must
  * equal the numbers of topics and users that the restore has created and staged.
  */
-export const openRestoreMethod = {
-  ...method(
-    "manager.open_restore",
-    { restoreId: t.token, topics: t.whole, users: t.whole },
-    changed,
-    RESTORE,
-  ),
-  changesUsers: true as const,
-};
+export const openRestoreMethod = method(
+  "manager.open_restore",
+  { restoreId: t.token, topics: t.whole, users: t.whole },
+  changed,
+  RESTORE,
+);
 
 /** Ends a restore. It deletes the topics that are still closed, and keeps open ones. */
 export const endRestoreMethod = method(

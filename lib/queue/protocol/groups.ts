@@ -16,6 +16,7 @@ import {
   readMethod,
   type RequestOf,
   type ResponseOf,
+  withConclusive,
 } from "./method.ts";
 
 /**
@@ -48,40 +49,43 @@ export type GroupGeneration = t.Decoded<typeof groupGeneration>;
  * Joins a group or changes a member's subscription. The member chooses a random id and never reuses
  * it after leaving or being expelled, so the request is idempotent.
  */
-export const joinGroupMethod = withOptional(
-  "exclusive",
-  method("manager.join_group", {
-    ...memberFields,
-    /** The name of the application, for display. */
-    client: t.label,
-    /**
-     * The topics to consume, at most `limits.largeGroupPartitions`. All must exist, unless the
-     * member is `returning`.
-     */
-    topics: t.list(t.name),
-    /**
-     * Whether the consumer was a member before under another id. Some of its topics may have been
-     * deleted since.
-     */
-    returning: t.flag,
-    /** The assignment strategy, which must match that of the other members. */
-    strategy,
-    /**
-     * A member that sends no heartbeat for this long is expelled. The minimum is
-     * `limits.shortestSessionMs`.
-     */
-    sessionTimeoutMs: t.whole,
-    /**
-     * The instance id of a static member, or null. The joining member fences the previous member
-     * with this id and takes over that member's partitions.
-     */
-    instance: t.nullable(t.name),
-    /**
-     * If true, the join is refused with `fenced` unless the previous member with the instance id is
-     * suspended (KIP-848). Otherwise the join replaces even a running member.
-     */
-    exclusive: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
-  }, groupGeneration),
+export const joinGroupMethod = withConclusive(
+  "all",
+  withOptional(
+    "exclusive",
+    method("manager.join_group", {
+      ...memberFields,
+      /** The name of the application, for display. */
+      client: t.label,
+      /**
+       * The topics to consume, at most `limits.largeGroupPartitions`. All must exist, unless the
+       * member is `returning`.
+       */
+      topics: t.list(t.name),
+      /**
+       * Whether the consumer was a member before under another id. Some of its topics may have been
+       * deleted since.
+       */
+      returning: t.flag,
+      /** The assignment strategy, which must match that of the other members. */
+      strategy,
+      /**
+       * A member that sends no heartbeat for this long is expelled. The minimum is
+       * `limits.shortestSessionMs`.
+       */
+      sessionTimeoutMs: t.whole,
+      /**
+       * The instance id of a static member, or null. The joining member fences the previous member
+       * with this id and takes over that member's partitions.
+       */
+      instance: t.nullable(t.name),
+      /**
+       * If true, the join is refused with `fenced` unless the previous member with the instance id is
+       * suspended (KIP-848). Otherwise the join replaces even a running member.
+       */
+      exclusive: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
+    }, groupGeneration),
+  ),
 );
 export type JoinGroupRequest = RequestOf<typeof joinGroupMethod>;
 
@@ -94,56 +98,62 @@ export type GrantedPartition = t.Decoded<typeof grantedPartition>;
  * member was expelled, and with `fenced` if another member took over its instance id. In both cases
  * the member has lost all partitions.
  */
-export const groupHeartbeatMethod = withOptional(
-  "suspends",
-  method("manager.group_heartbeat", {
-    ...memberFields,
-    /** The generation of the member's latest assignment, or 0 if it has none. */
-    generation: t.whole,
-    /** The partitions that the member has stopped consuming in these generations. */
-    released: t.list(grantedPartition),
-    /** How long the coordinator may wait for a newer assignment before it responds. */
-    maxWaitMs: t.whole,
-    /** The instance id with which the member joined. */
-    instance: t.nullable(t.name),
-    /**
-     * Whether this is the last heartbeat of a static member that is stopping. It releases the
-     * instance id.
-     */
-    suspends: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
-  }, {
-    /**
-     * The generation of the assignment. A member ignores assignments older than its current one.
-     */
-    generation: t.whole,
-    partitions: t.list(t.record({
-      raftGroupId: t.token,
+export const groupHeartbeatMethod = withConclusive(
+  "all",
+  withOptional(
+    "suspends",
+    method("manager.group_heartbeat", {
+      ...memberFields,
+      /** The generation of the member's latest assignment, or 0 if it has none. */
       generation: t.whole,
-      /** The generation in which the group was created. */
-      born: t.whole,
-      topic: t.name,
-      partition: t.whole,
-      /** Whether the partition will move to another member once this one has released it. */
-      revoked: t.flag,
+      /** The partitions that the member has stopped consuming in these generations. */
+      released: t.list(grantedPartition),
+      /** How long the coordinator may wait for a newer assignment before it responds. */
+      maxWaitMs: t.whole,
+      /** The instance id with which the member joined. */
+      instance: t.nullable(t.name),
       /**
-       * Whether the partition was created after the group subscribed to its topic, so that all its
-       * messages are new.
+       * Whether this is the last heartbeat of a static member that is stopping. It releases the
+       * instance id.
        */
-      isAdded: t.since(ADDED_PARTITIONS_LEVEL, t.flag, false),
-    })),
-    /**
-     * The number of partitions that this member will get when their current owners have released
-     * them.
-     */
-    pending: t.whole,
-  }),
+      suspends: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
+    }, {
+      /**
+       * The generation of the assignment. A member ignores assignments older than its current one.
+       */
+      generation: t.whole,
+      partitions: t.list(t.record({
+        raftGroupId: t.token,
+        generation: t.whole,
+        /** The generation in which the group was created. */
+        born: t.whole,
+        topic: t.name,
+        partition: t.whole,
+        /** Whether the partition will move to another member once this one has released it. */
+        revoked: t.flag,
+        /**
+         * Whether the partition was created after the group subscribed to its topic, so that all its
+         * messages are new.
+         */
+        isAdded: t.since(ADDED_PARTITIONS_LEVEL, t.flag, false),
+      })),
+      /**
+       * The number of partitions that this member will get when their current owners have released
+       * them.
+       */
+      pending: t.whole,
+    }),
+  ),
 );
 export type GroupHeartbeatRequest = RequestOf<typeof groupHeartbeatMethod>;
 /** The partitions that a member may consume. */
 export type GroupAssignment = ResponseOf<typeof groupHeartbeatMethod>;
 export type AssignedPartition = GroupAssignment["partitions"][number];
 
-export const leaveGroupMethod = method("manager.leave_group", memberFields, groupGeneration);
+export const leaveGroupMethod = withConclusive(
+  "all",
+  method("manager.leave_group", memberFields, groupGeneration),
+);
 export type LeaveGroupRequest = RequestOf<typeof leaveGroupMethod>;
 
 const groupSummary = t.record({
@@ -232,10 +242,13 @@ export const reserveGenerationMethod = commandMethod(
 /**
  * Deletes a group and all its offsets. It fails with `group_not_empty` if the group has members.
  */
-export const deleteGroupMethod = commandMethod(
-  "manager.delete_group",
-  { group: t.name },
-  groupGeneration,
+export const deleteGroupMethod = withConclusive(
+  ["no_such_group"],
+  commandMethod(
+    "manager.delete_group",
+    { group: t.name },
+    groupGeneration,
+  ),
 );
 
 const claim = t.record({ group: t.name, generation: t.whole });

@@ -13,7 +13,14 @@ import {
   SYNC_GROUP_CHECKS_LEVEL,
 } from "../../base/levels.ts";
 import { withOptional } from "./groups.ts";
-import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
+import {
+  method,
+  partitionFields,
+  readMethod,
+  type RequestOf,
+  type ResponseOf,
+  withConclusive,
+} from "./method.ts";
 
 /** The reason why a member's request is refused, or `none` if it is accepted. */
 const refusal = t.word(
@@ -35,39 +42,42 @@ const instance = t.nullable(t.text);
  * Joins or rejoins a group. If other members are still awaited after `maxWaitMs`, the response is
  * `pending` and the request must be repeated. A member that does not repeat it is removed.
  */
-export const joinKafkaGroupMethod = withOptional(
-  ["canSkipAssignment", "user"],
-  method("manager.join_kafka_group", {
-    group: t.name,
-    member: t.text,
-    /**
-     * Whether the member id was generated for this join. Otherwise it must belong to an existing
-     * member.
-     */
-    isNew: t.flag,
-    instance,
-    client: t.text,
-    host: t.text,
-    sessionTimeoutMs: t.whole,
-    rebalanceTimeoutMs: t.whole,
-    protocolType: t.text,
-    protocols: t.list(t.record({ name: t.text, metadata: t.binary })),
-    maxWaitMs: t.whole,
-    /** Whether the client understands `skipsAssignment`. */
-    canSkipAssignment: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
-    /** The user that needs permission for the topics of the other members, or "" for no check. */
-    user: t.since(REPEATED_CHECKS_LEVEL, t.label, ""),
-  }, {
-    refusal,
-    pending: t.flag,
-    generation: t.whole,
-    protocol: t.text,
-    leader: t.text,
-    /** The members, which only the group leader receives because it computes the assignment. */
-    members: t.list(t.record({ id: t.text, instance, metadata: t.binary })),
-    /** Whether the group leader must keep the current assignment (KIP-814). */
-    skipsAssignment: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
-  }),
+export const joinKafkaGroupMethod = withConclusive(
+  "all",
+  withOptional(
+    ["canSkipAssignment", "user"],
+    method("manager.join_kafka_group", {
+      group: t.name,
+      member: t.text,
+      /**
+       * Whether the member id was generated for this join. Otherwise it must belong to an existing
+       * member.
+       */
+      isNew: t.flag,
+      instance,
+      client: t.text,
+      host: t.text,
+      sessionTimeoutMs: t.whole,
+      rebalanceTimeoutMs: t.whole,
+      protocolType: t.text,
+      protocols: t.list(t.record({ name: t.text, metadata: t.binary })),
+      maxWaitMs: t.whole,
+      /** Whether the client understands `skipsAssignment`. */
+      canSkipAssignment: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
+      /** The user that needs permission for the topics of the other members, or "" for no check. */
+      user: t.since(REPEATED_CHECKS_LEVEL, t.label, ""),
+    }, {
+      refusal,
+      pending: t.flag,
+      generation: t.whole,
+      protocol: t.text,
+      leader: t.text,
+      /** The members, which only the group leader receives because it computes the assignment. */
+      members: t.list(t.record({ id: t.text, instance, metadata: t.binary })),
+      /** Whether the group leader must keep the current assignment (KIP-814). */
+      skipsAssignment: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
+    }),
+  ),
 );
 export type JoinKafkaGroupRequest = RequestOf<typeof joinKafkaGroupMethod>;
 export type JoinKafkaGroupResponse = ResponseOf<typeof joinKafkaGroupMethod>;
@@ -78,16 +88,19 @@ const member = { group: t.name, generation: t.whole, member: t.text, instance };
  * Submits the group leader's assignments and returns the member's own assignment. `pending` works
  * as for a join.
  */
-export const syncKafkaGroupMethod = withOptional(
-  ["protocolType", "protocol"],
-  method("manager.sync_kafka_group", {
-    ...member,
-    assignments: t.list(t.record({ member: t.text, assignment: t.binary })),
-    maxWaitMs: t.whole,
-    /** The protocol that the member expects the group to use, or null if it does not say. */
-    protocolType: t.since(SYNC_GROUP_CHECKS_LEVEL, t.nullable(t.text), null),
-    protocol: t.since(SYNC_GROUP_CHECKS_LEVEL, t.nullable(t.text), null),
-  }, { refusal, pending: t.flag, assignment: t.binary }),
+export const syncKafkaGroupMethod = withConclusive(
+  "all",
+  withOptional(
+    ["protocolType", "protocol"],
+    method("manager.sync_kafka_group", {
+      ...member,
+      assignments: t.list(t.record({ member: t.text, assignment: t.binary })),
+      maxWaitMs: t.whole,
+      /** The protocol that the member expects the group to use, or null if it does not say. */
+      protocolType: t.since(SYNC_GROUP_CHECKS_LEVEL, t.nullable(t.text), null),
+      protocol: t.since(SYNC_GROUP_CHECKS_LEVEL, t.nullable(t.text), null),
+    }, { refusal, pending: t.flag, assignment: t.binary }),
+  ),
 );
 export type SyncKafkaGroupRequest = RequestOf<typeof syncKafkaGroupMethod>;
 export type SyncKafkaGroupResponse = ResponseOf<typeof syncKafkaGroupMethod>;
@@ -96,19 +109,22 @@ export type SyncKafkaGroupResponse = ResponseOf<typeof syncKafkaGroupMethod>;
  * Sends a member's heartbeat. If `commits` is true, the request instead checks whether the member
  * may commit offsets, which follows different rules than a heartbeat.
  */
-export const kafkaHeartbeatMethod = method(
-  "manager.kafka_heartbeat",
-  { ...member, commits: t.flag },
-  {
-    refusal,
-    /** The generation in which the group was created. */
-    born: t.whole,
-    /**
-     * If the coordinator assigns the group's partitions, the commit is valid for the grants up to
-     * this generation. It is null in a classic group.
-     */
-    memberEpoch: t.since(GROUP_MIGRATION_LEVEL, t.nullable(t.whole), null),
-  },
+export const kafkaHeartbeatMethod = withConclusive(
+  "all",
+  method(
+    "manager.kafka_heartbeat",
+    { ...member, commits: t.flag },
+    {
+      refusal,
+      /** The generation in which the group was created. */
+      born: t.whole,
+      /**
+       * If the coordinator assigns the group's partitions, the commit is valid for the grants up to
+       * this generation. It is null in a classic group.
+       */
+      memberEpoch: t.since(GROUP_MIGRATION_LEVEL, t.nullable(t.whole), null),
+    },
+  ),
 );
 export type KafkaHeartbeatRequest = RequestOf<typeof kafkaHeartbeatMethod>;
 export type KafkaHeartbeatResponse = ResponseOf<typeof kafkaHeartbeatMethod>;
@@ -117,10 +133,13 @@ export type KafkaHeartbeatResponse = ResponseOf<typeof kafkaHeartbeatMethod>;
  * Removes members from a group. A member that is identified by its instance id has an empty member
  * id.
  */
-export const leaveKafkaGroupMethod = method(
-  "manager.leave_kafka_group",
-  { group: t.name, members: t.list(t.record({ id: t.text, instance })) },
-  { refusals: t.list(refusal) },
+export const leaveKafkaGroupMethod = withConclusive(
+  "all",
+  method(
+    "manager.leave_kafka_group",
+    { group: t.name, members: t.list(t.record({ id: t.text, instance })) },
+    { refusals: t.list(refusal) },
+  ),
 );
 export type LeaveKafkaGroupRequest = RequestOf<typeof leaveKafkaGroupMethod>;
 export type LeaveKafkaGroupResponse = ResponseOf<typeof leaveKafkaGroupMethod>;
@@ -169,17 +188,20 @@ const offsetFields = { ...partitionFields, group: t.name, born: t.whole };
  * Stores a committed offset under a generation, which fences older generations. A null offset
  * deletes it.
  */
-export const storeOffsetMethod = method("broker.keep_offset", {
-  ...offsetFields,
-  generation: t.whole,
-  offset: t.nullable(t.whole),
-  /** The metadata string that the client commits with the offset. */
-  metadata: t.nullable(t.text),
-  /** The member that owns the partition, or "" if the members assign partitions themselves. */
-  member: t.since(COORDINATOR_LEVEL, t.label, ""),
-  /** The leader epoch of the last message that the client has read. */
-  leaderEpoch: t.since(COORDINATOR_LEVEL, t.nullable(t.whole), null),
-}, { offset: t.nullable(t.whole) });
+export const storeOffsetMethod = withConclusive(
+  ["fenced"],
+  method("broker.keep_offset", {
+    ...offsetFields,
+    generation: t.whole,
+    offset: t.nullable(t.whole),
+    /** The metadata string that the client commits with the offset. */
+    metadata: t.nullable(t.text),
+    /** The member that owns the partition, or "" if the members assign partitions themselves. */
+    member: t.since(COORDINATOR_LEVEL, t.label, ""),
+    /** The leader epoch of the last message that the client has read. */
+    leaderEpoch: t.since(COORDINATOR_LEVEL, t.nullable(t.whole), null),
+  }, { offset: t.nullable(t.whole) }),
+);
 
 /**
  * Reads a committed offset. If a generation is given, commits of older generations are refused from

@@ -5,18 +5,29 @@
 
 import * as t from "../../base/codec.ts";
 import { COMPACTION_LEVEL, SALVAGE_LEVEL } from "../../base/levels.ts";
-import { brokersCommand, method, partitionFields, readMethod, type ResponseOf } from "./method.ts";
+import {
+  changed,
+  commandMethod,
+  method,
+  partitionFields,
+  readMethod,
+  type ResponseOf,
+} from "./method.ts";
 
 /** Starts or cancels the draining of a broker. Its replicas are then moved in the background. */
-export const drainBrokerMethod = brokersCommand("manager.drain_broker", {
+export const drainBrokerMethod = commandMethod("manager.drain_broker", {
   /** The name of the broker. */
   broker: t.text,
   /** False cancels the draining. Replicas that have already moved are not moved back. */
   draining: t.flag,
-});
+}, changed);
 
 /** Removes a broker that has no replicas. The broker's replica id is never admitted again. */
-export const removeBrokerMethod = brokersCommand("manager.remove_broker", { broker: t.text });
+export const removeBrokerMethod = commandMethod(
+  "manager.remove_broker",
+  { broker: t.text },
+  changed,
+);
 
 export const rebalanceMethod = method("manager.rebalance", t.nullable(t.flag) as t.Codec<null>, {
   /** The number of partitions that are being moved. */
@@ -41,7 +52,7 @@ const quorums = t.list(t.list(t.token));
  * Performs an unclean recovery. It abandons a partition's epoch and continues with one replica's
  * log in the next epoch, discarding anything that only other replicas had.
  */
-export const recoverPartitionMethod = brokersCommand(
+export const recoverPartitionMethod = commandMethod(
   "manager.recover_partition",
   t.extended(
     t.record({
@@ -58,6 +69,7 @@ export const recoverPartitionMethod = brokersCommand(
     }),
     { fields: 5, added: [[]] },
   ),
+  changed,
 );
 
 /** Returns the state of a replica, whether or not its Raft group has a leader. */

@@ -22,21 +22,25 @@ import {
   type RequestOf,
   type ResponseOf,
   serverFields,
+  withConclusive,
 } from "./method.ts";
 import { compactionSettings } from "./compaction.ts";
 import { topicSettings } from "./metadata.ts";
 import { topicOptions } from "./topic_options.ts";
 
-export const registerBrokerMethod = method("manager.register_broker", {
-  ...serverFields,
-  rack: t.label,
-  /** The cluster that the broker's data directory belongs to, or null if the directory is empty. */
-  clusterId: t.nullable(t.token),
-  /** The name of the combined server that the broker is part of, or "" for a standalone broker. */
-  server: t.since(COMBINED_SERVERS_LEVEL, t.label, ""),
-  /** The broker's address for clients outside a port mapping, or "" if it has none. */
-  publicAddress: t.since(PUBLIC_ADDRESSES_LEVEL, t.label, ""),
-}, { clusterId: t.token, heartbeatIntervalMs: t.whole });
+export const registerBrokerMethod = withConclusive(
+  "all",
+  method("manager.register_broker", {
+    ...serverFields,
+    rack: t.label,
+    /** The cluster that the broker's data directory belongs to, or null if the directory is empty. */
+    clusterId: t.nullable(t.token),
+    /** The name of the combined server that the broker is part of, or "" for a standalone broker. */
+    server: t.since(COMBINED_SERVERS_LEVEL, t.label, ""),
+    /** The broker's address for clients outside a port mapping, or "" if it has none. */
+    publicAddress: t.since(PUBLIC_ADDRESSES_LEVEL, t.label, ""),
+  }, { clusterId: t.token, heartbeatIntervalMs: t.whole }),
+);
 export type RegisterBrokerRequest = RequestOf<typeof registerBrokerMethod>;
 export type RegisterBrokerResponse = ResponseOf<typeof registerBrokerMethod>;
 
@@ -171,43 +175,46 @@ const heartbeatDelta = t.record({
   noLongerLed: t.list(t.token),
 });
 
-export const heartbeatBrokerMethod = method("manager.heartbeat_broker", {
-  replicaId: t.token,
-  /**
-   * The version of the latest assignments that the broker has received, or 0 if it has none. The
-   * broker reports a version only after it has finished all work for older versions.
-   */
-  assignmentVersion: t.whole,
-  led: t.list(ledPartition),
-  /**
-   * All replicas on the broker's disk. The broker made this list after it had received
-   * `assignmentVersion`.
-   */
-  hosted: t.list(hostedReplica),
-  /**
-   * How long the manager may wait for newer assignments before it responds, so that they arrive
-   * without delay. 0 requests an immediate response.
-   */
-  maxWaitMs: t.whole,
-  /**
-   * The broker's commit latency in milliseconds. It is the slowest commit since the last heartbeat,
-   * or the age of the oldest pending one. It is null if there was no commit.
-   */
-  commitMs: t.nullable(t.whole),
-  /** The description of an incremental heartbeat, or null if the lists are complete. */
-  updates: t.since(INCREMENTAL_HEARTBEATS_LEVEL, t.nullable(heartbeatDelta), null),
-}, {
-  intervalMs: t.whole,
-  /** The new assignments, or null if the broker already has the latest. */
-  assignments: t.nullable(assignments),
-  /** The cluster's feature level. A partition adopts it with its next write. */
-  level: t.since(INCREMENTAL_HEARTBEATS_LEVEL, t.whole, FIRST_LEVEL),
-  /**
-   * Whether the broker must send complete lists, because the manager lacks the heartbeat that
-   * `updates` refers to.
-   */
-  resend: t.since(INCREMENTAL_HEARTBEATS_LEVEL, t.flag, false),
-});
+export const heartbeatBrokerMethod = withConclusive(
+  "all",
+  method("manager.heartbeat_broker", {
+    replicaId: t.token,
+    /**
+     * The version of the latest assignments that the broker has received, or 0 if it has none. The
+     * broker reports a version only after it has finished all work for older versions.
+     */
+    assignmentVersion: t.whole,
+    led: t.list(ledPartition),
+    /**
+     * All replicas on the broker's disk. The broker made this list after it had received
+     * `assignmentVersion`.
+     */
+    hosted: t.list(hostedReplica),
+    /**
+     * How long the manager may wait for newer assignments before it responds, so that they arrive
+     * without delay. 0 requests an immediate response.
+     */
+    maxWaitMs: t.whole,
+    /**
+     * The broker's commit latency in milliseconds. It is the slowest commit since the last heartbeat,
+     * or the age of the oldest pending one. It is null if there was no commit.
+     */
+    commitMs: t.nullable(t.whole),
+    /** The description of an incremental heartbeat, or null if the lists are complete. */
+    updates: t.since(INCREMENTAL_HEARTBEATS_LEVEL, t.nullable(heartbeatDelta), null),
+  }, {
+    intervalMs: t.whole,
+    /** The new assignments, or null if the broker already has the latest. */
+    assignments: t.nullable(assignments),
+    /** The cluster's feature level. A partition adopts it with its next write. */
+    level: t.since(INCREMENTAL_HEARTBEATS_LEVEL, t.whole, FIRST_LEVEL),
+    /**
+     * Whether the broker must send complete lists, because the manager lacks the heartbeat that
+     * `updates` refers to.
+     */
+    resend: t.since(INCREMENTAL_HEARTBEATS_LEVEL, t.flag, false),
+  }),
+);
 export type HeartbeatBrokerRequest = RequestOf<typeof heartbeatBrokerMethod>;
 export type HeartbeatBrokerResponse = ResponseOf<typeof heartbeatBrokerMethod>;
 

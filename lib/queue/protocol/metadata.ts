@@ -6,7 +6,6 @@
 import * as t from "../../base/codec.ts";
 import { DEFAULT_RETENTION_LEVEL, PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
 import {
-  brokersCommand,
   changed,
   commandMethod,
   partitionFields,
@@ -15,6 +14,7 @@ import {
   type ResponseOf,
   type Schema,
   serverFields,
+  withConclusive,
 } from "./method.ts";
 
 /**
@@ -173,12 +173,15 @@ export const metadataUpdateMethod = readMethod("manager.metadata_update", {
 export type MetadataUpdateRequest = RequestOf<typeof metadataUpdateMethod>;
 export type MetadataUpdate = ResponseOf<typeof metadataUpdateMethod>;
 
-export const createTopicMethod = commandMethod("manager.create_topic", {
-  name: t.text,
-  /** The number of partitions, from 1 to `limits.topicPartitions`. */
-  partitions: t.whole,
-  settings: topicSettings,
-}, changed);
+export const createTopicMethod = withConclusive(
+  ["topic_exists"],
+  commandMethod("manager.create_topic", {
+    name: t.text,
+    /** The number of partitions, from 1 to `limits.topicPartitions`. */
+    partitions: t.whole,
+    settings: topicSettings,
+  }, changed),
+);
 
 export const alterTopicMethod = commandMethod("manager.alter_topic", {
   name: t.text,
@@ -193,7 +196,7 @@ export const alterTopicMethod = commandMethod("manager.alter_topic", {
 }, changed);
 
 /** Reassigns a partition's replicas. The data is then moved in the background. */
-export const movePartitionMethod = brokersCommand("manager.move_partition", {
+export const movePartitionMethod = commandMethod("manager.move_partition", {
   topic: t.text,
   partition: t.whole,
   /**
@@ -201,6 +204,9 @@ export const movePartitionMethod = brokersCommand("manager.move_partition", {
    * when the command is applied.
    */
   brokers: t.list(t.text),
-});
+}, changed);
 
-export const deleteTopicMethod = commandMethod("manager.delete_topic", { name: t.text }, changed);
+export const deleteTopicMethod = withConclusive(
+  ["no_such_topic"],
+  commandMethod("manager.delete_topic", { name: t.text }, changed),
+);

@@ -11,6 +11,13 @@ import {
   token,
   whole,
 } from "../../base/codec.ts";
+import type { ErrorCode } from "../../base/errors.ts";
+
+/**
+ * A refusal is conclusive if the caller needs only the state that it reveals, such as that a topic
+ * exists. `all` is for requests whose effect no caller relies on after a refusal, such as heartbeats.
+ */
+type ConclusiveRefusals = readonly ErrorCode[] | "all";
 
 export interface Method<Request, Result> {
   readonly name: string;
@@ -24,15 +31,10 @@ export interface Method<Request, Result> {
   /** Marks a method that changes nothing, so that a lost response leaves no unknown outcome. */
   readonly isRead?: true;
   /**
-   * Marks a method that may revoke the caller's own login or permission. A retry is then refused
-   * even though the change was made.
+   * The refusals that are reported as they are even if an earlier attempt was lost. Any other refusal
+   * then becomes `outcome_unknown`, because that attempt may have taken effect or may still do so.
    */
-  readonly changesUsers?: true;
-  /**
-   * Marks a command that is refused or accepted by the current state of the brokers. A delayed copy
-   * of a refused request may therefore be accepted a moment later.
-   */
-  readonly dependsOnBrokers?: true;
+  readonly conclusive?: ConclusiveRefusals;
   /**
    * Marks a method whose request is still valid without the fields of later feature levels. An
    * older server gets the request without them, instead of none at all.
@@ -89,6 +91,22 @@ export function omittingLaterFields<Request, Result>(
   return { ...declared, mayOmitLaterFields: true };
 }
 
+/** Declares the {@link Method.conclusive} refusals of a method. */
+export function withConclusive<Declared extends { readonly name: string }>(
+  conclusive: ConclusiveRefusals,
+  declared: Declared,
+): Declared {
+  return { ...declared, conclusive };
+}
+
+/** Returns a method that carries `inner`, and whose failures mean the same as those of `inner`. */
+export function carrying<Request, Result>(
+  wrapper: Method<Request, Result>,
+  { isRead, conclusive }: Pick<Method<unknown, unknown>, "isRead" | "conclusive">,
+): Method<Request, Result> {
+  return { ...wrapper, ...isRead && { isRead }, ...conclusive && { conclusive } };
+}
+
 /** A request with a random id of 1 to 249 characters, which the client generates. */
 export interface WithRequestId {
   readonly requestId: string;
@@ -131,11 +149,3 @@ export const serverFields = { id: name, replicaId: token, address: token } as co
 
 /** The first fields of every request from a member of a consumer group. */
 export const memberFields = { group: name, member: token } as const;
-
-/** Declares a command with {@link Method.dependsOnBrokers}. */
-export function brokersCommand<Fields extends Schema>(
-  methodName: string,
-  schema: Fields,
-): CommandMethod<ValueOf<Fields>, ValueOf<typeof changed>> {
-  return { ...commandMethod(methodName, schema, changed), dependsOnBrokers: true };
-}

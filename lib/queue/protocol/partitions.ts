@@ -12,6 +12,7 @@ import {
   readMethod,
   type RequestOf,
   type ResponseOf,
+  withConclusive,
 } from "./method.ts";
 
 /**
@@ -189,32 +190,38 @@ export const compactedMethod = readMethod("broker.compacted", partitionFields, {
  * Claims a partition, which registers a member of a consumer group as the partition's owner.
  * Requests with lower generations are refused from then on.
  */
-export const claimMethod = method("broker.claim", {
-  ...partitionFields,
-  group: t.name,
-  /**
-   * The generation in which the group was created. State that a deleted group with the same name
-   * left behind is ignored.
-   */
-  born: t.whole,
-  generation: t.whole,
-  member: t.token,
-}, {
-  /**
-   * The offset of the next message to consume, or null if the group has never committed in this
-   * partition.
-   */
-  offset: t.nullable(t.whole),
-});
+export const claimMethod = withConclusive(
+  "all",
+  method("broker.claim", {
+    ...partitionFields,
+    group: t.name,
+    /**
+     * The generation in which the group was created. State that a deleted group with the same name
+     * left behind is ignored.
+     */
+    born: t.whole,
+    generation: t.whole,
+    member: t.token,
+  }, {
+    /**
+     * The offset of the next message to consume, or null if the group has never committed in this
+     * partition.
+     */
+    offset: t.nullable(t.whole),
+  }),
+);
 
-export const commitMethod = method("broker.commit", {
-  ...partitionFields,
-  group: t.name,
-  generation: t.whole,
-  member: t.token,
-  /** The offset of the next message to consume. */
-  offset: t.whole,
-}, claimMethod.answer);
+export const commitMethod = withConclusive(
+  ["fenced"],
+  method("broker.commit", {
+    ...partitionFields,
+    group: t.name,
+    generation: t.whole,
+    member: t.token,
+    /** The offset of the next message to consume. */
+    offset: t.whole,
+  }, claimMethod.answer),
+);
 
 const knownLeader = t.record({ raftGroupId: t.token, address: t.token, term: t.whole });
 /** The leader that a replica of a partition follows. */

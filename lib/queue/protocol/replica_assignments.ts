@@ -4,7 +4,7 @@
 
 import * as t from "../../base/codec.ts";
 import { REPLICA_ASSIGNMENTS_LEVEL } from "../../base/levels.ts";
-import { changed, commandMethod } from "./method.ts";
+import { changed, commandMethod, withConclusive } from "./method.ts";
 import { createConfiguredTopicMethod } from "./topic_options.ts";
 
 /**
@@ -15,11 +15,14 @@ const assignments = t.list(t.list(t.text));
 const later = { since: REPLICA_ASSIGNMENTS_LEVEL, act: "assign the replicas of new partitions" };
 
 /** Like `createConfiguredTopicMethod`, with one assignment for each partition. */
-export const createAssignedTopicMethod = commandMethod(
-  "manager.create_assigned_topic",
-  t.prefixed({ assignments }, createConfiguredTopicMethod.fields),
-  changed,
-  later,
+export const createAssignedTopicMethod = withConclusive(
+  ["topic_exists"],
+  commandMethod(
+    "manager.create_assigned_topic",
+    t.prefixed({ assignments }, createConfiguredTopicMethod.fields),
+    changed,
+    later,
+  ),
 );
 
 export const addAssignedPartitionsMethod = commandMethod(

@@ -5,7 +5,7 @@
 
 import * as t from "../../base/codec.ts";
 import { STORE_LEVEL } from "../../base/levels.ts";
-import { method, partitionFields, readMethod } from "./method.ts";
+import { method, partitionFields, readMethod, withConclusive } from "./method.ts";
 import { COORDINATOR_PARTITIONS, COORDINATOR_TOPIC } from "./work.ts";
 
 /** The store is the partition of the internal topic that follows the coordinator partitions. */
@@ -21,7 +21,10 @@ export function isStorePartition(
 export const STORE_FEATURE = { since: STORE_LEVEL, act: "use the key-value store" } as const;
 
 /** Creates the store's partition unless it exists. */
-export const createStoreMethod = method("manager.create_store", {}, {}, STORE_FEATURE);
+export const createStoreMethod = withConclusive(
+  "all",
+  method("manager.create_store", {}, {}, STORE_FEATURE),
+);
 
 const outcomes = {
   /** One outcome for each request, in order. */

@@ -8,7 +8,7 @@
 import * as t from "../../base/codec.ts";
 import { LARGE_BATCHES_LEVEL, TOPIC_OPTIONS_LEVEL } from "../../base/levels.ts";
 import { consistency, createTopicMethod } from "./metadata.ts";
-import { changed, commandMethod, readMethod } from "./method.ts";
+import { changed, commandMethod, readMethod, withConclusive } from "./method.ts";
 
 /** If this option is `true`, a high `max.message.bytes` takes effect. See `message_limit.ts`. */
 export const LARGE_MESSAGES = "trilog.large.messages";
@@ -73,11 +73,14 @@ export const topicOptionsMethod = readMethod("manager.topic_options", { consiste
 }, { since: TOPIC_OPTIONS_LEVEL, act: "read topic options other than retention" });
 
 /** Like `createTopicMethod`, with options. */
-export const createConfiguredTopicMethod = commandMethod(
-  "manager.create_configured_topic",
-  t.prefixed({ options: topicOptions }, createTopicMethod.fields),
-  changed,
-  { since: TOPIC_OPTIONS_LEVEL, act: "set topic options other than retention" },
+export const createConfiguredTopicMethod = withConclusive(
+  ["topic_exists"],
+  commandMethod(
+    "manager.create_configured_topic",
+    t.prefixed({ options: topicOptions }, createTopicMethod.fields),
+    changed,
+    { since: TOPIC_OPTIONS_LEVEL, act: "set topic options other than retention" },
+  ),
 );
 
 export const configureTopicMethod = commandMethod(

@@ -12,7 +12,14 @@
 import * as t from "../../base/codec.ts";
 import { TRANSACTION_TICKETS_LEVEL, TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import { asker, partitionRef } from "./coordinators.ts";
-import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
+import {
+  method,
+  partitionFields,
+  readMethod,
+  type RequestOf,
+  type ResponseOf,
+  withConclusive,
+} from "./method.ts";
 
 const TRANSACTIONS = { since: TRANSACTIONS_LEVEL, act: "use transactions" } as const;
 
@@ -78,38 +85,44 @@ export const MAX_TRANSACTION_MS = 15 * 60_000;
  * Initializes a producer for a transactional id. The previous producer is fenced and its open
  * transaction is aborted. A retry may fence the first attempt.
  */
-export const beginProducerMethod = method(
-  "transactions.begin_producer",
-  {
-    ...partitionFields,
-    ...requesterField,
-    id: t.text,
-    /** The time after which an open transaction is aborted. */
-    timeoutMs: t.whole,
-    /**
-     * The caller's previous producer id and epoch, if it has any. The request is refused if another
-     * producer has taken the transactional id since.
-     */
-    former: t.nullable(identity),
-  },
-  identity,
-  TRANSACTIONS,
+export const beginProducerMethod = withConclusive(
+  "all",
+  method(
+    "transactions.begin_producer",
+    {
+      ...partitionFields,
+      ...requesterField,
+      id: t.text,
+      /** The time after which an open transaction is aborted. */
+      timeoutMs: t.whole,
+      /**
+       * The caller's previous producer id and epoch, if it has any. The request is refused if another
+       * producer has taken the transactional id since.
+       */
+      former: t.nullable(identity),
+    },
+    identity,
+    TRANSACTIONS,
+  ),
 );
 
 /** Adds partitions and groups to a transaction. The first participants open the transaction. */
-export const addParticipantsMethod = method(
-  "transactions.take_part",
-  ticketRequest({
-    ...partitionFields,
-    ...requesterField,
-    id: t.text,
-    ...producer,
-    partitions: t.list(t.record({ topic: t.name, partition: t.whole })),
-    /** The groups whose offsets are committed with the transaction. */
-    groups: t.list(t.name),
-  }),
-  ticketResponse({}),
-  TRANSACTIONS,
+export const addParticipantsMethod = withConclusive(
+  "all",
+  method(
+    "transactions.take_part",
+    ticketRequest({
+      ...partitionFields,
+      ...requesterField,
+      id: t.text,
+      ...producer,
+      partitions: t.list(t.record({ topic: t.name, partition: t.whole })),
+      /** The groups whose offsets are committed with the transaction. */
+      groups: t.list(t.name),
+    }),
+    ticketResponse({}),
+    TRANSACTIONS,
+  ),
 );
 
 /**
@@ -156,26 +169,29 @@ interface KafkaOffsetsRequest extends TicketRequest {
 }
 
 /** Sends offsets to a group's coordinator. They take effect when the transaction commits. */
-export const transactionOffsetsMethod = method(
-  "transactions.keep_offsets",
-  withOptional(
-    {
-      ...partitionFields,
-      ...requesterField,
-      ...producer,
-      group: t.name,
-      offsets: t.list(transactionalOffset),
-    },
-    { ticket: optionalText, memberId: optionalText } as t.Fields<KafkaOffsetsRequest>,
+export const transactionOffsetsMethod = withConclusive(
+  "all",
+  method(
+    "transactions.keep_offsets",
+    withOptional(
+      {
+        ...partitionFields,
+        ...requesterField,
+        ...producer,
+        group: t.name,
+        offsets: t.list(transactionalOffset),
+      },
+      { ticket: optionalText, memberId: optionalText } as t.Fields<KafkaOffsetsRequest>,
+    ),
+    ticketResponse({
+      /**
+       * One entry per offset, which is an error in the format of `errorToWire`, or null if the offset
+       * was stored.
+       */
+      errors: t.list(t.packed),
+    }),
+    TRANSACTIONS,
   ),
-  ticketResponse({
-    /**
-     * One entry per offset, which is an error in the format of `errorToWire`, or null if the offset
-     * was stored.
-     */
-    errors: t.list(t.packed),
-  }),
-  TRANSACTIONS,
 );
 export type TransactionOffsetsRequest = RequestOf<typeof transactionOffsetsMethod>;
 

@@ -6,7 +6,7 @@ import * as t from "../../base/codec.ts";
 import { INSPECT_PERMISSION_LEVEL, SQS_LEVEL } from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { queryMethod } from "./metadata.ts";
-import { changed, commandMethod, method, readMethod, type Schema } from "./method.ts";
+import { changed, commandMethod, method, readMethod } from "./method.ts";
 
 /**
  * A permission. `produce` allows appending messages. `inspect` allows reading work groups and the
@@ -92,32 +92,29 @@ export const userRecord = t.record({
 });
 export type UserRecord = t.Decoded<typeof userRecord>;
 
-function userCommandMethod<Fields extends Schema>(methodName: string, fields: Fields) {
-  return { ...commandMethod(methodName, fields, changed), changesUsers: true as const };
-}
-
 /**
  * Adds a user. The first user must be a cluster administrator, because callers without a login are
  * refused from then on.
  */
-export const addUserMethod = userCommandMethod(
+export const addUserMethod = commandMethod(
   "manager.add_user",
   { user: t.text, verifiers, grants },
+  changed,
 );
 
-export const setPasswordMethod = userCommandMethod("manager.set_password", {
+export const setPasswordMethod = commandMethod("manager.set_password", {
   user: t.text,
   verifiers,
-});
+}, changed);
 
-export const removeUserMethod = userCommandMethod("manager.remove_user", { user: t.text });
+export const removeUserMethod = commandMethod("manager.remove_user", { user: t.text }, changed);
 
 /** Grants a permission to a user, or revokes exactly that grant. */
-export const grantMethod = userCommandMethod("manager.grant", {
+export const grantMethod = commandMethod("manager.grant", {
   user: t.text,
   grant,
   granted: t.flag,
-});
+}, changed);
 
 const userSummary = t.record({ name: t.name, grants, createdAtMs: t.whole });
 

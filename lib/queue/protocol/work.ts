@@ -26,6 +26,7 @@ import {
   readMethod,
   type RequestOf,
   type ResponseOf,
+  withConclusive,
 } from "./method.ts";
 import { receiver } from "./partitions.ts";
 
@@ -67,11 +68,14 @@ export function noSuchWorkGroup(group: string): TrilogError {
  * Creates the coordinator partitions if they do not exist. The caller needs the permission to
  * produce to or consume from each of `topics`.
  */
-export const createCoordinatorTopicMethod = method(
-  "manager.open_homes",
-  { topics: t.list(t.name) },
-  {},
-  WORK,
+export const createCoordinatorTopicMethod = withConclusive(
+  "all",
+  method(
+    "manager.open_homes",
+    { topics: t.list(t.name) },
+    {},
+    WORK,
+  ),
 );
 
 /** Stored settings omit this default, so it must never change. */

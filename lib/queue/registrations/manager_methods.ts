@@ -4,7 +4,13 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { commandMethod, method, readMethod, type ResponseOf } from "../protocol/method.ts";
+import {
+  commandMethod,
+  method,
+  readMethod,
+  type ResponseOf,
+  withConclusive,
+} from "../protocol/method.ts";
 
 export type RegistrationKind = "producer" | "consumer";
 const kind = t.word<RegistrationKind>("producer", "consumer");
@@ -24,29 +30,32 @@ export const registerMethod = commandMethod(
 );
 
 /** Looks up a registration. The read is linearizable. */
-export const registrationMethod = method("manager.registration", {
-  kind,
-  id: t.whole,
-  /**
-   * The expected topic. The request fails with `wrong_topic` if the registration belongs to another
-   * one.
-   */
-  topic: t.text,
-}, {
-  /** The partition that was given at registration. */
-  partition: t.nullable(t.whole),
-  /**
-   * The number of partitions at registration. `partitions` is the current number, which is never
-   * lower.
-   */
-  registeredPartitions: t.whole,
-  partitions: t.whole,
-  /**
-   * The Raft group id of partition 0. It shows whether cached metadata belongs to this topic or to
-   * a deleted one with the same name.
-   */
-  firstGroupId: t.token,
-});
+export const registrationMethod = withConclusive(
+  "all",
+  method("manager.registration", {
+    kind,
+    id: t.whole,
+    /**
+     * The expected topic. The request fails with `wrong_topic` if the registration belongs to another
+     * one.
+     */
+    topic: t.text,
+  }, {
+    /** The partition that was given at registration. */
+    partition: t.nullable(t.whole),
+    /**
+     * The number of partitions at registration. `partitions` is the current number, which is never
+     * lower.
+     */
+    registeredPartitions: t.whole,
+    partitions: t.whole,
+    /**
+     * The Raft group id of partition 0. It shows whether cached metadata belongs to this topic or to
+     * a deleted one with the same name.
+     */
+    firstGroupId: t.token,
+  }),
+);
 export type RegistrationResponse = ResponseOf<typeof registrationMethod>;
 
 const deletionResponse = t.record({ topic: t.text });
@@ -58,10 +67,13 @@ const deletionResponse = t.record({ topic: t.text });
  * it is retired, and its requests are refused from then on. Then its offsets are deleted. Finally
  * its registration is removed. A producer's registration is removed in one step.
  */
-export const retireConsumerMethod = method(
-  "manager.retire_consumer",
-  { id: t.whole },
-  deletionResponse,
+export const retireConsumerMethod = withConclusive(
+  ["no_such_topic", "no_such_consumer"],
+  method(
+    "manager.retire_consumer",
+    { id: t.whole },
+    deletionResponse,
+  ),
 );
 
 /**
@@ -74,8 +86,11 @@ export const unknownConsumersMethod = readMethod(
   { consumers: t.list(t.whole) },
 );
 
-export const unregisterMethod = commandMethod(
-  "manager.forget",
-  { kind, id: t.whole },
-  deletionResponse,
+export const unregisterMethod = withConclusive(
+  ["no_such_topic", "no_such_consumer"],
+  commandMethod(
+    "manager.forget",
+    { kind, id: t.whole },
+    deletionResponse,
+  ),
 );

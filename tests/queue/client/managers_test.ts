@@ -1,6 +1,7 @@
 /** These tests check how the client chooses among managers and reports their failures. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { sleep } from "../../../lib/base/clock.ts";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -10,7 +11,6 @@ import {
   deleteTopicMethod,
   metadataMethod,
   movePartitionMethod,
-  setPasswordMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { rejectsWith } from "../../support/refusals.ts";
@@ -139,23 +139,29 @@ Deno.test("a refused move has an unknown outcome if an earlier attempt may still
   }
 });
 
-Deno.test("a change to users that may have ended the caller's own login has an unknown outcome", async () => {
-  const wrong = failsWith("unauthorized", "the password is wrong");
-  const key = new Uint8Array(1);
-  const verifier = { salt: key, iterations: 4_096, storedKey: key, serverKey: key };
-  const verifiers = { "sha-256": verifier, "sha-512": verifier };
-  const codeOf = async (first: Behaviour, changes: boolean) => {
-    const world = new World({ "m1:1": first, "m2:1": wrong });
-    const work = changes
-      ? world.managers.request(setPasswordMethod, { requestId: "r", user: "a", verifiers }, 1_000)
-      : world.managers.request(deleteTopicMethod, { requestId: "r", name: "t" }, 1_000);
+Deno.test("a refusal after a lost attempt is final only if the method declares it conclusive", async () => {
+  const codeOf = async (first: Behaviour, refusal: ErrorCode) => {
+    const world = new World({ "m1:1": first, "m2:1": failsWith(refusal, "no") });
+    const work = world.managers.request(deleteTopicMethod, { requestId: "r", name: "t" }, 3_000);
     const failed = assertRejects(() => work, TrilogError);
-    await world.clock.runTo(2_000);
+    await world.clock.runTo(4_000);
     return (await failed).code;
   };
-  assertEquals(await codeOf(hangs, true), "outcome_unknown");
-  assertEquals(await codeOf(wrong, true), "unauthorized");
-  assertEquals(await codeOf(hangs, false), "unauthorized");
+  assertEquals(await codeOf(hangs, "not_authorized"), "outcome_unknown");
+  assertEquals(await codeOf(refuses, "not_authorized"), "not_authorized");
+  assertEquals(await codeOf(hangs, "no_such_topic"), "no_such_topic");
+});
+
+Deno.test("a slow manager's response decides the outcome of a command that another has refused", async () => {
+  const denied = failsWith("not_authorized", "no");
+  const accepted = () => Promise.resolve(deleteTopicMethod.answer.encode({ version: 7 }));
+  for (const [first, expected] of [[denied, "not_authorized"], [accepted, 7]] as const) {
+    const slow = () => sleep(world.clock, 800).then(first);
+    const world: World = new World({ "m1:1": slow, "m2:1": denied });
+    const work = world.managers.request(deleteTopicMethod, { requestId: "r", name: "t" }, 3_000);
+    const outcome = work.then(({ version }) => version, ({ code }) => code);
+    assertEquals(await world.clock.settle(outcome, 4_000), expected);
+  }
 });
 
 Deno.test("if no manager answers, the error lists the addresses and the reason", async () => {

@@ -65,11 +65,6 @@ export interface RequestOptions {
    * answer instead of the partition.
    */
   readonly group?: string | undefined;
-  /**
-   * Whether the server may refuse a retry although an earlier attempt took effect. If so, a refusal
-   * that follows an attempt with an unknown outcome is reported as `outcome_unknown`.
-   */
-  readonly mayRefuseRetry?: boolean | undefined;
   /** Is called after each attempt whose outcome is unknown, even if a later one is answered. */
   readonly onUnknownOutcome?: (() => void) | undefined;
 }
@@ -83,7 +78,8 @@ export interface PartitionRequests {
   /**
    * Sends an idempotent request to a partition's leader and returns the response. Rejects if the
    * leader refuses it, with `topic_replaced` if the pinned topic was replaced, and with
-   * `unavailable` or `outcome_unknown` after `deadlineMs`.
+   * `unavailable` or `outcome_unknown` after `deadlineMs`. A refusal that follows a lost attempt is
+   * `outcome_unknown` too, unless the method declares it conclusive.
    */
   partitionRequest<Request extends PartitionRequest, Result>(
     topic: string,

@@ -3,13 +3,14 @@
  */
 
 import type { Clock } from "../../../base/clock.ts";
-import { type ErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import type { Random } from "../../../base/prng.ts";
 import type { Caller } from "../../../consensus/net/rpc_client.ts";
 import { errorReason, ServerFailures } from "../../../base/failures.ts";
-import { refusal, resolvesWithin, retriesExhaustedError, Retry } from "../../../base/retry.ts";
+import { resolvesWithin, Retry } from "../../../base/retry.ts";
 import { ClusterLoss } from "./cluster_loss.ts";
+import { failureOf, isConclusive } from "./unknown_outcomes.ts";
 import { LeaderTracker } from "./leader_tracker.ts";
 import { callEncoded, type Calls } from "../../protocol/calls.ts";
 import type { Method } from "../../protocol/method.ts";
@@ -18,12 +19,8 @@ import type { Method } from "../../protocol/method.ts";
 const ATTEMPT_TIMEOUT_MS = 3_000;
 /** If a manager has not responded after this time, the request is also sent to a second manager. */
 const HEDGE_MS = 300;
-
-/**
- * The errors with which a retry may be refused because the first attempt succeeded. This can happen
- * if the request changes users and removes the caller's own permissions.
- */
-const PERMISSION_ERRORS: ReadonlySet<ErrorCode> = new Set(["unauthorized", "not_authorized"]);
+/** How long a refusal waits for the other manager, whose response decides whether it is final. */
+const SECOND_OPINION_MS = 1_000;
 
 /** A manager's name and address. */
 export interface ManagerAddress {
@@ -68,7 +65,8 @@ export class Managers {
   /**
    * Sends an idempotent request (a read, or a change with a request id) and returns the response.
    * Rejects if the request is refused. After `deadlineMs` it rejects with `unavailable`, or with
-   * `outcome_unknown` if an attempt may have taken effect. `longPollMs` is the timeout of one attempt
+   * `outcome_unknown` if an attempt may have taken effect. A refusal after such an attempt is
+   * `outcome_unknown` too, unless the method declares it conclusive. `longPollMs` is the timeout of one attempt
    * at a long-poll request. Long polls are never hedged to a second manager.
    */
   async request<Request, Result>(
@@ -93,6 +91,7 @@ export class Managers {
         retry,
       );
       for (const outcome of outcomes) {
+        if ("error" in outcome) retry.recordFailure(outcome.error);
         this.loss.recordOutcome(outcome.address, "error" in outcome ? outcome.error : null);
       }
       const last = outcomes[outcomes.length - 1];
@@ -108,7 +107,6 @@ export class Managers {
         const error = retryableIfNotManager(address, outcome.error);
         if (error !== outcome.error) unusableAddresses.add(address);
         failures.record(address, this.names.get(address), error);
-        retry.recordFailure(error);
         const decision = this.tracker.failed(address, error);
         if (decision.kind === "give_up") throw error;
         shortestDelayMs = Math.min(shortestDelayMs, decision.delayMs);
@@ -121,17 +119,10 @@ export class Managers {
       throw last.error;
     }, () => delayMs);
     if (result.kind === "answered") return method.answer.decode(result.response, method.name);
-    const inDoubt = retry.mayHaveHappened && !method.isRead;
-    if (result.kind === "refused") {
-      const { error } = result;
-      const mayBeCausedByEarlierAttempt = inDoubt && method.changesUsers === true &&
-        PERMISSION_ERRORS.has(error.code);
-      const mayBeAcceptedLater = inDoubt && method.dependsOnBrokers === true;
-      throw mayBeCausedByEarlierAttempt || mayBeAcceptedLater
-        ? retriesExhaustedError(error, true)
-        : refusal(error, inDoubt);
-    }
-    throw retriesExhaustedError(unreachableError(failures, result.error!), inDoubt);
+    const error = result.kind === "refused"
+      ? result.error
+      : unreachableError(failures, result.error!);
+    throw failureOf({ kind: result.kind, error }, method, retry.mayHaveHappened);
   }
 
   /**
@@ -164,7 +155,15 @@ export class Managers {
     if (await resolvesWithin(this.clock, HEDGE_MS, first)) return [await first];
     const second = callManager(next, attemptMs - HEDGE_MS);
     const firstOutcome = await Promise.race([first, second]);
-    const isDecisive = "answer" in firstOutcome || !firstOutcome.error.retryable ||
+    const other = firstOutcome.address === next ? first : second;
+    const isRefusal = "error" in firstOutcome && !firstOutcome.error.retryable;
+    if (isRefusal && !isConclusive(firstOutcome.error, method)) {
+      if (await resolvesWithin(this.clock, SECOND_OPINION_MS, other)) {
+        const otherOutcome = await other;
+        return "answer" in otherOutcome ? [otherOutcome] : [otherOutcome, firstOutcome];
+      }
+    }
+    const isDecisive = "answer" in firstOutcome || isRefusal ||
       (firstOutcome.error.leader !== undefined && firstOutcome.error.leader !== current);
     // The second request may still take effect, although its manager has had no time to respond.
     if (isDecisive && firstOutcome.address === current) {
@@ -174,7 +173,7 @@ export class Managers {
       ? [abandonedOutcome(current, method.name), firstOutcome]
       : isDecisive
       ? [firstOutcome]
-      : [firstOutcome, await (firstOutcome.address === next ? first : second)];
+      : [firstOutcome, await other];
     aborted.abort();
     return outcomes;
   }

@@ -14,6 +14,7 @@ import {
   type Method,
   type Requester,
 } from "../../protocol/mod.ts";
+import { carrying } from "../../protocol/method.ts";
 import type { RequestOptions } from "../connection/access.ts";
 import {
   callCoordinatorPartition,
@@ -133,7 +134,7 @@ export async function callCoordinators<Request, Result>(
   requestOptions: RequestOptions,
   requester: Requester | null,
 ): Promise<Result> {
-  const { name, isRead } = method;
+  const { name } = method;
   const sendPart = async (part: Request, coordinatorPartition: number) => {
     const { maxWaitMs = 0 } = part as { readonly maxWaitMs?: number };
     const wrapped = {
@@ -142,7 +143,7 @@ export async function callCoordinators<Request, Result>(
       asker: requester,
       maxWaitMs,
     };
-    const wrapperMethod = isRead ? { ...groupRequestMethod, isRead } : groupRequestMethod;
+    const wrapperMethod = carrying(groupRequestMethod, method);
     const response = requester === null
       ? access.partitionRequest(
         COORDINATOR_TOPIC,

@@ -19,10 +19,15 @@ import {
 } from "../../protocol/mod.ts";
 import type { PartitionRequest, PartitionRequests } from "../connection/access.ts";
 import { coordinatorPartitionOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
+import { refusalAfterLostAttempt } from "../connection/unknown_outcomes.ts";
 
 type OffsetRequest = RequestOf<typeof groupOffsetsMethod>["asks"][number];
-/** The coordinator's response, or null if the request must be sent to the partition instead. */
-type OffsetResponse = ResponseOf<typeof groupOffsetsMethod>["responses"][number] | null;
+interface OffsetResponse {
+  /** The coordinator's response, or null if the request must be sent to the partition instead. */
+  readonly result: ResponseOf<typeof groupOffsetsMethod>["responses"][number] | null;
+  /** Whether an attempt was lost. */
+  readonly isLost: boolean;
+}
 
 /** How long requests go directly to partitions after a coordinator was missing or unavailable. */
 const FALLBACK_MS = 10_000;
@@ -57,27 +62,31 @@ export class OffsetRequests {
 
   /**
    * Sends an idempotent request about a partition to the group's coordinator and returns the
-   * response. Returns null if the coordinator cannot answer, in which case the caller must ask the
-   * partition itself.
+   * response. If the coordinator cannot answer, it returns only whether an attempt was lost, and the
+   * caller must ask the partition itself.
    */
   async sendToCoordinator<Request extends PartitionRequest, Result>(
     group: string,
     { topic, partition, raftGroupId, epoch }: PartitionRef & PartitionRequest,
     method: Method<Request, Result>,
     request: Omit<Request, keyof PartitionRequest>,
-  ): Promise<Result | null> {
-    if (this.clock.monotonicMs() < this.fallbackUntilMs) return null;
+  ): Promise<{ response: Result } | { isLost: boolean }> {
+    if (this.clock.monotonicMs() < this.fallbackUntilMs) return { isLost: false };
     const fullRequest = { ...request, raftGroupId, epoch } as unknown as Request;
-    const result = await this.batchers[coordinatorPartitionOf(group)].add({
+    const { result, isLost } = await this.batchers[coordinatorPartitionOf(group)].add({
       partitionRef: { topic, partition, raftGroupId },
       method: method.name,
       request: method.request.encode(fullRequest),
     });
-    if (result === null) return null;
-    if (result.error === null) return method.answer.decode(result.answer, method.name);
+    if (result === null) return { isLost };
+    if (result.error === null) {
+      return { response: method.answer.decode(result.answer, method.name) };
+    }
     const error = errorFromWire(result.error as unknown as WireError);
-    if (error.retryable || isUnsupportedVersion(error)) return null;
-    throw error;
+    if (error.retryable || isUnsupportedVersion(error)) {
+      return { isLost: isLost || error.outcomeUnknown };
+    }
+    throw isLost ? refusalAfterLostAttempt(error, method) : error;
   }
 
   private async send(
@@ -85,7 +94,11 @@ export class OffsetRequests {
     requests: readonly OffsetRequest[],
   ): Promise<readonly OffsetResponse[]> {
     const { access, clock } = this;
-    const requestOptions = { deadlineMs: REQUEST_TIMEOUT_MS };
+    let isLost = false;
+    const requestOptions = {
+      deadlineMs: REQUEST_TIMEOUT_MS,
+      onUnknownOutcome: () => isLost = true,
+    };
     try {
       const response = access.partitionRequest(
         COORDINATOR_TOPIC,
@@ -94,14 +107,14 @@ export class OffsetRequests {
         { asks: requests },
         requestOptions,
       );
-      return (await response).responses;
+      return (await response).responses.map((result) => ({ result, isLost }));
     } catch (thrown) {
       const { retryable, code } = toTrilogError(thrown);
       if (!retryable && !isCoordinatorTopicMissing(thrown) && code !== "unknown_method") {
         throw thrown;
       }
       this.fallbackUntilMs = clock.monotonicMs() + FALLBACK_MS;
-      return requests.map(() => null);
+      return requests.map(() => ({ result: null, isLost }));
     }
   }
 }

@@ -11,7 +11,7 @@ import { BatchBuilder, checkMessage } from "../../batch/batch_writer.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
 import { isLargeMessage, sizeLimitsOf } from "../../batch/size_limits.ts";
 import { MAX_UNIQUE_MESSAGES, produceMethod } from "../../protocol/mod.ts";
-import { appendRequest, errorAfterUnknownOutcome } from "../connection/append_request.ts";
+import { refusalAfterLostAttempt } from "../connection/unknown_outcomes.ts";
 import { type EncodedJob, type EnqueueAccess, topicForDelay } from "./enqueue.ts";
 import {
   appendUniquePrefix,
@@ -90,7 +90,7 @@ export async function enqueueBatch(
 
 /** The leader that answers a repetition may stop before jobs that a lost attempt has stored. */
 function errorOf({ mayBeStored }: Append, error: TrilogError): TrilogError {
-  return mayBeStored ? errorAfterUnknownOutcome(error) : error;
+  return mayBeStored ? refusalAfterLostAttempt(error) : error;
 }
 
 /** All jobs without a key or an id go to the one partition that `seed` selects. */
@@ -162,7 +162,7 @@ async function send(
   }
   const { partition, batch } = first;
   const request = { batch, acks: "quorum" } as const;
-  const response = await appendRequest(access, topic, partition, produceMethod, request, {
+  const response = await access.partitionRequest(topic, partition, produceMethod, request, {
     deadlineMs,
   });
   return [{ partition, offset: response.baseOffset!, duplicate: false }];

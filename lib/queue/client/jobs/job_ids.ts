@@ -11,7 +11,6 @@ import {
   type TopicMetadata,
 } from "../../protocol/mod.ts";
 import type { PartitionRequests, RequestOptions } from "../connection/access.ts";
-import { appendRequest } from "../connection/append_request.ts";
 import { formatJobAddress, parseJobAddress } from "./job_address.ts";
 import { validJobId } from "./job_message.ts";
 import { singleMessageBatch } from "../producer/one_message.ts";
@@ -121,8 +120,7 @@ export async function appendUniquePrefix(
     const end = targets.findIndex((target) => target !== partition);
     const request = { ...first, following: end < 0 ? others : others.slice(0, end - 1) };
     const pin = { raftGroupId: partitions[partition].raftGroupId };
-    const { following, ...result } = await appendRequest(
-      access,
+    const { following, ...result } = await access.partitionRequest(
       topic,
       partition,
       appendUniqueMethod,

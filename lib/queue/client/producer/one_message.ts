@@ -7,7 +7,6 @@ import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../batch/batch_header.ts";
 import { BatchBuilder, type RecordHeader } from "../../batch/batch_writer.ts";
 import type { Compression } from "../../batch/compression.ts";
 import type { PartitionPin, PartitionRequests } from "../connection/access.ts";
-import { appendRequest } from "../connection/append_request.ts";
 import type { Delivered } from "./producer_options.ts";
 import { produceMethod } from "../../protocol/mod.ts";
 
@@ -61,8 +60,7 @@ export async function sendOneMessage(
   const batch = singleMessageBatch(message, client.clock.wallMs(), identity);
   const request = { batch, acks: "quorum" as const };
   const requestOptions = { deadlineMs, pin };
-  const response = await appendRequest(
-    client,
+  const response = await client.partitionRequest(
     topic,
     partition,
     produceMethod,

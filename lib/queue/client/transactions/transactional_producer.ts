@@ -148,9 +148,7 @@ export class TransactionalProducer {
   private async end({ hasBegun }: OpenTransaction, commit: boolean): Promise<void> {
     const { client, id, identity } = this;
     const request = { asker: null, id, ...identity!, commit, renew: true };
-    // Once another process has taken over the id, the coordinator refuses a retry even if the first
-    // attempt succeeded.
-    const requestOptions = { deadlineMs: COORDINATOR_TIMEOUT_MS, mayRefuseRetry: true };
+    const requestOptions = { deadlineMs: COORDINATOR_TIMEOUT_MS };
     try {
       if (hasBegun) {
         this.identity = await callCoordinatorPartition(
