@@ -131,4 +131,13 @@ export const joinMutants: readonly Mutant[] = [
     breaks: "A removed node rejoins with its old invitation.",
     killers: [MEMBERS],
   },
+  {
+    name: "begun-removal-reported-as-failed",
+    file: "lib/consensus/node/member_service.ts",
+    find: 'isRemoval && mayHaveBegun ? "outcome_unknown" : "unavailable"',
+    put: '"unavailable"',
+    breaks: "A removal takes effect, and its retry fails because no member has that name.",
+    killers: ["tests/consensus/node/members_test.ts"],
+    filter: "a removal that has begun",
+  },
 ];

@@ -118,9 +118,12 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
       case "status":
       case "explain": {
         const response = await queryNode(request, this.backend, attempts);
-        return response === null
-          ? this.failedWithoutEffect(request, attempts)
-          : { ok: true, request, answer: response };
+        if (response !== null) return { ok: true, request, answer: response };
+        const mayTakeEffect = request.op === "member" && !attempts.certainlyHadNoEffect;
+        if (!mayTakeEffect) return this.failedWithoutEffect(request, attempts);
+        const reason = attempts.error === null ? attempts.reason : errorReason(attempts.error);
+        const message = `Cannot determine the outcome of ${this.textOf(request)}: ${reason}`;
+        return failed({ op: request.op, code: "outcome_unknown", message });
       }
     }
     const command = this.language.application.options.commands[request.op];

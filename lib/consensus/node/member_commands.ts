@@ -8,6 +8,7 @@ import { isValidName } from "../../base/limits.ts";
 import { parseAddress } from "../net/address.ts";
 import type { Attempts } from "./attempts.ts";
 import type { Backend } from "./backends.ts";
+import { isAlreadyRemoved } from "./member_plan.ts";
 import type { MemberChange, MemberState, NodeStatus } from "./protocol.ts";
 
 export const MEMBER_USAGE = "member add|replace|remove [OLD] NAME";
@@ -58,7 +59,7 @@ export async function changeMember(
   }
   const wasRemoved = state === null && change.action === "remove" &&
     !attempts.certainlyHadNoEffect &&
-    attempts.error?.code === "invalid_membership";
+    attempts.error !== null && isAlreadyRemoved(attempts.error);
   return wasRemoved ? "removed" : state;
 }
 

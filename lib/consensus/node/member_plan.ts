@@ -399,7 +399,7 @@ function planRemoval(command: MemberChange, view: MemberView, livenessCheckMs: n
     // The invitation is revoked, because otherwise the node could be admitted again.
     return { kind: "answer", state: "removed", record: revokeContent(name) };
   }
-  if (removedIds.length === 0) return refuse(refusal(command, "no member has that name"));
+  if (removedIds.length === 0) return refuse(refusal(command, NO_SUCH_MEMBER));
   const remainingVoters = voters.filter((id) => !removedIds.includes(id));
   if (remainingVoters.length === 0) return refuse(refusal(command, "it is the last voter"));
   const timeoutMs = Math.max(view.electionTimeoutMs, LIVENESS_TIMEOUT_MS);
@@ -475,6 +475,13 @@ export function refusal(
 ): TrilogError {
   const operation = action === "replace" ? `replace ${replaces} with ${name}` : `${action} ${name}`;
   return new TrilogError(code, `Cannot ${operation}: ${state}`);
+}
+
+const NO_SUCH_MEMBER = "no member has that name";
+
+/** Returns whether the leader has refused a removal because the member is already gone. */
+export function isAlreadyRemoved({ code, message }: TrilogError): boolean {
+  return code === "invalid_membership" && message.endsWith(NO_SUCH_MEMBER);
 }
 
 function refuse(error: TrilogError): Step {

@@ -117,7 +117,7 @@ export class MemberService {
   /**
    * Adds, replaces or removes a member, and resolves with the state reached. It is safe to retry.
    * Throws `invalid_membership` if the change is refused. Throws `unavailable` if no leader
-   * completed the change in time, although a removal may still take effect later.
+   * completed the change in time, or `outcome_unknown` if a removal may have begun.
    *
    * The work stops when `signal` is aborted. The caller may have retried on another node and
    * received a refusal, and the change must not take effect after that.
@@ -129,8 +129,11 @@ export class MemberService {
   ): Promise<MemberState> {
     const { clock } = this.options;
     const endMs = clock.monotonicMs() + timeoutMs;
-    const unavailable = (state: string) => plan.refusal(change, state, "unavailable");
-    const isRemoval = change.action === "remove" && this.hasMember(change.name);
+    const isRemoval = change.action === "remove";
+    const wasMember = this.hasMember(change.name);
+    let mayHaveBegun = false;
+    const unavailable = (state: string) =>
+      plan.refusal(change, state, isRemoval && mayHaveBegun ? "outcome_unknown" : "unavailable");
     let lastError = unavailable("the change is still in progress");
     while (true) {
       const remainingMs = endMs - clock.monotonicMs();
@@ -139,23 +142,21 @@ export class MemberService {
         const leader = findLeader(this.options, unavailable);
         const state = typeof leader === "string"
           ? await this.forward(change, leader, remainingMs, signal)
-          : await this.advance(change, leader);
+          : await this.advance(change, leader, () => mayHaveBegun = true);
         if (state === "voter" || state === "removed") return state;
         if (remainingMs <= CHECK_INTERVAL_MS && state !== null) return state;
       } catch (thrown) {
         lastError = toTrilogError(thrown);
-        if (!lastError.retryable) {
-          const isRemoved = isRemoval && !this.hasMember(change.name);
-          if (isRemoved && plan.isMembershipStable(this.options.replica()!.status())) {
-            return "removed";
-          }
-          throw lastError;
+        mayHaveBegun ||= lastError.outcomeUnknown;
+        if (isRemoval && (wasMember || mayHaveBegun) && plan.isAlreadyRemoved(lastError)) {
+          return "removed";
         }
+        if (!lastError.retryable) throw lastError;
       }
       if (remainingMs <= CHECK_INTERVAL_MS) {
-        throw lastError.message.startsWith(unavailable("").message)
-          ? lastError
-          : unavailable(lastError.message);
+        const { code, message: prefix } = unavailable("");
+        if (!lastError.message.startsWith(prefix)) throw unavailable(lastError.message);
+        throw code === "unavailable" ? lastError : new TrilogError(code, lastError.message);
       }
       await sleep(clock, CHECK_INTERVAL_MS);
     }
@@ -175,7 +176,11 @@ export class MemberService {
   }
 
   /** Takes one step of a command on the leader. Returns null if the command is not finished. */
-  private async advance(change: MemberChange, replica: Replica): Promise<MemberState | null> {
+  private async advance(
+    change: MemberChange,
+    replica: Replica,
+    onBegun: () => void,
+  ): Promise<MemberState | null> {
     const { name } = change;
     const isRemoval = change.action === "remove";
     if (isRemoval) this.joinRequests.delete(name);
@@ -186,7 +191,10 @@ export class MemberService {
     if (step.kind === "check_liveness" || view.isQuiescent) wake(replica);
     if (step.kind === "refuse") throw step.error;
     if (step.kind === "transfer_leadership") this.options.transferLeadership();
-    if (step.kind === "change") this.begin(step, replica);
+    if (step.kind === "change") {
+      onBegun();
+      this.begin(step, replica);
+    }
     if (step.kind !== "answer") return null;
     if (step.record === undefined) return step.state;
     // The proposal is idempotent, so an unknown outcome can be reported as retryable.

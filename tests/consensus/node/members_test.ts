@@ -318,6 +318,15 @@ Deno.test("a command that waits for a learner does not block its removal", async
   await members.cluster.settle(adding);
 });
 
+Deno.test("a removal that has begun is never reported as having failed", async () => {
+  const members = await started();
+  const [leaving, slow] = members.cluster.nodes.filter((node) => node !== members.leader);
+  const removal = members.begin({ action: "remove", name: leaving.id }).catch(toTrilogError);
+  await members.cluster.until("it begins", () => !isMembershipStable(members.replica.status()));
+  slow.process.pause();
+  assertEquals((await members.cluster.settle(removal)).code, "outcome_unknown");
+});
+
 Deno.test("a voter that is busy for a second does not have a removal refused", async () => {
   const members = await started();
   const [leaving, busy] = members.cluster.nodes.filter((node) => node !== members.leader);
