@@ -474,8 +474,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "added-partition-starts-at-its-end",
     file: "lib/queue/coordinator/work_groups/group_registration.ts",
-    find: "hasStartedOn(group, topic)\n        ?",
-    put: "false ?",
+    find: 'hasStarted ? "earliest"',
+    put: 'false ? "earliest"',
     breaks: "A share group skips the first messages of an added partition.",
     killers: ["tests/queue/work_groups/added_partitions_test.ts"],
   },

@@ -94,7 +94,7 @@ async function awaitEnd(
   // A server that is stopping gives its requests only two seconds.
   const stopping = new AbortController();
   const timer = every(queue.clock, CHECK_MS, () => {
-    if (exchange.isServerStopping() || !isAuthorized(exchange)) stopping.abort();
+    if (exchange.isServerStopping()) stopping.abort();
   });
   try {
     const signal = AbortSignal.any([exchange.signal, stopping.signal]);
@@ -110,15 +110,6 @@ async function awaitEnd(
     return await reader.read();
   } finally {
     timer.cancel();
-  }
-}
-
-function isAuthorized(exchange: Exchange): boolean {
-  try {
-    exchange.reauthorize();
-    return true;
-  } catch {
-    return false;
   }
 }
 

@@ -195,6 +195,7 @@ export class HttpRouter {
       const message = "Cannot determine the outcome of the request: it timed out";
       reject(new TrilogError("outcome_unknown", message));
     });
+    const poll = route.extraMs && admission.access.watch({ request, authorize: reauthorize });
     try {
       const exchange = {
         headers: request.headers,
@@ -203,7 +204,7 @@ export class HttpRouter {
         reauthorize,
         managers: delegated(managers, login, request.from),
         parameters,
-        signal: AbortSignal.any([request.signal, timeout.signal]),
+        signal: AbortSignal.any([request.signal, timeout.signal, ...poll ? [poll.signal] : []]),
         isServerStopping: request.isServerStopping ?? (() => false),
         mayReadLog: (topic: string) => admission.access.mayReadLog(principal, topic),
         may: (permission: "inspect" | "consume" | "produce", topic: string) =>
@@ -217,7 +218,10 @@ export class HttpRouter {
       return result.parts === undefined
         ? result
         : { ...result, parts: keptAlive(clock, whileAuthorized(reauthorize, result.parts)) };
+    } catch (thrown) {
+      throw (toTrilogError(thrown).code === "cancelled" && poll?.revocation) || thrown;
     } finally {
+      poll?.close();
       timer.cancel();
     }
   }

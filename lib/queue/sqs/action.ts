@@ -5,6 +5,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import type { Permission, Principal } from "../access/access.ts";
+import type { PollSignal } from "../access/poll_signal.ts";
 import type { ManagerRequests } from "../access/delegation.ts";
 import type { Client } from "../client/client.ts";
 import type { ActionName, SHAPES, ValueOf } from "./shapes.ts";
@@ -26,6 +27,8 @@ export type Output<Name extends ActionName> = (typeof SHAPES)[Name]["output"] ex
   : ValueOf<(typeof SHAPES)[Name]["output"]>;
 
 export interface ActionContext {
+  /** Returns the signal for a long poll that needs a permission. */
+  watch(permission: Permission, topic: string): PollSignal;
   /**
    * The server's own client, which has all permissions. It is the same object for all requests, so
    * it can be the key of caches.

@@ -116,6 +116,10 @@ export class SqsService {
     const login = new AuthenticatedLogin(access, principal);
     const { from, signal, isServerStopping = () => false } = request;
     const region = signature?.region ?? "";
+    const authorize: ActionContext["authorize"] = (permission, topic) => {
+      if (!login.isValid) throw requestError("unauthorized", "its key is no longer valid");
+      access.authorize(principal, permission, topic);
+    };
     return {
       client,
       clock,
@@ -130,10 +134,9 @@ export class SqsService {
       traceHeader: request.headers["x-amzn-trace-id"],
       signal,
       isServerStopping,
-      authorize(permission, topic) {
-        if (!login.isValid) throw requestError("unauthorized", "its key is no longer valid");
-        access.authorize(principal, permission, topic);
-      },
+      authorize,
+      watch: (permission, topic) =>
+        access.watch({ request, authorize: () => authorize(permission, topic) }),
       allows: (permission, topic) => login.isValid && access.allows(principal, permission, topic),
     };
   }

@@ -20,7 +20,6 @@ import {
   type saveJobsMethod,
   saveOffsetsMethod,
 } from "../../protocol/mod.ts";
-import type { QueueGroupGuard } from "../sqs_queues/queue_group_guard.ts";
 import type { TransactionOptions } from "./transaction_service.ts";
 import {
   noSuchPartition,
@@ -31,16 +30,14 @@ import {
 } from "./work_service.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import { closedTopicNamed } from "./step_backup_service.ts";
-import { type GroupChangeLock, WorkPermissions } from "./work_permissions.ts";
+import type { CoordinatorCommand } from "../commands.ts";
+import type { Authorize } from "../work_groups/group_changes.ts";
+import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
 
 export interface BackupServiceOptions
-  extends Pick<TransactionOptions, "access" | "queue" | "handle" | "transactionCoordinatorOf"> {
-  readonly queueGroups: QueueGroupGuard;
-  readonly changeLock: GroupChangeLock;
+  extends JobServiceOptions, Pick<TransactionOptions, "transactionCoordinatorOf"> {
   /** Resolves when the coordinator has loaded its consumer groups. */
   readonly loadGroups: (coordinatorPartition: CoordinatorPartition) => Promise<unknown>;
-  /** Notifies the work group coordinator that it now has a group. */
-  readonly wake: (coordinatorPartition: CoordinatorPartition) => Promise<void>;
 }
 
 /**
@@ -76,21 +73,19 @@ export function serveCoordinatorBackups(options: BackupServiceOptions): void {
     await coordinatorPartition.replica.readBarrier();
     return offsetsPage(coordinatorPartition.machine, request);
   });
-  handle(restoreJobsMethod, async (coordinatorPartition, request, call) => {
-    access.authorize(call.principal, "admin", request.page?.topic ?? CLUSTER);
-    await options.queueGroups.requireToChange(call.principal, request.group);
-    await transactionCoordinatorOf(coordinatorPartition);
-    await options.changeLock.run(request.group, () => {
-      const group = coordinatorPartition.machine.group(request.group);
-      const permissions = new WorkPermissions(access, call.principal, group);
-      for (const { deadLetters, outcomes } of [(group ?? request).settings, request.settings]) {
+  groupHandler(options)(restoreJobsMethod, async (group, request) => {
+    const { partition: { machine }, call: { principal } } = group;
+    const authorize = await group.authorizeChange((permissions) => {
+      access.authorize(principal, "admin", request.page?.topic ?? CLUSTER);
+      const stored = machine.group(group.name) ?? request;
+      for (const { deadLetters, outcomes } of [stored.settings, request.settings]) {
         permissions.requireDeadLetters(deadLetters);
         permissions.requireDeadLetters(outcomes);
       }
       permissions.requireToAdd(request.page === null ? [] : [request.page.topic]);
-      return restoreJobs(coordinatorPartition, options.queue, request);
     });
-    await options.wake(coordinatorPartition);
+    await restoreJobs(group, authorize, options.queue, request);
+    group.coordinator.wake();
     return {};
   });
 }
@@ -161,31 +156,31 @@ export function omitsResults(
 }
 
 async function restoreJobs(
-  coordinatorPartition: CoordinatorPartition,
+  { partition, coordinator }: GroupCall,
+  authorize: Authorize,
   queue: Client,
   { group, settings, page }: RequestOf<typeof restoreJobsMethod>,
 ): Promise<void> {
-  const { machine } = coordinatorPartition;
+  const { machine } = partition;
   const refusal = (reason: string) =>
     new TrilogError("invalid_argument", `Cannot restore the jobs of ${group}: ${reason}`);
-  // The settings are overwritten if the group has no partitions yet. A worker that connected before
-  // the restore may have created such a group with default settings.
-  if (machine.sharePartitionsOf(group).length === 0) {
-    await coordinatorPartition.changeGroup({ kind: "set_group", group, settings });
-  }
-  if (page === null) return;
+  const commit = (commands: readonly CoordinatorCommand[]) =>
+    coordinator.changes.change(group, authorize, () =>
+      // The settings are overwritten if the group has no partitions yet. A worker that connected
+      // before the restore may have created such a group with default settings.
+      machine.sharePartitionsOf(group).length === 0
+        ? [{ kind: "set_group", group, settings }, ...commands]
+        : commands);
+  if (page === null) return void await commit([]);
   const end = endOfSavedSharePartition(page);
   if (!Number.isSafeInteger(end)) throw refusal("there are too many jobs");
   const raftGroupId = await currentPartitionId(queue, page.topic, page.partition);
   // The jobs must accept no signal before their records have arrived.
   const topic = settings.steps ? await closedTopicNamed(queue, page.topic) : null;
-  if (topic) await coordinatorPartition.changeGroup({ kind: "restore_steps", topic, page: null });
-  await coordinatorPartition.changeGroup({
-    kind: "restore_jobs",
-    group,
-    raftGroupId,
-    page: withLogTimes(page, coordinatorPartition),
-  });
+  await commit([
+    ...topic ? [{ kind: "restore_steps", topic, page: null } as const] : [],
+    { kind: "restore_jobs", group, raftGroupId, page: withLogTimes(page, partition) },
+  ]);
   if ((machine.group(group)?.sharePartitions.get(raftGroupId)?.table.next ?? -1) >= end) return;
   const reason = `the group's state in ${page.topic}/${page.partition} does not match the backup`;
   throw refusal(reason);

@@ -21,6 +21,7 @@ import { type EndedTransaction, groupRequestMethod, type Method } from "../../pr
 import { type AllowedCallers, serve } from "../../protocol/calls.ts";
 import { serveCoordinatorBackups } from "./backup_service.ts";
 import { followAllTopics } from "./added_partitions.ts";
+import type { JobServiceOptions } from "./group_call.ts";
 import { serveJobs } from "./job_service.ts";
 import { SentMessages } from "./sent_messages.ts";
 import { serveStepBackups } from "./step_backup_service.ts";
@@ -28,7 +29,6 @@ import { serveSteps } from "./step_service.ts";
 import { serveTransactions } from "./transaction_service.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import { QueueGroupGuard } from "../sqs_queues/queue_group_guard.ts";
-import { GroupChangeLock } from "./work_permissions.ts";
 import { CommittedOffsetService } from "./committed_offset_service.ts";
 import { coordinatorFamilies } from "./coordinator_metrics.ts";
 import { type CoordinatorServiceOptions, Leaderships } from "./leaderships.ts";
@@ -48,8 +48,6 @@ export class CoordinatorService {
   private readonly sqs: SqsService;
   private readonly queueGroups: QueueGroupGuard;
   private readonly sentMessages: SentMessages;
-  private readonly changeLock: GroupChangeLock;
-  private usersVersion = 0;
 
   constructor(private readonly options: CoordinatorServiceOptions) {
     const leaderships = this.leaderships = new Leaderships(options);
@@ -58,7 +56,6 @@ export class CoordinatorService {
     this.jobMetrics = new JobMetrics(options.clock);
     this.queueGroups = new QueueGroupGuard(options);
     this.sentMessages = new SentMessages(options);
-    this.changeLock = new GroupChangeLock(options.access);
     this.sqs = new SqsService({
       ...options,
       handle: this.handle.bind(this),
@@ -81,7 +78,6 @@ export class CoordinatorService {
       );
     });
     this.offsets.serve();
-    this.serveBackups();
     serveSchedules({
       ...this.options,
       handle: this.handle.bind(this),
@@ -92,13 +88,13 @@ export class CoordinatorService {
       ...this.options,
       queueGroups: this.queueGroups,
       sentMessages: this.sentMessages,
-      changeLock: this.changeLock,
       handle: this.handle.bind(this),
       coordinatorOf: (partition: CoordinatorPartition) => this.leaderships.coordinator(partition),
     };
     new WorkGroupService(jobOptions).serve();
     serveJobs(jobOptions);
     serveSteps(jobOptions);
+    this.serveBackups(jobOptions);
     serveStepBackups(jobOptions);
     serveTransactions({
       access,
@@ -114,18 +110,13 @@ export class CoordinatorService {
     });
   }
 
-  private serveBackups(): void {
+  private serveBackups(jobOptions: JobServiceOptions): void {
     serveCoordinatorBackups({
-      ...this.options,
-      queueGroups: this.queueGroups,
-      changeLock: this.changeLock,
-      handle: this.handle.bind(this),
+      ...jobOptions,
       transactionCoordinatorOf: async (coordinatorPartition) =>
         (await this.leaderships.leadership(coordinatorPartition)).transactions,
       loadGroups: async (coordinatorPartition) =>
         await (await this.leaderships.leadership(coordinatorPartition)).groupCoordinator.ready(),
-      wake: async (coordinatorPartition) =>
-        (await this.leaderships.coordinator(coordinatorPartition)).wake(),
     });
   }
 
@@ -167,7 +158,6 @@ export class CoordinatorService {
     for (const [coordinatorPartition, { work }] of this.leaderships.all) {
       if (work !== null) this.sqs.step(coordinatorPartition, work);
     }
-    this.followUsers();
     this.jobMetrics.observe(() =>
       this.leaderships.all.keys().flatMap(({ machine }) => machine.list())
     );
@@ -179,16 +169,6 @@ export class CoordinatorService {
       }
       // This fails if the replica loses the leadership meanwhile, which is harmless.
       this.leaderships.leadership(coordinatorPartition).catch(() => {});
-    }
-  }
-
-  /** Makes the requests that wait for jobs or results check their login and permissions again. */
-  private followUsers(): void {
-    if (this.usersVersion === this.options.access.version) return;
-    this.usersVersion = this.options.access.version;
-    for (const { work } of this.leaderships.all.values()) {
-      work?.results.waiters.wakeAll();
-      work?.queues.endCancelledRequests();
     }
   }
 

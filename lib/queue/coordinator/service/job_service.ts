@@ -3,7 +3,6 @@
  * settings, and read and back up the errors and results of its jobs.
  */
 
-import type { Clock } from "../../../base/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import {
   EARLY_DELIVERY_LEVEL,
@@ -12,24 +11,18 @@ import {
   JOB_STEPS_LEVEL,
 } from "../../../base/levels.ts";
 import { resolvesWithin } from "../../../base/retry.ts";
-import type { Call } from "../../../consensus/net/rpc.ts";
-import type { PartitionRequest } from "../../client/connection/access.ts";
 import { formatJobAddress } from "../../client/jobs/job_address.ts";
-import { requireLogin } from "../../protocol/calls.ts";
 import {
   changeJobsMethod,
   type ConfigureRequest,
   configureWorkMethod,
   getJobMethod,
   type JobPosition,
-  type JobQuery,
   jobStatisticsMethod,
   jobStatusMethod,
   listJobsMethod,
   listResultsMethod,
   MAX_CHANGED_JOBS,
-  type Method,
-  noSuchWorkGroup,
   pauseWorkMethod,
   type RequestOf,
   restoreFailuresMethod,
@@ -41,132 +34,32 @@ import {
   selectJobsWithoutErrorsMethod,
 } from "../../protocol/mod.ts";
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
-import type { SharePartition } from "../machine.ts";
-import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
 import { failurePage, requireValidPage } from "../work_groups/failures/failure_records.ts";
 import {
   applyAction,
-  currentSharePartitions,
   describeJob,
   listJobs,
-  type SearchContext,
   selectJobs,
   selectJobsWithoutErrors,
 } from "../work_groups/job_search.ts";
-import type { QueueGroupGuard } from "../sqs_queues/queue_group_guard.ts";
-import { listResults, type StatusContext } from "../work_groups/results/job_status.ts";
+import { listResults } from "../work_groups/results/job_status.ts";
 import { awaitStatus } from "./job_status_service.ts";
 import { restorableResults, savedIds, savedResults } from "./result_backup_service.ts";
 import { followTopic } from "./added_partitions.ts";
-import type { CoordinatorPartition } from "./coordinator_partition.ts";
-import type { TransactionOptions } from "./transaction_service.ts";
-import { type GroupChangeLock, WorkPermissions } from "./work_permissions.ts";
+import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
 import { noSuchPartition } from "./work_service.ts";
-import type { ServerLimits } from "../../../base/server_limits.ts";
 
 const REFRESH_MS = 1_000;
-
-export interface JobServiceOptions extends Pick<TransactionOptions, "access" | "queue" | "handle"> {
-  readonly clock: Clock;
-  readonly limits: ServerLimits;
-  /** Returns the cluster's feature level, or null if it is not known yet. */
-  readonly clusterLevel: () => number | null;
-  readonly queueGroups: QueueGroupGuard;
-  readonly changeLock: GroupChangeLock;
-  readonly coordinatorOf: (partition: CoordinatorPartition) => Promise<WorkGroupCoordinator>;
-}
-
-/** One request about a work group. */
-export class GroupCall {
-  constructor(
-    private readonly options: JobServiceOptions,
-    readonly partition: CoordinatorPartition,
-    readonly coordinator: WorkGroupCoordinator,
-    readonly name: string,
-    readonly call: Call,
-  ) {}
-
-  get permissions(): WorkPermissions {
-    const group = this.partition.machine.group(this.name);
-    return new WorkPermissions(this.options.access, this.call.principal, group);
-  }
-
-  /**
-   * Returns the group as it is now. Throws unless it exists and the caller may read its
-   * jobs. It must be called again after a wait, because the group may have gained a topic.
-   */
-  current(): StatusContext {
-    const context = this.context();
-    this.permissions.requireToRead();
-    return context;
-  }
-
-  /** Like {@link current}, for a caller that checks another permission. */
-  context(): StatusContext {
-    const { machine, replica } = this.partition;
-    const group = machine.group(this.name);
-    if (group === undefined) throw noSuchWorkGroup(this.name);
-    return {
-      ...{ group, failures: machine.failures, results: machine.results.of(this.name) },
-      ...{ nowMs: replica.logTimeMs(), time: replica.time, trustedMs: replica.time.trustedMs() },
-      timeSteps: replica.time.clusterSteps,
-      maySeeIds: (topic) => this.options.access.allows(this.call.principal, "consume", topic),
-      progressOf: (sharePartition, offset) =>
-        this.coordinator.results.progressOf(sharePartition, offset),
-    };
-  }
-
-  /** Throws unless the group exists and the caller may consume all of its topics. */
-  requireToConsume(): void {
-    if (this.partition.machine.group(this.name) === undefined) throw noSuchWorkGroup(this.name);
-    this.permissions.requireAllTopics();
-  }
-
-  sharePartition({ topic, partition }: Omit<JobPosition, "offset">): SharePartition | undefined {
-    return currentSharePartitions(this.current().group).find((one) =>
-      one.topic === topic && one.partition === partition
-    );
-  }
-
-  /**
-   * Returns the group. Before the first page of a query that could match new jobs, it waits for the
-   * coordinator to scan the group's partitions for such jobs.
-   */
-  async scanned({ state, error, after }: JobQuery): Promise<SearchContext> {
-    this.current();
-    const mayMatchNewJobs = error === null && state !== "dead" && state !== "running";
-    if (mayMatchNewJobs && after === null) await this.coordinator.catchUp(this.name);
-    return this.current();
-  }
-}
-
-/** Returns a function that registers the handler of a method about one group. */
-export function groupHandler(options: JobServiceOptions) {
-  return <Request extends PartitionRequest & { readonly group: string }, Reply>(
-    method: Method<Request, Reply>,
-    run: (group: GroupCall, request: Request) => Reply | Promise<Reply>,
-  ) =>
-    options.handle(method, async (partition, request, call) => {
-      const coordinator = await options.coordinatorOf(partition);
-      const { since, act } = method.later!;
-      requireClusterLevel(partition, options.clusterLevel(), since, act);
-      return await run(
-        new GroupCall(options, partition, coordinator, request.group, call),
-        request,
-      );
-    });
-}
 
 function serveResults(options: JobServiceOptions): void {
   const handle = groupHandler(options);
   handle(jobStatusMethod, (group, request) => {
-    const { coordinator, call: { signal, principal } } = group;
-    const current = () => {
-      requireLogin(group.call);
-      return group.current();
-    };
+    const { coordinator, call: { principal } } = group;
+    const poll = group.watch((permissions) => permissions.requireToRead());
+    const current = () => group.current();
     const mayRead = (topic: string) => options.access.allows(principal, "inspect", topic);
-    return awaitStatus({ ...options, coordinator, signal, current, mayRead }, request);
+    return awaitStatus({ ...options, coordinator, signal: poll.signal, current, mayRead }, request)
+      .finally(() => poll.close());
   });
   handle(listResultsMethod, (group, request) => {
     const limit = Math.max(1, Math.min(request.limit, options.limits.listedJobs));
@@ -188,11 +81,11 @@ function serveResults(options: JobServiceOptions): void {
     return savedIds(group.current(), request);
   });
   handle(restoreResultsMethod, async (group, request) => {
-    for (const { topic } of group.partition.machine.sharePartitionsOf(group.name)) {
-      options.access.authorize(group.call.principal, "admin", topic);
-    }
-    const page = restorableResults(group.current(), request.page);
-    await group.partition.changeGroup({ kind: "restore_results", group: group.name, page });
+    const authorize = group.checkOf((permissions) => permissions.requireToAdminister());
+    await group.coordinator.changes.change(group.name, authorize, () => {
+      const page = restorableResults(group.current(), request.page);
+      return [{ kind: "restore_results", group: group.name, page }];
+    });
     return {};
   });
 }
@@ -219,21 +112,21 @@ export function serveJobs(options: JobServiceOptions): void {
   );
   handle(changeJobsMethod, changeJobs);
   handle(configureWorkMethod, async (group, request) => {
-    await options.queueGroups.requireToChange(group.call.principal, group.name);
+    const authorize = await group.authorizeChange((permissions) =>
+      permissions.requireToConfigure(request)
+    );
     const { coordinator } = group;
     if (request.topics.length > 0) await tryToRefreshTopics(options);
-    await options.changeLock.run(group.name, () => {
-      group.permissions.requireToConfigure(request);
-      return coordinator.registration.configure(atClusterLevel(options, group, request));
-    });
+    await coordinator.registration.configure(atClusterLevel(options, group, request), authorize);
     coordinator.wake();
     return {};
   });
   handle(pauseWorkMethod, async (group, { isPaused }) => {
-    await options.queueGroups.requireToChange(group.call.principal, group.name);
-    group.requireToConsume();
-    group.permissions.requireOwnership();
-    await group.coordinator.registration.setPaused(group.name, isPaused);
+    const authorize = await group.authorizeChange((permissions) => {
+      group.requireToConsume();
+      permissions.requireOwnership();
+    });
+    await group.coordinator.registration.setPaused(group.name, isPaused, authorize);
     return {};
   });
   handle(saveFailuresMethod, (group, request) => {
@@ -243,14 +136,22 @@ export function serveJobs(options: JobServiceOptions): void {
     return failurePage(group.current().failures, sharePartition, request.from);
   });
   handle(restoreFailuresMethod, async (group, request) => {
-    options.access.authorize(group.call.principal, "admin", request.topic);
-    requireValidPage(request.page);
-    const sharePartition = group.partition.machine.sharePartitionsOf(group.name).findLast((one) =>
-      one.topic === request.topic && one.partition === request.partition
+    const { name, partition: { machine }, call: { principal } } = group;
+    const authorize = group.checkOf(() =>
+      options.access.authorize(principal, "admin", request.topic)
     );
-    if (!sharePartition) throw noSuchPartition(`restore the errors of ${group.name}`, request);
-    const command = { sharePartition: sharePartition.number, page: request.page };
-    await group.partition.changeGroup({ kind: "restore_failures", ...command });
+    await group.coordinator.changes.change(name, authorize, () => {
+      requireValidPage(request.page);
+      const sharePartition = machine.sharePartitionsOf(name).findLast((one) =>
+        one.topic === request.topic && one.partition === request.partition
+      );
+      if (!sharePartition) throw noSuchPartition(`restore the errors of ${name}`, request);
+      return [{
+        kind: "restore_failures",
+        sharePartition: sharePartition.number,
+        page: request.page,
+      }];
+    });
     return {};
   });
 }
@@ -339,12 +240,9 @@ async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobs
   }
   const hold = coordinator.early.briefEndOfHold(name, `${request.action} jobs`);
   if (hold !== null) await hold;
-  // The group may have gained a topic during the wait.
-  group.requireToConsume();
   let counts = { changed: 0, refused: 0 };
   await coordinator.changeInRound((changes) => {
-    const current = machine.group(name);
-    if (current) counts = applyAction(current, request, replica.logTimeMs(), changes);
-  });
+    counts = applyAction(machine.group(name)!, request, replica.logTimeMs(), changes);
+  }, group.checkOf(() => group.requireToConsume()));
   return counts;
 }

@@ -21,7 +21,7 @@ import type { ClosedTopic } from "../work_groups/outbox/withheld_pages.ts";
 import { problemOfPage, withTimes } from "../work_groups/steps/saved_steps.ts";
 import { hasSteps, ownerOf } from "../work_groups/steps/step_context.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
-import type { JobServiceOptions } from "./job_service.ts";
+import type { JobServiceOptions } from "./group_call.ts";
 
 export function serveStepBackups(options: JobServiceOptions): void {
   const { access, handle, coordinatorOf } = options;

@@ -31,7 +31,7 @@ import type { ChildOrigin } from "../work_groups/steps/step_batch.ts";
 import { ownerOf } from "../work_groups/steps/step_context.ts";
 import { actionOf, FENCED, refused } from "../work_groups/steps/step_tracker.ts";
 import { timelinePage } from "../work_groups/steps/step_views.ts";
-import { type GroupCall, groupHandler, type JobServiceOptions } from "./job_service.ts";
+import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
 import { locateJob } from "./job_status_service.ts";
 import { QueueMessages } from "./queue_messages.ts";
 import { relevantNotices } from "./relevant_notices.ts";

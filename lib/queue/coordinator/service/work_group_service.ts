@@ -4,9 +4,9 @@
  */
 
 import type { Logger } from "../../../base/logger.ts";
-import type { Call } from "../../../consensus/net/rpc.ts";
+import { CLUSTER } from "../../access/access.ts";
+import { type GroupCall, groupHandler } from "./group_call.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
-import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
 import { hasSteps } from "../work_groups/steps/step_context.ts";
 import {
   deadJobsMethod,
@@ -19,32 +19,26 @@ import {
   listJobCountsMethod,
   listWorkMethod,
   type Method,
-  noSuchWorkGroup,
   type RequestOf,
   resetWorkMethod,
   restoreSharePartitionMethod,
   saveJobsMethod,
   saveSharePartitionMethod,
   traceJobMethod,
-  UNCHANGED_SETTINGS,
   workMethod,
   type WorkRequest,
   type WorkResponse,
 } from "../../protocol/mod.ts";
-import { hasLoginEnded } from "../../protocol/calls.ts";
-import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import { jobsPage, omitsResults } from "./backup_service.ts";
 import { type StepServiceOptions } from "./step_service.ts";
 import {
   describeWorkGroup,
-  restoreSharePartition,
+  restoredSharePartition,
   saveSharePartition,
   traceJob,
 } from "./work_service.ts";
 import { countJobs, listJobCounts } from "./job_count_service.ts";
-import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import { withSpaceForReports } from "./step_space.ts";
-import { WorkPermissions } from "./work_permissions.ts";
 
 export interface WorkGroupServiceOptions extends StepServiceOptions {
   readonly logger: Logger;
@@ -56,49 +50,50 @@ export class WorkGroupService {
   serve(): void {
     this.serveWork();
     this.serveJobCounts();
-    this.handleGroup(
-      saveJobsMethod,
-      (coordinatorPartition, _, request, call) => {
-        const page = jobsPage(coordinatorPartition, request);
-        if (omitsResults(coordinatorPartition, request, page, call)) {
-          const fields = { group: request.group, from: call.from };
-          this.options.logger.warn(
-            "the backup command of an earlier release omits results",
-            fields,
-          );
-        }
-        return page;
-      },
-    );
+    this.serveWorkPositions();
+    this.handleGroup(saveJobsMethod, ({ partition, call }, request) => {
+      const page = jobsPage(partition, request);
+      if (omitsResults(partition, request, page, call)) {
+        const fields = { group: request.group, from: call.from };
+        this.options.logger.warn("the backup command of an earlier release omits results", fields);
+      }
+      return page;
+    });
   }
 
   private serveWork(): void {
     const { access } = this.options;
-    this.options.handle(
-      workMethod,
-      (coordinatorPartition, request, call) => this.work(coordinatorPartition, request, call),
+    const handle = groupHandler(this.options);
+    for (const method of [workMethod, identifiedWorkMethod]) {
+      handle(method, (group, request) => this.work(group, request));
+    }
+    this.handleGroup(
+      describeWorkMethod,
+      ({ partition, coordinator, name, permissions }) =>
+        describeWorkGroup(
+          this.options.clock,
+          partition,
+          coordinator,
+          name,
+          permissions.mayConsumeAll(),
+        ),
+      "inspect",
     );
-    this.options.handle(identifiedWorkMethod, (partition, request, call) => {
-      const { since, act } = identifiedWorkMethod.later!;
-      requireClusterLevel(partition, this.options.clusterLevel(), since, act);
-      return this.work(partition, request, call);
+    this.handleGroup(
+      traceJobMethod,
+      ({ partition, coordinator }, request) => traceJob(partition, coordinator, request),
+    );
+    this.handleGroup(deadJobsMethod, async (group, { act: action }) => {
+      const authorize = group.checkOf(() => group.requireToConsume());
+      return { jobs: await group.coordinator.resolveDead(group.name, action, authorize) };
     });
-    this.handleGroup(describeWorkMethod, (partition, coordinator, { group }, call) => {
-      const showsIds = this.permissions(partition, group, call).mayConsumeAll();
-      return describeWorkGroup(this.options.clock, partition, coordinator, group, showsIds);
-    }, "inspect");
-    this.handleGroup(traceJobMethod, traceJob);
-    this.handleGroup(deadJobsMethod, async (_, coordinator, { group, act: action }) => ({
-      jobs: await coordinator.resolveDead(group, action),
-    }));
-    this.options.handle(deleteWorkMethod, async (coordinatorPartition, { group }, call) => {
-      await this.options.queueGroups.requireToChange(call.principal, group);
-      const coordinator = await this.options.coordinatorOf(coordinatorPartition);
-      return await this.options.changeLock.run(group, async () => {
-        if (coordinatorPartition.machine.group(group) === undefined) return { existed: false };
-        this.permissions(coordinatorPartition, group, call).requireOwnership();
-        return { existed: await coordinator.delete(group, call.deadlineMs) };
+    handle(deleteWorkMethod, async (group) => {
+      const { name, partition: { machine }, coordinator, call } = group;
+      const authorize = await group.authorizeChange((permissions) => {
+        if (machine.group(name) !== undefined) permissions.requireOwnership();
       });
+      if (machine.group(name) === undefined) return { existed: false };
+      return { existed: await coordinator.delete(name, call.deadlineMs, authorize) };
     });
     this.options.handle(flushDeadLettersMethod, async (coordinatorPartition, { topic }) => {
       const { deadLetters } = await this.options.coordinatorOf(coordinatorPartition);
@@ -108,7 +103,6 @@ export class WorkGroupService {
         .filter((sharePartition) => sharePartition.topic === topic);
       return { unsent: await deadLetters.flush(sharePartitions) };
     }, "peers");
-    this.serveWorkPositions();
     this.options.handle(listWorkMethod, async (coordinatorPartition, _, call) => {
       const coordinator = await this.options.coordinatorOf(coordinatorPartition);
       const groups = coordinatorPartition.machine.list().map(({ name, sharePartitions }) => ({
@@ -124,14 +118,14 @@ export class WorkGroupService {
 
   private serveJobCounts(): void {
     const { access, clusterLevel } = this.options;
-    this.handleGroup(jobCountsMethod, async (partition, coordinator, { group }, call) => {
-      const counts = await countJobs({ partition, coordinator, clusterLevel }, group);
+    this.handleGroup(jobCountsMethod, async ({ partition, coordinator, name, permissions }) => {
+      const counts = await countJobs({ partition, coordinator, clusterLevel }, name);
       // The group may have gained a topic during the wait for its scan.
-      this.permissions(partition, group, call).requireToRead();
+      permissions.requireToRead();
       return counts;
     }, "inspect");
-    this.handleGroup(deadLetterLagMethod, (_, { deadLetters }, { group }) => ({
-      partitions: deadLetters.lagOf(group),
+    this.handleGroup(deadLetterLagMethod, ({ coordinator: { deadLetters }, name }) => ({
+      partitions: deadLetters.lagOf(name),
     }), "inspect");
     this.options.handle(listJobCountsMethod, async (partition, _, { principal }) => {
       const coordinator = await this.options.coordinatorOf(partition);
@@ -142,52 +136,46 @@ export class WorkGroupService {
 
   /** Serves the methods that reset, save and restore share partitions. */
   private serveWorkPositions(): void {
-    const { access, queue } = this.options;
-    this.handleGroup(resetWorkMethod, async (coordinatorPartition, coordinator, request, call) => {
-      await this.options.queueGroups.requireToChange(call.principal, request.group);
-      await this.options.changeLock.run(
-        request.group,
-        () => this.resetWork(coordinatorPartition, coordinator, request, call),
-      );
-      return {};
-    });
+    this.handleGroup(resetWorkMethod, (group, request) => this.resetWork(group, request));
     this.handleGroup(
       saveSharePartitionMethod,
-      (coordinatorPartition, _, request) => saveSharePartition(coordinatorPartition, request),
+      ({ partition }, request) => saveSharePartition(partition, request),
     );
-    this.options.handle(
+    groupHandler(this.options)(
       restoreSharePartitionMethod,
-      async (coordinatorPartition, request, call) => {
-        const { sharePartition, settings: { deadLetters } } = request;
-        await this.options.queueGroups.requireToChange(call.principal, request.group);
-        access.authorize(call.principal, "consume", sharePartition?.topic ?? "*");
-        for (const topic of [deadLetters, request.settings.outcomes]) {
-          if (topic) access.authorize(call.principal, "produce", topic);
-        }
-        const coordinator = await this.options.coordinatorOf(coordinatorPartition);
-        await this.options.changeLock.run(request.group, () => {
-          this.permissions(coordinatorPartition, request.group, call).requireToAdd(
-            sharePartition === null ? [] : [sharePartition.topic],
-          );
-          return restoreSharePartition(coordinatorPartition, queue, request);
+      async (group, { sharePartition, settings }) => {
+        const { name, partition, coordinator } = group;
+        const authorize = await group.authorizeChange((permissions) => {
+          permissions.requireConsume([sharePartition?.topic ?? CLUSTER]);
+          permissions.requireDeadLetters(settings.deadLetters);
+          permissions.requireDeadLetters(settings.outcomes);
+          permissions.requireToAdd(sharePartition === null ? [] : [sharePartition.topic]);
         });
+        const commands = sharePartition === null
+          ? []
+          : [await restoredSharePartition(partition, this.options.queue, name, sharePartition)];
+        await coordinator.changes.change(
+          name,
+          authorize,
+          () =>
+            partition.machine.group(name)
+              ? commands
+              : [{ kind: "set_group", group: name, settings }, ...commands],
+        );
         coordinator.wake();
         return {};
       },
     );
   }
 
-  private async resetWork(
-    coordinatorPartition: CoordinatorPartition,
-    coordinator: WorkGroupCoordinator,
-    { group, partitionRefs }: RequestOf<typeof resetWorkMethod>,
-    call: Call,
-  ): Promise<void> {
-    const permissions = this.permissions(coordinatorPartition, group, call);
-    permissions.requireAllTopics();
-    permissions.requireConsume(partitionRefs.map(({ topic }) => topic));
+  private async resetWork(group: GroupCall, { partitionRefs }: RequestOf<typeof resetWorkMethod>) {
+    const { name, partition: { machine }, coordinator: { removals, changes }, call } = group;
     const restartedPartitions = partitionRefs.filter(({ offset }) => offset !== null);
-    permissions.requireToAdd(restartedPartitions.map(({ topic }) => topic));
+    const authorize = await group.authorizeChange((permissions) => {
+      group.requireToConsume();
+      permissions.requireConsume(partitionRefs.map(({ topic }) => topic));
+      permissions.requireToAdd(restartedPartitions.map(({ topic }) => topic));
+    });
     // The Raft group ids are verified because only the topic name was authorized. Otherwise a
     // request could name the id of another partition, and so delete the state of all groups in
     // that partition.
@@ -195,10 +183,15 @@ export class WorkGroupService {
       await this.options.queue.pinnedRoute(restarted.topic, restarted.partition, restarted);
     }
     const ids = new Set(partitionRefs.map(({ raftGroupId }) => raftGroupId));
-    const removed = coordinatorPartition.machine.sharePartitionsOf(group)
-      .filter(({ raftGroupId }) => ids.has(raftGroupId));
-    await coordinator.removals.prepareRemoval("reset", group, removed, call.deadlineMs);
-    await coordinatorPartition.changeGroup({ kind: "reset", group, partitionRefs });
+    const removed = machine.sharePartitionsOf(name).filter(({ raftGroupId }) =>
+      ids.has(raftGroupId)
+    );
+    await removals.prepareRemoval("reset", name, removed, call.deadlineMs);
+    await changes.change(name, authorize, () => {
+      removals.requireIdle("reset", name);
+      return [{ kind: "reset", group: name, partitionRefs }];
+    });
+    return {};
   }
 
   /**
@@ -207,80 +200,47 @@ export class WorkGroupService {
    */
   private handleGroup<Request extends PartitionRequest & { readonly group: string }, Reply>(
     method: Method<Request, Reply>,
-    run: (
-      coordinatorPartition: CoordinatorPartition,
-      workCoordinator: WorkGroupCoordinator,
-      request: Request,
-      call: Call,
-    ) => Reply | Promise<Reply>,
+    run: (group: GroupCall, request: Request) => Reply | Promise<Reply>,
     permission: "inspect" | "consume" = "consume",
   ): void {
-    this.options.handle(method, async (coordinatorPartition, request, call) => {
-      const coordinator = await this.options.coordinatorOf(coordinatorPartition);
-      if (coordinatorPartition.machine.group(request.group) === undefined) {
-        throw noSuchWorkGroup(request.group);
-      }
-      const permissions = this.permissions(coordinatorPartition, request.group, call);
-      if (permission === "inspect") permissions.requireToRead();
-      else permissions.requireAllTopics();
-      return await run(coordinatorPartition, coordinator, request, call);
+    groupHandler(this.options)(method, (group, request) => {
+      if (permission === "inspect") group.current();
+      else group.requireToConsume();
+      return run(group, request);
     });
   }
 
-  private permissions(
-    { machine }: CoordinatorPartition,
-    group: string,
-    call: Call,
-  ): WorkPermissions {
-    return new WorkPermissions(this.options.access, call.principal, machine.group(group));
-  }
-
-  /**
-   * Serves a worker's request. The request may wait for jobs, and the caller's permissions may be
-   * revoked during the wait.
-   */
-  private async work(
-    coordinatorPartition: CoordinatorPartition,
-    request: WorkRequest,
-    call: Call,
-  ): Promise<WorkResponse> {
-    const { access } = this.options;
-    const { group, topics } = request;
-    this.permissions(coordinatorPartition, group, call).requireConsume(topics);
-    if (this.options.queueGroups.concerns(call.principal, request)) {
-      const isChange = this.permissions(coordinatorPartition, group, call).isChangedBy(request);
-      await this.options.queueGroups.requireToWork(call.principal, request, isChange);
+  /** Serves a worker's request, which may change its group and may wait for jobs. */
+  private async work(group: GroupCall, request: WorkRequest): Promise<WorkResponse> {
+    const { partition, coordinator, permissions, call } = group;
+    const { queueGroups, sentMessages } = this.options;
+    const authorize = group.checkOf(() => permissions.requireToWork(request));
+    authorize();
+    if (queueGroups.concerns(call.principal, request)) {
+      await queueGroups.requireToWork(call.principal, request, permissions.isChangedBy(request));
     }
-    const coordinator = await this.options.coordinatorOf(coordinatorPartition);
-    const permissions = this.permissions(coordinatorPartition, group, call);
-    permissions.requireToWork(request);
-    if (access.required && permissions.isChangedBy(request)) {
-      await this.options.changeLock.run(group, () => {
-        this.permissions(coordinatorPartition, group, call).requireToWork(request);
-        return coordinator.registration.prepare(request);
-      });
-      request = { ...request, settings: UNCHANGED_SETTINGS };
-    }
-    const isRevoked = () =>
-      hasLoginEnded(call) ||
-      !topics.every((topic) => access.allows(call.principal, "consume", topic));
-    const isCancelled = () => (call.isAborted ?? call.signal.aborted) || isRevoked();
     const checked = request.results.some(({ completion }) => completion?.messages)
-      ? await this.options.sentMessages.checkedReports(
+      ? await sentMessages.checkedReports(
         call.principal,
         request,
-        hasSteps(coordinatorPartition.machine, group),
+        hasSteps(partition.machine, group.name),
       )
       : null;
     const accepted = checked?.request ?? request;
-    const serve = () => coordinator.work(accepted, call.from, isCancelled);
-    const response = await withSpaceForReports(coordinatorPartition, accepted, serve);
-    // The topics of the returned jobs are authorized too. A retry gets the original response, so a
-    // caller that sends the id of another user's worker could otherwise read that worker's jobs.
-    const otherTopics = response.jobs.map(({ topic }) => topic).filter((topic) =>
-      !topics.includes(topic)
+    const poll = group.watch(
+      () => permissions.requireConsume(request.topics),
+      () => coordinator.queues.endCancelledRequests(),
     );
-    permissions.requireConsume(otherTopics);
-    return checked?.refused ? { ...response, refused: checked.refused } : response;
+    try {
+      const serve = () => coordinator.work(accepted, call.from, () => poll.isAborted, authorize);
+      const response = await withSpaceForReports(partition, accepted, serve);
+      // The topics of the returned jobs are authorized too. A retry gets the original response, so a
+      // caller that sends the id of another user's worker could otherwise read that worker's jobs.
+      const topics = response.jobs.map(({ topic }) => topic);
+      permissions.requireConsume(topics.filter((topic) => !request.topics.includes(topic)));
+      return checked?.refused ? { ...response, refused: checked.refused } : response;
+    } finally {
+      poll.close();
+    }
   }
 }

@@ -3,7 +3,6 @@
  * check is about the topics that a group consumes and about its dead-letter topic.
  */
 
-import { KeyedMutex } from "../../../base/keyed_mutex.ts";
 import { type Access, CLUSTER, type Principal } from "../../access/access.ts";
 import { topicsOrAny } from "../../access/group_visibility.ts";
 import type { WorkGroup } from "../machine.ts";
@@ -11,15 +10,15 @@ import { mayChangeSettings } from "../work_groups/work_rules.ts";
 import type { ConfigureRequest, WorkRequest } from "../../protocol/mod.ts";
 
 /**
- * Checks the permissions of one caller for one group. Each method throws the same errors as
+ * Checks the permissions of one caller for a group as it is at the time of each check. Each method throws the same errors as
  * `Access.authorize`.
  */
 export class WorkPermissions {
-  /** `group` is undefined if the group does not exist yet. */
+  /** `groupNow` returns undefined if the group does not exist yet. */
   constructor(
     private readonly access: Access,
     private readonly principal: Principal,
-    private readonly group: WorkGroup | undefined,
+    private readonly groupNow: () => WorkGroup | undefined,
   ) {}
 
   /** Requires the permission to read the group, and the state, errors and results of its jobs. */
@@ -53,7 +52,7 @@ export class WorkPermissions {
    * permission for the dead-letter topic and for all current topics.
    */
   requireToAdd(topics: readonly string[]): void {
-    const { group } = this;
+    const group = this.groupNow();
     if (group === undefined) return;
     const current = this.topics;
     if (topics.every((topic) => current.includes(topic))) return;
@@ -67,13 +66,11 @@ export class WorkPermissions {
     if (topic) this.access.authorize(this.principal, "produce", topic);
   }
 
-  /**
-   * Checks the permissions that a worker's request needs in addition to those for its own topics.
-   */
   requireToWork(request: WorkRequest): void {
     // This runs for every request of every worker, and most callers are not restricted.
     if (this.access.allows(this.principal, "admin", CLUSTER)) return;
     const { topics, settings } = request;
+    this.requireConsume(topics);
     if (topics.length === 0) this.requireOwnership();
     if (changesSettings(request)) this.requireConsume(this.topics);
     this.requireDeadLetters(settings.deadLetters);
@@ -84,6 +81,10 @@ export class WorkPermissions {
   isChangedBy(request: WorkRequest): boolean {
     const current = this.topics;
     return changesSettings(request) || !request.topics.every((topic) => current.includes(topic));
+  }
+
+  requireToAdminister(): void {
+    for (const topic of this.topics) this.access.authorize(this.principal, "admin", topic);
   }
 
   mayConsumeAll(): boolean {
@@ -104,27 +105,11 @@ export class WorkPermissions {
   }
 
   private get topics(): string[] {
-    return [...new Set(this.group?.sharePartitions.values().map(({ topic }) => topic))];
+    return [...new Set(this.groupNow()?.sharePartitions.values().map(({ topic }) => topic))];
   }
 }
 
 function changesSettings(request: WorkRequest): boolean {
   return mayChangeSettings(request) &&
     Object.values(request.settings).some((value) => value !== null);
-}
-
-/**
- * Runs the deletion of a group and the changes of its topics and settings one at a time, each
- * together with its check. The permissions follow from those topics and settings. Two users could
- * otherwise both pass while the group is missing, and one would then receive the dead letters of
- * the other's topic.
- */
-export class GroupChangeLock {
-  private readonly mutex = new KeyedMutex<string>(Infinity);
-
-  constructor(private readonly access: Access) {}
-
-  run<T>(group: string, checkAndChange: () => Promise<T>): Promise<T> {
-    return this.access.required ? this.mutex.run(group, checkAndChange) : checkAndChange();
-  }
 }

@@ -9,6 +9,7 @@ import { TrilogError } from "../../../base/errors.ts";
 import { JOB_SCAN_LEVEL } from "../../../base/levels.ts";
 import type { Client } from "../../client/client.ts";
 import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
+import type { CoordinatorCommand } from "../commands.ts";
 import type { GroupMachine, SharePartition } from "../machine.ts";
 import type { MembershipState } from "../consumer_groups/membership_state.ts";
 import { topicPrefixOf } from "../consumer_groups/offset_store.ts";
@@ -201,22 +202,13 @@ export function withLogTimes<Saved extends SavedTable>(
   return { ...saved, jobs };
 }
 
-/**
- * Restores a share partition from a backup, and creates its group if necessary. This broker must
- * lead `coordinatorPartition`.
- */
-export async function restoreSharePartition(
+/** Returns the command that restores a share partition from the backup of an earlier release. */
+export async function restoredSharePartition(
   coordinatorPartition: CoordinatorPartition,
   queue: Pick<Client, "topic">,
-  { group, settings, sharePartition }: Omit<
-    RequestOf<typeof restoreSharePartitionMethod>,
-    "raftGroupId" | "epoch"
-  >,
-): Promise<void> {
-  if (coordinatorPartition.machine.group(group) === undefined) {
-    await coordinatorPartition.changeGroup({ kind: "set_group", group, settings });
-  }
-  if (sharePartition === null) return;
+  group: string,
+  sharePartition: NonNullable<RequestOf<typeof restoreSharePartitionMethod>["sharePartition"]>,
+): Promise<CoordinatorCommand> {
   const action = `restore the jobs of ${group}`;
   const end = sharePartition.jobs.reduce(
     (offset, { count }) => offset + count,
@@ -228,12 +220,12 @@ export async function restoreSharePartition(
   const { partitions } = await queue.topic(sharePartition.topic);
   const topicPartition = partitions.find(({ partition }) => partition === sharePartition.partition);
   if (topicPartition === undefined) throw noSuchPartition(action, sharePartition);
-  await coordinatorPartition.changeGroup({
+  return {
     kind: "restore_lane",
     group,
     raftGroupId: topicPartition.raftGroupId,
     sharePartition: withLogTimes(sharePartition, coordinatorPartition),
-  });
+  };
 }
 
 export function noSuchPartition(

@@ -21,6 +21,7 @@ import { DeadLetters } from "./failures/dead_letters.ts";
 import { countFitting } from "./failures/failure_batch.ts";
 import { GroupLimits } from "./limits/group_limits.ts";
 import { JobTimeouts } from "./failures/job_timeouts.ts";
+import { type Authorize, BY_SERVER, GroupChanges } from "./group_changes.ts";
 import { GroupRegistration } from "./group_registration.ts";
 import { RecentDeliveries, type Worker, Workers } from "./dispatch/workers.ts";
 import { LeaseExpiry } from "./failures/lease_expiry.ts";
@@ -108,6 +109,10 @@ const ENDING_KINDS: ReadonlySet<ChangeKind> = new Set(
 export class WorkGroupCoordinator {
   readonly recentDeliveries = new RecentDeliveries();
   readonly recentRequests: RecentRequests;
+  readonly changes = new GroupChanges({
+    run: (command) => this.run(command),
+    endOfHold: (group) => this.early.endOfHold(group),
+  });
   readonly registration: GroupRegistration;
   readonly deadLetters: DeadLetters;
   readonly sqs: SqsDispatcher;
@@ -173,7 +178,8 @@ export class WorkGroupCoordinator {
     this.restores = new RestoreWatcher(outboxOptions);
     const limits = this.limits = new GroupLimits({ ...options, onAvailable: shared.schedule });
     this.registration = new GroupRegistration({
-      ...shared,
+      ...options,
+      changes: this.changes,
       onConfigured: () => {
         this.schedule();
         results.waiters.wakeAll();
@@ -303,12 +309,21 @@ export class WorkGroupCoordinator {
 
   /**
    * Calls `record` at the start of the next round, when the tables show all earlier rounds. Resolves
-   * when the changes that it has added are committed. `record` must not throw.
+   * when the changes that it has added are committed. `record` must not throw. `authorize` is
+   * called just before it, so the check covers exactly the jobs that are changed.
    */
-  changeInRound(record: (changes: JobChanges) => void): Promise<void> {
+  changeInRound(record: (changes: JobChanges) => void, authorize = BY_SERVER): Promise<void> {
     if (this.stopped) return Promise.reject(notLeaderError());
     return new Promise((resolve, reject) => {
-      this.queuedChanges.push({ record, resolve, reject });
+      const recordIfAllowed = (changes: JobChanges) => {
+        try {
+          authorize();
+        } catch (refusal) {
+          return reject(refusal);
+        }
+        record(changes);
+      };
+      this.queuedChanges.push({ record: recordIfAllowed, resolve, reject });
       this.schedule();
     });
   }
@@ -352,7 +367,11 @@ export class WorkGroupCoordinator {
    * Puts the dead jobs of a group back in the queue (`revive`) or discards them (`drop`). A job is
    * dead if it was rejected or has used up its retries. Resolves with the number of those jobs.
    */
-  async resolveDead(group: string, operation: "revive" | "drop"): Promise<number> {
+  async resolveDead(
+    group: string,
+    operation: "revive" | "drop",
+    authorize = BY_SERVER,
+  ): Promise<number> {
     const dropKind = this.options.level() >= JOB_MANAGEMENT_LEVEL ? "cancel" : "finish";
     const kind = operation === "revive" ? "revive" : dropKind;
     let count = 0;
@@ -365,22 +384,24 @@ export class WorkGroupCoordinator {
           blockRevived(this.options.machine.group(group)!.settings, number, jobs, changes);
         }
       }
-    });
+    }, authorize);
     return count;
   }
 
   /** Deletes a group and its progress. Returns whether it existed. */
-  async delete(group: string, timeoutMs = Infinity): Promise<boolean> {
+  async delete(group: string, timeoutMs = Infinity, authorize = BY_SERVER): Promise<boolean> {
     await this.removals.prepareRemoval(
       "delete",
       group,
       this.options.machine.sharePartitionsOf(group),
       timeoutMs,
     );
-    const existed = this.options.machine.group(group) !== undefined;
-    if (existed) await this.run({ kind: "delete_group", group });
+    const commands = await this.changes.change(group, authorize, () => {
+      this.removals.requireIdle("delete", group);
+      return this.options.machine.group(group) ? [{ kind: "delete_group", group }] : [];
+    });
     for (const collaborator of this.collaborators) collaborator.forget?.(group);
-    return existed;
+    return commands.length > 0;
   }
 
   /** Resumes the frequent checks, because something may have given the coordinator work. */
@@ -395,14 +416,17 @@ export class WorkGroupCoordinator {
   }
 
   /** See {@link RequestIntake.work}. */
-  work(request: WorkRequest, host: string, isCancelled?: () => boolean): Promise<WorkResponse> {
-    return this.intake.work(request, host, isCancelled);
+  work(
+    request: WorkRequest,
+    host: string,
+    isCancelled?: () => boolean,
+    authorize?: Authorize,
+  ): Promise<WorkResponse> {
+    return this.intake.work(request, host, isCancelled, authorize);
   }
 
   private async run(command: CoordinatorCommand): Promise<number> {
     const { propose, term } = this.options;
-    const hold = command.kind === "set_group" ? this.early.endOfHold(command.group) : null;
-    if (hold !== null) await hold;
     return await this.early.observe(async () => {
       const { index, response } = await propose(encodeCommand(command, term));
       if (response !== true) throw notLeaderError();

@@ -4,10 +4,11 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { KeyedMutex } from "../../../base/keyed_mutex.ts";
+import type { PartitionRef } from "../../protocol/mod.ts";
 import type { ConfigureRequest } from "../../protocol/jobs.ts";
 import { noSuchWorkGroup, type WorkRequest, type WorkSettings } from "../../protocol/work.ts";
 import type { CoordinatorCommand } from "../commands.ts";
+import { type Authorize, BY_SERVER, type GroupChanges } from "./group_changes.ts";
 import type { MessageSource } from "./message_source.ts";
 import type { CoordinatorLeadership } from "../leadership.ts";
 import type { WorkGroup } from "../machine.ts";
@@ -16,9 +17,24 @@ import { areSame, DEFAULT_WORK_SETTINGS, mayChangeSettings, mergeSettings } from
 
 export interface GroupRegistrationOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
-  readonly run: (command: CoordinatorCommand) => Promise<unknown>;
+  readonly changes: GroupChanges;
   /** Called when a group has been created or its settings have changed. */
   readonly onConfigured: (group: string) => void;
+}
+
+type Configuration = Omit<ConfigureRequest, "raftGroupId" | "epoch">;
+type Position = "earliest" | "latest";
+
+/** The settings and topics that a request gives a group. */
+interface Registration {
+  readonly name: string;
+  readonly topics: readonly string[];
+  /** The start in a new topic, unless the settings name one. */
+  readonly position: Position;
+  /** The topics that must exist, so that a mistyped name neither creates a group nor loses letters. */
+  readonly namedTopics: readonly (string | null)[];
+  /** Returns the settings to write, or null to keep the current ones. Throws to refuse the request. */
+  readonly settingsFor: (current: WorkSettings | undefined) => WorkSettings | null;
 }
 
 const TOPIC_CHECK_INTERVAL_MS = 5_000;
@@ -27,130 +43,153 @@ export class GroupRegistration {
   /** The time of the last check, by group and topic. */
   private readonly checkedMs = new Map<string, Map<string, number>>();
 
-  /**
-   * The lock that serializes changes of settings, so that two workers that start at the same time
-   * do not overwrite each other's changes.
-   */
-  private readonly settingsLock = new KeyedMutex<string>(Infinity);
-
   constructor(private readonly options: GroupRegistrationOptions) {}
 
   /** Creates the group if necessary, and adds the partitions that it does not have yet. */
-  async prepare(request: WorkRequest): Promise<void> {
-    const { group: name, topics, fromEnd } = request;
-    const { machine } = this.options;
-    const current = mayChangeSettings(request) ? undefined : machine.group(name)?.settings;
-    const settings = current ??
-      await this.settingsLock.run(name, () => this.applySettings(request));
-    const initialPosition = settings.begins ?? (fromEnd ? "latest" : "earliest");
-    await this.begin(name, topics, initialPosition);
+  async prepare(request: WorkRequest, authorize = BY_SERVER): Promise<void> {
+    const { group: name, topics } = request;
+    const current = this.options.machine.group(name)?.settings;
+    const isCheckDue = topics.some((topic) => this.isCheckDue(name, topic));
+    if (current !== undefined && !mayChangeSettings(request) && !isCheckDue) {
+      return refuseOwnOutcomes(name, current, topics);
+    }
+    await this.register(authorize, {
+      name,
+      topics,
+      position: request.fromEnd ? "latest" : "earliest",
+      namedTopics: [request.settings.deadLetters],
+      settingsFor: (current) => this.settingsOfWorker(request, current),
+    });
   }
 
   /** Changes the settings of a group and adds topics. It creates the group if necessary. */
-  async configure(request: Omit<ConfigureRequest, "raftGroupId" | "epoch">): Promise<void> {
+  async configure(request: Configuration, authorize = BY_SERVER): Promise<void> {
     const { group: name, topics } = request;
-    const { machine, messages } = this.options;
-    const { begins } = await this.settingsLock.run(name, async () => {
-      const existing = request.ifMissing ? machine.group(name)?.settings : undefined;
-      if (existing !== undefined) return existing;
-      const namedTopics = [...topics, request.settings.deadLetters, request.limits.outcomes];
-      await Promise.all(namedTopics.map((topic) => topic && messages.partitions(topic)));
-      const current = machine.group(name)?.settings;
-      if (current === undefined && machine.members.groups.has(name)) {
-        const message = `Cannot configure group ${name}: it is a consumer group, not a work group`;
-        throw new TrilogError("invalid_argument", message);
-      }
-      const allTopics = [...topics, ...machine.sharePartitionsOf(name).map(({ topic }) => topic)];
-      const settings = configuredSettings(current ?? DEFAULT_WORK_SETTINGS, request, allTopics);
-      const mayStore = settings.steps || !machine.hasRecords(name);
-      if (mayStore) await this.store(name, settings);
-      if (mayStore && machine.group(name) === undefined) {
-        const reason = "it has just been deleted; try again";
-        throw new TrilogError("unavailable", `Cannot configure group ${name}: ${reason}`);
-      }
-      if (!mayStore || machine.group(name)?.settings.steps !== settings.steps) {
-        const reason =
-          "some of its jobs have steps, signals or a parent. Finish or cancel them first";
-        throw new TrilogError(
-          "group_not_empty",
-          `Cannot switch off the steps of ${name}: ${reason}`,
-        );
-      }
-      return settings;
+    const settings = await this.register(authorize, {
+      name,
+      topics,
+      position: "earliest",
+      namedTopics: [request.settings.deadLetters, request.limits.outcomes],
+      // Unchanged settings are written too. The entry proves that this broker is still the leader,
+      // and follows any earlier change whose outcome is unknown.
+      settingsFor: (current) =>
+        current !== undefined && request.ifMissing ? null : this.configured(request, current),
     });
-    this.forget(name);
-    await this.begin(name, topics, begins ?? "earliest");
+    // A job may have stored a step just before the entry, which the state machine then ignores.
+    if (settings !== null && !settings.steps && this.options.machine.group(name)?.settings.steps) {
+      throw stepsInUseError(name);
+    }
   }
 
-  setPaused(name: string, isPaused: boolean): Promise<void> {
-    return this.settingsLock.run(name, async () => {
-      const current = this.options.machine.group(name)?.settings;
+  async setPaused(name: string, isPaused: boolean, authorize = BY_SERVER): Promise<void> {
+    const { machine, changes, onConfigured } = this.options;
+    await changes.change(name, authorize, () => {
+      const current = machine.group(name)?.settings;
       if (current === undefined) throw noSuchWorkGroup(name);
-      await this.store(name, withPause(current, isPaused));
+      return [{ kind: "set_group", group: name, settings: withPause(current, isPaused) }];
     });
+    onConfigured(name);
   }
 
   /** Adds the partitions that a topic of the group has gained, without waiting for the next check. */
-  addPartitions(name: string, topic: string): Promise<void> {
-    this.checkedMs.get(name)?.delete(topic);
-    return this.begin(name, [topic], "earliest");
+  async addPartitions(name: string, topic: string): Promise<void> {
+    await this.register(BY_SERVER, {
+      name,
+      topics: [topic],
+      position: "earliest",
+      namedTopics: [],
+      settingsFor: () => {
+        // The group may have been deleted or replaced since the caller has looked at it.
+        const group = this.options.machine.group(name);
+        if (group === undefined || !hasStartedOn(group, topic)) throw noSuchWorkGroup(name);
+        return null;
+      },
+    });
   }
 
-  /**
-   * Writes the settings even if they seem unchanged. The entry proves that this broker is still the
-   * leader, and follows any earlier change whose outcome is unknown.
-   */
-  private async store(name: string, settings: WorkSettings): Promise<void> {
-    await this.options.run({ kind: "set_group", group: name, settings });
-    this.options.onConfigured(name);
-  }
-
-  private async begin(
-    name: string,
-    topics: readonly string[],
-    initialPosition: "earliest" | "latest",
-  ): Promise<void> {
-    const { machine, messages, clock, run } = this.options;
-    const outcomes = machine.group(name)?.settings.outcomes;
-    if (outcomes && topics.includes(outcomes)) {
-      throw refusalError(name, `it would consume its own topic of outcomes ${outcomes}`);
+  /** Looks up the topics, and then changes the group. Returns the settings if it has written any. */
+  private async register(
+    authorize: Authorize,
+    registration: Registration,
+  ): Promise<WorkSettings | null> {
+    const { name, topics, namedTopics } = registration;
+    const { messages, changes, clock, onConfigured } = this.options;
+    const nowMs = clock.monotonicMs();
+    if (this.plan(registration, []).settings !== null) {
+      await Promise.all(namedTopics.map((topic) => topic && messages.partitions(topic)));
     }
-    for (const topic of topics) {
-      const nowMs = clock.monotonicMs();
-      if (nowMs - (this.checkedMs.get(name)?.get(topic) ?? -Infinity) < TOPIC_CHECK_INTERVAL_MS) {
-        continue;
-      }
-      const topicPartitions = await messages.partitions(topic);
-      const group = machine.group(name);
-      const added = topicPartitions.filter(({ raftGroupId }) =>
-        !group?.sharePartitions.has(raftGroupId)
-      );
-      // If the group already consumes the topic, an added partition contains only messages that
-      // were written after the group started. It is therefore read from the beginning.
-      const startPosition = group !== undefined && hasStartedOn(group, topic)
-        ? "earliest"
-        : initialPosition;
-      const partitions = await Promise.all(
-        added.map(async (topicPartition) => ({
-          ...topicPartition,
-          offset: await messages.offset(topicPartition, startPosition),
-        })),
-      );
-      if (partitions.length > 0) await run({ kind: "begin", group: name, partitions });
-      this.checkedMs.set(name, (this.checkedMs.get(name) ?? new Map()).set(topic, nowMs));
+    const partitions = (await Promise.all(topics.map((topic) => messages.partitions(topic))))
+      .flat();
+    const expected = this.plan(registration, partitions);
+    const offsets = new Map(
+      await Promise.all(
+        expected.added.map(async (one) =>
+          [`${one.raftGroupId} ${one.position}`, await messages.offset(one, one.position)] as const
+        ),
+      ),
+    );
+    let written: WorkSettings | null = null;
+    if (expected.settings !== null || expected.added.length > 0) {
+      await changes.change(name, authorize, () => {
+        const { settings, added } = this.plan(registration, partitions);
+        written = settings;
+        const begun = added.map(({ position, ...partition }) => {
+          const offset = offsets.get(`${partition.raftGroupId} ${position}`);
+          if (offset !== undefined) return { ...partition, offset };
+          const reason = "another request has just changed it; try again";
+          throw new TrilogError("unavailable", `Cannot configure group ${name}: ${reason}`);
+        });
+        const commands: CoordinatorCommand[] = [];
+        if (settings !== null) commands.push({ kind: "set_group", group: name, settings });
+        if (begun.length > 0) commands.push({ kind: "begin", group: name, partitions: begun });
+        return commands;
+      });
     }
+    if (written !== null) onConfigured(name);
+    for (const topic of topics) this.checkedMs.getOrInsert(name, new Map()).set(topic, nowMs);
+    return written;
   }
 
-  /** Clears the cache for a deleted group, so that a new group with its name starts afresh. */
-  forget(group: string): void {
-    this.checkedMs.delete(group);
+  /** Returns the settings to write and the partitions to add, for the group as it is now. */
+  private plan({ name, topics, position, settingsFor }: Registration, partitions: PartitionRef[]) {
+    const group = this.options.machine.group(name);
+    const settings = settingsFor(group?.settings);
+    const effective = settings ?? group!.settings;
+    refuseOwnOutcomes(name, effective, topics);
+    const added = partitions.filter(({ raftGroupId }) => !group?.sharePartitions.has(raftGroupId))
+      .map((partition) => {
+        // If the group already consumes the topic, an added partition contains only messages that
+        // were written after the group started. It is therefore read from the beginning.
+        const hasStarted = group !== undefined && hasStartedOn(group, partition.topic);
+        return { ...partition, position: hasStarted ? "earliest" : effective.begins ?? position };
+      });
+    return { settings, added };
   }
 
-  private async applySettings(request: WorkRequest): Promise<WorkSettings> {
+  private isCheckDue(name: string, topic: string): boolean {
+    const checkedMs = this.checkedMs.get(name)?.get(topic) ?? -Infinity;
+    return this.options.clock.monotonicMs() - checkedMs >= TOPIC_CHECK_INTERVAL_MS;
+  }
+
+  private configured(request: Configuration, current: WorkSettings | undefined): WorkSettings {
     const { group: name, topics } = request;
-    const { machine, messages, run, onConfigured } = this.options;
-    const current = machine.group(name)?.settings;
-    if (current !== undefined && !mayChangeSettings(request)) return current;
+    const { machine } = this.options;
+    if (current === undefined && machine.members.groups.has(name)) {
+      const message = `Cannot configure group ${name}: it is a consumer group, not a work group`;
+      throw new TrilogError("invalid_argument", message);
+    }
+    const allTopics = [...topics, ...machine.sharePartitionsOf(name).map(({ topic }) => topic)];
+    const settings = configuredSettings(current ?? DEFAULT_WORK_SETTINGS, request, allTopics);
+    if (!settings.steps && machine.hasRecords(name)) throw stepsInUseError(name);
+    return settings;
+  }
+
+  private settingsOfWorker(
+    request: WorkRequest,
+    current: WorkSettings | undefined,
+  ): WorkSettings | null {
+    const { group: name, topics } = request;
+    if (current !== undefined && !mayChangeSettings(request)) return null;
     const requested = mergeSettings(current ?? DEFAULT_WORK_SETTINGS, request.settings);
     if (requested.deadLetters !== null && topics.includes(requested.deadLetters)) {
       throw refusalError(
@@ -159,19 +198,16 @@ export class GroupRegistration {
           "delivered again",
       );
     }
-    if (current !== undefined && areSame(current, requested)) return current;
-    if (current === undefined && machine.members.groups.has(name)) {
+    if (current !== undefined && areSame(current, requested)) return null;
+    if (current === undefined && this.options.machine.members.groups.has(name)) {
       throw refusalError(name, "it is a consumer group. Choose another name");
     }
-    // Check that the topics exist, so that a mistyped name neither creates a group nor loses dead
-    // letters.
-    const namedTopics = [...topics, request.settings.deadLetters ?? ""].filter((topic) =>
-      topic !== ""
-    );
-    await Promise.all(namedTopics.map((topic) => messages.partitions(topic)));
-    await run({ kind: "set_group", group: name, settings: requested });
-    onConfigured(name);
     return requested;
+  }
+
+  /** Clears the cache for a deleted group, so that a new group with its name starts afresh. */
+  forget(group: string): void {
+    this.checkedMs.delete(group);
   }
 }
 
@@ -179,6 +215,16 @@ export class GroupRegistration {
 function hasStartedOn({ sharePartitions, deletedTopics }: WorkGroup, topic: string): boolean {
   return sharePartitions.values().some((sharePartition) => sharePartition.topic === topic) ||
     (deletedTopics ?? []).includes(topic);
+}
+
+function refuseOwnOutcomes(name: string, { outcomes }: WorkSettings, topics: readonly string[]) {
+  if (!outcomes || !topics.includes(outcomes)) return;
+  throw refusalError(name, `it would consume its own topic of outcomes ${outcomes}`);
+}
+
+function stepsInUseError(name: string): TrilogError {
+  const reason = "some of its jobs have steps, signals or a parent. Finish or cancel them first";
+  return new TrilogError("group_not_empty", `Cannot switch off the steps of ${name}: ${reason}`);
 }
 
 function refusalError(group: string, reason: string): TrilogError {

@@ -56,7 +56,7 @@ export class RemovalGuard {
    * Throws if workers of the group are running jobs or waiting for jobs. After the group is deleted
    * or reset, such workers would run all finished jobs again.
    */
-  private requireIdle(operation: string, group: string): void {
+  requireIdle(operation: string, group: string): void {
     const isWaitingForJobs = ({ worker, isCancelled }: PendingRequest) =>
       worker.group === group && !worker.hasLeft && !isCancelled();
     const hasJobs = this.options.workers.of(group).some(({ jobs }) => jobs.size > 0);

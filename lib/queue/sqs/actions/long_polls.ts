@@ -23,12 +23,14 @@ export interface LongPoll<Message> {
   readonly waitMs: number;
   /** Whether the poll may get messages that no other poll can get, so that it cannot be held. */
   readonly isRepeatable: boolean;
+  /** Aborts when the caller disconnects or loses its permission. */
+  readonly signal: AbortSignal;
   /** Waits at the coordinator. The signal aborts when the poll should return early. */
   readonly forward: (waitMs: number, signal: AbortSignal) => Promise<Message[]>;
 }
 
 interface HeldPoll {
-  readonly context: ActionContext;
+  readonly mustEnd: () => boolean;
   readonly endMs: number;
   readonly release: (isForwarded: boolean) => void;
 }
@@ -50,7 +52,8 @@ class LongPolls {
   constructor(private readonly clock: Clock) {}
 
   async run<Message>(context: ActionContext, poll: LongPoll<Message>): Promise<Message[]> {
-    const { queue, waitMs, isRepeatable } = poll;
+    const { queue, waitMs, isRepeatable, signal } = poll;
+    const mustEnd = () => signal.aborted || context.isServerStopping();
     const nowMs = this.clock.monotonicMs();
     const endMs = nowMs + waitMs;
     const polls = this.queues.get(queue) ?? { forwarded: 0, held: new Set(), idleSinceMs: nowMs };
@@ -58,7 +61,7 @@ class LongPolls {
     this.timer ??= every(this.clock, CHECK_INTERVAL_MS, () => this.check());
     const isIdle = nowMs - polls.idleSinceMs >= IDLE_AFTER_MS;
     if (!isIdle || isRepeatable || waitMs < MIN_HELD_MS) polls.forwarded += 1;
-    else if (!await new Promise((release) => polls.held.add({ context, endMs, release }))) {
+    else if (!await new Promise((release) => polls.held.add({ mustEnd, endMs, release }))) {
       return [];
     }
     let isEmpty = false;
@@ -74,13 +77,13 @@ class LongPolls {
   private async forward<Message>(context: ActionContext, poll: LongPoll<Message>, endMs: number) {
     const controller = new AbortController();
     const abort = () => controller.abort();
-    if (context.signal.aborted) abort();
-    context.signal.addEventListener("abort", abort);
-    this.forwarded.set(controller, () => mustEnd(context, poll.queue));
+    if (poll.signal.aborted) abort();
+    poll.signal.addEventListener("abort", abort);
+    this.forwarded.set(controller, context.isServerStopping);
     try {
       return await poll.forward(Math.max(0, endMs - this.clock.monotonicMs()), controller.signal);
     } finally {
-      context.signal.removeEventListener("abort", abort);
+      poll.signal.removeEventListener("abort", abort);
       this.forwarded.delete(controller);
     }
   }
@@ -106,17 +109,12 @@ class LongPolls {
   private check(): void {
     for (const [controller, isOver] of this.forwarded) if (isOver()) controller.abort();
     const nowMs = this.clock.monotonicMs();
-    for (const [queue, polls] of this.queues) {
+    for (const polls of this.queues.values()) {
       for (const poll of polls.held) {
-        if (nowMs >= poll.endMs || mustEnd(poll.context, queue)) release(polls, poll, false);
+        if (nowMs >= poll.endMs || poll.mustEnd()) release(polls, poll, false);
       }
     }
   }
-}
-
-/** A message that reached the poll of a revoked user would use up one of its receives. */
-function mustEnd(context: ActionContext, { name }: Queue): boolean {
-  return context.isServerStopping() || context.signal.aborted || !context.allows("consume", name);
 }
 
 /** Forwards a held poll, or ends it without a message. */

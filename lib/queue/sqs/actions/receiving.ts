@@ -42,18 +42,19 @@ export const receiveMessage: Action<"ReceiveMessage"> = async (input, context) =
   const forward = async (waitMs: number, signal: AbortSignal) =>
     messagesOf(context, await queueCacheOf(context).recent(queue.name))
       .receive({ ...options, waitMs, signal });
-  const received = waitMs > 0
-    ? await longPoll(context, { queue, waitMs, isRepeatable: attemptId !== undefined, forward })
-    : await forward(0, context.signal);
-  try {
-    context.authorize("consume", queue.name);
-  } catch (refusal) {
-    if (received.length === 0) throw refusal;
-    // The caller lost its permission while it waited, so others should get the messages at once.
-    await messagesOf(context, queue).changeVisibility(
-      received.map(({ receipt }) => ({ receipt, visibilityMs: 0 })),
-    );
-    throw refusal;
+  // A message that reached the poll of a revoked user would use up one of its receives.
+  const poll = context.watch("consume", queue.name);
+  const { signal } = poll;
+  const isRepeatable = attemptId !== undefined;
+  const received =
+    await (waitMs > 0
+      ? longPoll(context, { queue, waitMs, isRepeatable, signal, forward })
+      : forward(0, signal)).finally(() => poll.close());
+  if (poll.revocation !== null) {
+    // Others should get the messages at once.
+    const changes = received.map(({ receipt }) => ({ receipt, visibilityMs: 0 }));
+    await messagesOf(context, queue).changeVisibility(changes);
+    throw poll.revocation;
   }
   if (received.length === 0) return {};
   return { Messages: received.map(presenterOf(context, queue, input)) };

@@ -2,7 +2,8 @@
 
 import type { Delivery, WorkRequest, WorkResponse } from "../../../protocol/work.ts";
 import { countFittingResults } from "../failures/failure_batch.ts";
-import { type GroupRegistration } from "../group_registration.ts";
+import { type Authorize, BY_SERVER } from "../group_changes.ts";
+import type { GroupRegistration } from "../group_registration.ts";
 import { Worker, workerKeyOf } from "../dispatch/workers.ts";
 import { type RecentRequests } from "../recent_activity.ts";
 import { LONG_WAIT_MS } from "./request_queues.ts";
@@ -23,12 +24,13 @@ export class RequestIntake {
 
   /**
    * Handles a worker's request. `isCancelled` returns whether the worker has stopped waiting for the
-   * response.
+   * response. `authorize` is called if the request changes its group.
    */
   async work(
     request: WorkRequest,
     host: string,
     isCancelled: () => boolean = () => false,
+    authorize = BY_SERVER,
   ): Promise<WorkResponse> {
     const { group, worker: id, client, sequence } = request;
     const nowMs = this.options.clock.monotonicMs();
@@ -60,6 +62,7 @@ export class RequestIntake {
       this.options.results.validated(request),
       worker,
       isCancelled,
+      authorize,
     );
     if (sequence > 0 && request.maxJobs > 0 && !worker.hasSuperseded(request)) {
       worker.lastResponse = { sequence, response };
@@ -77,6 +80,7 @@ export class RequestIntake {
     request: WorkRequest,
     worker: Worker,
     isCancelled: () => boolean,
+    authorize: Authorize,
   ): Promise<WorkResponse> {
     const count = countFittingResults(request.results);
     if (count < request.results.length) {
@@ -88,15 +92,20 @@ export class RequestIntake {
         maxJobs: 0,
         leased: null,
       };
-      const { dead } = await this.enqueueRequest({ ...request, ...first }, worker, isCancelled);
+      const { dead } = await this.enqueueRequest(
+        { ...request, ...first },
+        worker,
+        isCancelled,
+        authorize,
+      );
       const remainder = { ...request, results: request.results.slice(count) };
-      const response = await this.enqueueRequest(remainder, worker, isCancelled);
+      const response = await this.enqueueRequest(remainder, worker, isCancelled, authorize);
       return {
         ...response,
         dead: dead === null ? response.dead : [...dead, ...response.dead ?? []],
       };
     }
-    await this.options.registration.prepare(request);
+    await this.options.registration.prepare(request, authorize);
     this.options.steps.requireSupport(request);
     const unrecorded = this.options.early.unrecorded(request);
     if (unrecorded.length > 0) await this.adopt(worker, unrecorded);

@@ -1,0 +1,146 @@
+/** This module gives the handlers of requests about a work group their context and their checks. */
+
+import type { Clock } from "../../../base/clock.ts";
+import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
+import type { Call } from "../../../consensus/net/rpc.ts";
+import type { PartitionRequest } from "../../client/connection/access.ts";
+import { requireLogin } from "../../protocol/calls.ts";
+import {
+  type JobPosition,
+  type JobQuery,
+  type Method,
+  noSuchWorkGroup,
+} from "../../protocol/mod.ts";
+import { requireClusterLevel } from "../../replica/cluster_level.ts";
+import type { SharePartition } from "../machine.ts";
+import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
+import { currentSharePartitions, type SearchContext } from "../work_groups/job_search.ts";
+import type { QueueGroupGuard } from "../sqs_queues/queue_group_guard.ts";
+import type { StatusContext } from "../work_groups/results/job_status.ts";
+import type { CoordinatorPartition } from "./coordinator_partition.ts";
+import type { TransactionOptions } from "./transaction_service.ts";
+import { WorkPermissions } from "./work_permissions.ts";
+import type { ServerLimits } from "../../../base/server_limits.ts";
+import type { PollSignal } from "../../access/poll_signal.ts";
+import type { Authorize } from "../work_groups/group_changes.ts";
+
+export interface JobServiceOptions extends Pick<TransactionOptions, "access" | "queue" | "handle"> {
+  readonly clock: Clock;
+  readonly limits: ServerLimits;
+  /** Returns the cluster's feature level, or null if it is not known yet. */
+  readonly clusterLevel: () => number | null;
+  readonly queueGroups: QueueGroupGuard;
+  readonly coordinatorOf: (partition: CoordinatorPartition) => Promise<WorkGroupCoordinator>;
+}
+
+/** One request about a work group. */
+export class GroupCall {
+  readonly permissions: WorkPermissions;
+
+  constructor(
+    private readonly options: JobServiceOptions,
+    readonly partition: CoordinatorPartition,
+    readonly coordinator: WorkGroupCoordinator,
+    readonly name: string,
+    readonly call: Call,
+  ) {
+    const groupNow = () => partition.machine.group(name);
+    this.permissions = new WorkPermissions(options.access, call.principal, groupNow);
+  }
+
+  /**
+   * Returns the check that a change of the group repeats under the group's lock. It is also run now,
+   * so that a caller without the permission causes no lookups and learns nothing.
+   */
+  async authorizeChange(require: (permissions: WorkPermissions) => void): Promise<Authorize> {
+    await this.options.queueGroups.requireToChange(this.call.principal, this.name);
+    const authorize = this.checkOf(require);
+    authorize();
+    return authorize;
+  }
+
+  /** Returns a check of the caller's login and of some permissions. */
+  checkOf(require: (permissions: WorkPermissions) => void): Authorize {
+    return () => {
+      require(this.permissions);
+      requireLogin(this.call);
+    };
+  }
+
+  /** Returns the signal for a long poll that needs some permissions. */
+  watch(require: (permissions: WorkPermissions) => void, onRevoked?: () => void): PollSignal {
+    return this.options.access.watch({
+      request: this.call,
+      authorize: this.checkOf(require),
+      onRevoked,
+    });
+  }
+
+  /**
+   * Returns the group as it is now. Throws unless it exists and the caller may read its
+   * jobs. It must be called again after a wait, because the group may have gained a topic.
+   */
+  current(): StatusContext {
+    const context = this.context();
+    this.permissions.requireToRead();
+    return context;
+  }
+
+  /** Like {@link current}, for a caller that checks another permission. */
+  context(): StatusContext {
+    const { machine, replica } = this.partition;
+    const group = machine.group(this.name);
+    if (group === undefined) throw noSuchWorkGroup(this.name);
+    return {
+      ...{ group, failures: machine.failures, results: machine.results.of(this.name) },
+      ...{ nowMs: replica.logTimeMs(), time: replica.time, trustedMs: replica.time.trustedMs() },
+      timeSteps: replica.time.clusterSteps,
+      maySeeIds: (topic) => this.options.access.allows(this.call.principal, "consume", topic),
+      progressOf: (sharePartition, offset) =>
+        this.coordinator.results.progressOf(sharePartition, offset),
+    };
+  }
+
+  /** Throws unless the group exists and the caller may consume all of its topics. */
+  requireToConsume(): void {
+    if (this.partition.machine.group(this.name) === undefined) throw noSuchWorkGroup(this.name);
+    this.permissions.requireAllTopics();
+  }
+
+  sharePartition({ topic, partition }: Omit<JobPosition, "offset">): SharePartition | undefined {
+    return currentSharePartitions(this.current().group).find((one) =>
+      one.topic === topic && one.partition === partition
+    );
+  }
+
+  /**
+   * Returns the group. Before the first page of a query that could match new jobs, it waits for the
+   * coordinator to scan the group's partitions for such jobs.
+   */
+  async scanned({ state, error, after }: JobQuery): Promise<SearchContext> {
+    this.current();
+    const mayMatchNewJobs = error === null && state !== "dead" && state !== "running";
+    if (mayMatchNewJobs && after === null) await this.coordinator.catchUp(this.name);
+    return this.current();
+  }
+}
+
+/** Returns a function that registers the handler of a method about one group. */
+export function groupHandler(options: JobServiceOptions) {
+  return <Request extends PartitionRequest & { readonly group: string }, Reply>(
+    method: Method<Request, Reply>,
+    run: (group: GroupCall, request: Request) => Reply | Promise<Reply>,
+  ) =>
+    options.handle(method, async (partition, request, call) => {
+      const coordinator = await options.coordinatorOf(partition);
+      const { since, act } = method.later!;
+      // A coordinator partition proves that the cluster has the level that introduced it.
+      if (since > COORDINATOR_LEVEL) {
+        requireClusterLevel(partition, options.clusterLevel(), since, act);
+      }
+      return await run(
+        new GroupCall(options, partition, coordinator, request.group, call),
+        request,
+      );
+    });
+}
