@@ -205,4 +205,12 @@ export const permissionMutants: readonly Mutant[] = [
     breaks: "A stream that reconnects before its first event loses messages.",
     killers: [STREAM],
   },
+  {
+    name: "refused-worker-is-not-audited",
+    file: "lib/queue/access/denial_reporter.ts",
+    find: 'code !== "not_authorized"',
+    put: "true",
+    breaks: "The audit log does not show that a user has tried to take the jobs of others.",
+    killers: ["tests/queue/access/broker_refusals_test.ts"],
+  },
 ];

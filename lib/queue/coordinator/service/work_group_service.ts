@@ -5,6 +5,7 @@
 
 import type { Logger } from "../../../base/logger.ts";
 import { CLUSTER } from "../../access/access.ts";
+import { DenialReporter } from "../../access/denial_reporter.ts";
 import { type GroupCall, groupHandler } from "./group_call.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import { hasSteps } from "../work_groups/steps/step_context.ts";
@@ -45,7 +46,11 @@ export interface WorkGroupServiceOptions extends StepServiceOptions {
 }
 
 export class WorkGroupService {
-  constructor(private readonly options: WorkGroupServiceOptions) {}
+  private readonly denials: DenialReporter;
+
+  constructor(private readonly options: WorkGroupServiceOptions) {
+    this.denials = new DenialReporter(options);
+  }
 
   serve(): void {
     this.serveWork();
@@ -65,7 +70,11 @@ export class WorkGroupService {
     const { access } = this.options;
     const handle = groupHandler(this.options);
     for (const method of [workMethod, identifiedWorkMethod]) {
-      handle(method, (group, request) => this.work(group, request));
+      handle(method, (group, request) =>
+        this.work(group, request).catch((thrown) => {
+          this.denials.report(group.call, `take jobs of group ${group.name}`, thrown);
+          throw thrown;
+        }));
     }
     this.handleGroup(
       describeWorkMethod,
