@@ -135,7 +135,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "namesake-inherits-transaction",
-    file: "lib/queue/coordinator/service/transaction_owners.ts",
+    file: "lib/queue/access/stored_owners.ts",
     find: "owner === user.name || owner === storedOwnerOf(user)",
     put: 'owner.split(":")[0] === user.name',
     breaks: "A new user commits the open transaction of a removed user of the same name.",
@@ -212,5 +212,14 @@ export const permissionMutants: readonly Mutant[] = [
     put: "true",
     breaks: "The audit log does not show that a user has tried to take the jobs of others.",
     killers: ["tests/queue/access/broker_refusals_test.ts"],
+  },
+  {
+    name: "batch-of-foreign-producer",
+    file: "lib/queue/broker/produce/producer_owners.ts",
+    find: "mayActAs(access, sender, owner)",
+    put: "true",
+    breaks: "A user adds messages to another user's transaction.",
+    killers: ["tests/queue/access/transaction_owners_test.ts"],
+    filter: "under the producer id",
   },
 ];

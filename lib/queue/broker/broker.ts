@@ -183,6 +183,7 @@ export class Broker {
     this.hosting = new Hosting({
       ...options,
       clock: calendar,
+      access: this.access,
       assignments: this.assignments,
       disk,
       syncs,

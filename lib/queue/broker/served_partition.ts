@@ -21,6 +21,7 @@ import { NO_RETENTION_LIMITS, type RetentionSettings } from "../partition/retent
 import type { ReplicaManifest } from "./replicas/replica_manifest.ts";
 import type { RequestOf, ResponseOf } from "../protocol/method.ts";
 import { TransactionParticipant } from "./produce/transaction_participant.ts";
+import { ProducerOwners } from "./produce/producer_owners.ts";
 import { FirstBatches } from "./produce/first_batches.ts";
 import { LargeBatches } from "./produce/large_batches.ts";
 import { type BatchProposal, entriesOfLarge } from "../partition/pieces.ts";
@@ -75,6 +76,7 @@ export class ServedPartition extends ServedReplica {
   readonly trace: Trace;
   readonly participant: TransactionParticipant;
   readonly batchTickets: BatchTickets;
+  readonly producerOwners = new ProducerOwners(this);
   readonly largeBatches: LargeBatches;
   readonly firstBatches: FirstBatches;
 

@@ -7,6 +7,9 @@ import { type CoordinatorCommand, encodeCommand } from "../../../lib/queue/coord
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { rejectsWith } from "../../support/refusals.ts";
+import { produceRequest } from "../kafka/client.ts";
+import { batchOf, sentBy } from "../partition/support.ts";
 import { commitOf, NO_MEMBER } from "../kafka/groups/fixture.ts";
 import { SecuredCluster, UserSession } from "./secured_cluster.ts";
 
@@ -90,6 +93,30 @@ Deno.test("an id changes its owner only from level 3 on, and only once for each 
   assertEquals(apply(THIRD_LEVEL, { ...transfer, user: "first:1" }), "first:1");
   assertEquals(apply(THIRD_LEVEL, { ...transfer, user: "second:1" }), "first:1");
 });
+
+Deno.test("a user cannot produce under the producer id of another user", () =>
+  SecuredCluster.run(async (cluster) => {
+    const shop = await cluster.addUser("shop", "produce orders");
+    const stranger = await cluster.addUser("stranger", "produce orders");
+    const { producerId, producerEpoch } = await openTransaction(shop);
+    const overKafka = async (user: UserSession, batch: Uint8Array) => {
+      const request = { ...produceRequest(batch, -1, "orders"), transactionalId };
+      const { responses } = await (await user.kafka()).ask("Produce", 9, request);
+      return responses[0].partitionResponses[0].errorCode;
+    };
+    const natively = (user: UserSession, batch: Uint8Array) =>
+      user.ask(protocol.produceMethod, { ...cluster.partition(), batch, acks: "quorum" });
+    const inTransaction = (baseSequence: number) =>
+      batchOf(1, { producerId, producerEpoch, baseSequence, isTransactional: true });
+    await rejectsWith("not_authorized", () => natively(stranger, inTransaction(0)));
+    assertEquals(await overKafka(shop, inTransaction(0)), none);
+    assertEquals(await overKafka(stranger, inTransaction(1)), kafkaError.topicAuthorizationFailed);
+    await rejectsWith("not_authorized", () => natively(stranger, sentBy(producerId, 0, 1, 9)));
+
+    await natively(shop, sentBy(7, 0));
+    await rejectsWith("not_authorized", () => natively(stranger, sentBy(7, 1)));
+    assertEquals((await natively(shop, sentBy(7, 1))).duplicate, false);
+  }));
 
 Deno.test("only the owner of a transactional id adds offsets to its transaction", () =>
   SecuredCluster.run(async (cluster) => {

@@ -13,6 +13,7 @@ import {
   NO_PRODUCER,
   producerOf,
 } from "../../batch/batch_header.ts";
+import type { Principal } from "../../../consensus/net/credentials.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import { recordsAsStored, validateBatch, validateStored } from "../../batch/batch_reader.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/method.ts";
@@ -53,10 +54,17 @@ async function checkAndAppend(
     const producerId = header?.producerId ?? producerOf(request.batch);
     partition.trace.recordSender(producerId, call.caller.name, call.from);
   }
-  if (header !== null) return await appendChecked(partition, request, header);
+  const sender = call?.principal ?? null;
+  if (header !== null) return await appendChecked(partition, request, header, sender);
   // A server sends only copies, or messages whose size it has checked.
   const source = call?.principal?.kind === "peer" ? "copy" : "trilog";
-  const response = await appendLarge(partition, request.batch, source, call?.signal ?? null);
+  const response = await appendLarge(
+    partition,
+    request.batch,
+    sender,
+    source,
+    call?.signal ?? null,
+  );
   return request.acks === "leader" ? { baseOffset: null, timeMs: 0, duplicate: false } : response;
 }
 
@@ -77,13 +85,14 @@ export function checkUnlessLarge(
 export function appendLarge(
   partition: ServedPartition,
   batch: Uint8Array,
+  sender: Principal | null,
   source: "kafka" | "trilog" | "copy",
   signal: AbortSignal | null,
   ticket: BatchTicket | null = null,
   rule: LargeBatchRule | null = null,
 ): Promise<ResponseOf<typeof produceMethod>> {
   const append = (header: BatchHeader, batch: Uint8Array) =>
-    appendChecked(partition, { batch, acks: "quorum", isLarge: true }, header, ticket);
+    appendChecked(partition, { batch, acks: "quorum", isLarge: true }, header, sender, ticket);
   return partition.largeBatches.admit(batch, source, signal, append, rule);
 }
 
@@ -130,6 +139,7 @@ export async function appendChecked(
   partition: ServedPartition,
   request: Pick<RequestOf<typeof produceMethod>, "batch" | "acks"> & { readonly isLarge?: true },
   header: BatchHeader,
+  sender: Principal | null,
   ticket: BatchTicket | null = null,
 ): Promise<ResponseOf<typeof produceMethod>> {
   const bytes = detachFromBuffer(request.batch);
@@ -144,10 +154,8 @@ export async function appendChecked(
   }
   const verification = partition.participant.verify(header);
   // A batch that needs no verification is proposed in the event-loop turn in which it arrived.
-  if (verification !== null) {
-    await verification;
-    partition.batchTickets.admit(header, ticket);
-  }
+  partition.producerOwners.admit(header, sender, verification && await verification);
+  if (verification !== null) partition.batchTickets.admit(header, ticket);
   partition.requireSpace("produce to", bytes.length);
   const timeMs = partition.replica.logTimeMs();
   partition.machine.requireCapacity(header, timeMs);

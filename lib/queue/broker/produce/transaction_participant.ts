@@ -63,7 +63,7 @@ interface Participant extends PartitionRef {
 /** A query to a coordinator about one producer's transaction. */
 interface Verification {
   readonly epoch: number;
-  done: Promise<void>;
+  done: Promise<string | null>;
   /** Whether a transaction of the producer ended while the query was in flight. */
   isOutdated: boolean;
 }
@@ -87,10 +87,10 @@ export class TransactionParticipant {
 
   /**
    * Returns null for a batch that is not transactional. Otherwise returns a promise that resolves
-   * when the batch may be appended, or rejects with {@link NotInTransaction}. The promises for one
+   * with the owner of the transactional id when the batch may be appended, or rejects with {@link NotInTransaction}. The promises for one
    * producer's batches resolve in the order in which the batches arrived.
    */
-  verify(header: BatchHeader): Promise<void> | null {
+  verify(header: BatchHeader): Promise<string | null> | null {
     const { producerId, producerEpoch: epoch, isTransactional } = header;
     if (!isTransactional) return null;
     // The epoch is checked first, so that a replaced producer gets `producer_fenced`, an error that
@@ -103,7 +103,7 @@ export class TransactionParticipant {
     // promise keeps this batch behind them.
     const verified = this.verified.get(producerId);
     if (verified?.epoch === epoch) return verified.done;
-    const verification: Verification = { epoch, done: Promise.resolve(), isOutdated: false };
+    const verification: Verification = { epoch, done: Promise.resolve(null), isOutdated: false };
     this.pending.set(producerId, verification);
     return verification.done = this.verifyWithCoordinator(header, verification).finally(() => {
       if (this.pending.get(producerId) === verification) this.pending.delete(producerId);
@@ -160,7 +160,7 @@ export class TransactionParticipant {
   private async verifyWithCoordinator(
     header: BatchHeader,
     verification: Verification,
-  ): Promise<void> {
+  ): Promise<string | null> {
     const { producerId, producerEpoch } = header;
     const { replica, label } = this.partition;
     const { term } = replica.raft;
@@ -189,6 +189,7 @@ export class TransactionParticipant {
     }
     this.resetOnNewTerm();
     this.verified.set(producerId, verification);
+    return response.owner;
   }
 
   private queryCoordinator(producerId: number, producerEpoch: number): Promise<StatusResponse> {

@@ -30,6 +30,7 @@ import { CoordinatorPartition } from "../../coordinator/service/coordinator_part
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { assert } from "../../../base/assert.ts";
 import { StateReader } from "../../../consensus/multiraft/state_stream.ts";
+import type { Access } from "../../access/access.ts";
 import type { StoreHosting } from "./store_hosting.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
 
@@ -43,6 +44,8 @@ export interface ReplicaStartOptions {
   readonly assignments: Pick<LatestAssignments, "replica">;
   /** The transaction coordinators. If they are omitted, no partition supports transactions. */
   readonly coordinators?: Coordinators;
+  /** The users. If they are omitted, no producer has an owner. */
+  readonly access?: Access;
   /** The key-value store. It is required if the store's partition is assigned to this broker. */
   readonly keyValueStore?: StoreHosting | undefined;
   /**
@@ -156,6 +159,7 @@ function startPartition(
     options.assignments.replica(manifest.raftGroupId)?.isRestoring ??
       (machine.endOffset > 0 && machine.endOffset === machine.backups.restoredTo);
   partition.isAssigned = () => options.assignments.replica(manifest.raftGroupId) !== undefined;
+  partition.producerOwners.access = options.access ?? null;
   if (options.coordinators !== undefined) {
     partition.participant.coordinators = options.coordinators;
   }

@@ -2,10 +2,6 @@
  * This module decides which user owns a transactional id. An id belongs to the first user that uses
  * it, until that user is removed. The next user that initializes a producer with the id then
  * becomes its owner.
- *
- * From feature level 3 on, an owner is stored as `NAME:CREATION_TIME`, so that a new user does not
- * inherit the transactions of a removed user of the same name. At lower feature levels it is stored
- * as `NAME`.
  */
 
 import { TrilogError } from "../../../base/errors.ts";
@@ -13,6 +9,7 @@ import { KeyedMutex } from "../../../base/keyed_mutex.ts";
 import { TRANSACTION_OWNERS_LEVEL } from "../../../base/levels.ts";
 import { RecentMap } from "../../../base/lru.ts";
 import { type Access, CLUSTER, type Principal } from "../../access/access.ts";
+import { isOwner, mayActAs, storedOwnerOf } from "../../access/stored_owners.ts";
 import type { Client } from "../../client/client.ts";
 import { encodeCommand } from "../commands.ts";
 import { listUsersMethod, type ProducerIdentity, type UserRecord } from "../../protocol/mod.ts";
@@ -34,13 +31,7 @@ export class TransactionOwners {
 
   /** Returns whether a caller may use an id. Cluster administrators may use all ids. */
   mayUse(coordinatorPartition: CoordinatorPartition, id: string, principal: Principal): boolean {
-    return this.mayActAs(ownerOf(coordinatorPartition, id), principal);
-  }
-
-  private mayActAs(owner: string, principal: Principal): boolean {
-    const user = this.access.userOf(principal);
-    if (owner === "" || (user !== null && isOwner(user, owner))) return true;
-    return this.access.allows(principal, "admin", CLUSTER);
+    return mayActAs(this.access, principal, ownerOf(coordinatorPartition, id));
   }
 
   /** Throws `not_authorized` unless {@link mayUse} returns true. */
@@ -58,7 +49,7 @@ export class TransactionOwners {
   needsCheck(principal: Principal, { producerId }: ProducerIdentity): boolean {
     if (this.access.allows(principal, "admin", CLUSTER)) return false;
     const owner = this.producerOwners.get(producerId);
-    return owner === undefined || !this.mayActAs(owner, principal);
+    return owner === undefined || !mayActAs(this.access, principal, owner);
   }
 
   /**
@@ -74,7 +65,7 @@ export class TransactionOwners {
     const { owner } = await verifyPartition(this.queue, query);
     if (owner === null) return;
     this.producerOwners.set(producerId, owner);
-    if (this.mayActAs(owner, principal)) return;
+    if (mayActAs(this.access, principal, owner)) return;
     const reason = "its transactional id belongs to another user";
     throw new TrilogError("not_authorized", `Cannot act as producer ${producerId}: ${reason}`);
   }
@@ -138,14 +129,6 @@ export class TransactionOwners {
  */
 function ownerOf({ machine }: CoordinatorPartition, id: string): string {
   return machine.transactions.get(id)?.user ?? "";
-}
-
-function storedOwnerOf({ name, createdAtMs }: User): string {
-  return `${name}:${createdAtMs}`;
-}
-
-function isOwner(user: User, owner: string): boolean {
-  return owner === user.name || owner === storedOwnerOf(user);
 }
 
 /**

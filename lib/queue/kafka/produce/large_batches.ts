@@ -8,6 +8,7 @@
 import { type Clock, sleep } from "../../../base/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { KeyedMutex } from "../../../base/keyed_mutex.ts";
+import type { Principal } from "../../access/access.ts";
 import { type BatchHeader, readBatchHeader } from "../../batch/batch_header.ts";
 import { isSplittable, splitBatch } from "../../batch/split.ts";
 import type { BatchTicket } from "../../broker/produce/batch_tickets.ts";
@@ -57,19 +58,24 @@ export class LargeBatches {
     source: "kafka" | "copy" = "kafka",
   ): Promise<AppendResult> {
     const { raftGroupId } = partition;
+    const sender = peer.login.principal;
     const mustWait = this.queues.get(peer)?.has(raftGroupId) === true;
     try {
       const header = mustWait ? null : validateUnsplit(partition, batch);
-      if (header !== null) return append(partition, batch, header, ticket);
+      if (header !== null) {
+        return appendChecked(partition, { batch, acks: "quorum" }, header, sender, ticket);
+      }
     } catch (thrown) {
       return Promise.reject(thrown);
     }
     return this.enqueue(peer, raftGroupId, () => {
       const header = mustWait ? validateUnsplit(partition, batch) : null;
-      if (header !== null) return append(partition, batch, header, ticket);
+      if (header !== null) {
+        return appendChecked(partition, { batch, acks: "quorum" }, header, sender, ticket);
+      }
       return partition.largeBatches.areSupported
-        ? appendLarge(partition, batch, source, signal, ticket, rule)
-        : this.split(partition, batch, signal, rule);
+        ? appendLarge(partition, batch, sender, source, signal, ticket, rule)
+        : this.split(partition, batch, sender, signal, rule);
     });
   }
 
@@ -93,6 +99,7 @@ export class LargeBatches {
   private async split(
     partition: ServedPartition,
     batch: Uint8Array,
+    sender: Principal | null,
     signal: AbortSignal | null,
     rule: LargeBatchRule | null,
   ): Promise<AppendResult> {
@@ -109,7 +116,9 @@ export class LargeBatches {
     });
     partition.requireLeader("produce to");
     for (const part of parts) requireKeys(partition, part);
-    const results = parts.map((part) => append(partition, part, readBatchHeader(part)));
+    const results = parts.map((part) =>
+      appendChecked(partition, { batch: part, acks: "quorum" }, readBatchHeader(part), sender)
+    );
     return (await Promise.all(results))[0];
   }
 }
@@ -124,13 +133,4 @@ function validateUnsplit(partition: ServedPartition, batch: Uint8Array): BatchHe
     if (isTooLarge(thrown) && isSplittable(batch)) return null;
     throw thrown;
   }
-}
-
-function append(
-  partition: ServedPartition,
-  batch: Uint8Array,
-  header: BatchHeader,
-  ticket: BatchTicket | null = null,
-): Promise<AppendResult> {
-  return appendChecked(partition, { batch, acks: "quorum" }, header, ticket);
 }
