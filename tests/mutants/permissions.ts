@@ -222,4 +222,13 @@ export const permissionMutants: readonly Mutant[] = [
     killers: ["tests/queue/access/transaction_owners_test.ts"],
     filter: "under the producer id",
   },
+  {
+    name: "cut-off-broker-keeps-old-password",
+    file: "lib/queue/broker/links/user_offers.ts",
+    find: "access.version <= FIRST_VERSION",
+    put: "true",
+    breaks: "A broker that is cut off from the managers accepts an old password.",
+    killers: ["tests/queue/access/changed_accounts_test.ts"],
+    filter: "from another broker",
+  },
 ];

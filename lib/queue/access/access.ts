@@ -62,8 +62,14 @@ export class Access implements UserDirectory {
     return this.loadedVersion;
   }
 
-  /** Replaces the loaded users. */
+  /** The loaded users. */
+  list(): UserRecord[] {
+    return [...this.users?.values() ?? []];
+  }
+
+  /** Replaces the loaded users, unless those are newer. They come from several servers. */
   setUsers(version: number, users: Iterable<UserRecord>): void {
+    if (version < this.loadedVersion) return;
     this.loadedVersion = version;
     this.users = new Map([...users].map((user) => [user.name, user]));
     const hasLegacyHash = ({ verifiers }: UserRecord) =>

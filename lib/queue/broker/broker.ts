@@ -67,7 +67,8 @@ import { type ProcessOptions, ServerProcess } from "../../consensus/multiraft/pr
 import { processMetricFamilies } from "../../consensus/multiraft/process_metrics.ts";
 import { Access, CLUSTER, type Principal } from "../access/access.ts";
 import { serveBrokerDelegated } from "../access/delegation.ts";
-import type { Permission } from "../protocol/users.ts";
+import { offerUsersToBrokerMethod, type Permission } from "../protocol/users.ts";
+import { UserOffers } from "./links/user_offers.ts";
 import { DeferredSyncs } from "../../consensus/storage/deferred_syncs.ts";
 import { JournaledDisk } from "../../consensus/storage/journaled_disk.ts";
 import { BrokerMetrics } from "./monitoring/broker_metrics.ts";
@@ -141,6 +142,7 @@ export class Broker {
    */
   readonly access: Access;
   private readonly users: UserCache | null;
+  private readonly userOffers: UserOffers;
   private readonly reconciler: Reconciler;
   private readonly reports: ReplicaReports;
   private readonly managerLink: ManagerLink;
@@ -213,6 +215,7 @@ export class Broker {
     this.users = options.access !== undefined
       ? null
       : new UserCache({ access, disk: options.disk, managers, clock, logger });
+    this.userOffers = this.newUserOffers();
     this.managerLink = this.newManagerLink();
     this.fetching = new FetchService(clock);
     this.metrics = new BrokerMetrics(calendar);
@@ -262,6 +265,19 @@ export class Broker {
       coordinatorPartition: (raftGroupId, epoch) =>
         this.requireReplica(raftGroupId, epoch, CoordinatorPartition),
       rpc,
+    });
+  }
+
+  private newUserOffers(): UserOffers {
+    const { access, clock, assignments, process: { caller, directory } } = this;
+    const isOther = ({ replicaId }: { readonly replicaId: string }) =>
+      replicaId !== directory.replicaId && !assignments.current.superseded.includes(replicaId);
+    return new UserOffers({
+      access,
+      caller,
+      clock,
+      brokers: () => assignments.current.peers.filter(isOther).map(({ address }) => address),
+      managers: () => this.managerProbes.managers.map(({ address }) => address),
     });
   }
 
@@ -602,6 +618,11 @@ export class Broker {
       return logStartOf(this.requireReplica(raftGroupId, epoch, ServedPartition));
     }, "peers");
     serve(rpc, leadersMethod, ({ groups }) => ({ leaders: this.knownLeaders(groups) }));
+    serve(rpc, offerUsersToBrokerMethod, ({ version, users }) => {
+      if (users !== null && this.users !== null) this.users.accept(version, users);
+      else if (users !== null) this.access.setUsers(version, users);
+      return { version: this.access.version };
+    }, "peers");
     this.coordinators.serve();
     serveBrokerDelegated(rpc);
     serve(rpc, metricsMethod, async (_, call) => ({ families: await this.metricFamilies(call) }));
@@ -611,6 +632,7 @@ export class Broker {
     // The links of a server that has a manager are checked by that manager's pings.
     if (this.options.neighbour === undefined && !this.options.server) this.managerProbes.start();
     void this.users?.run();
+    this.userOffers.start();
     this.startMaintenance();
   }
 
@@ -844,6 +866,7 @@ export class Broker {
     this.managerProbes.stop();
     this.process.fitness!.stop();
     this.users?.stop();
+    this.userOffers.stop();
     this.reconciler.stop();
     this.coordinators.stop();
     for (const timer of this.timers) timer.cancel();

@@ -38,6 +38,7 @@ import {
   isInspectGrant,
   isKeyGrant,
   listUsersMethod,
+  offerUsersToManagerMethod,
   recordAuditMethod,
   removeUserMethod,
   setPasswordMethod,
@@ -84,6 +85,10 @@ export class UserService {
     else void this.awaitUsers();
     this.serveAll();
     serve(options.rpc, userKeyMethod, ({ user }, call: Call) => this.revealKey(user, call));
+    serve(options.rpc, offerUsersToManagerMethod, ({ version, users }) => {
+      if (users !== null && version > access.version) access.setUsers(version, users);
+      return { version: access.version };
+    }, "peers");
     serve(options.rpc, signingKeyMethod, async (_, call: Call) => {
       await options.leadership.barrier(call);
       return { key: storeSigningKey(options) };

@@ -163,6 +163,24 @@ export const userDirectoryMethod = readMethod("manager.user_directory", {
   users: t.nullable(t.list(userRecord)),
 });
 
+const userOffer = {
+  /** The version of the sender's users. */
+  version: t.whole,
+  /** The users, or null if the sender only asks for the receiver's version. */
+  users: t.nullable(t.list(userRecord)),
+};
+
+/**
+ * Passes a broker's users to a server that may be cut off from the managers' leader. The response
+ * has the receiver's version. They store nothing replicated, and so need no feature level.
+ */
+export const offerUsersToBrokerMethod = method("broker.offer_users", userOffer, {
+  version: t.whole,
+});
+export const offerUsersToManagerMethod = method("manager.offer_users", userOffer, {
+  version: t.whole,
+});
+
 /** The fields of an administrative operation, whether it succeeded or was refused. */
 const auditFields = {
   /** The user name, or the kind of connection (`peer`, `client` or `anonymous`). */

@@ -65,6 +65,33 @@ Deno.test("the managers refuse an old password that a gateway still accepts", as
   assertEquals(deployment.metadata!.users.get("root")!.verifiers, passwordOf("new").verifiers);
 });
 
+Deno.test("a broker that is cut off from the managers gets a new password from another broker", async () => {
+  const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 2 });
+  const { deployment, program: { clock } } = cluster;
+  const [cutOff, other] = deployment.brokers;
+  const { managers } = other.broker!.queue;
+  const passwordOf = (password: string) => {
+    const verifiers = verifiersOf(password, () => new Uint8Array(16), MIN_ITERATIONS);
+    return { requestId: password, user: "root", verifiers };
+  };
+  await cluster.settle((async () => {
+    const grants = [{ right: "admin", topics: "*" }] as const;
+    await managers.request(protocol.addUserMethod, { ...passwordOf("old"), grants }, DEADLINE_MS);
+    await sleep(clock, 2_000);
+    const { access } = cutOff.broker!;
+    const [oldVersion, oldUsers] = [access.version, access.list()];
+    deployment.links.isolate(cutOff.name, [deployment.managers[0].name]);
+    await managers.request(protocol.setPasswordMethod, passwordOf("new"), DEADLINE_MS);
+    await sleep(clock, 1_000);
+    access.setUsers(oldVersion, oldUsers);
+    const local = new ClientProcess(deployment, "127.0.0.1", cluster.random.fork());
+    const logIn = async (password: string) =>
+      (await RawKafkaClient.connect(cutOff.address, local.sockets)).logIn("root", password);
+    assertEquals(await logIn("new"), kafkaError.none);
+    assertEquals(await logIn("old"), kafkaError.saslAuthenticationFailed);
+  })());
+});
+
 Deno.test("a Kafka administrator changes its own password and those of others in one request", () =>
   SecuredCluster.run(async (cluster) => {
     const kafka = await (await cluster.addUser("admin", "admin *")).kafka();

@@ -109,6 +109,14 @@ export class UserCache {
     this.stopped = true;
   }
 
+  /** Takes the users of another broker if they are newer. */
+  accept(version: number, users: readonly UserRecord[]): void {
+    if (version <= this.options.access.version) return;
+    this.update(version, users);
+    // That broker may have read them from its disk.
+    this.isComplete = false;
+  }
+
   private update(version: number, users: readonly UserRecord[]): void {
     const { access, disk, logger } = this.options;
     this.isComplete = true;

@@ -21,7 +21,7 @@ export const EXCUSES = {
   },
   stale_users: {
     page: "security.md",
-    sentence: "A broker that is cut off from the managers keeps the users that it last received",
+    sentence: "A server that reaches neither keeps serving the users that it last received",
   },
   stalled_server: {
     page: "operations/troubleshooting.md",

@@ -7,7 +7,7 @@ import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration } from "../../../../base/units.ts";
 import { isCurrentVerifier } from "../../../../consensus/net/credentials.ts";
 import { grantMethod, type Method, setPasswordMethod } from "../../../../queue/protocol/mod.ts";
-import type { Call } from "../history.ts";
+import type { Call, Period } from "../history.ts";
 import type { Setting } from "../plan.ts";
 import { verifiersFor } from "../users.ts";
 import { sharedAction } from "../workload.ts";
@@ -60,6 +60,13 @@ async function restartWhenKnown(world: MixWorld, user: string): Promise<void> {
   world.restartSessions(user);
 }
 
+/** Returns whether a fault may keep a server from reaching every server that knows of a change. */
+function mayIsolate({ memberBrokers }: MixWorld, { kind, subject }: Period): boolean {
+  // A third broker passes the users around one broken link.
+  if (kind === "lasting" && subject.includes(",")) return memberBrokers.length < 3;
+  return !/_program$|^account$|^clock$|^clock_step$|^drain$/.test(kind);
+}
+
 /** Fails the run at its end if a forbidden call succeeded although it began after this moment. */
 function forbid(world: MixWorld, promise: string, isForbidden: (call: Call) => boolean): void {
   const { history, judge, nowMs: changedMs } = world;
@@ -72,7 +79,7 @@ function forbid(world: MixWorld, promise: string, isForbidden: (call: Call) => b
         continue;
       }
       const mayBeCutOff = history.periodsBetween(null, changedMs - RECONNECTION_MS, startMs)
-        .some((period) => !/_program$|^account$|^clock$/.test(period.kind));
+        .some((period) => mayIsolate(world, period));
       judge.requireExcuse(
         mayBeCutOff && !isExact ? "stale_users" : null,
         promise,
