@@ -23,8 +23,8 @@ export const nextRelease: readonly Patch[] = [
   // Topics get an owner field.
   {
     file: "lib/queue/protocol/metadata.ts",
-    find: "  settings: topicSettings,\n}, changed);",
-    put: `  settings: topicSettings,\n${OWNER_FIELD}}, changed);`,
+    find: "    settings: topicSettings,\n  }, changed),",
+    put: `  settings: topicSettings,\n${OWNER_FIELD}  }, changed),`,
   },
   {
     file: "lib/queue/metadata/state.ts",
