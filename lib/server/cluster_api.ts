@@ -140,6 +140,7 @@ function newApi(
     logger,
     admission: new Admission({ token: clientToken, access, attempts: new LoginAttempts(clock) }),
     sessionKey: () => sessionKeyOf(token, directory.cluster),
+    clusterId: () => directory.cluster,
     hostNames,
     pages: [
       ...dashboardRoutes({

@@ -35,6 +35,7 @@ export interface HttpRequest {
     readonly "last-event-id"?: string | string[] | undefined;
     readonly "if-match"?: string | undefined;
     readonly "if-none-match"?: string | undefined;
+    readonly "trilog-cluster"?: string | string[] | undefined;
     readonly "x-amz-date"?: string | undefined;
     readonly "x-amz-target"?: string | undefined;
     readonly "x-forwarded-proto"?: string | undefined;
@@ -98,6 +99,7 @@ const STATUSES: { readonly [Code in ErrorCode]?: number } = {
   group_not_empty: 409,
   results_not_kept: 409,
   job_finished: 409,
+  wrong_cluster: 409,
   changes_forgotten: 410,
   forgotten: 410,
   revision_differs: 412,

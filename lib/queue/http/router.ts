@@ -15,6 +15,7 @@ import type { Principal } from "../access/access.ts";
 import { delegated, type ManagerRequests } from "../access/delegation.ts";
 import type { Admission } from "./admission.ts";
 import { checkChange, checkHost } from "./browsers.ts";
+import { checkCluster, withCluster } from "./cluster_header.ts";
 import { keptAlive } from "./event_stream.ts";
 import type { Exchange, Route } from "./exchange.ts";
 import {
@@ -38,6 +39,8 @@ export interface HttpRouterOptions {
   readonly newIdentity: () => string;
   /** Returns the key that signs sessions. By default, only this router accepts its sessions. */
   readonly sessionKey?: () => Uint8Array;
+  /** Returns the id of the server's cluster, or null until it has joined one. */
+  readonly clusterId?: () => string | null;
   readonly logger: Logger;
   /** The connection to the managers, with the permissions of a server. */
   readonly managers: ManagerRequests;
@@ -134,13 +137,17 @@ export class HttpRouter {
     try {
       const { headers, method } = request;
       checkHost(headers, this.options.hostNames);
+      const clusterId = this.options.clusterId?.();
+      // A new cluster does not have the caller's login, which would hide the real cause.
+      if (clusterId !== undefined) checkCluster(headers, clusterId);
       const principal = route?.open ? ANONYMOUS : await this.principalOf(request);
       if (route === undefined) {
         if (methods === undefined) throw requestError("no_such_route", "there is no such path");
         return wrongMethod(methodsOf(methods));
       }
       if (route.method !== "GET" || route.changes) checkChange(method, headers);
-      return await this.run(route, request, principal);
+      const response = await this.run(route, request, principal);
+      return route.open || !clusterId ? response : withCluster(response, clusterId);
     } catch (thrown) {
       const error = toTrilogError(thrown);
       if (error.code === "internal") {

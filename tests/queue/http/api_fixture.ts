@@ -40,6 +40,7 @@ const observation: Observation = {
 
 interface ApiOptions {
   readonly token?: string;
+  readonly clusterId?: () => string | null;
   readonly observation?: Partial<Observation>;
   readonly access?: Access;
   readonly cluster?: Partial<DeploymentOptions>;
@@ -87,6 +88,7 @@ export class Api {
         attempts: new LoginAttempts(queue.clock),
       }),
       hostNames: new Set(["queue.example"]),
+      ...options.clusterId && { clusterId: options.clusterId },
     });
   }
 
