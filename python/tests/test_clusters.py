@@ -8,11 +8,14 @@ import signal
 import socket
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from types import SimpleNamespace
 
+import pytest
 import urllib3
 from processes import PATIENCE, Server, eventually, fails_with, run_trilog
 
 import trilog
+from trilog import _cluster
 
 
 def private_file(path, text):
@@ -159,3 +162,42 @@ def test_a_request_is_repeated_after_too_many_wrong_passwords_of_another_client(
         client = trilog.Client([f"127.0.0.1:{refusing.server_port}", server.address])
         assert client.queue(name).counts().ready == 0
         refusing.shutdown()
+
+
+def test_nothing_continues_against_another_cluster_at_the_same_address(tmp_path, name, command):
+    address = free_addresses(1)[0]
+    with Server(tmp_path, listen=address) as old:
+        queue = trilog.Client(old.address).queue(name)
+        other = trilog.AsyncClient(address).queue(name)
+        worker = command("sample_app:blocking", TRILOG_BOOTSTRAP=address)
+        job = queue.add({})
+        job.result(PATIENCE)
+        asyncio.run(other.counts())
+    with Server(tmp_path, listen=address) as new:
+        assert new.address == address
+        for call in (job.result, lambda: queue.add({}), lambda: asyncio.run(other.add({}))):
+            with fails_with("wrong_cluster", "Restart this program"):
+                call()
+        assert (worker.status(), "(wrong_cluster)" in worker.output) == (1, True)
+        assert urllib3.request("GET", f"http://{address}/topics/{name}").status == 404
+
+
+def test_one_server_of_another_cluster_ends_a_client_only_after_a_while(monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: 0)
+    monkeypatch.setattr(_cluster, "time", clock)
+    cluster = _cluster.KnownCluster()
+    cluster.record_foreign("a")
+    cluster.require_present(["a", "b"])
+    clock.monotonic = lambda: 30
+    with fails_with("wrong_cluster"):
+        cluster.require_present(["a", "b"])
+    cluster.record_response(None)
+    cluster.require_present(["a", "b"])
+
+
+@pytest.mark.parametrize("text", ["\ufeffa b\r\n", "\n  \na b\n# changed in March\n", "a b"])
+def test_the_password_is_the_first_line_of_its_file_that_is_not_blank(tmp_path, monkeypatch, text):
+    (tmp_path / "password").write_bytes(text.encode())
+    monkeypatch.setenv("TRILOG_PASSWORD_FILE", str(tmp_path / "password"))
+    given, read = (trilog.Client(user="ann", password=one) for one in ("a b", None))
+    assert read._transport.connection.headers == given._transport.connection.headers

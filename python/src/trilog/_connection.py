@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 
 from typing_extensions import TypedDict
 
+from ._cluster import KnownCluster
 from ._errors import TrilogError, invalid
 from ._options import Duration, seconds_of
 
@@ -37,6 +38,7 @@ class Connection:
     tls_ca: str | None
     timeout: float
     is_traced: bool = False
+    cluster: KnownCluster = field(default_factory=KnownCluster, repr=False, compare=False)
 
     def tls_context(self) -> ssl.SSLContext | None:
         if not any(url.startswith("https:") for url in self.urls):
@@ -104,7 +106,7 @@ def _login(options: ClientOptions) -> dict[str, str]:
     if token is None:
         user = user or os.environ.get("TRILOG_USER")
     if user:
-        password = _secret("TRILOG_PASSWORD_FILE") if password is None else password
+        password = _password_in_file() if password is None else password
         if password is None:
             raise invalid("log in", "give the option password, or set TRILOG_PASSWORD_FILE")
         return {
@@ -122,10 +124,20 @@ def _login(options: ClientOptions) -> dict[str, str]:
     return {"authorization": f"Bearer {token.strip()}"}
 
 
+def _password_in_file() -> str | None:
+    """As for the command, the password is the first line that is not blank."""
+    if (text := _secret("TRILOG_PASSWORD_FILE")) is None:
+        return None
+    for line in re.split(r"\r?\n", text):
+        if line.strip():
+            return line
+    raise invalid("use the file that TRILOG_PASSWORD_FILE names", "it is empty")
+
+
 def _secret(variable: str) -> str | None:
     path = os.environ.get(variable)
     try:
-        return Path(path).read_text(encoding="utf-8").rstrip("\r\n") if path else None
+        return Path(path).read_bytes().decode("utf-8-sig") if path else None
     except (OSError, UnicodeError) as error:
         message = f"Cannot read the file that {variable} names: {error}"
         raise TrilogError("invalid_argument", message) from error

@@ -47,13 +47,16 @@ class _Wait:
         self._queue = handle._queue
         self._reference = handle._reference
         self._timeout = math.inf if timeout is None else seconds_of("timeout", timeout)
-        self._deadline = time.monotonic() + self._timeout
+        self._began = time.monotonic()
+        self._deadline = self._began + self._timeout
         self._last: Fields | None = None
 
     def read(self, timeout: float | None = None, **condition: int) -> Operation[Fields]:
         limit = RESPONSE_TIMEOUT + condition.get("wait_seconds", 0)
         fields = {**self._reference, **condition}
-        request = Request("GET", self._queue.group_path("job"), fields, limit, timeout)
+        since = self._began if condition.get("wait_seconds") else None
+        path = self._queue.group_path("job")
+        request = Request("GET", path, fields, limit, timeout, waiting_since=since)
         try:
             response = yield from self._handle._send(request)
         except TrilogError as error:

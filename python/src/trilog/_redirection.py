@@ -11,4 +11,4 @@ target: Connection | None = None
 def redirected(connection: Connection) -> Connection:
     if target is None:
         return connection
-    return dataclasses.replace(connection, urls=target.urls, headers=target.headers, tls_ca=None)
+    return dataclasses.replace(target, timeout=connection.timeout, is_traced=connection.is_traced)

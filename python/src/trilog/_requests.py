@@ -15,6 +15,7 @@ from typing import TypeVar
 from urllib.parse import quote, urlencode
 
 from . import _redirection
+from ._cluster import CLUSTER_HEADER
 from ._connection import Connection
 from ._errors import TrilogError, invalid
 from ._json import dumps
@@ -31,6 +32,10 @@ _INTERNAL_ERROR = 500
 _TEMPORARY_STATUSES = (408, _TOO_MANY_REQUESTS, _INTERNAL_ERROR, 502, 503, 504)
 #: A login, a permission or a limit on size can change between an attempt and its repetition.
 _CHANGEABLE_STATUSES = (401, 403, 413)
+#: With these statuses, a proxy refuses a request for its size, which no repetition changes.
+_TOO_LARGE_STATUSES = (413, 414, 431)
+#: With these, a proxy's firewall may refuse the content of one request for ever.
+_FILTER_STATUSES = (400, 403)
 
 
 @dataclass(frozen=True)
@@ -44,10 +49,12 @@ class Request:
     timeout: float | None = None
     #: Ends the repetitions early.
     is_obsolete: Callable[[], bool] | None = None
-    #: The request fails once trilog's servers have responded this often with an internal error.
+    #: The request fails after this many internal errors of servers, or refusals by a firewall.
     max_internal_errors: int | None = None
     #: Returns the body of each repetition, for a request that must not be repeated unchanged.
     next_fields: Callable[[], Fields] | None = None
+    #: For the long poll of a wait for a job, the monotonic time at which that wait began.
+    waiting_since: float | None = None
 
 
 @dataclass(frozen=True)
@@ -88,7 +95,7 @@ class Attempts:
         if _redirection.target is not None:
             servers = Servers(_redirection.redirected(servers.connection))
         self._servers = servers
-        self.headers = servers.connection.headers
+        self._cluster = servers.connection.cluster
         self._request = request
         timeout = servers.connection.timeout if request.timeout is None else request.timeout
         self._deadline = time.monotonic() + timeout
@@ -108,21 +115,33 @@ class Attempts:
         elif request.fields is not None:
             self.body = dumps(request.fields, "send the request").encode()
 
+    @property
+    def headers(self) -> dict[str, str]:
+        headers, cluster = self._servers.connection.headers, self._cluster.id
+        return headers if cluster is None else {**headers, CLUSTER_HEADER: cluster}
+
+    @property
+    def patience(self) -> float:
+        """How long the next attempt may wait for other requests of its client."""
+        remaining = max(0, self._deadline - time.monotonic())
+        return remaining if self._failures else max(remaining, self._request.response_timeout)
+
     def next_url(self) -> str:
         self._server = self._servers.current
         return self._servers.connection.urls[self._server] + self._target
 
-    def after_response(self, status: int, body: bytes) -> Fields | Pause:
+    def after_response(self, status: int, body: bytes, cluster: str | None) -> Fields | Pause:
         """Returns the fields of a success or the pause before the next attempt, or raises."""
         try:
             fields = json.loads(body)
         except ValueError:
             fields = None
-        if not isinstance(fields, dict) or "status" not in fields:
-            reason = f"the response has status {status}, and is not from trilog's HTTP API"
-            if status in _TEMPORARY_STATUSES:
-                return self.after_failure(reason, was_sent=status != _TOO_MANY_REQUESTS)
-            raise TrilogError("malformed", f"Cannot use {self._url}: {reason}")
+        if not isinstance(fields, dict) or fields.get("status") not in ("success", "failure"):
+            return self._after_proxy_response(status)
+        if fields.get("code") == "wrong_cluster":
+            self._cluster.record_foreign(self._url)
+            return self.after_failure("another cluster runs there", was_sent=False)
+        self._cluster.record_response(cluster)
         if status == 200:
             return fields
         message = fields.get("message", f"the response has status {status}")
@@ -139,14 +158,27 @@ class Attempts:
             error = self._error(fields.get("code", "internal"), message, fields)
             error._follows_lost_response = self._may_have_effect
             raise error
-        self._internal_errors += status == _INTERNAL_ERROR
-        if self._internal_errors == self._request.max_internal_errors:
-            raise TrilogError("internal", message)
+        if status == _INTERNAL_ERROR:
+            self._count_internal_error(message)
         causes = {one.get("cause", one["code"]) for one in (fields, *results) if "code" in one}
         if causes == {"disk_full"}:
             self._disk_full = message
             return self.after_failure(message, was_sent=False)
         return self.after_failure(message, was_sent=status != _TOO_MANY_REQUESTS)
+
+    def _after_proxy_response(self, status: int) -> Pause:
+        """A load balancer without a route responds with 404, which says nothing about the job."""
+        reason = f"the response has status {status}, and is not from trilog's HTTP API"
+        if status in _TOO_LARGE_STATUSES:
+            raise TrilogError("malformed", f"Cannot use {self._url}: {reason}")
+        if status in _FILTER_STATUSES:
+            self._count_internal_error(f"Cannot use {self._url}: {reason}")
+        return self.after_failure(reason, was_sent=status == 408 or not 300 <= status < 500)
+
+    def _count_internal_error(self, message: str) -> None:
+        self._internal_errors += 1
+        if self._internal_errors == self._request.max_internal_errors:
+            raise TrilogError("internal", message)
 
     def after_tls_failure(self, reason: str) -> Pause:
         """Waiting corrects no certificate, so each server is tried only once."""
@@ -161,6 +193,7 @@ class Attempts:
         request, count = self._request, len(self._servers.connection.urls)
         self._may_have_effect |= was_sent and request.method != "GET"
         self._failures += 1
+        self._cluster.require_present(self._servers.connection.urls)
         if self._servers.current == self._server:
             self._servers.current = (self._server + 1) % count
         remaining = self._deadline - time.monotonic()
@@ -169,12 +202,18 @@ class Attempts:
                 self.body = dumps(request.next_fields(), "send the request").encode()
             backoff = min(1.0, 0.025 * 2 ** min(6, self._failures // count))
             return Pause(min(remaining, backoff * random.uniform(0.5, 1)))
+        raise self._last_error(reason)
+
+    def without_permit(self) -> TrilogError:
+        return self._last_error("too many other requests of this client are waiting for it")
+
+    def _last_error(self, reason: str) -> TrilogError:
         message = f"Cannot get a response from the cluster: {self._url}: {reason}"
         if self._may_have_effect:
-            raise self._error("outcome_unknown", f"{message}. The request may have taken effect")
+            return self._error("outcome_unknown", f"{message}. The request may have taken effect")
         if self._disk_full is not None:
-            raise self._error("disk_full", self._disk_full)
-        raise self._error("unavailable", message)
+            return self._error("disk_full", self._disk_full)
+        return self._error("unavailable", message)
 
     def _error(self, code: str, message: str, fields: Fields | None = None) -> TrilogError:
         results = {"results": self._results} if self._results else {}

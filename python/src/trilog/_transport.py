@@ -1,18 +1,32 @@
-"""Runs operations with blocking calls of urllib3."""
+"""Runs operations with blocking calls of urllib3, which a supervisor never has to import."""
+
+from __future__ import annotations
 
 import os
 import ssl
 import time
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
-import urllib3
-from urllib3 import exceptions
-
+from . import _permits
+from ._cluster import CLUSTER_HEADER
 from ._connection import Connection
 from ._errors import TrilogError
 from ._options import Fields
+from ._permits import Permits
 from ._requests import CONNECT_TIMEOUT, Attempts, Operation, Pause, Request, Servers, T
 
-_IDLE_CONNECTIONS = 64
+if TYPE_CHECKING:
+    import urllib3
+
+
+@dataclass(frozen=True)
+class _Pool:
+    """The connections of one process."""
+
+    manager: urllib3.PoolManager
+    requests: Permits
+    long_polls: Permits
 
 
 class Transport:
@@ -20,7 +34,7 @@ class Transport:
         self.connection = connection
         self._servers = Servers(connection)
         self._tls = connection.tls_context()
-        self._pools: dict[int, urllib3.PoolManager] = {}
+        self._pools: dict[int, _Pool] = {}
 
     def run(self, operation: Operation[T]) -> T:
         try:
@@ -42,27 +56,54 @@ class Transport:
         if isinstance(request, Pause):
             time.sleep(request.seconds)
             return {}
-        attempts = Attempts(self._servers, request)
-        while isinstance(response := self._attempt(request, attempts), Pause):
-            time.sleep(response.seconds)
-        return response
+        if request.waiting_since is None:
+            return self._repeat(request)
+        long_polls, began = self._pool().long_polls, time.monotonic()
+        if not long_polls.acquire(_permits.patience_of(request, long_polls.waiting)):
+            return self._repeat(_permits.as_short_poll(request))
+        try:
+            return self._repeat(_permits.shortened(request, time.monotonic() - began))
+        finally:
+            long_polls.release()
 
     def close(self) -> None:
-        self._pool().clear()
+        self._pool().manager.clear()
 
-    def _pool(self) -> urllib3.PoolManager:
+    def _pool(self) -> _Pool:
         """A process that a web server has forked must not use its parent's connections."""
         process = os.getpid()
         if process not in self._pools:
-            self._pools[process] = urllib3.PoolManager(
-                maxsize=_IDLE_CONNECTIONS, ssl_context=self._tls
-            )
+            import urllib3
+
+            counts = _permits.MAX_REQUESTS, _permits.MAX_LONG_POLLS
+            manager = urllib3.PoolManager(maxsize=sum(counts), ssl_context=self._tls)
+            self._pools.setdefault(process, _Pool(manager, *map(Permits, counts)))
         return self._pools[process]
 
+    def _repeat(self, request: Request) -> Fields:
+        attempts = Attempts(self._servers, request)
+        while isinstance(response := self._admit(request, attempts), Pause):
+            time.sleep(response.seconds)
+        return response
+
+    def _admit(self, request: Request, attempts: Attempts) -> Fields | Pause:
+        if request.waiting_since is not None:
+            return self._attempt(request, attempts)
+        requests = self._pool().requests
+        if not requests.acquire(attempts.patience):
+            raise attempts.without_permit()
+        try:
+            return self._attempt(request, attempts)
+        finally:
+            requests.release()
+
     def _attempt(self, request: Request, attempts: Attempts) -> Fields | Pause:
+        import urllib3
+        from urllib3 import exceptions
+
         limit = request.response_timeout
         try:
-            response = self._pool().urlopen(
+            response = self._pool().manager.urlopen(
                 request.method,
                 attempts.next_url(),
                 body=attempts.body,
@@ -78,4 +119,5 @@ class Transport:
             if isinstance(error, exceptions.ConnectTimeoutError):
                 return attempts.after_failure(str(error.__cause__ or error), was_sent=False)
             return attempts.after_failure(str(error))
-        return attempts.after_response(response.status, response.data)
+        cluster = response.headers.get(CLUSTER_HEADER)
+        return attempts.after_response(response.status, response.data, cluster)
