@@ -21,6 +21,8 @@ without_handler = trilog.Client().queue("idle")
 @blocking.handler
 def run(job):
     job.progress("started")
+    if "pid" in job.data:
+        return os.getpid()
     if "fail" in job.data:
         divide(job.data["fail"])
     if "hold_lock" in job.data:

@@ -10,6 +10,7 @@ import pytest
 from processes import HERE, PATIENCE, eventually, fails_with
 
 import trilog
+from trilog._worker.options import grace_seconds_of
 
 
 def started(job):
@@ -39,13 +40,15 @@ def test_an_interpreter_that_prints_at_its_start_can_hold_leases(client, name, c
 def test_a_large_job_arrives_although_the_processes_are_stopped_meanwhile(client, name, command):
     worker = command("sample_app:blocking", PYTHONUNBUFFERED="1")
     worker.await_output("is ready")
-    # The lease process fills the pipe, because the worker does not read it.
-    worker.process.send_signal(signal.SIGSTOP)
+    pid = client.queue(name).add({"pid": True}).result(PATIENCE)
+    # The supervisor fills the pipe, because the handler process does not read it.
+    os.kill(pid, signal.SIGSTOP)
     job = client.queue(name).add({"padding": "x" * 500_000})
     eventually(lambda: job.status().state == "running")
     for number in (signal.SIGSTOP, signal.SIGCONT):
         time.sleep(0.3)
         worker.signal_all(number)
+    os.kill(pid, signal.SIGCONT)
     assert job.result(PATIENCE) == 1
 
 
@@ -81,7 +84,6 @@ def test_the_job_of_a_killed_worker_runs_again(client, name, command):
     queue = client.queue(name)
     worker = command("sample_app:blocking", LEASE="2")
     job = started(queue.add({"file": "never"}))
-    # The lease process must notice this by itself.
     worker.process.kill()
     eventually(lambda: job.status().state == "ready")
 
@@ -94,21 +96,13 @@ def test_a_job_that_crashes_workers_dies_without_its_neighbours(client, name, co
     for job in (poison, *others):
         started(job)
     (tmp_path / "crash").touch()
-    worker.status()
+    worker.await_output("has died of SIGKILL")
     (tmp_path / "go").touch()
-
-    def restart_until_all_have_ended():
-        nonlocal worker
-        if all(job.status().ended for job in (poison, *others)):
-            return True
-        if worker.process.poll() is not None:
-            worker = command("sample_app:blocking", "--concurrency", "4")
-
-    eventually(restart_until_all_have_ended)
-    assert [job.result(0) for job in others] == [2, 2, 2]
+    assert [job.result(PATIENCE) for job in others] == [2, 2, 2]
+    eventually(lambda: poison.status().ended)
     status = poison.status()
     assert (status.state, status.attempts) == ("dead", 3)
-    assert status.error.message == "The process of the worker has died"
+    assert status.error.message == "The process of the worker has died of SIGKILL"
 
 
 @pytest.mark.parametrize(
@@ -144,9 +138,7 @@ def test_a_worker_that_holds_the_lock_returns_its_jobs_and_takes_no_more(client,
 @pytest.mark.parametrize(("host", "seconds"), [("", 30), ("127.0.0.1", 25)])
 def test_the_default_grace_period_ends_before_that_of_kubernetes(monkeypatch, host, seconds):
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", host)
-    queue = trilog.Client("127.0.0.1:1").queue("q")
-    queue.handler(print)
-    assert (trilog.Worker(queue)._grace, trilog.Worker(queue, grace=40)._grace) == (seconds, 40)
+    assert (grace_seconds_of(None), grace_seconds_of(40)) == (seconds, 40)
 
 
 def test_a_module_stands_for_its_queues_that_have_a_handler(client, name, command, tmp_path):

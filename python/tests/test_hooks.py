@@ -83,7 +83,7 @@ def test_a_stop_waits_for_on_dead_but_a_cancelled_job_has_not_died(client, name)
             queue.cancel(address=job.address)
         else:
             worker.stop()
-        raise ValueError
+        raise trilog.PermanentError
 
     queue.on_dead(lambda error, job: time.sleep(1.2) or dead.append(job.data))
     queue.add_many(["cancelled", "last"])

@@ -14,7 +14,8 @@ from processes import PATIENCE, eventually, fails_with
 import trilog
 from trilog import _handle
 from trilog._requests import Pause
-from trilog._worker import identity
+from trilog._supervisor import identity
+from trilog._worker import stop
 from trilog._worker import worker as worker_module
 
 
@@ -92,7 +93,7 @@ def test_a_wait_whose_response_is_lost_still_suspends_its_handler(proxy, client,
     assert (raised, jobs[0].aborted.is_set()) == ([trilog.Suspended], False)
 
 
-@pytest.mark.parametrize("loss", [None, (502, "Bad Gateway")])
+@pytest.mark.parametrize("loss", [None, (404, "page not found")])
 @pytest.mark.parametrize("route", ["take", "renew", "step", "done"])
 def test_a_lost_response_costs_no_attempt_and_repeats_no_job(proxy, name, route, loss):
     queue = trilog.Client(proxy.address).queue(name, retries=0, steps=True)
@@ -184,10 +185,10 @@ def test_a_stop_does_not_wait_for_a_server_that_hangs(proxy, name, monkeypatch, 
     queue.handler(lambda job: None)
     # No request times out, and with two signals only the second can end the wait.
     patient = "import trilog._requests as r; r.RESPONSE_TIMEOUT = 3600\nfrom trilog"
-    program = worker_module._LEASE_PROGRAM.replace("from trilog", patient)
-    monkeypatch.setattr(worker_module, "_LEASE_PROGRAM", program)
+    program = worker_module._SUPERVISOR_CODE.replace("from trilog", patient)
+    monkeypatch.setattr(worker_module, "_SUPERVISOR_CODE", program)
     if signals == 2:
-        monkeypatch.setattr(worker_module, "_LAST_POLL_SECONDS", 3600)
+        monkeypatch.setattr(stop, "LAST_POLL_SECONDS", 3600)
 
     def hang(body, forward):
         hanging.append(body)

@@ -6,58 +6,80 @@ from unittest import mock
 import pytest
 
 import trilog
-from trilog._worker import leases
-from trilog._worker.turns import Turns
+from trilog._supervisor import ledger
+from trilog._supervisor.handler_process import Assignment
+from trilog._supervisor.leases import Leases
+from trilog._supervisor.turns import Turns
+from trilog._worker.protocol import START_SECONDS, Plan
 
 
 class Clock:
-    """Stands for the module `time`. Only a wait with a timeout lets time pass."""
+    """Stands for the modules `time` and `asyncio`, and for the event loop."""
 
-    now = 100.0
+    def __init__(self):
+        self.now, self.timers = 100.0, []
 
     def monotonic(self):
         return self.now
 
-    def wait(self, seconds):
-        self.now += seconds
+    def get_running_loop(self):
+        return self
+
+    def call_later(self, seconds, *call):
+        self.timers.append((self.now + seconds, call))
+
+    def advance(self, seconds):
+        end = self.now + seconds
+        for timer in sorted(self.timers, key=lambda timer: timer[0]):
+            if timer[0] <= end:
+                self.timers.remove(timer)
+                self.now, (function, *arguments) = timer
+                function(*arguments)
+        self.now = end
 
 
 @pytest.fixture
 def clock(monkeypatch):
-    monkeypatch.setattr(leases, "time", Clock())
-    return leases.time
+    clock = Clock()
+    monkeypatch.setattr(ledger, "time", clock)
+    monkeypatch.setattr(ledger, "asyncio", clock)
+    return clock
 
 
-def queue_with(turns, clock, names, immediate):
+def queue_with(turns, names, immediate):
     definition = trilog.Client("127.0.0.1:1").queue("q")._definition
-    queue = leases.Leases(definition, 1, 0, "worker", False, mock.Mock(), turns)
-    jobs = [{"job": name} for name in names]
-    response = {"jobs": jobs, "may_prefetch": True, "lease_seconds": 30}
-    queue._send_take = mock.Mock(return_value=response)
-    queue._has_room.wait = clock.wait
-    queue._take({"max": len(names), "immediate": immediate})
-    return queue
+    queue = ledger.Ledger(Leases(definition, None, print), 0, turns, mock.Mock())
+    process = mock.Mock(is_being_killed=False)
+    queue.assignments.append(Assignment(process, 0, Plan(definition, len(names), False)))
+    queue.receive({"jobs": [{"job": name} for name in names], "may_prefetch": True}, immediate)
+    return queue, queue.assignments[0]
 
 
 @pytest.mark.parametrize(
-    ("run_seconds", "had_room", "is_same_queue", "pause"),
-    [(2, True, False, 0.25), (0.1, True, False, 0), (2, False, False, 0), (2, True, True, 0)],
+    ("run_seconds", "had_room", "is_same_queue", "pauses"),
+    [
+        (2, True, False, True),
+        (0.1, True, False, False),
+        (2, False, False, False),
+        (2, True, True, False),
+    ],
 )
 def test_a_queue_pauses_only_after_a_long_job_that_has_kept_another_queue_from_starting(
-    clock, run_seconds, had_room, is_same_queue, pause
+    clock, run_seconds, had_room, is_same_queue, pauses
 ):
-    turns = Turns(leases.START_SECONDS)
+    turns = Turns(START_SECONDS)
     if is_same_queue:
-        blocking = other = queue_with(turns, clock, ["blocks", "late"], 2)
+        blocking, own = other, others = queue_with(turns, ["blocks", "late"], 2)
     else:
-        blocking = queue_with(turns, clock, ["blocks"], 1)
-        other = queue_with(turns, clock, ["late"], int(had_room))
-    other.end("late", "release", {}, math.inf)
-    clock.wait(run_seconds)
-    blocking.end("blocks", "done", {}, run_seconds)
-    ended_at = clock.now
-    assert blocking._await_demand() == {"max": 1, "immediate": 1}
-    assert clock.now - ended_at == pause
+        blocking, own = queue_with(turns, ["blocks"], 1)
+        other, others = queue_with(turns, ["late"], int(had_room))
+    blocking.start(own, "blocks")
+    clock.advance(run_seconds)
+    blocking.end(own, "blocks", "done", {}, run_seconds)
+    other.end(others, "late", "release", {}, math.inf)
+    assert (blocking.demand() is None) == pauses
+    clock.advance(0.25)
+    assert blocking.demand() is not None
 
 
 def test_an_old_missed_start_causes_no_pause():

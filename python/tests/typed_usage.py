@@ -1,5 +1,7 @@
 """mypy checks with this file that an application gets the types that it has declared."""
 
+import contextlib
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Literal
 
@@ -30,13 +32,19 @@ def ship(job: trilog.Job[Order]) -> int:
     return len(parcels)
 
 
-@packing.handler(concurrency=5)
+@packing.handler(concurrency=5, retry_for=(OSError, KeyError))
 async def pack(job: trilog.AsyncJob[str]) -> bool:
     async def weigh(_: trilog.Step) -> float:
         return 1.5
 
     assert_type(await job.step("weigh", weigh), float)
     return await (await packing.add("tea")).result()
+
+
+@orders.middleware
+@contextlib.contextmanager
+def timed(job: trilog.Job[Order]) -> Iterator[None]:
+    yield
 
 
 @orders.on_dead

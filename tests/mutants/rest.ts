@@ -66,9 +66,9 @@ export const restMutants: readonly Mutant[] = [
   },
   {
     name: "python-stop-waits-for-hung-poll",
-    file: "python/src/trilog/_worker/worker.py",
-    find: " or time.monotonic() >= self._abandon_polls_at",
-    put: "",
+    file: "python/src/trilog/_supervisor/served_queue.py",
+    find: "call_at(abandon_poll_at, self.polling.cancel)",
+    put: "call_at(abandon_poll_at, self.wake)",
     breaks: "An idle Python worker does not stop while its server hangs.",
     killers: ["tests/clients/python_test.ts"],
     filter: "passes pytest",

@@ -4,6 +4,8 @@ from ._client import AsyncClient, Client
 from ._errors import JobFailedError, PermanentError, Release, Retry, Suspended, TrilogError
 from ._handle import AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle
 from ._job import AsyncJob, Job
+from ._logs import JobLogFilter
+from ._middleware import Middleware
 from ._options import AddOptions, Duration, Rate, SendOptions, Settings
 from ._queue import AddManyError, AsyncQueue, Queue
 from ._records import (
@@ -49,9 +51,11 @@ __all__ = [
     "Job",
     "JobFailedError",
     "JobHandle",
+    "JobLogFilter",
     "JobResult",
     "JobStatus",
     "Message",
+    "Middleware",
     "NewJob",
     "NewMessage",
     "Parent",

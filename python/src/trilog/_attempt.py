@@ -21,6 +21,8 @@ class Reporter(Protocol):
 
     def report_progress(self, attempt: "Attempt", value: object) -> None: ...
 
+    def is_stopping(self) -> bool: ...
+
 
 class Attempt:
     def __init__(self, reporter: Reporter, queue: Definition, job: Fields, terms: Fields) -> None:
@@ -35,7 +37,7 @@ class Attempt:
         self.started_at = 0.0
         #: What a call of the handler raises once the attempt has its outcome.
         self.end_reason: BaseException | None = None
-        #: The exception with which the attempt has failed.
+        #: The exception with which the attempt has failed. A worker clears it at the report.
         self.failure: BaseException | None = None
         #: The job that the handler has received. It is kept only for the queue's hooks.
         self.view: Any = None

@@ -9,6 +9,7 @@ from ._async_transport import AsyncTransport
 from ._connection import ClientOptions, connection_of
 from ._definition import Definition
 from ._invalid_input import InvalidInputGrace
+from ._middleware import DeclaredMiddleware, Middleware, declare_middleware
 from ._options import Duration, Settings, fields_of
 from ._queue import AsyncQueue, Queue
 from ._records import Input, Output
@@ -19,7 +20,16 @@ from ._transport import Transport
 _UNDECLARED: Any = None
 
 
-class Client:
+class _BaseClient:
+    def __init__(self) -> None:
+        self._middleware: list[Middleware] = []
+
+    def middleware(self, function: DeclaredMiddleware, /) -> DeclaredMiddleware:
+        """Like `Queue.middleware`, for all queues of this client. It encloses their own."""
+        return declare_middleware(self._middleware, function)
+
+
+class Client(_BaseClient):
     """A blocking client, which threads may share. It connects on first use.
 
     `bootstrap` lists the servers as `HOST:PORT` or as URLs. A request that fails on one is
@@ -31,6 +41,7 @@ class Client:
     def __init__(
         self, bootstrap: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]
     ) -> None:
+        super().__init__()
         self._transport = Transport(connection_of(bootstrap, options))
 
     def queue(
@@ -53,6 +64,7 @@ class Client:
         """
         connection, fields = self._transport.connection, fields_of(settings, Settings)
         definition = Definition(connection, name, input, output, partitions, fields)
+        definition.client_middleware = self._middleware
         definition.invalid_input = InvalidInputGrace(invalid_input_grace)
         definition.strict_values = strict_values
         return Queue(self._transport, definition)
@@ -84,12 +96,13 @@ class Client:
         self.close()
 
 
-class AsyncClient:
+class AsyncClient(_BaseClient):
     """The asyncio form of `Client`. It may be declared before an event loop runs."""
 
     def __init__(
         self, bootstrap: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]
     ) -> None:
+        super().__init__()
         self._transport = AsyncTransport(connection_of(bootstrap, options))
 
     def queue(
@@ -106,6 +119,7 @@ class AsyncClient:
         """See `Client.queue`."""
         connection, fields = self._transport.connection, fields_of(settings, Settings)
         definition = Definition(connection, name, input, output, partitions, fields)
+        definition.client_middleware = self._middleware
         definition.invalid_input = InvalidInputGrace(invalid_input_grace)
         definition.strict_values = strict_values
         return AsyncQueue(self._transport, definition)

@@ -9,6 +9,7 @@ from ._changes import Values
 from ._connection import Connection
 from ._errors import TrilogError, invalid
 from ._invalid_input import InvalidInputGrace
+from ._middleware import Middleware
 from ._options import Fields
 from ._requests import Operation, Request, is_outage, path_of
 
@@ -27,6 +28,11 @@ class Definition:
     handler: Callable[[Any], Any] | None = None
     #: The number of jobs that the handler runs at a time, unless the worker has its own number.
     concurrency: int = 1
+    #: The exceptions of the handler after which a job is retried.
+    retry_for: tuple[type[BaseException], ...] = (BaseException,)
+    #: The list of the queue's client, which encloses the queue's own middleware.
+    client_middleware: list[Middleware] = field(default_factory=list)
+    middleware: list[Middleware] = field(default_factory=list)
     #: The functions `on_error` and `on_dead`, if they are declared.
     hooks: dict[str, Callable[[BaseException, Any], object]] = field(default_factory=dict)
     invalid_input: InvalidInputGrace = field(default_factory=InvalidInputGrace)

@@ -22,6 +22,7 @@ from ._steps.steps import Steps
 from ._steps.task_order import TaskOrder
 from ._steps.thread_order import ThreadOrder
 from ._transport import Transport
+from ._verdicts import is_final_failure
 
 Typed = TypeVar("Typed")
 
@@ -81,6 +82,10 @@ class BaseJob(Generic[Input]):
     def aborted(self) -> threading.Event:
         """Is set if the job times out, is cancelled or loses its lease, or the worker stops."""
         return self._attempt.aborted
+
+    def is_final_failure(self, error: BaseException) -> bool:
+        """Whether the job becomes dead if its handler raises this error. It is for middleware."""
+        return is_final_failure(self._attempt, error)
 
     def progress(self, value: object) -> None:
         """Reports any JSON value of up to 1 KiB. The Jobs page draws `{"percent": 50}` as a bar."""

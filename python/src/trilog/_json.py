@@ -22,7 +22,7 @@ from ._aliases import with_validation_names, written_names
 from ._errors import TrilogError, invalid
 
 MAX_VALUE_BYTES = 65_536
-#: A server refuses deeper values, and pickle cannot pass much deeper ones to the lease process.
+#: A server refuses deeper values, and pickle cannot pass much deeper ones to the supervisor.
 _MAX_DEPTH = 100
 #: An integer with fewer digits is within the range of a float.
 _LONG_INTEGER = re.compile(r"(?<!\d)\d{309}")

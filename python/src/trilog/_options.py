@@ -76,7 +76,7 @@ def seconds_of(name: str, duration: object) -> float:
         raise invalid(f"use option {name}", "it is neither a timedelta nor a number of seconds")
     if not 0 <= seconds < math.inf:
         raise invalid(f"use option {name}", "it is negative or not finite")
-    # The lease process could not read a subclass that the application has declared.
+    # The supervisor could not read a subclass that the application has declared.
     return int(seconds) if isinstance(seconds, int) else float(seconds)
 
 

@@ -2,7 +2,7 @@
 
 import builtins
 import logging
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from typing import Any, Generic, Protocol, TypeVar, overload
 
 from typing_extensions import TypedDict, Unpack
@@ -14,6 +14,7 @@ from ._errors import TrilogError, invalid
 from ._handle import AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle, reference_of
 from ._job import AsyncJob, Job
 from ._json import convert
+from ._middleware import DeclaredMiddleware, declare_middleware
 from ._options import AddOptions, Fields, SendOptions, Settings, fields_of, message_of
 from ._records import Child, Counts, Ending, Input, JobResult, NewJob, Output, Statistics
 from ._requests import Operation, Request, request_id
@@ -31,11 +32,14 @@ Declared = TypeVar("Declared", bound=Callable[..., Any])
 Hook = TypeVar("Hook", bound=Callable[[Any, Any], object])
 
 
+RetryFor = type[BaseException] | tuple[type[BaseException], ...]
+
+
 class _Decorator(Protocol[Input, Output]):
     @overload
     def __call__(
         self, function: Callable[[AsyncJob[Input]], Awaitable[Output]], /
-    ) -> Callable[[AsyncJob[Input]], Awaitable[Output]]: ...
+    ) -> Callable[[AsyncJob[Input]], Coroutine[Any, Any, Output]]: ...
     @overload
     def __call__(
         self, function: Callable[[Job[Input]], Output], /
@@ -67,6 +71,13 @@ def checked_concurrency(concurrency: int) -> int:
     return concurrency
 
 
+def _checked_exceptions(retry_for: RetryFor) -> tuple[type[BaseException], ...]:
+    classes = tuple(retry_for) if isinstance(retry_for, tuple | list) else (retry_for,)
+    if not all(isinstance(one, type) and issubclass(one, BaseException) for one in classes):
+        raise invalid("use option retry_for", "give a class of exceptions, or a tuple of them")
+    return classes
+
+
 class BaseQueue(Generic[Input, Output]):
     """What both forms of a queue share."""
 
@@ -86,10 +97,19 @@ class BaseQueue(Generic[Input, Output]):
         self, function: Callable[[Job[Input]], Output], /
     ) -> Callable[[Job[Input]], Output]: ...
     @overload
-    def handler(self, /, *, concurrency: int = 1) -> _Decorator[Input, Output]: ...
-    def handler(self, function: Any = None, /, *, concurrency: int = 1) -> Any:
-        """Declares the function that a worker calls for each job. It may be `async`."""
+    def handler(
+        self, /, *, concurrency: int = 1, retry_for: RetryFor = BaseException
+    ) -> _Decorator[Input, Output]: ...
+    def handler(
+        self, function: Any = None, /, *, concurrency: int = 1, retry_for: RetryFor = BaseException
+    ) -> Any:
+        """Declares the function that a worker calls for each job. It may be `async`.
+
+        An exception that is not among `retry_for` makes the job dead at once. `Retry`, `Release`,
+        timeouts and crashes keep their effects.
+        """
         checked_concurrency(concurrency)
+        retried = _checked_exceptions(retry_for)
 
         def declare(handler: Declared, /) -> Declared:
             action = f"declare a handler of queue {self.name}"
@@ -99,9 +119,17 @@ class BaseQueue(Generic[Input, Output]):
                 raise invalid(action, "it has one already. Use a queue for each kind of job")
             self._definition.handler = handler
             self._definition.concurrency = concurrency
+            self._definition.retry_for = retried
             return handler
 
         return declare if function is None else declare(function)
+
+    def middleware(self, function: DeclaredMiddleware, /) -> DeclaredMiddleware:
+        """Declares a function from a job to a context manager, which encloses each run of it.
+
+        The first declared is the outermost. It may be asynchronous if the handler is `async`.
+        """
+        return declare_middleware(self._definition.middleware, function)
 
     def on_error(self, function: Hook, /) -> Hook:
         """Declares the function that a worker calls with the error and the job of a failed attempt.

@@ -1,1 +1,1 @@
-"""The worker. DESIGN.md explains why it consists of two processes."""
+"""The side of a worker that runs handlers. DESIGN.md explains its division from the supervisor."""

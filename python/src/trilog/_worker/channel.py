@@ -1,88 +1,64 @@
-"""The pair of pipes between a worker and its lease process."""
+"""A handler process's end of the pipes to its supervisor."""
 
 import contextlib
 import logging
 import os
-import pickle
-import sys
 import threading
-import weakref
 from collections.abc import Iterator
-from typing import IO, Any
+
+from .protocol import READ_BYTES, Decoder, Message, encode
 
 log = logging.getLogger("trilog")
 
-_GREETING = b"trilog lease process\n"
-_channels: "weakref.WeakSet[Channel]" = weakref.WeakSet()
+_open_channels: "set[Channel]" = set()
 
 
 class Channel:
-    def __init__(self, incoming: IO[bytes], outgoing: IO[bytes]) -> None:
+    def __init__(self, incoming: int, outgoing: int) -> None:
         self._incoming = incoming
         self._outgoing = outgoing
         self._lock = threading.Lock()
         self._owner = os.getpid()
         self._has_warned = False
-        _channels.add(self)
-
-    @classmethod
-    def to_worker(cls) -> "Channel":
-        """Takes over the standard streams of the lease process, so that nothing else prints there.
-
-        With PYTHONUNBUFFERED, `sys.stdout.buffer` would write only a part of a message whenever
-        the process is stopped and continued.
-        """
-        outgoing = os.fdopen(os.dup(1), "wb")
-        os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
-        with contextlib.suppress(OSError):
-            outgoing.write(_GREETING)
-            outgoing.flush()
-        return cls(sys.stdin.buffer, outgoing)
-
-    def await_greeting(self) -> None:
-        """Skips what the interpreter has printed at its start, for example in `sitecustomize`."""
-        for line in self._incoming:
-            if line.endswith(_GREETING):
-                return
+        _open_channels.add(self)
 
     def send(self, *message: object) -> None:
-        """Drops the message if the other process has ended, which `receive` reports."""
+        """Drops the message if the supervisor has ended, which `receive` reports."""
         if os.getpid() != self._owner:
             if not self._has_warned:
                 self._has_warned = True
                 log.warning("Cannot report progress or an outcome from a forked process")
             return
-        data = pickle.dumps(message)
-        with self._lock, contextlib.suppress(OSError, ValueError):
-            self._outgoing.write(data)
-            self._outgoing.flush()
+        data = encode(message)
+        with self._lock, contextlib.suppress(OSError):
+            while data and self in _open_channels:
+                data = data[os.write(self._outgoing, data) :]
 
-    def receive(self) -> Iterator[tuple[Any, ...]]:
-        """Yields the messages until the other process ends."""
-        while True:
-            try:
-                message = pickle.load(self._incoming)
-            except (EOFError, OSError, pickle.UnpicklingError):
-                return
-            yield message
+    def receive(self) -> Iterator[Message]:
+        """Yields the messages until the supervisor ends."""
+        decoder = Decoder()
+        while data := os.read(self._incoming, READ_BYTES):
+            yield from decoder.feed(data)
 
     def close(self) -> None:
-        with self._lock, contextlib.suppress(OSError):
-            self._outgoing.close()
-        self._incoming.close()
+        """`receive` must have ended. A handler that is still running may still call `send`."""
+        with self._lock:
+            _open_channels.discard(self)
+            os.close(self._outgoing)
+        os.close(self._incoming)
 
     def disconnect(self) -> None:
-        """Closing the pipes would write what the parent had in its buffer when it forked."""
+        """The descriptors stay in use, so that no later file can get their numbers."""
         nothing = os.open(os.devnull, os.O_RDWR)
         for pipe in (self._incoming, self._outgoing):
-            with contextlib.suppress(OSError, ValueError):
-                os.dup2(nothing, pipe.fileno(), inheritable=False)
+            os.dup2(nothing, pipe, inheritable=False)
         os.close(nothing)
 
 
 def _disconnect_after_fork() -> None:
-    for channel in _channels:
+    for channel in _open_channels:
         channel.disconnect()
+    _open_channels.clear()
 
 
 if hasattr(os, "register_at_fork"):

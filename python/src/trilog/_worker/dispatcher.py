@@ -1,4 +1,4 @@
-"""Decides which of the jobs that a worker holds for one queue start, end early or go back."""
+"""Decides which of the jobs that a process holds for one queue start, end early or go back."""
 
 import logging
 import math
@@ -6,13 +6,18 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable
+from concurrent.futures import Future
+from typing import Any
 
 from .._attempt import Attempt
 from .._definition import Definition
 from .._errors import Suspended, TrilogError
+from .._logs import log_fields_of
 from .._options import Fields
 from .hooks import Hooks
+from .lifetime import Lifetime
 from .outcomes import ended_error, log_failure
+from .protocol import AT_ONCE, HardLimit, timeout_message
 
 log = logging.getLogger("trilog")
 
@@ -26,38 +31,52 @@ class Dispatcher:
         queue: Definition,
         concurrency: int,
         tell: Callable[..., None],
-        is_stopping: Callable[[], bool],
+        lifetime: Lifetime,
         hooks: Hooks,
+        *,
+        has_hard_timeout: bool,
     ) -> None:
+        """`tell` sends the supervisor a message of a kind, with the queue's number inserted."""
         self.hooks = hooks
         self.queue = queue
-        self._concurrency = concurrency
+        self.concurrency = concurrency
         self._tell = tell
+        self._lifetime = lifetime
+        self._has_hard_timeout = has_hard_timeout
         self._lock = threading.Lock()
         self._waiting: deque[Attempt] = deque()
         self._running: dict[str, Attempt] = {}
-        self.is_stopping = is_stopping
+        #: For each job with a hard limit whose handler has not returned, its calls in threads.
+        self._calls: dict[str, set[Future[Any]]] = {}
+
+    def is_stopping(self) -> bool:
+        return self._lifetime.stop.is_requested
 
     def report(self, attempt: Attempt, route: str | None, fields: Fields) -> None:
-        # A job that has never started tells the lease process to stop prefetching.
-        run_seconds = time.monotonic() - attempt.started_at if attempt.started_at else math.inf
+        now = time.monotonic()
         self.hooks.before_report(attempt, route, fields)
+        # Both refer back to the attempt, so the handler's variables would await a full collection.
+        attempt.failure = attempt.view = None
+        # A job that has never started tells the supervisor to stop prefetching.
+        run_seconds = now - attempt.started_at if attempt.started_at else math.inf
         self._tell("end", attempt.name, route, fields, run_seconds)
+        # The report may belong to an abort.
+        self._lifetime.alarm.set(now + _ABORT_SECONDS)
 
     def report_progress(self, attempt: Attempt, value: object) -> None:
-        self._tell("set_progress", attempt.name, value)
+        self._tell("progress", attempt.name, value)
 
     def add(self, jobs: list[Fields], terms: Fields) -> None:
         with self._lock:
             self._waiting.extend(Attempt(self, self.queue, job, terms) for job in jobs)
+        if self._lifetime.is_over:
+            self._lifetime.alarm.set()
 
-    def next(self, finished: Attempt | None = None) -> Attempt | None:
-        """Gives a free slot to an attempt, if there are both. Its runner must call `begin`."""
+    def next(self) -> Attempt | None:
+        """Gives a free slot to an attempt. Its runner must call `begin`, and always `finish`."""
         with self._lock:
-            if finished is not None:
-                self._running.pop(finished.name, None)
-            while self._waiting and len(self._running) < self._concurrency:
-                if self.is_stopping():
+            while self._waiting and len(self._running) < self.concurrency:
+                if self._lifetime.is_over:
                     break
                 attempt = self._waiting.popleft()
                 if attempt.end_reason is None:
@@ -68,18 +87,55 @@ class Dispatcher:
     def begin(self, attempt: Attempt) -> bool:
         """Returns whether the handler may be called. Nothing may block between this and the call.
 
-        The lease process releases a job whose start was not announced by its deadline, so the
-        clock is read again after the announcement.
+        The supervisor releases a job whose start was not announced by its deadline, so the clock is
+        read again after the announcement.
         """
-        deadline = attempt.terms["start_deadline"]
-        if time.monotonic() <= deadline:
-            self._tell("start", attempt.name)
-        if (now := time.monotonic()) > deadline:
-            attempt.end("release", {"pause_seconds": 0}, ended_error())
+        deadline, timeout = attempt.terms["start_deadline"], attempt.terms["timeout_seconds"]
+        may_start = time.monotonic() <= deadline and self._lifetime.admit_job()
+        if may_start:
+            self._tell("start", attempt.name, self._hard_limit_of(attempt))
+        if (now := time.monotonic()) > deadline or not may_start:
+            attempt.end("release", AT_ONCE, ended_error())
         if attempt.end_reason is not None:
             return False
         attempt.started_at = now
+        if timeout:
+            self._lifetime.alarm.set(now + timeout)
         return True
+
+    def _hard_limit_of(self, attempt: Attempt) -> HardLimit | None:
+        if not self._has_hard_timeout or not attempt.terms["timeout_seconds"]:
+            return None
+        self._calls[attempt.name] = set()
+        return HardLimit(attempt.terms["timeout_seconds"], log_fields_of(attempt))
+
+    def follow_call(self, attempt: Attempt, call: Future[Any]) -> None:
+        """Applies the hard limit of an `async` handler also to a call that it runs in a thread."""
+        if (calls := self._calls.get(attempt.name)) is not None:
+            calls.add(call)
+            call.add_done_callback(calls.discard)
+
+    def finish(self, attempt: Attempt) -> None:
+        """Frees the slot of an attempt whose handler has returned, or was never called."""
+        attempt.on_abort = attempt.on_interrupted = None
+        if (reason := attempt.end_reason) is not None:
+            # If the handler has raised it, it refers to the frames that refer to the attempt.
+            reason.__traceback__ = reason.__context__ = reason.__cause__ = None
+        if (calls := self._calls.pop(attempt.name, None)) is not None:
+            is_aborted = attempt.aborted_at is not None
+            self._announce_return(attempt.name, list(calls.copy()) if is_aborted else [])
+        if attempt.started_at:
+            self._lifetime.check_memory()
+        with self._lock:
+            self._running.pop(attempt.name, None)
+        if self._lifetime.is_over:
+            self._lifetime.alarm.set()
+
+    def _announce_return(self, name: str, calls: list[Future[Any]]) -> None:
+        if pending := [call for call in calls if not call.done()]:
+            pending[0].add_done_callback(lambda _: self._announce_return(name, pending))
+        else:
+            self._tell("returned", name)
 
     def lose(self, names: set[str]) -> None:
         """Ends the attempts whose leases the cluster has refused to renew."""
@@ -95,42 +151,55 @@ class Dispatcher:
                 continue
             error = TrilogError("fenced", f"Cannot continue the job: {reason}")
             if attempt.abort(None, {}, error, time.monotonic()) and attempt.started_at:
-                log.warning("Job %s was interrupted: %s", attempt.job["address"], reason)
+                _log_interruption(attempt, reason)
 
     def supervise(self) -> None:
-        """Applies the limits on time. The worker calls it several times a second."""
+        """Applies the limits on time, and sets the alarm for the next."""
         now, unstarted = time.monotonic(), []
         with self._lock:
-            while self._waiting and self.is_stopping():
+            while self._waiting and self._lifetime.is_over:
                 unstarted.append(self._waiting.popleft())
             running = list(self._running.values())
-            for attempt in running:
-                if attempt.aborted_at is not None and now - attempt.aborted_at > _ABORT_SECONDS:
-                    del self._running[attempt.name]
         for attempt in unstarted:
-            attempt.end("release", {"pause_seconds": 0}, ended_error())
+            attempt.end("release", AT_ONCE, ended_error())
         for attempt in running:
-            timeout = attempt.terms["timeout_seconds"]
-            if timeout and attempt.started_at and now - attempt.started_at > timeout:
-                message = f"The job has run for longer than its timeout of {timeout:g} seconds"
-                error = TrilogError("deadline_exceeded", message)
-                if attempt.abort("retry", {"error": message}, error, now):
-                    log_failure(attempt, message)
-                attempt.interrupt(now)
+            if now >= self._lifetime.stop.abort_at:
+                self._give_back(attempt, now)
+            self._apply_timeout(attempt, now)
+            if attempt.end_reason is not None:
+                self._free_slot_after_abort(attempt, now)
 
-    def stop(self) -> None:
-        self._tell("stop_taking")
-
-    def abort_all(self) -> None:
-        """Returns the running jobs to the queue without counting their attempts."""
+    def _free_slot_after_abort(self, attempt: Attempt, now: float) -> None:
+        # Another thread may have ended the attempt, and be about to record the time of its abort.
+        free_at = (attempt.aborted_at or now) + _ABORT_SECONDS
+        if now < free_at:
+            return self._lifetime.alarm.set(free_at)
         with self._lock:
-            running = list(self._running.values())
-        for attempt in running:
-            error = TrilogError("cancelled", "Cannot continue the job: its worker has stopped")
-            if attempt.abort("release", {"pause_seconds": 0}, error, time.monotonic()):
-                log.warning("Job %s was interrupted: its worker stops", attempt.job["address"])
-            attempt.interrupt(time.monotonic())
+            self._running.pop(attempt.name, None)
+
+    def _apply_timeout(self, attempt: Attempt, now: float) -> None:
+        timeout = attempt.terms["timeout_seconds"]
+        if not timeout or not attempt.started_at:
+            return
+        if now < attempt.started_at + timeout:
+            return self._lifetime.alarm.set(attempt.started_at + timeout)
+        message = timeout_message(timeout)
+        error = TrilogError("deadline_exceeded", message)
+        if attempt.abort("retry", {"error": message}, error, now):
+            log_failure(attempt, message)
+        attempt.interrupt(now)
+
+    def _give_back(self, attempt: Attempt, now: float) -> None:
+        error = TrilogError("cancelled", "Cannot continue the job: its worker has stopped")
+        if attempt.abort("release", AT_ONCE, error, now):
+            _log_interruption(attempt, "its worker stops")
+        attempt.interrupt(now)
 
     @property
     def is_idle(self) -> bool:
         return not self._running and not self._waiting
+
+
+def _log_interruption(attempt: Attempt, reason: str) -> None:
+    address = attempt.job["address"]
+    log.warning("Job %s was interrupted: %s", address, reason, extra=log_fields_of(attempt))

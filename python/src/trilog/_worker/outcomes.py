@@ -1,5 +1,6 @@
 """Turns the input of a job into the argument of its handler, and its end into an outcome."""
 
+import asyncio
 import json
 import logging
 import time
@@ -11,7 +12,9 @@ from .._attempt import Attempt
 from .._errors import PermanentError, Release, Retry, TrilogError
 from .._job import BaseJob
 from .._json import convert
-from .._options import Fields, seconds_of
+from .._logs import log_fields_of
+from .._options import Fields
+from .._verdicts import verdict_of
 
 log = logging.getLogger("trilog")
 
@@ -59,39 +62,48 @@ def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:
 
 def fail(attempt: Attempt, error: BaseException) -> None:
     if attempt.end_reason is not None:
-        if error is attempt.end_reason and isinstance(error, PermanentError):
-            log_failure(attempt, str(error), is_final=True)
+        if isinstance(attempt.end_reason, PermanentError):
+            log_failure(attempt, str(attempt.end_reason), error, is_final=True)
         return
-    fields: Fields = {}
-    if isinstance(error, Retry | Release) and error.delay is not None:
-        try:
-            fields["pause_seconds"] = seconds_of("delay", error.delay)
-        except TrilogError as invalid:
-            return fail(attempt, invalid)
-    if isinstance(error, Release):
-        attempt.end("release", fields, ended_error())
+    route, cause, pause_seconds = verdict_of(attempt, error)
+    fields: Fields = {} if pause_seconds is None else {"pause_seconds": pause_seconds}
+    if route == "release":
+        if attempt.end(route, fields, ended_error()) and not _is_deliberate(cause):
+            text = "Job %s returns to its queue, because it has failed while its worker stops"
+            _log(attempt, logging.WARNING, error, text)
         return
-    is_permanent = isinstance(error, PermanentError)
-    fields["error"] = _reported(error)
-    if attempt.end("reject" if is_permanent else "retry", fields, ended_error(), error):
+    fields["error"] = _reported(cause)
+    if attempt.end(route, fields, ended_error(), cause):
+        is_routine = isinstance(error, Retry) and not attempt.is_last
         message = fields["error"]["message"]
-        is_expected = isinstance(error, PermanentError | Retry)
-        log_failure(attempt, message, None if is_expected else error, is_final=is_permanent)
+        log_failure(attempt, message, None if is_routine else error, is_final=route == "reject")
+
+
+def _is_deliberate(cause: BaseException) -> bool:
+    return isinstance(cause, Release | asyncio.CancelledError)
 
 
 def log_failure(
     attempt: Attempt, message: str, error: BaseException | None = None, *, is_final: bool = False
 ) -> None:
     is_final = is_final or attempt.is_last
-    log.log(
+    _log(
+        attempt,
         logging.ERROR if is_final else logging.WARNING,
+        error,
         "Job %s failed in attempt %d and %s: %s",
-        attempt.job["address"],
         attempt.number,
         "will not be retried" if is_final else "will be retried",
         "".join(one if one.isprintable() else repr(one)[1:-1] for one in message),
-        exc_info=error and (type(error), error, _handler_frames(error)),
     )
+
+
+def _log(
+    attempt: Attempt, level: int, error: BaseException | None, text: str, *values: object
+) -> None:
+    exc_info = None if error is None else (type(error), error, _handler_frames(error))
+    fields = log_fields_of(attempt)
+    log.log(level, text, attempt.job["address"], *values, exc_info=exc_info, extra=fields)
 
 
 def _handler_frames(error: BaseException) -> TracebackType | None:

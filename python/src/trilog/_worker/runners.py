@@ -4,49 +4,60 @@ import asyncio
 import contextlib
 import contextvars
 import inspect
+import itertools
 import queue
+import subprocess
 import threading
+import time
 from collections.abc import Callable
-from typing import Any
 
 from .._async_transport import AsyncTransport
 from .._attempt import Attempt
 from .._errors import PermanentError, Release
 from .._job import AsyncJob, Job
+from .._logs import running_attempt
+from .._middleware import Middleware, enter_async_middleware, enter_middleware
 from .._transport import Transport
 from .dispatcher import Dispatcher
 from .outcomes import complete, fail, input_of
+from .wrappers import Handler, awaitable_handler
 
-Handler = Callable[[Any], Any]
+#: A signal to all processes may end a handler's program this long before the worker stops.
+_SIGNAL_SECONDS = 0.1
 
 
-def is_async(handler: Callable[..., Any]) -> bool:
-    candidates = handler, inspect.unwrap(handler), type(handler).__call__
-    return any(inspect.iscoroutinefunction(candidate) for candidate in candidates)
+def _middleware_of(attempt: Attempt) -> list[Middleware]:
+    return attempt.queue.client_middleware + attempt.queue.middleware
 
 
 class ThreadRunner:
     """Its threads are daemons, so that a handler that hangs cannot keep the process alive."""
 
-    def __init__(self, dispatcher: Dispatcher, handler: Handler) -> None:
+    def __init__(self, dispatcher: Dispatcher, handler: Handler, transport: Transport) -> None:
         self._dispatcher = dispatcher
         self._handler = handler
-        self._transport = Transport(dispatcher.queue.connection)
+        self._transport = transport
         self._assigned: queue.SimpleQueue[Attempt | None] = queue.SimpleQueue()
-        self._idle_threads = threading.Semaphore(0)
-        self._threads = 0
+        self._lock = threading.Lock()
+        self._thread_numbers = itertools.count(1)
+        self._idle_threads = 0
+        self._is_closed = False
 
     def start_jobs(self) -> None:
         while attempt := self._dispatcher.next():
             self._assigned.put(attempt)
-            if not self._idle_threads.acquire(blocking=False):
-                self._threads += 1
-                name = f"trilog-{self._dispatcher.queue.name}-{self._threads}"
+            with self._lock:
+                has_idle_thread = self._idle_threads > 0
+                self._idle_threads -= has_idle_thread
+            if not has_idle_thread:
+                name = f"trilog-{self._dispatcher.queue.name}-{next(self._thread_numbers)}"
                 threading.Thread(target=self._serve, name=name, daemon=True).start()
 
     def close(self) -> None:
-        for _ in range(self._threads):
-            self._assigned.put(None)
+        with self._lock:
+            self._is_closed = True
+            for _ in range(self._idle_threads):
+                self._assigned.put(None)
         self._transport.close()
 
     def _serve(self) -> None:
@@ -55,14 +66,26 @@ class ThreadRunner:
                 if self._dispatcher.begin(attempt):
                     # A job must not see the context variables of the previous one.
                     contextvars.Context().run(self._run, attempt)
-                attempt = self._dispatcher.next(attempt)
-            self._idle_threads.release()
+                self._dispatcher.finish(attempt)
+                attempt = self._dispatcher.next()
+            with self._lock:
+                # Each handler that has ignored its abort has been replaced by another thread.
+                if self._is_closed or self._idle_threads >= self._dispatcher.concurrency:
+                    return
+                self._idle_threads += 1
 
     def _run(self, attempt: Attempt) -> None:
+        running_attempt.set(attempt)
         try:
             attempt.start_trace()
-            job = Job(self._transport, attempt, input_of(attempt))
-            result = job._call(self._handler)
+            job, result = Job(self._transport, attempt, input_of(attempt)), None
+            with contextlib.ExitStack() as stack:
+                enter_middleware(stack, _middleware_of(attempt), job)
+                try:
+                    result = job._call(self._handler)
+                except subprocess.CalledProcessError:
+                    time.sleep(_SIGNAL_SECONDS)
+                    raise
             if inspect.iscoroutine(result):
                 result.close()
                 raise PermanentError("Cannot await the handler: declare it with async def")
@@ -73,13 +96,16 @@ class ThreadRunner:
 
 class TaskRunner:
     def __init__(
-        self, dispatcher: Dispatcher, handler: Handler, loop: asyncio.AbstractEventLoop
+        self,
+        dispatcher: Dispatcher,
+        handler: Handler,
+        transport: AsyncTransport,
+        loop: asyncio.AbstractEventLoop,
     ) -> None:
         self._dispatcher = dispatcher
-        self._is_stopping = dispatcher.is_stopping
-        self._handler = handler
+        self._handler = awaitable_handler(handler)
         self._loop = loop
-        self._transport = AsyncTransport(dispatcher.queue.connection)
+        self._transport = transport
         # The event loop keeps only weak references to its tasks.
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -97,8 +123,8 @@ class TaskRunner:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    def _start_jobs(self, finished: Attempt | None = None) -> None:
-        while attempt := self._dispatcher.next(finished):
+    def _start_jobs(self) -> None:
+        while attempt := self._dispatcher.next():
             self._start(attempt)
 
     def _start(self, attempt: Attempt) -> None:
@@ -111,7 +137,8 @@ class TaskRunner:
         # A task that is cancelled before its first turn runs none of its code.
         if attempt.end_reason is None:
             fail(attempt, Release(delay=0))
-        self._start_jobs(attempt)
+        self._dispatcher.finish(attempt)
+        self._start_jobs()
 
     async def _begin(self, attempt: Attempt) -> None:
         # The handler of an earlier task may have blocked the event loop since this one was created.
@@ -119,17 +146,28 @@ class TaskRunner:
             await self._run(attempt)
 
     async def _run(self, attempt: Attempt) -> None:
+        token = running_attempt.set(attempt)
         try:
             attempt.require_running()
             attempt.start_trace()
-            job = AsyncJob(self._transport, attempt, input_of(attempt))
-            result = await job._call(self._handler)
+            job, result = AsyncJob(self._transport, attempt, input_of(attempt)), None
+            async with contextlib.AsyncExitStack() as stack:
+                await enter_async_middleware(stack, _middleware_of(attempt), job)
+                try:
+                    result = await job._call(self._handler)
+                except subprocess.CalledProcessError:
+                    await asyncio.sleep(_SIGNAL_SECONDS)
+                    raise
             complete(attempt, job, result)
         except asyncio.CancelledError as error:
             # `asyncio.run` ends by cancelling all tasks, and the worker's own may come last.
             try:
                 await asyncio.sleep(0)
             finally:
-                fail(attempt, Release(delay=0) if self._is_stopping() else error)
+                fail(attempt, error)
         except BaseException as error:
             fail(attempt, error)
+        finally:
+            # The collector may close this coroutine in another context.
+            with contextlib.suppress(ValueError):
+                running_attempt.reset(token)

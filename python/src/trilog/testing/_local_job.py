@@ -5,7 +5,6 @@ import contextlib
 import copy
 import itertools
 import json
-import sys
 import time
 import uuid
 from collections.abc import Generator, Iterator, Mapping
@@ -20,7 +19,7 @@ from .._json import convert, dumps
 from .._options import Fields
 from .._requests import Operation, Pause, Request
 from .._steps import step_key
-from .._worker.runners import Handler
+from .._worker.wrappers import Handler
 from ._run_records import JobRun, SentMessage, Wait
 
 #: These four values are those of a server.
@@ -133,9 +132,10 @@ class LocalJob:
 
     def report(self, attempt: Attempt, route: str | None, fields: Fields) -> None:
         assert isinstance(attempt, Delivery)
-        # A runner reports a failure while it handles the exception.
-        is_fatal = isinstance(attempt.end_reason, PermanentError)
-        attempt.outcome = route, fields, attempt.end_reason if is_fatal else sys.exc_info()[1]
+        attempt.outcome = route, fields, attempt.failure
+
+    def is_stopping(self) -> bool:
+        return False
 
     def report_progress(self, attempt: Attempt, value: object) -> None:
         self.run.progress.append(value)

@@ -14,7 +14,8 @@ from .._queue import BaseQueue
 from .._records import Input, NewJob, Output, Signal
 from .._requests import Pause, Request
 from .._transport import Transport
-from .._worker.runners import TaskRunner, ThreadRunner, is_async
+from .._worker.runners import TaskRunner, ThreadRunner
+from .._worker.wrappers import awaitable_handler, is_async
 from ._local_job import Delivery, LocalJob, Surroundings
 from ._run_records import JobRun, RunOptions
 
@@ -116,5 +117,5 @@ class _BlockingRunner(ThreadRunner):
 
 class _AsyncRunner(TaskRunner):
     def __init__(self, delivery: Delivery) -> None:
-        self._handler, self._transport = delivery.handler, _AsyncTransport(delivery)
-        self._is_stopping = lambda: False
+        self._handler = awaitable_handler(delivery.handler)
+        self._transport = _AsyncTransport(delivery)

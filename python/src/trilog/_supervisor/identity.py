@@ -15,7 +15,7 @@ _RETRY_AFTER_REFUSAL_SECONDS = 60
 
 
 class Identity:
-    """Its caller holds a lock, so that no job arrives between a list and its sequence number."""
+    """No job may arrive between the making of a list and of its sequence number."""
 
     def __init__(self) -> None:
         self._id = uuid.uuid4().hex

@@ -9,7 +9,7 @@ _PAUSE_SECONDS = 0.25
 
 
 class Turns:
-    """All queues of a worker share one instance. Only the thread that reads the pipe calls it."""
+    """All queues of a worker share one instance."""
 
     def __init__(self, start_seconds: float) -> None:
         self._start_seconds = start_seconds
@@ -19,11 +19,14 @@ class Turns:
         """A job of the queue has not started, although the queue had room for it."""
         self._missed_at[queue] = now
 
+    def forget(self, queue: object) -> None:
+        self._missed_at.pop(queue, None)
+
     def pause_after(self, queue: object, run_seconds: float, now: float) -> float:
         """Returns how long a queue must take no jobs after one that has just ended."""
         if run_seconds < self._start_seconds:
             return 0
-        # The jobs that miss their deadlines during a block end just after the job that caused it.
-        since = now - run_seconds - self._start_seconds
+        # A job that arrived just before the block has missed its deadline during it.
+        since = now - run_seconds
         others = (at for other, at in self._missed_at.items() if other is not queue)
         return _PAUSE_SECONDS if any(at >= since for at in others) else 0

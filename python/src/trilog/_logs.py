@@ -1,0 +1,43 @@
+"""Connects log records with the job whose handler or hook has written them."""
+
+import logging
+from contextvars import ContextVar
+
+from ._attempt import Attempt
+from ._options import Fields
+
+running_attempt: ContextVar[Attempt | None] = ContextVar("trilog_attempt", default=None)
+
+_NO_JOB: Fields = dict.fromkeys(("job_queue", "job_address", "job_attempt"))
+
+
+def log_fields_of(attempt: Attempt) -> Fields:
+    return {
+        "job_queue": attempt.queue.name,
+        "job_address": attempt.job["address"],
+        "job_attempt": attempt.number,
+    }
+
+
+class JobLogFilter(logging.Filter):
+    """Gives each record `job_queue`, `job_address` and `job_attempt`, which are None outside a job.
+
+    Add it to a handler of `logging`, because a logger does not filter the records of its children.
+    """
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        attempt = running_attempt.get()
+        for name, value in (_NO_JOB if attempt is None else log_fields_of(attempt)).items():
+            record.__dict__.setdefault(name, value)
+        return True
+
+
+def enable_worker_log() -> None:
+    """By default, `dictConfig` disables every logger that an earlier import has created."""
+    logging.getLogger("trilog").disabled = False
+
+
+def log_to_stderr() -> None:
+    """This adds no handler if the application has configured logging."""
+    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
+    enable_worker_log()

@@ -1,0 +1,168 @@
+"""One handler process of the worker command, from its start until its process group has ended."""
+
+import asyncio
+import contextlib
+import fcntl
+import logging
+import math
+import os
+import signal
+import time
+from collections.abc import Callable
+
+from .._errors import TrilogError
+from .._options import Fields
+from .._worker.interpreter import start_interpreter
+from .._worker.protocol import HardLimit, Message, timeout_message
+from .supervisor import Supervisor
+
+#: The time between the request to exit and the kill, in which `atexit` functions can flush.
+_EXIT_SECONDS = 2
+#: A handler has this long to notice its timeout.
+_HARD_TIMEOUT_MARGIN_SECONDS = 5
+_CODE = "from trilog._worker.process import main\nmain(setup)"
+
+
+class Child:
+    def __init__(
+        self, supervisor: Supervisor, setup: Fields, index: int, on_retired: Callable[[], None]
+    ) -> None:
+        """`index` counts from 0, and a replacement has that of the process that it replaces."""
+        self._supervisor = supervisor
+        self._on_retired = on_retired
+        self._loop = asyncio.get_running_loop()
+        self._timers: dict[str, asyncio.TimerHandle] = {}
+        self._hard_limits: dict[str, asyncio.TimerHandle] = {}
+        self._is_exiting = False
+        self.index = index
+        #: The time at which it had imported the application.
+        self.loaded_at: float | None = None
+        #: The reason for which it could not load its queues.
+        self.refusal: TrilogError | None = None
+        lifeline, self._lifeline = os.pipe()
+        try:
+            self._popen, incoming, outgoing = start_interpreter(
+                f"Handler process {index} of a trilog worker.",
+                _CODE,
+                setup,
+                inherited=[lifeline],
+                env={**os.environ, "TRILOG_WORKER_PROCESS": str(index)},
+                # Ctrl-C must reach neither the process nor the programs that its handlers run.
+                start_new_session=True,
+            )
+            _kill_group_at_close(lifeline, self._popen.pid)
+        except BaseException:
+            os.close(self._lifeline)
+            raise
+        finally:
+            os.close(lifeline)
+        self.pid = self._popen.pid
+        self.process = supervisor.connect(incoming, outgoing, self._on_message)
+
+    def stop(self, grace_seconds: float) -> None:
+        """Gives the process no more jobs, and ends it when its jobs or the grace period end."""
+        self.process.is_retired = True
+        if self.loaded_at is None:
+            self._is_exiting = True
+            return self._kill()
+        if grace_seconds > 0:
+            self.process.link.send("stop", math.inf)
+            return self._set_timer("grace", grace_seconds, lambda: self.stop(0))
+        self.process.is_being_killed = True
+        self.process.link.send("stop", 0)
+        self._await_exit()
+
+    def after_exit(self, wait_status: int) -> str | None:
+        """Settles the jobs of the ended process, and returns how it has died unless it was to."""
+        self._popen.returncode = status = os.waitstatus_to_exitcode(wait_status)
+        # The programs that its handlers have started must not continue jobs that go back.
+        self._kill()
+        self.process.link.read()
+        self.process.link.close()
+        os.close(self._lifeline)
+        for timer in (*self._timers.values(), *self._hard_limits.values()):
+            timer.cancel()
+        death = None if self._is_exiting else _cause_of(status)
+        self._supervisor.detach(
+            self.process, death and f"The process of the worker has died {death}"
+        )
+        self._supervisor.log.remove(self.process)
+        return death
+
+    def _on_message(self, message: Message) -> None:
+        match message:
+            case "start", number, name, HardLimit() as limit:
+                seconds = limit.timeout_seconds + _HARD_TIMEOUT_MARGIN_SECONDS
+                timer = self._loop.call_later(seconds, self._at_hard_limit, number, name, limit)
+                self._hard_limits[name] = timer
+            case "returned", _, name if name in self._hard_limits:
+                self._hard_limits.pop(name).cancel()
+            case "hello", _:
+                self.loaded_at = time.monotonic()
+            case "refused", code, text:
+                self.refusal = TrilogError(code, text)
+            case "retire", reason:
+                self._retire(logging.INFO, reason)
+            case ("finished",):
+                self._await_exit()
+
+    def _at_hard_limit(self, number: int, name: str, limit: HardLimit) -> None:
+        self.process.link.read()
+        if self._hard_limits.pop(name, None) is None or self._is_exiting:
+            return
+        message = timeout_message(limit.timeout_seconds)
+        self._supervisor.fail_job(self.process, number, name, message)
+        address, seconds = limit.log_fields["job_address"], limit.timeout_seconds
+        reason = f"the handler of job {address} has outlived its timeout of {seconds:g} seconds"
+        self._retire(logging.ERROR, reason, limit.log_fields)
+        # The other jobs of a process that is blocked could never finish.
+        self.process.ping()
+        self._set_timer("ping", _EXIT_SECONDS, self._stop_if_blocked)
+
+    def _stop_if_blocked(self) -> None:
+        self.process.link.read()
+        if not self.process.is_responsive:
+            self.stop(0)
+
+    def _retire(self, level: int, reason: str, fields: Fields | None = None) -> None:
+        self.process.is_retired = True
+        self.process.link.send("retire")
+        text = f"Handler process {self.pid} is replaced, because {reason}"
+        self._supervisor.log.write(level, text, fields)
+        self._on_retired()
+
+    def _await_exit(self) -> None:
+        if not self._is_exiting:
+            self._is_exiting = True
+            self._set_timer("exit", _EXIT_SECONDS, self._kill)
+
+    def _set_timer(self, name: str, seconds: float, callback: Callable[[], None]) -> None:
+        if name in self._timers:
+            self._timers[name].cancel()
+        self._timers[name] = self._loop.call_later(seconds, callback)
+
+    def _kill(self) -> None:
+        # macOS refuses to signal a group that has only zombies.
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            os.killpg(self.pid, signal.SIGKILL)
+
+
+def _kill_group_at_close(pipe: int, group: int) -> None:
+    """Makes Linux kill a process group when the pipe's writer dies.
+
+    A process also ends itself when its supervisor has died, but not while C code holds the lock.
+    """
+    if set_signal := getattr(fcntl, "F_SETSIG", None):
+        with contextlib.suppress(OSError):
+            fcntl.fcntl(pipe, set_signal, signal.SIGKILL)
+            fcntl.fcntl(pipe, fcntl.F_SETOWN, -group)
+            fcntl.fcntl(pipe, fcntl.F_SETFL, os.O_ASYNC)
+
+
+def _cause_of(status: int) -> str:
+    if status >= 0:
+        return f"with exit status {status}"
+    try:
+        return f"of {signal.Signals(-status).name}"
+    except ValueError:
+        return f"of signal {-status}"

@@ -1,0 +1,78 @@
+"""The entry point of every command that runs a worker, such as `python -m trilog worker`."""
+
+import argparse
+import asyncio
+import contextlib
+import dataclasses
+import logging
+import sys
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from .._errors import TrilogError
+from .._logs import log_to_stderr
+from .._options import Fields
+from .._worker.interpreter import require_posix
+from .._worker.options import WorkerOptions
+from .changes import require_watchfiles, watching
+
+log = logging.getLogger("trilog")
+
+
+def add_worker_flags(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument
+    add("--processes", type=int, default=1, metavar="N", help="processes that run handlers (1)")
+    concurrency = "jobs of each queue that run at a time in each process"
+    add("--concurrency", type=int, metavar="N", help=concurrency)
+    add("--prefetch", type=int, default=1_000, metavar="N", help="short jobs to fetch ahead (1000)")
+    grace = "time to finish at a stop (30, or 25 in Kubernetes)"
+    add("--grace", type=float, metavar="SECONDS", help=grace)
+    hard_timeout = "replace a process whose handler outlives its queue's timeout by 5 seconds"
+    add("--hard-timeout", action="store_true", help=hard_timeout)
+    add("--max-jobs", type=int, metavar="N", help="replace a process after this many jobs")
+    max_memory = "replace a process after a job if its memory has exceeded this"
+    add("--max-memory", type=int, metavar="MIB", help=max_memory)
+    reload = "restart when a Python file below this directory changes; needs watchfiles"
+    add("--reload", action="store_true", help=reload)
+    add("--name", help="the name of the worker in stored errors (HOST-PID)")
+
+
+def supervise(loader: str, arguments: Sequence[str], flags: Mapping[str, Any]) -> int:
+    """Runs a worker until SIGTERM or Ctrl-C, and returns the exit status of the command.
+
+    `loader` names a function as `package.module:function`. Each handler process is a new
+    interpreter, with this one's `sys.path` and environment, which calls it with the `arguments`.
+    It returns the queues to run, or raises `TrilogError` to end the command with status 2.
+
+    `flags` has the parsed flags of `add_worker_flags`. Missing ones get their defaults, and other
+    keys are ignored. The call needs the main thread, and reaps every child of this process.
+    """
+    names = [field.name for field in dataclasses.fields(WorkerOptions)]
+    try:
+        require_posix()
+        options = WorkerOptions(**{name: flags[name] for name in names if name in flags})
+        if options.reload:
+            require_watchfiles()
+    except TrilogError as error:
+        return _exit_with(error, 2)
+    log_to_stderr()
+    setup = {"loader": loader, "arguments": list(arguments), "argv": sys.argv}
+    return asyncio.run(_run(options, {**setup, "options": dataclasses.asdict(options)}))
+
+
+async def _run(options: WorkerOptions, setup: Fields) -> int:
+    # Windows cannot import this module.
+    from .pool import LoadError, Pool
+
+    pool = Pool(options, setup)
+    with watching(pool.reload, pool.fail) if options.reload else contextlib.nullcontext():
+        failure = await pool.run()
+    if failure is not None:
+        return _exit_with(failure, 2 if isinstance(failure, LoadError) else 1)
+    log.info("The worker has stopped")
+    return 0
+
+
+def _exit_with(error: TrilogError, status: int) -> int:
+    print(f"trilog: {error} ({error.code})", file=sys.stderr)
+    return status

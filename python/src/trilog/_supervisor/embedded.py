@@ -1,0 +1,71 @@
+"""The program of the supervisor that a `Worker` starts. Its parent is its only handler process."""
+
+import asyncio
+import os
+import time
+
+from .._errors import TrilogError
+from .._worker.interpreter import read_setup
+from .._worker.options import WorkerOptions
+from .._worker.protocol import Message
+from .._worker.stop import LAST_POLL_SECONDS
+from .supervisor import Supervisor
+from .wakeup import Wakeup
+
+_PARENT_CHECK_SECONDS = 1
+_WRITE_SECONDS = 0.01
+_CRASH = "The process of the worker has died"
+
+
+def main(text: str) -> None:
+    setup, incoming, outgoing = read_setup(text)
+    asyncio.run(_serve(WorkerOptions(**setup["options"]), setup["parent"], incoming, outgoing))
+
+
+async def _serve(options: WorkerOptions, parent: int, incoming: int, outgoing: int) -> None:
+    await _Embedded(options, parent, incoming, outgoing).run()
+    # The worker waits for this exit, and `asyncio.run` would wait for any lookup of a name.
+    os._exit(0)
+
+
+class _Embedded:
+    def __init__(self, options: WorkerOptions, parent: int, incoming: int, outgoing: int) -> None:
+        self._parent = parent
+        self._supervisor = Supervisor(options, self._on_failure)
+        self._process = self._supervisor.connect(incoming, outgoing, self._on_message)
+        self._has_finished = False
+        self._is_closed = False
+        self._wakeup = Wakeup()
+
+    async def run(self) -> None:
+        while not self._has_finished and self._is_parent_alive():
+            self._wakeup.set_within(_PARENT_CHECK_SECONDS)
+            await self._wakeup.wait()
+        self._process.link.read()
+        self._stop(time.monotonic() + LAST_POLL_SECONDS)
+        self._supervisor.detach(self._process, None if self._has_finished else _CRASH)
+        await self._supervisor.finish()
+        while self._process.link.has_unsent and self._is_parent_alive():  # noqa: ASYNC110
+            await asyncio.sleep(_WRITE_SECONDS)
+
+    def _is_parent_alive(self) -> bool:
+        """A process that C code in a handler has forked keeps the pipe open after a crash."""
+        return not self._is_closed and os.getppid() == self._parent
+
+    def _on_message(self, message: Message) -> None:
+        match message:
+            case "stop", abandon_polls_at:
+                self._stop(abandon_polls_at)
+            case ("finished",):
+                self._has_finished = True
+                self._wakeup.set()
+            case ("closed",):
+                self._is_closed = True
+                self._wakeup.set()
+
+    def _stop(self, abandon_polls_at: float) -> None:
+        self._process.is_retired = True
+        self._supervisor.stop(abandon_polls_at)
+
+    def _on_failure(self, error: TrilogError) -> None:
+        self._process.link.send("failed", error.code, str(error))

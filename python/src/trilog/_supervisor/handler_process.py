@@ -1,0 +1,55 @@
+"""What a supervisor knows about one handler process, and about the jobs that it has given to it."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from .._worker.protocol import Message, Plan
+from .link import Link
+
+
+class HandlerProcess:
+    def __init__(
+        self, incoming: int, outgoing: int, on_message: Callable[["HandlerProcess", Message], None]
+    ) -> None:
+        self.link = Link(incoming, outgoing, lambda message: on_message(self, message))
+        self.is_retired = False
+        #: It is False from a ping until its answer.
+        self.is_responsive = True
+        #: Its started jobs are released only when it has ended, because they may still be running.
+        self.is_being_killed = False
+
+    @property
+    def accepts_jobs(self) -> bool:
+        return self.is_responsive and not self.is_retired
+
+    def ping(self) -> None:
+        if self.is_responsive:
+            self.is_responsive = False
+            self.link.send("ping")
+
+
+@dataclass(eq=False)
+class Assignment:
+    """The jobs of one queue in one process."""
+
+    process: HandlerProcess
+    #: The position of the queue among those of the process.
+    number: int
+    plan: Plan
+    #: The jobs that the process has not ended, and those of them that it has not started.
+    open: set[str] = field(default_factory=set)
+    unstarted: set[str] = field(default_factory=set)
+    #: The jobs that were released at their deadlines, until the process has dropped them too.
+    overdue: set[str] = field(default_factory=set)
+
+    @property
+    def accepts_jobs(self) -> bool:
+        return self.process.accepts_jobs and not self.overdue
+
+    @property
+    def free_slots(self) -> int:
+        """It is negative while the process has prefetched jobs."""
+        return self.plan.concurrency - len(self.open)
+
+    def tell(self, kind: str, *details: object) -> None:
+        self.process.link.send(kind, self.number, *details)

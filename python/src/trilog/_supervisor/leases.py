@@ -1,0 +1,31 @@
+"""The leases of one queue, which its polls, renewals and reports share."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from .._async_transport import AsyncTransport
+from .._definition import Definition
+from .._json import dumps
+from .._options import Fields
+from .identity import Identity
+
+#: Each JSON value takes two characters, and a request may have 50,000 values.
+BATCH_CHARACTERS = 90_000
+#: The codes with which a server refuses a whole request because of one item.
+INVALID_ITEM = ("invalid_argument", "malformed", "message_too_large", "value_too_large")
+
+
+@dataclass
+class Leases:
+    queue: Definition
+    transport: AsyncTransport
+    warn: Callable[[str], None]
+    identity: Identity = field(default_factory=Identity)
+    #: The jobs from their arrival until the cluster has confirmed their outcomes.
+    names: set[str] = field(default_factory=set)
+    #: The length of a lease. The first response replaces this cautious value.
+    seconds: float = 1.0
+
+
+def size_of(item: Fields) -> int:
+    return len(dumps(item, "report the job"))

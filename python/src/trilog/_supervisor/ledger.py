@@ -1,0 +1,148 @@
+"""Gives the jobs of one queue to handler processes, and follows each until it has an outcome."""
+
+import asyncio
+import functools
+import math
+import time
+from collections import defaultdict
+from collections.abc import Callable
+
+from .._options import Fields
+from .._worker.protocol import AT_ONCE, START_SECONDS, may_fail
+from .demand import Demand
+from .handler_process import Assignment
+from .leases import Leases
+from .renewals import Renewals
+from .reports import Reports
+from .turns import Turns
+
+#: The worker takes no jobs while this many outcomes are waiting to be reported.
+_MAX_UNREPORTED = 1_000
+#: A timer of asyncio may fire as early as the resolution of its clock.
+_CLOCK_SECONDS = 0.001
+
+
+class Ledger:
+    def __init__(
+        self, leases: Leases, prefetch: int, turns: Turns, on_change: Callable[[], None]
+    ) -> None:
+        """`on_change` is called when there may be room for jobs, or nothing may be left to do."""
+        self._leases = leases
+        self._demand = Demand(prefetch)
+        self._turns = turns
+        self._on_change = on_change
+        self._paused_until = 0.0
+        self.assignments: list[Assignment] = []
+        self.renewals = Renewals(leases, self._lose)
+        self.reports = Reports(leases, on_change)
+
+    def demand(self) -> Fields | None:
+        if self.reports.pending >= _MAX_UNREPORTED or time.monotonic() < self._paused_until:
+            return None
+        return self._demand.of(self._accepting(), len(self._leases.names))
+
+    def _accepting(self) -> list[Assignment]:
+        return [one for one in self.assignments if one.accepts_jobs]
+
+    def receive(self, response: Fields, immediate: int) -> None:
+        """The process for which a job was taken may have been retired or blocked meanwhile."""
+        self._demand.may_prefetch = response["may_prefetch"]
+        self.renewals.schedule()
+        accepting, jobs = self._accepting(), response.pop("jobs")
+        shares: defaultdict[Assignment, list[Fields]] = defaultdict(list)
+        for at, job in enumerate(jobs):
+            emptiest = max(accepting, key=lambda one: one.free_slots, default=None)
+            if emptiest is None or (at < immediate and emptiest.free_slots <= 0):
+                self.reports.add(job["job"], "release", AT_ONCE)
+                continue
+            emptiest.open.add(job["job"])
+            emptiest.unstarted.add(job["job"])
+            shares[emptiest].append(job)
+        terms = {**response, "start_deadline": time.monotonic() + START_SECONDS}
+        had_room = {job["job"] for job in jobs[:immediate]}
+        for assignment, share in shares.items():
+            names, delay = [job["job"] for job in share], START_SECONDS + _CLOCK_SECONDS
+            loop = asyncio.get_running_loop()
+            loop.call_later(delay, self._release_overdue, assignment, names, had_room)
+            assignment.tell("jobs", share, terms)
+
+    def _release_overdue(
+        self, assignment: Assignment, names: list[str], had_room: set[str]
+    ) -> None:
+        """Returns the jobs that miss their deadline, which a blocked process cannot do itself.
+
+        A process announces a start before it checks the deadline. A job whose announcement is not
+        in the pipe at its deadline therefore never starts.
+        """
+        assignment.process.link.read()
+        if not (overdue := [name for name in names if name in assignment.unstarted]):
+            return
+        for name in overdue:
+            assignment.overdue.add(name)
+            self._close(assignment, name, "release", AT_ONCE)
+        assignment.process.ping()
+        if had_room.intersection(overdue):
+            self._turns.record_missed_start(self, time.monotonic())
+
+    def start(self, assignment: Assignment, name: str) -> None:
+        assignment.unstarted.discard(name)
+
+    def set_progress(self, assignment: Assignment, name: str, value: object) -> None:
+        if name in assignment.open:
+            self.renewals.set_progress(name, value)
+
+    def end(
+        self, assignment: Assignment, name: str, route: str | None, fields: Fields, seconds: float
+    ) -> None:
+        """`seconds` is the time that the job has run, which is infinite if it has not started."""
+        self._demand.record_run(seconds)
+        has_started = seconds < math.inf
+        if has_started:
+            self._take_turns(seconds)
+        may_be_running = has_started and assignment.process.is_being_killed
+        if name in assignment.open and not (route == "release" and may_be_running):
+            self._close(assignment, name, route, fields)
+        assignment.overdue.discard(name)
+        self._on_change()
+
+    def _take_turns(self, run_seconds: float) -> None:
+        now = time.monotonic()
+        if now >= self._paused_until and (pause := self._turns.pause_after(self, run_seconds, now)):
+            self._paused_until = now + pause
+            asyncio.get_running_loop().call_later(pause + _CLOCK_SECONDS, self._on_change)
+
+    def fail(self, assignment: Assignment, name: str, message: str) -> None:
+        """Fails an attempt whose process cannot do so itself."""
+        if name in assignment.open:
+            route = "retry" if name in self._leases.names else None
+            self._close(assignment, name, route, {"error": message})
+
+    def remove(self, assignment: Assignment, crash: str | None) -> None:
+        """Releases the jobs of a process that has ended. A `crash` fails those that had started."""
+        self.assignments.remove(assignment)
+        identity = self._leases.identity
+        for name in list(assignment.open):
+            if crash is None or name in assignment.unstarted:
+                self._close(assignment, name, "release", AT_ONCE)
+            elif identity.is_accepted and identity.is_offered:
+                self._close(assignment, name, "retry", {"error": crash, "abandoned": True})
+            else:
+                # In an older cluster, only the expiry of its lease makes the job a suspect.
+                self._close(assignment, name, None, {})
+        self._on_change()
+
+    def _close(self, assignment: Assignment, name: str, route: str | None, fields: Fields) -> None:
+        assignment.open.discard(name)
+        assignment.unstarted.discard(name)
+        self.renewals.forget_progress(name)
+        if route is None:
+            self._leases.names.discard(name)
+        elif assignment.plan.has_hooks and may_fail(route, fields):
+            self.reports.add(name, route, fields, functools.partial(assignment.tell, "reported"))
+        else:
+            self.reports.add(name, route, fields)
+
+    def _lose(self, names: set[str]) -> None:
+        for assignment in self.assignments:
+            if lost := names & assignment.open:
+                assignment.tell("lost", lost)

@@ -1,0 +1,78 @@
+"""A supervisor's end of the pipes to one handler process. It never blocks."""
+
+import asyncio
+import os
+from collections.abc import Callable
+
+from .._worker.protocol import READ_BYTES, Decoder, Message, encode
+
+
+class Link:
+    """When the other end has closed, it passes on the message `closed`."""
+
+    def __init__(self, incoming: int, outgoing: int, on_message: Callable[[Message], None]) -> None:
+        self._incoming = incoming
+        self._outgoing = outgoing
+        self._on_message = on_message
+        self._decoder = Decoder()
+        self._unsent = bytearray()
+        self._is_reading = True
+        self._is_open = True
+        self._loop = asyncio.get_running_loop()
+        os.set_blocking(incoming, False)
+        os.set_blocking(outgoing, False)
+        self._loop.add_reader(incoming, self.read)
+
+    @property
+    def has_unsent(self) -> bool:
+        return bool(self._unsent)
+
+    def read(self) -> None:
+        """Passes on every message that the process has written by now."""
+        while self._is_reading:
+            try:
+                data = os.read(self._incoming, READ_BYTES)
+            except BlockingIOError:
+                return
+            if not data:
+                self._stop_reading()
+                return self._on_message(("closed",))
+            for message in self._decoder.feed(data):
+                self._on_message(message)
+            if len(data) < READ_BYTES:
+                return
+
+    def send(self, *message: object) -> None:
+        if not self._is_open:
+            return
+        is_waiting = self.has_unsent
+        self._unsent += encode(message)
+        if not is_waiting:
+            self._write()
+            if self.has_unsent:
+                self._loop.add_writer(self._outgoing, self._write_rest)
+
+    def close(self) -> None:
+        self._stop_reading()
+        self._loop.remove_writer(self._outgoing)
+        self._is_open = False
+        self._unsent.clear()
+        os.close(self._incoming)
+        os.close(self._outgoing)
+
+    def _stop_reading(self) -> None:
+        self._is_reading = False
+        self._loop.remove_reader(self._incoming)
+
+    def _write(self) -> None:
+        try:
+            del self._unsent[: os.write(self._outgoing, self._unsent)]
+        except BlockingIOError:
+            pass
+        except BrokenPipeError:
+            self._unsent.clear()
+
+    def _write_rest(self) -> None:
+        self._write()
+        if not self.has_unsent:
+            self._loop.remove_writer(self._outgoing)

@@ -1,0 +1,151 @@
+"""Takes the jobs of one queue."""
+
+import asyncio
+import contextlib
+from collections.abc import Callable
+
+from .._errors import TrilogError
+from .._options import Fields
+from .._requests import RESPONSE_TIMEOUT, Request, is_outage
+from .identity import REFUSALS
+from .leases import Leases
+from .wakeup import Wakeup
+
+#: The coordinator of an idle queue rests while all polls last this long.
+_LONG_POLL_SECONDS = 10
+#: A stop must wait for a poll without an identity, and one that only prefetches is soon outdated.
+_SHORT_POLL_SECONDS = 1
+#: An outage is logged once it has lasted this long.
+_OUTAGE_SECONDS = 3
+_NO_JOBS = {"max": 0, "immediate": 0}
+
+
+class Polls:
+    def __init__(
+        self,
+        leases: Leases,
+        worker_name: str,
+        demand: Callable[[], Fields | None],
+        on_response: Callable[[Fields, int], None],
+    ) -> None:
+        """`on_response` also gets the number of the jobs that were taken to start at once."""
+        self._leases = leases
+        self._identity = leases.identity
+        self._worker_name = worker_name
+        self._demand = demand
+        self._on_response = on_response
+        self._failed_polls = 0
+        self._is_polling = False
+        self._is_stopping = False
+        self._ending: asyncio.Task[None] | None = None
+        self._last_poll_ended = Wakeup()
+        #: Must be set whenever the demand may have grown.
+        self.wakeup = Wakeup()
+
+    async def run(self) -> None:
+        """Returns after `stop`, once no response with jobs can arrive any more."""
+        try:
+            while not self._is_stopping:
+                if demand := self._demand() or (_NO_JOBS if self._identity.must_list else None):
+                    await self._take(demand)
+                else:
+                    await self.wakeup.wait()
+            if self._ending is not None:
+                await self._ending
+        finally:
+            if self._ending is not None:
+                self._ending.cancel()
+        if self._identity.must_list:
+            await self._list_jobs()
+
+    def stop(self) -> None:
+        if self._is_polling and not self._is_stopping:
+            self._ending = asyncio.create_task(self._end_poll())
+        self._is_stopping = True
+        self.wakeup.set()
+
+    async def leave(self) -> None:
+        """The group would otherwise list the worker until its lease expires."""
+        if self._identity.is_accepted and not self._identity.has_left:
+            # The worker must not fail because of a server that hangs.
+            with contextlib.suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(self._list_jobs(), _SHORT_POLL_SECONDS)
+
+    async def _end_poll(self) -> None:
+        """The request is repeated, because it may overtake the poll.
+
+        If the poll's server hangs, the request must reach another one before the worker exits.
+        """
+        while self._is_polling:
+            await self._list_jobs(response_timeout=_SHORT_POLL_SECONDS)
+            self._last_poll_ended.set_within(_SHORT_POLL_SECONDS)
+            await self._last_poll_ended.wait()
+
+    async def _take(self, demand: Fields) -> None:
+        self._is_polling = True
+        try:
+            response = await self._send(demand, lambda: self._is_stopping)
+        except TrilogError as error:
+            if not is_outage(error):
+                raise
+            self._failed_polls += 1
+            if self._failed_polls == 2 and not self._is_stopping:
+                name = self._leases.queue.name
+                self._leases.warn(f"The worker of queue {name} waits for the cluster. {error}")
+            return
+        finally:
+            self._is_polling = False
+            if self._is_stopping:
+                self._last_poll_ended.set()
+        self._failed_polls = 0
+        if response is not None:
+            self._leases.names.update(job["job"] for job in response["jobs"])
+            self._leases.seconds = response["lease_seconds"]
+            self._on_response(response, demand["immediate"])
+
+    async def _list_jobs(self, response_timeout: float | None = None) -> None:
+        """Ends a waiting poll, and releases the jobs that the supervisor does not know of."""
+        with contextlib.suppress(TrilogError):
+            if self._identity.is_offered:
+                await self._send(_NO_JOBS, None, response_timeout)
+
+    async def _send(
+        self,
+        demand: Fields,
+        is_obsolete: Callable[[], bool] | None,
+        response_timeout: float | None = None,
+    ) -> Fields | None:
+        """Returns None if the identity is refused, or a later request has overtaken this one."""
+        wait_seconds = self._poll_seconds(demand)
+        demand = {**demand, "wait_seconds": wait_seconds, "worker_name": self._worker_name}
+        fields = self._identity.next_request(demand, self._leases.names)
+
+        def after_failure() -> Fields:
+            nonlocal fields
+            self._identity.record_forgotten_jobs()
+            fields = self._identity.next_request(demand, self._leases.names)
+            return fields
+
+        path = self._leases.queue.work_path("take")
+        limit = response_timeout or RESPONSE_TIMEOUT + wait_seconds
+        request = Request(
+            "POST", path, fields, limit, _OUTAGE_SECONDS / 2, is_obsolete, next_fields=after_failure
+        )
+        try:
+            response = await self._leases.transport.send(request)
+        except TrilogError as error:
+            if error.code in REFUSALS and "worker" in fields:
+                self._identity.record_refusal()
+                return None
+            self._identity.record_forgotten_jobs()
+            if error.code == "fenced":
+                return None
+            raise
+        self._identity.record_success(fields)
+        return response
+
+    def _poll_seconds(self, demand: Fields) -> int:
+        if demand["immediate"] == 0 or not self._identity.is_offered:
+            return _SHORT_POLL_SECONDS
+        # A poll that a server never answers must be repeated before the lease of its jobs expires.
+        return max(_SHORT_POLL_SECONDS, min(_LONG_POLL_SECONDS, int(self._leases.seconds / 3)))

@@ -1,0 +1,31 @@
+"""Creates a worker's queue and applies its settings."""
+
+import asyncio
+
+from .._errors import TrilogError
+from .._requests import is_outage
+from .leases import Leases
+
+_RETRY_SECONDS = 1
+
+
+async def prepare(leases: Leases) -> None:
+    """Waits for the cluster, and for an administrator if the user may not create a topic."""
+    queue, transport, has_warned = leases.queue, leases.transport, False
+    while True:
+        has_topics = False
+        try:
+            await transport.run(queue.has_own_group())
+            await transport.run(queue.create_topics())
+            has_topics = True
+            await transport.send(queue.configuration(if_missing=False))
+            return
+        except TrilogError as error:
+            may_not_create = error.code == "not_authorized" and not has_topics
+            if not may_not_create and not is_outage(error):
+                raise
+            if not has_warned:
+                awaited = "a topic that it may not create" if may_not_create else "the cluster"
+                leases.warn(f"The worker of queue {queue.name} waits for {awaited}. {error}")
+            has_warned = True
+        await asyncio.sleep(_RETRY_SECONDS)

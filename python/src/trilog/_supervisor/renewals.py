@@ -1,0 +1,83 @@
+"""Renews the leases of one queue, and sends the progress of its jobs with them."""
+
+import asyncio
+from collections.abc import Callable
+
+from .._batches import batches
+from .._errors import TrilogError
+from .._options import Fields
+from .._requests import RESPONSE_TIMEOUT, Request, is_outage
+from .leases import BATCH_CHARACTERS, INVALID_ITEM, Leases, size_of
+from .wakeup import Wakeup
+
+_PROGRESS_INTERVAL = 0.25
+
+
+class Renewals:
+    def __init__(self, leases: Leases, on_lost: Callable[[set[str]], None]) -> None:
+        self._leases = leases
+        self._on_lost = on_lost
+        self._progress: dict[str, object] = {}
+        self._wakeup = Wakeup()
+
+    def schedule(self) -> None:
+        """Must be called when jobs have arrived, because a queue without leases sets no timer."""
+        if self._leases.names:
+            self._wakeup.set_within(self._leases.seconds / 4)
+
+    def set_progress(self, name: str, value: object) -> None:
+        self._progress[name] = value
+        self._wakeup.set()
+
+    def forget_progress(self, name: str) -> None:
+        self._progress.pop(name, None)
+
+    async def run(self) -> None:
+        while True:
+            await self._wakeup.wait()
+            has_progress = bool(self._progress)
+            # Progress is repeated in each renewal, because a failover loses it.
+            items: list[Fields] = [
+                {"job": name, "progress": self._progress[name]}
+                if name in self._progress
+                else {"job": name}
+                for name in self._leases.names
+            ]
+            for batch in batches(items, size_of, BATCH_CHARACTERS):
+                await self._renew(batch)
+            self.schedule()
+            if has_progress:
+                await asyncio.sleep(_PROGRESS_INTERVAL)
+
+    async def _renew(self, items: list[Fields]) -> None:
+        leases = self._leases
+        # A server that hangs must leave time to renew the lease through another one.
+        limit = min(RESPONSE_TIMEOUT, max(1, leases.seconds / 4))
+        request = Request(
+            "POST", leases.queue.work_path("renew"), {"jobs": items}, limit, limit * 4
+        )
+        try:
+            response = await leases.transport.send(request)
+        except TrilogError as error:
+            if error.code in INVALID_ITEM and any("progress" in item for item in items):
+                return await self._renew_without_invalid_progress(items, error)
+            if not is_outage(error) and "results" not in error.response:
+                raise
+            response = error.response
+        leases.seconds = response.get("lease_seconds", leases.seconds)
+        results = response.get("results", [])
+        if fenced := {result["job"] for result in results if result.get("code") == "fenced"}:
+            leases.names -= fenced
+            self._on_lost(fenced)
+
+    async def _renew_without_invalid_progress(
+        self, items: list[Fields], error: TrilogError
+    ) -> None:
+        if len(items) == 1:
+            name, queue = items[0]["job"], self._leases.queue.name
+            if name in self._progress and self._progress[name] is items[0]["progress"]:
+                del self._progress[name]
+            self._leases.warn(f"The progress of a job of queue {queue} is ignored: {error}")
+            items = [{"job": name}]
+        for item in items:
+            await self._renew([item])

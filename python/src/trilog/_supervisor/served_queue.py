@@ -1,0 +1,70 @@
+"""The life of one queue in a supervisor, from its preparation until its last report."""
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from typing import Any
+
+from .._worker.options import WorkerOptions, default_name
+from .leases import Leases
+from .ledger import Ledger
+from .polls import Polls
+from .preparation import prepare
+from .turns import Turns
+from .wakeup import Wakeup
+
+Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
+
+
+class ServedQueue:
+    def __init__(
+        self,
+        leases: Leases,
+        options: WorkerOptions,
+        turns: Turns,
+        spawn: Spawn,
+        on_ready: Callable[[], None],
+    ) -> None:
+        """`spawn` starts a task whose failure stops the worker."""
+        self._turns = turns
+        self._changed = Wakeup()
+        self.ledger = Ledger(leases, options.prefetch, turns, self.wake)
+        name = options.name or default_name()
+        self._polls = Polls(leases, name, self.ledger.demand, self.ledger.receive)
+        self.is_ready = False
+        self.polling = spawn(self._poll(leases, on_ready))
+        self._renewing = spawn(self.ledger.renewals.run())
+        self._reporting = spawn(self.ledger.reports.run())
+        self._reporting.add_done_callback(lambda _: self.wake())
+        #: Ends after `stop`, once no process has the queue and all its outcomes are reported.
+        self.ended = spawn(self._await_end())
+
+    def wake(self) -> None:
+        self._polls.wakeup.set()
+        self._changed.set()
+
+    def stop(self, abandon_poll_at: float) -> None:
+        """Takes no more jobs. A server may hang, so the last poll is awaited only for a while."""
+        self._polls.stop()
+        if self.is_ready:
+            asyncio.get_running_loop().call_at(abandon_poll_at, self.polling.cancel)
+        else:
+            self.polling.cancel()
+
+    async def _poll(self, leases: Leases, on_ready: Callable[[], None]) -> None:
+        await prepare(leases)
+        self.is_ready = True
+        on_ready()
+        await self._polls.run()
+
+    async def _await_end(self) -> None:
+        ledger = self.ledger
+        try:
+            await asyncio.wait([self.polling])
+            while ledger.assignments or (ledger.reports.pending and not self._reporting.done()):
+                await self._changed.wait()
+            if not self.polling.cancelled():
+                await self._polls.leave()
+        finally:
+            self._turns.forget(ledger)
+            for task in (self.polling, self._renewing, self._reporting):
+                task.cancel()

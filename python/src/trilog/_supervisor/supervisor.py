@@ -1,0 +1,181 @@
+"""Connects handler processes with the queues that they declare. Its owner starts and ends them."""
+
+import asyncio
+import functools
+import logging
+import time
+import traceback
+from collections import Counter
+from collections.abc import Callable, Coroutine
+from typing import Any
+
+from .._async_transport import AsyncTransport
+from .._connection import Connection
+from .._errors import TrilogError
+from .._worker.options import WorkerOptions
+from .._worker.protocol import FLUSH_SECONDS, START_SECONDS, Message, Plan
+from .._worker.stop import LAST_POLL_SECONDS
+from .handler_process import Assignment, HandlerProcess
+from .leases import Leases
+from .log_relay import LogRelay
+from .served_queue import ServedQueue
+from .turns import Turns
+
+
+class Supervisor:
+    def __init__(self, options: WorkerOptions, on_failure: Callable[[TrilogError], None]) -> None:
+        """`on_failure` gets the first error after which the worker cannot continue."""
+        self._options = options
+        self._on_failure = on_failure
+        self._turns = Turns(START_SECONDS)
+        self._transports: dict[str, AsyncTransport] = {}
+        #: The queues that the newest process has declared, and all that have not ended yet.
+        self._declared: dict[tuple[str, int], ServedQueue] = {}
+        self._queues: set[ServedQueue] = set()
+        self._assignments: dict[HandlerProcess, list[tuple[ServedQueue, Assignment]]] = {}
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._is_stopping = False
+        self.log = LogRelay()
+        self.failure: TrilogError | None = None
+        asyncio.get_running_loop().set_exception_handler(self._on_loop_error)
+
+    def connect(
+        self, incoming: int, outgoing: int, on_message: Callable[[Message], None]
+    ) -> HandlerProcess:
+        """The owner gets every message too, after the supervisor has handled it."""
+
+        def handle(process: HandlerProcess, message: Message) -> None:
+            self._handle(process, message)
+            on_message(message)
+
+        return HandlerProcess(incoming, outgoing, handle)
+
+    def _handle(self, process: HandlerProcess, message: Message) -> None:
+        assignments = self._assignments.get(process)
+        match message:
+            case "start", number, name, _ if assignments:
+                queue, assignment = assignments[number]
+                queue.ledger.start(assignment, name)
+            case "end", number, name, route, fields, run_seconds if assignments:
+                queue, assignment = assignments[number]
+                queue.ledger.end(assignment, name, route, fields, run_seconds)
+            case "progress", number, name, value if assignments:
+                queue, assignment = assignments[number]
+                queue.ledger.set_progress(assignment, name, value)
+            case ("pong",):
+                process.is_responsive = True
+                for queue, _ in assignments or ():
+                    queue.wake()
+            case ("logged",):
+                self.log.confirm(process)
+            case "hello", plans:
+                self.log.add(process)
+                if not process.is_retired:
+                    self._attach(process, plans)
+
+    def _attach(self, process: HandlerProcess, plans: list[Plan]) -> None:
+        """A process that has imported newer code may declare other queues or settings."""
+        earlier, self._declared = self._declared, {}
+        occurrences: Counter[str] = Counter()
+        self._assignments[process] = []
+        for number, plan in enumerate(plans):
+            bare = plan.queue
+            declaration = repr(
+                (_key_of(bare.connection), bare.name, bare.partitions, bare.settings)
+            )
+            occurrences[declaration] += 1
+            key = declaration, occurrences[declaration]
+            queue = self._declared[key] = earlier[key] if key in earlier else self._serve(plan)
+            queue.ledger.assignments.append(assignment := Assignment(process, number, plan))
+            self._assignments[process].append((queue, assignment))
+            queue.wake()
+        self._stop_unused_queues()
+
+    def _serve(self, plan: Plan) -> ServedQueue:
+        connection = plan.queue.connection
+        if (key := _key_of(connection)) not in self._transports:
+            self._transports[key] = AsyncTransport(connection, is_limited=False)
+        leases = Leases(plan.queue, self._transports[key], self.log.warn)
+        on_ready = functools.partial(self._announce, plan)
+        queue = ServedQueue(leases, self._options, self._turns, self._spawn, on_ready)
+        self._queues.add(queue)
+        queue.ended.add_done_callback(lambda _: self._queues.discard(queue))
+        return queue
+
+    def _announce(self, plan: Plan) -> None:
+        text = f"is ready, with a concurrency of {plan.concurrency}"
+        if self._options.processes > 1:
+            text += f" in each of {self._options.processes} processes"
+        self.log.write(logging.INFO, f"The worker of queue {plan.queue.name} {text}")
+        if all(queue.is_ready for queue in self._declared.values()):
+            for process in self._assignments:
+                process.link.send("ready")
+
+    def _stop_unused_queues(self) -> None:
+        for queue in self._queues.difference(self._declared.values()):
+            if not queue.ledger.assignments:
+                queue.stop(time.monotonic() + LAST_POLL_SECONDS)
+
+    def fail_job(self, process: HandlerProcess, number: int, name: str, message: str) -> None:
+        queue, assignment = self._assignments[process][number]
+        queue.ledger.fail(assignment, name, message)
+
+    def detach(self, process: HandlerProcess, crash: str | None = None) -> None:
+        """Releases the jobs of a process. The text of a `crash` fails those that had started."""
+        process.is_retired = True
+        for queue, assignment in self._assignments.pop(process, ()):
+            queue.ledger.remove(assignment, crash)
+        self._stop_unused_queues()
+
+    def stop(self, abandon_polls_at: float) -> None:
+        """Takes no more jobs. The owner also retires all processes."""
+        if self._queues and not self._is_stopping:
+            self.log.write(logging.INFO, "The worker is stopping")
+        self._is_stopping = True
+        for queue in self._queues:
+            queue.stop(abandon_polls_at)
+
+    async def finish(self) -> None:
+        """Reports the last outcomes, once the worker has stopped and all processes are detached."""
+        if self._queues:
+            await asyncio.wait([queue.polling for queue in self._queues])
+        if self._queues:
+            await asyncio.wait([queue.ended for queue in self._queues], timeout=FLUSH_SECONDS)
+        if any(queue.ledger.reports.pending for queue in self._queues):
+            reason = "the cluster is unavailable. Their jobs will run again"
+            self.fail(TrilogError("unavailable", f"Cannot report the last outcomes: {reason}"))
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+        for transport in self._transports.values():
+            await transport.close()
+
+    def fail(self, error: BaseException) -> None:
+        if not isinstance(error, TrilogError):
+            details = "".join(traceback.format_exception(error))
+            error = TrilogError("internal", f"Cannot supervise the worker: {details}")
+        if self.failure is None:
+            self.failure = error
+            self._on_failure(error)
+
+    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        task = asyncio.create_task(coroutine)
+        self._tasks.add(task)
+        task.add_done_callback(self._after_task)
+        return task
+
+    def _after_task(self, task: asyncio.Task[None]) -> None:
+        self._tasks.discard(task)
+        if not task.cancelled() and (error := task.exception()):
+            self.fail(error)
+
+    def _on_loop_error(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+        """After a failed callback, the supervisor could hold the leases of its jobs for ever."""
+        if "handle" in context and "exception" in context:
+            self.fail(context["exception"])
+        else:
+            loop.default_exception_handler(context)
+
+
+def _key_of(connection: Connection) -> str:
+    return repr((connection.urls, connection.headers, connection.tls_ca))

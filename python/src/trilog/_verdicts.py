@@ -1,0 +1,60 @@
+"""Decides what becomes of a job whose handler has raised an exception."""
+
+from collections.abc import Iterator
+from typing import Any, Literal, NamedTuple
+
+from ._attempt import Attempt
+from ._errors import PermanentError, Release, Retry, TrilogError
+from ._options import seconds_of
+
+Route = Literal["reject", "retry", "release"]
+_BY_SEVERITY: tuple[Route, ...] = ("release", "retry", "reject")
+
+
+class Verdict(NamedTuple):
+    route: Route
+    #: The exception that has decided, which is never a group.
+    cause: BaseException
+    pause_seconds: float | None = None
+
+
+def verdict_of(attempt: Attempt, error: BaseException) -> Verdict:
+    """Of the exceptions in a group, the most severe decides, and then the longest delay."""
+    return max((_verdict_of_one(attempt, one) for one in _members_of(error)), key=_severity_of)
+
+
+def is_final_failure(attempt: Attempt, error: BaseException) -> bool:
+    if attempt.end_reason is not None:
+        # The library has already made the job dead, as it does for a step that is too large.
+        return isinstance(attempt.end_reason, PermanentError)
+    route = verdict_of(attempt, error).route
+    return route == "reject" or (route == "retry" and attempt.is_last)
+
+
+def _members_of(error: Any) -> Iterator[BaseException]:
+    # On Python 3.10, anyio and trio raise the class of the package `exceptiongroup`.
+    if any(base.__name__ == "BaseExceptionGroup" for base in type(error).__mro__):
+        for member in error.exceptions:
+            yield from _members_of(member)
+    else:
+        yield error
+
+
+def _verdict_of_one(attempt: Attempt, error: BaseException) -> Verdict:
+    if isinstance(error, PermanentError):
+        return Verdict("reject", error)
+    if isinstance(error, Retry | Release):
+        try:
+            pause = None if error.delay is None else seconds_of("delay", error.delay)
+        except TrilogError as invalid:
+            return _verdict_of_one(attempt, invalid)
+        return Verdict("retry" if isinstance(error, Retry) else "release", error, pause)
+    if attempt.reporter.is_stopping():
+        # The signal may also have ended a program, or the application may have closed a pool.
+        return Verdict("release", error, 0)
+    return Verdict("retry" if isinstance(error, attempt.queue.retry_for) else "reject", error)
+
+
+def _severity_of(verdict: Verdict) -> tuple[int, float]:
+    pause = verdict.pause_seconds
+    return _BY_SEVERITY.index(verdict.route), -1 if pause is None else pause
