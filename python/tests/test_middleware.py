@@ -139,10 +139,13 @@ def test_a_plain_function_may_wrap_an_async_handler(offline, call):
 
     async def fetch(job):
         runs.append(job.attempt)
-        return await job.step("fetch", lambda _: asyncio.sleep(0, "page"))
+        steps = (job.step(name, lambda _: asyncio.sleep(0, "page")) for name in "ab")
+        pages = await asyncio.gather(*steps)
+        await job.sleep("pause", 1)
+        return pages
 
     queue.handler(functools.wraps(fetch)(lambda job: call(fetch(job))))
-    assert (run_job(queue, None).result, runs) == ("page", [1])
+    assert (run_job(queue, None).result, runs) == (["page", "page"], [1, 1])
 
 
 def test_records_name_their_job_and_final_failures_have_their_tracebacks(

@@ -206,8 +206,12 @@ class Job(BaseJob[Input]):
                 result = handler(self)
         except BaseException as raised:
             error = raised
-        with self._order.idle(steps.end_handler(error)):
-            steps.end_run(error)
+        try:
+            with self._order.idle(steps.end_handler(error)):
+                steps.end_run(error)
+        finally:
+            # Its traceback holds this frame, and a cycle would keep the handler's variables.
+            del error
         return result
 
 
@@ -297,6 +301,9 @@ class AsyncJob(BaseJob[Input]):
             raise
         except BaseException as raised:
             error = raised
-        async with self._order.idle(steps.end_handler(error)):
-            steps.end_run(error)
+        try:
+            async with self._order.idle(steps.end_handler(error)):
+                steps.end_run(error)
+        finally:
+            del error
         return result

@@ -65,7 +65,10 @@ class Steps:
         if self._mistake is not None and not is_stopped:
             raise self._mistake
         if error is not None:
-            raise error
+            try:
+                raise error
+            finally:
+                del error  # Its traceback holds this frame.
         if self._attempt.end_reason is None:
             self.scopes.complete()
 

@@ -20,11 +20,14 @@ _ITERATIONS_PER_TURN = 32
 class TaskOrder:
     def __init__(self, next_position: int) -> None:
         """`next_position` is the number of steps that earlier runs have stored."""
-        self._loop = asyncio.get_running_loop()
         self._handler_task = asyncio.current_task()
         self._is_parallel = False
         self._positions = itertools.count(next_position)
         self._arrivals = itertools.count()
+        self._bind(asyncio.get_running_loop())
+
+    def _bind(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
         #: The results that tasks have asked for and not yet received, by their positions.
         self._ready: list[tuple[float, int, asyncio.Future[None]]] = []
         self._iterations_left = 0
@@ -86,7 +89,7 @@ class TaskOrder:
 
         A step whose function is still running after `patience` seconds does not count.
         """
-        deadline = self._loop.time() + patience
+        deadline = asyncio.get_running_loop().time() + patience
         # A task that the handler has just created may not have called its step yet.
         while self._note_caller() or for_wait:
             await self._await_turn(math.inf)
@@ -108,6 +111,9 @@ class TaskOrder:
                 timer.cancel()
 
     def _note_caller(self) -> bool:
+        # A blocking wrapper runs the handler in a loop of its own, while the worker's task waits.
+        if (loop := asyncio.get_running_loop()) is not self._loop:
+            self._bind(loop)
         self._is_parallel |= asyncio.current_task() is not self._handler_task
         return self._is_parallel
 

@@ -30,19 +30,15 @@ def in_thread(name: str, function: Callable[[], T]) -> "Future[T]":
     return future
 
 
-def count_towards_job(call: "Future[Any]") -> None:
-    """The cancellation of a handler does not end a call that it has awaited in a thread."""
-    attempt = running_attempt.get()
-    if attempt is not None and isinstance(attempt.reporter, Dispatcher):
-        attempt.reporter.follow_call(attempt, call)
-
-
 class HandlerExecutor(ThreadPoolExecutor):
     """The default executor of an event loop that the worker has created itself."""
 
     def submit(self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> "Future[T]":
         call = super().submit(fn, *args, **kwargs)
-        count_towards_job(call)
+        # The cancellation of a handler does not end a call that it has awaited.
+        attempt = running_attempt.get()
+        if attempt is not None and isinstance(attempt.reporter, Dispatcher):
+            attempt.reporter.follow_call(attempt, call)
         return call
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:

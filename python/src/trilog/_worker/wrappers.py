@@ -6,12 +6,13 @@ the kind, so the wrapper runs in a thread until it has proved to be of the first
 """
 
 import asyncio
+import contextlib
 import inspect
 import traceback
 from collections.abc import Callable
 from typing import Any
 
-from .threads import count_towards_job, in_thread
+from .threads import in_thread
 
 Handler = Callable[[Any], Any]
 
@@ -36,22 +37,30 @@ class _Wrapper:
 
     async def __call__(self, job: object) -> object:
         if not self._returns_awaitable:
-            call = in_thread("trilog-wrapper", lambda: self._handler(job))
-            count_towards_job(call)
             try:
-                returned = await asyncio.wrap_future(call)
+                returned = await self._call_in_thread(job)
             except RuntimeError as error:
                 if not self._needs_event_loop(error):
                     raise
             else:
                 self._returns_awaitable = inspect.isawaitable(returned)
                 return await returned if self._returns_awaitable else returned
-            finally:
-                # The traceback of the call's exception holds this frame.
-                del call
         pending = self._handler(job)
         self._returns_awaitable = True
         return await pending
+
+    async def _call_in_thread(self, job: object) -> Any:
+        call = asyncio.wrap_future(in_thread("trilog-wrapper", lambda: self._handler(job)))
+        try:
+            return await asyncio.shield(call)
+        except asyncio.CancelledError:
+            # Like a blocking handler, the thread continues after an abort, and still uses the job.
+            with contextlib.suppress(Exception):
+                await call
+            raise
+        finally:
+            # The traceback of the call's exception holds this frame.
+            del call
 
     def _needs_event_loop(self, error: RuntimeError) -> bool:
         """Whether the wrapper has failed before the handler began, as `create_task` makes it."""
