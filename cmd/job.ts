@@ -88,9 +88,11 @@ const results = defineCommand({
 
 const retry = defineCommand({
   name: "retry",
-  summary: "make dead or delayed jobs ready now",
+  summary: "make dead, delayed or suspended jobs ready now",
   details: "A dead job gets all its retries again, even if it was copied to the dead-letter\n" +
     "topic. Only this group runs the job again, even if other groups read its topic.\n" +
+    "A suspended job runs its handler again, and goes on waiting unless a deployment\n" +
+    "has removed its wait.\n" +
     "If you select jobs with --topic or --error and omit --state, only dead jobs are\n" +
     "retried. If the command is interrupted, run it again.",
   examples: [

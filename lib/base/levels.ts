@@ -147,6 +147,12 @@ export const WORKER_IDENTITY_LEVEL = FIFTH_LEVEL;
 export const SAVE_MESSAGES_LEVEL = FIFTH_LEVEL;
 /** A time step does not age the job ids, producers, requests and waits from after its jump. */
 export const BACKDATED_STATE_LEVEL = FIFTH_LEVEL;
+/** A wait for children may have a deadline, at which the unfinished children are cancelled. */
+export const CHILD_TIMEOUTS_LEVEL = FIFTH_LEVEL;
+/** Cancelling a parent also cancels the children that have died, even if they were retried. */
+export const DEAD_CHILDREN_LEVEL = FIFTH_LEVEL;
+/** A reset reports no child as lost that its group will scan again. */
+export const RESCANNED_CHILDREN_LEVEL = FIFTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 5;

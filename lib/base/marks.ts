@@ -21,7 +21,7 @@ export const MARKS = {
   revived_job_queued: "A revived job asked for its key again.",
   round_full_during_key_check: "A full round interrupted the check of keys.",
   order_ended_with_blocked_jobs: "A group ceased to be ordered while jobs were blocked.",
-  keyed_child_exempted: "A withheld child was exempted after its group ceased to be ordered.",
+  child_promoted: "A child was moved ahead of the fresh jobs.",
   only_children_listed: "An ordered group at the limit of records listed only its children.",
   job_ended_before_delivery: "A due job had expired or lost its message.",
   scanned_job_lost: "Retention deleted the message of a job that had been scanned.",

@@ -21,6 +21,7 @@ import { eventLoopMutants } from "./event_loop.ts";
 import { bridgeMutants } from "./bridges.ts";
 import { tracingMutants } from "./tracing.ts";
 import { certificateMutants } from "./certificates.ts";
+import { childMutants } from "./children.ts";
 import { clockMutants } from "./clocks.ts";
 import { firstBatchMutants } from "./first_batches.ts";
 import { followerBatchingMutants } from "./follower_batching.ts";
@@ -90,6 +91,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...referenceMutants,
   ...restMutants,
   ...stepLimitMutants,
+  ...childMutants,
   ...earlyDeliveryMutants,
   ...storeMutants,
   ...storeHttpMutants,

@@ -65,9 +65,9 @@ export const stepLimitMutants: readonly Mutant[] = [
   },
   {
     name: "children-stay-fresh-without-order",
-    file: "lib/queue/coordinator/work_groups/dispatch/partition_jobs.ts",
-    find: "if (this.areChildrenMarked) return;",
-    put: "if (!this.areChildrenMarked) return;",
+    file: "lib/queue/coordinator/work_groups/dispatch/child_promotion.ts",
+    find: "if (!ordered) this.addAll(found);",
+    put: "if (!ordered) this.addAll([]);",
     breaks: "At the limit on records, a child never starts once its group is no longer ordered.",
     killers: KILLERS,
     filter: "ceased to be ordered",

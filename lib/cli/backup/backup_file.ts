@@ -34,6 +34,7 @@ import * as t from "../../base/codec.ts";
 import { concatBytes, utf8, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
+  CHILD_TIMEOUTS_LEVEL,
   CONSISTENT_BACKUPS_LEVEL,
   COORDINATOR_LEVEL,
   FIRST_LEVEL,
@@ -53,6 +54,7 @@ import { scheduleDefinition } from "../../queue/protocol/schedules.ts";
 import { resultPage } from "../../queue/protocol/job_results.ts";
 import { failurePage } from "../../queue/protocol/jobs.ts";
 import { raisedLimitOf } from "../../queue/protocol/message_limit.ts";
+import { hasChildTimeout } from "../../queue/protocol/job_steps.ts";
 import { stepsPage } from "../../queue/protocol/step_backups.ts";
 import { topicOptions } from "../../queue/protocol/topic_options.ts";
 import { keyValue } from "../../queue/protocol/store_format.ts";
@@ -129,7 +131,10 @@ export function levelFor(part: Part): number {
   }
   if (part.kind === "work_failures") return JOB_ERRORS_LEVEL;
   if (part.kind === "work_results") return JOB_RESULTS_LEVEL;
-  if (part.kind === "work_steps") return JOB_STEPS_LEVEL;
+  if (part.kind === "work_steps") {
+    const hasTimeout = part.page.records.some(({ steps }) => steps.some(hasChildTimeout));
+    return hasTimeout ? CHILD_TIMEOUTS_LEVEL : JOB_STEPS_LEVEL;
+  }
   if (part.kind === "work_group") {
     let level: number = COORDINATOR_LEVEL;
     workSettings.encode(part.settings, level, (_, since) => level = Math.max(level, since));

@@ -199,7 +199,7 @@ async function unchangedError(
 ): Promise<TrilogError> {
   const job = await client.jobs(group).reading(optionalJsonText).get(reference);
   if (job === null) return noSuchJob(action, group, reference);
-  const reason = `it is ${job.state}, and only dead and delayed jobs can be retried`;
+  const reason = `it is ${job.state}, and only dead, delayed and suspended jobs can be retried`;
   return new TrilogError("invalid_argument", `Cannot ${action} job ${job.address}: ${reason}`);
 }
 

@@ -17,6 +17,7 @@ import {
   JOB_STEPS_LEVEL,
   levelOf,
   OFFSET_ORDER_LEVEL,
+  RESCANNED_CHILDREN_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
   SCHEDULES_LEVEL,
   SQS_LEVEL,
@@ -485,7 +486,8 @@ export class GroupMachine implements StateMachine {
       const existing = this.groups.get(command.group)?.sharePartitions.get(
         topicPartition.raftGroupId,
       );
-      if (existing !== undefined) this.removeSharePartition(existing);
+      const rescannedFrom = level >= RESCANNED_CHILDREN_LEVEL ? offset ?? 0 : Infinity;
+      if (existing !== undefined) this.removeSharePartition(existing, rescannedFrom);
       if (offset === null) continue;
       this.createSharePartition({
         ...topicPartition,
@@ -617,9 +619,9 @@ export class GroupMachine implements StateMachine {
     );
   }
 
-  private removeSharePartition(sharePartition: SharePartition): void {
+  private removeSharePartition(sharePartition: SharePartition, rescannedFrom = Infinity): void {
     const { number, group, raftGroupId } = sharePartition;
-    removeRecords(this, sharePartition);
+    removeRecords(this, sharePartition, rescannedFrom);
     this.failures.forget({ group, number });
     this.results.of(group)?.forget(number);
     this.moves.forget(number);

@@ -5,7 +5,7 @@
 
 import { utf8Length } from "../../base/bytes.ts";
 import * as t from "../../base/codec.ts";
-import { JOB_STEPS_LEVEL, SAVE_MESSAGES_LEVEL } from "../../base/levels.ts";
+import { CHILD_TIMEOUTS_LEVEL, JOB_STEPS_LEVEL, SAVE_MESSAGES_LEVEL } from "../../base/levels.ts";
 import { sentMessage } from "./job_messages.ts";
 import { pinnedAddress, RESULT_OUTCOMES } from "./job_results.ts";
 import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
@@ -23,7 +23,7 @@ export const MAX_SIGNALS: number = DEFAULT_LIMITS.signalsPerJob;
 /** The size of the signals that a job has not consumed. It leaves room for the job's steps. */
 export const MAX_SIGNALS_BYTES: number = DEFAULT_LIMITS.signalBytesPerJob;
 
-/** This signal ends the present or next sleep of a job, or lets its wait for signals time out. */
+/** This signal ends the present or next sleep of a job, or lets another wait time out. */
 export const WAKE_SIGNAL = "trilog-wake";
 
 /** A `signal` step is a wait for one of several signals. The last three kinds are waits. */
@@ -39,7 +39,7 @@ export function problemOfStepName(name: unknown): string | null {
     : `a name must be text of 1 to ${MAX_STEP_NAME_BYTES} bytes without control characters`;
 }
 
-const stepRequest = t.record({
+const stepRequestFields = t.record({
   sharePartition: t.whole,
   offset: t.whole,
   delivery: t.whole,
@@ -51,9 +51,9 @@ const stepRequest = t.record({
   runMs: t.whole,
   /** It rises with each save of a delivery, so that a delayed one is ignored. 0 disables that. */
   sequence: t.whole,
-  /** The length of a sleep, or the timeout of a wait for signals. */
+  /** The length of a sleep, or the timeout of another wait. */
   forMs: t.nullable(t.whole),
-  /** The date at which a sleep or a wait for signals ends, if it has no `forMs`. */
+  /** The date at which a wait ends, if it has no `forMs`. */
   untilMs: t.nullable(t.whole),
   signals: t.list(t.text),
   /** The messages that a step or a save sends, or the children to create. */
@@ -61,7 +61,25 @@ const stepRequest = t.record({
   /** Marks a save that has messages, which an older server would store without them. */
   sendsWithSave: t.since(SAVE_MESSAGES_LEVEL, t.flag, false),
 });
-export type StepRequest = t.Decoded<typeof stepRequest>;
+export type StepRequest = t.Decoded<typeof stepRequestFields>;
+
+/** Returns whether a request or a stored step is a wait for children that has a deadline. */
+export function hasChildTimeout(
+  { kind, forMs, untilMs }: Pick<StepRequest, "kind" | "untilMs"> & { forMs?: number | null },
+): boolean {
+  return kind === "children" && (forMs ?? untilMs) !== null;
+}
+
+/** A server of an earlier release would ignore the timeout of children, so it is not sent one. */
+const stepRequest: t.Codec<StepRequest> = {
+  ...stepRequestFields,
+  encode(request, level = Infinity, onOmitted) {
+    if (level < CHILD_TIMEOUTS_LEVEL && hasChildTimeout(request)) {
+      onOmitted?.("a timeout of children", CHILD_TIMEOUTS_LEVEL);
+    }
+    return stepRequestFields.encode(request, level, onOmitted);
+  },
+};
 
 const stepResponse = t.record({
   /**

@@ -111,7 +111,7 @@ export class TestServer {
   }
 
   /**
-   * Ends the present delays, backoffs and sleeps of jobs, and lets their waits for signals time out.
+   * Ends the present delays, backoffs and sleeps of jobs, and lets their other waits time out.
    * Resolves with the number of these jobs. Waits without a deadline continue.
    */
   async endDelays(options: QueueSelection = {}): Promise<number> {

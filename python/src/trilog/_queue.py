@@ -367,7 +367,10 @@ class Queue(BaseQueue[Input, Output]):
         return self._run(self._statistics())
 
     def retry(self, **where: Unpack[Selection]) -> int:
-        """Makes dead or delayed jobs ready now, and returns their number."""
+        """Makes dead, delayed or suspended jobs ready now, and returns their number.
+
+        A suspended job goes on waiting, unless a deployment has removed its wait.
+        """
         return self._run(self._change("retry", where))
 
     def cancel(self, **where: Unpack[Selection]) -> int:

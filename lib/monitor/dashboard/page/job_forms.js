@@ -9,7 +9,7 @@ import { jsonError, parseHeaders, parseSeconds, printable } from "./job_text.js"
 import { groupPath } from "./queues.js";
 
 /** The label of the retry button, for each state in which a job can be retried. */
-export const RETRY_LABELS = { dead: "Retry", delayed: "Run now" };
+export const RETRY_LABELS = { dead: "Retry", delayed: "Run now", suspended: "Run now" };
 
 const countJobs = (count) => `${formatInteger(count)} job${count === 1 ? "" : "s"}`;
 
@@ -23,7 +23,7 @@ const withWarnings = (text, { warnings = [] }) =>
 export async function retryJob(group, { address }) {
   const { count } = await changeJobs(group, "retry", { address });
   if (count > 0) return `Job ${address} is ready to run.`;
-  throw new Error(`Cannot retry job ${address}: it is no longer dead or delayed`);
+  throw new Error(`Cannot retry job ${address}: it is no longer dead, delayed or suspended`);
 }
 
 function Choice({ name, children }) {
@@ -80,7 +80,9 @@ export function BulkDialog({ group, verb, filter, count, perform, close }) {
       <p>This applies to every ${state} job of ${group}${topic && ` in ${topic}`}${error &&
         ` with an error that contains "${printable(error)}"`}, on all pages${count !== null &&
         ` (${countJobs(count)} at the moment)`}.${" "}
-        ${isRetry ? "They become ready at once." : "Cancelled jobs cannot be retried."}</p>
+        ${isRetry ? "They become ready at once." : "Cancelled jobs cannot be retried."}${isRetry &&
+          state === "suspended" &&
+          " They go on waiting, unless a deployment has removed their waits."}</p>
       ${error && html`
         <${Choice}
           name="includeMissingErrors">Include the failed jobs whose errors are not all stored.<//>

@@ -39,7 +39,14 @@ export interface GroupAccess {
     method: Method<Request, Result>,
     fields: Omit<Request, keyof PartitionRequest | "group">,
   ): Promise<Result>;
-  positionsOf(job: JobReference): Promise<JobPosition[]>;
+  positionsOf(job: JobReference): Promise<NamedJob[]>;
+}
+
+/** The job that a reference names in one topic. */
+export interface NamedJob {
+  readonly position: JobPosition;
+  /** The address of an earlier job with the same id, for which the topic still remembers the id. */
+  readonly idHolder?: string | undefined;
 }
 
 export interface JobChangeResult {
@@ -48,6 +55,7 @@ export interface JobChangeResult {
   readonly freedIds: number;
 }
 
+const RETRIED_STATES: readonly Query["state"][] = ["dead", "delayed", "suspended"];
 const RETRY_OPTIONS = ["includeMissingErrors", "onWarning"];
 const CANCEL_OPTIONS = [...RETRY_OPTIONS, "freeId", "freeFinishedId"];
 /** The number of jobs that are cancelled at a time if their ids are freed. */
@@ -114,8 +122,8 @@ export class JobChange {
       throw invalid(`${action} jobs`, "give an address, an id, a state, a topic or an error");
     }
     const state = query.state ?? (action === "retry" ? "dead" : null);
-    if (action === "retry" && state !== "dead" && state !== "delayed") {
-      throw invalid(`retry ${state} jobs`, "only dead and delayed jobs can be retried");
+    if (action === "retry" && !RETRIED_STATES.includes(state)) {
+      throw invalid(`retry ${state} jobs`, "only dead, delayed and suspended jobs can be retried");
     }
     return { ...query, state };
   }
@@ -125,12 +133,13 @@ export class JobChange {
     const { access, action, options } = this;
     const givenId = typeof reference === "string" ? null : reference.id;
     const freesId = action === "cancel" && (options.freeId ?? givenId !== null);
-    const found = await Promise.all((await access.positionsOf(reference)).map(async (position) => (
-      { position, job: (await access.call(getJobMethod, position)).job }
+    const found = await Promise.all((await access.positionsOf(reference)).map(async (named) => (
+      { ...named, job: (await access.call(getJobMethod, named.position)).job }
     )));
     // Only a running job can be refused. It comes first, so that a refusal changes nothing.
     const isRunning = ({ job }: typeof found[number]) => Number(job?.state === "running");
-    for (const { position, job } of found.sort((one, other) => isRunning(other) - isRunning(one))) {
+    found.sort((one, other) => isRunning(other) - isRunning(one));
+    for (const { position, idHolder, job } of found) {
       const id = freesId
         ? givenId ?? (job && (await readDetails(access.client, [job]))[0].id)
         : null;
@@ -139,7 +148,7 @@ export class JobChange {
       const { changed, refused } = await this.change(expected === null ? [] : [expected]);
       if (refused > 0) throw runningInOrder(`cancel job ${formatJobAddress(position)}`);
       if (action === "cancel" && (changed > 0 || options.freeFinishedId)) {
-        await this.completeCancellation(position, id);
+        await this.completeCancellation(position, id, idHolder);
       }
     }
   }
@@ -192,12 +201,18 @@ export class JobChange {
   }
 
   /** Frees the id of a job that this group has finished, unless `id` is null. */
-  private async completeCancellation(position: JobPosition, id: string | null): Promise<void> {
+  private async completeCancellation(
+    position: JobPosition,
+    id: string | null,
+    idHolder?: string,
+  ): Promise<void> {
     const address = formatJobAddress(position);
     // Any producer can set the header that shows the id, so it may hold something else.
     if (id !== null && isValidJobId(id)) {
-      const isFreed = await forgetJobId(this.access.client, position.topic, id, address)
-        .catch((thrown) => Promise.reject(notFreedError(address, toTrilogError(thrown))));
+      const forget = (holder: string) =>
+        forgetJobId(this.access.client, position.topic, id, holder)
+          .catch((thrown) => Promise.reject(notFreedError(address, toTrilogError(thrown))));
+      const isFreed = await forget(address) || (idHolder !== undefined && await forget(idHolder));
       this.result.freedIds += Number(isFreed);
     }
     if (this.options.onWarning === undefined) return;

@@ -9,6 +9,7 @@ import {
   deleteWorkMethod,
   describeWorkMethod,
   getJobMethod,
+  hasEnded,
   jobCountsMethod,
   type JobPosition,
   jobStatisticsMethod,
@@ -34,6 +35,7 @@ import {
   type JobAction,
   JobChange,
   type JobChangeResult,
+  type NamedJob,
   warnAboutMissingErrors,
 } from "./job_changes.ts";
 import { readDetails } from "./job_details.ts";
@@ -134,7 +136,7 @@ export class JobGroup {
 
   /** Returns a job, or null if it is finished or does not exist. */
   async get(job: JobReference): Promise<JobDetails | null> {
-    for (const position of await this.positionsOf(job)) {
+    for (const { position } of await this.positionsOf(job)) {
       const found = await this.find(position);
       if (found !== null) return (await readDetails(this.client, [found], this.read))[0];
     }
@@ -171,8 +173,9 @@ export class JobGroup {
   }
 
   /**
-   * Makes dead or delayed jobs ready now, and returns their number. A dead job gets all its retries
-   * again. A filter without a state selects only dead jobs.
+   * Makes dead, delayed or suspended jobs ready now, and returns their number. A dead job gets all its
+   * retries again. A suspended job goes on waiting, unless a deployment has removed its wait. A
+   * filter without a state selects only dead jobs.
    */
   async retry(jobs: JobReference | JobFilter, options: JobRetryOptions = {}): Promise<number> {
     return (await this.change("retry", jobs, options)).count;
@@ -276,8 +279,8 @@ export class JobGroup {
   }
 
   /** Returns the positions of a job. An id is unique only within a topic, so it may have several. */
-  private async positionsOf(job: JobReference): Promise<JobPosition[]> {
-    if (typeof job === "string") return [parseJobReference(job)];
+  private async positionsOf(job: JobReference): Promise<NamedJob[]> {
+    if (typeof job === "string") return [{ position: parseJobReference(job) }];
     const { id, ...others } = job;
     if (typeof id !== "string" || Object.values(others).some((value) => value !== undefined)) {
       throw invalid("find job", "give an address or an id, without other conditions");
@@ -292,20 +295,27 @@ export class JobGroup {
         })
       ),
     );
-    const remembered = addresses.filter((address) => address !== null);
-    if (remembered.length === 0 && settings.keepResultsMs) {
-      return await this.recordedPositionsOf(id);
-    }
-    return remembered.map((address) => parseJobAddress(address));
+    const remembered = addresses.filter((address) => address !== null)
+      .map((address) => ({ address, position: parseJobAddress(address) }));
+    const newest = settings.keepResultsMs ? await this.newestUnfinished(id) : null;
+    if (newest === null) return remembered;
+    const isOfTopic = ({ position }: NamedJob) => position.topic === newest.topic;
+    return [
+      { position: newest, idHolder: remembered.find(isOfTopic)?.address },
+      ...remembered.filter((one) => !isOfTopic(one)),
+    ];
   }
 
-  /** A group with results knows the id of an unfinished job even after its topic has forgotten it. */
-  private async recordedPositionsOf(id: string): Promise<JobPosition[]> {
+  /**
+   * Returns the newest job with an id if it is unfinished. A group with results also knows the ids that
+   * its topic has forgotten, and those of children and of sent jobs, which a topic never remembers.
+   */
+  private async newestUnfinished(id: string): Promise<JobPosition | null> {
     try {
-      const { job: { topic, partition, offset } } = await this.statusReader({ id }).read();
-      return [{ topic, partition, offset }];
+      const { job: { topic, partition, offset, state } } = await this.statusReader({ id }).read();
+      return hasEnded(state) && state !== "dead" ? null : { topic, partition, offset };
     } catch (thrown) {
-      if (thrown instanceof TrilogError && thrown.code === "no_such_job") return [];
+      if (thrown instanceof TrilogError && thrown.code === "no_such_job") return null;
       throw thrown;
     }
   }

@@ -282,7 +282,7 @@ export class Queue<
     return details && this.withInput(details);
   }
 
-  /** Makes dead or delayed jobs ready now, and returns their number. See {@link JobGroup.retry}. */
+  /** Makes dead, delayed or suspended jobs ready now. See {@link JobGroup.retry}. */
   retry(jobs: JobReference | JobFilter, options: JobRetryOptions = {}): Promise<number> {
     return this.withGroup((group) => group.retry(jobs, options));
   }

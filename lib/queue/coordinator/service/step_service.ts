@@ -1,6 +1,7 @@
 /** This module serves the methods that store steps, send signals, deliver notices and show timelines. */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { CHILD_TIMEOUTS_LEVEL, levelTooLowError } from "../../../base/levels.ts";
 import { visible } from "../../../base/visible.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import { idempotencyKeyOf, stepKeyOf } from "../../client/workers/idempotency_key.ts";
@@ -9,6 +10,7 @@ import {
   bytesOfAllSent,
   childHeaderIn,
   deliverNoticesMethod,
+  hasChildTimeout,
   jobTimelineMethod,
   MAX_DELAY_MS,
   MAX_RESULT_BYTES,
@@ -130,6 +132,7 @@ async function checkedStep(
     if (isRepeated && !request.sendsWithSave) {
       return { request: { ...request, messages: [] }, origin: null };
     }
+    if (hasChildTimeout(request)) requireChildTimeouts(options, group, action);
     await requireRetention(options, group, owner, request, action);
     const messages = await options.sentMessages.accepted(principal, request.messages, action);
     if (kind !== "children") return { request: { ...request, messages }, origin: null };
@@ -147,7 +150,7 @@ async function checkedStep(
 function normalized(request: StepRequest, action: string): StepRequest {
   const { kind, forMs, untilMs, signals, messages } = request;
   const invalid = (reason: string) => new TrilogError("invalid_argument", `${action}: ${reason}`);
-  const hasDeadline = kind === "sleep" || kind === "signal";
+  const hasDeadline = kind !== "step" && kind !== "cursor";
   if (kind === "sleep" && (forMs ?? untilMs) === null) throw invalid("a sleep needs a duration");
   if (kind === "signal" && (signals.length === 0 || signals.length > MAX_SIGNALS)) {
     throw invalid(`a wait accepts 1 to ${MAX_SIGNALS} signals`);
@@ -171,6 +174,20 @@ function normalized(request: StepRequest, action: string): StepRequest {
     signals: kind === "signal" ? signals : [],
     messages: kind === "step" || kind === "children" || sendsWithSave ? messages : [],
   };
+}
+
+/** The coordinator partition reaches a level shortly after the cluster, and the worker then tries again. */
+function requireChildTimeouts(
+  { clusterLevel }: StepServiceOptions,
+  { partition: { replica } }: GroupCall,
+  action: string,
+): void {
+  if (replica.level >= CHILD_TIMEOUTS_LEVEL) return;
+  const level = clusterLevel() ?? CHILD_TIMEOUTS_LEVEL;
+  if (level >= CHILD_TIMEOUTS_LEVEL) {
+    throw new TrilogError("unavailable", `${action}: the group is being upgraded`);
+  }
+  throw levelTooLowError("create children", CHILD_TIMEOUTS_LEVEL, level, "their timeout");
 }
 
 /** Throws if a wait is too long, or if retention could delete the job's message during it. */

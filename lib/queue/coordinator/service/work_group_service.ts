@@ -198,6 +198,10 @@ export class WorkGroupService {
     await removals.prepareRemoval("reset", name, removed, call.deadlineMs);
     await changes.change(name, authorize, () => {
       removals.requireIdle("reset", name);
+      for (const { raftGroupId, offset } of partitionRefs) {
+        const owner = machine.group(name)?.sharePartitions.get(raftGroupId);
+        if (owner) coordinator.steps.requireNoRescannedChildren(owner, offset ?? 0);
+      }
       return [{ kind: "reset", group: name, partitionRefs }];
     });
     return {};

@@ -216,7 +216,12 @@ function compare(left: Partition, right: Partition): number {
   return left.topic < right.topic ? -1 : 1;
 }
 
-const RETRY_KINDS: Readonly<Record<string, ChangeKind>> = { dead: "revive", delayed: "defer" };
+/** A suspended job only runs its handler again, which repeats the wait unless a deployment has removed it. */
+const RETRY_KINDS: Readonly<Record<string, ChangeKind>> = {
+  dead: "revive",
+  delayed: "defer",
+  suspended: "wake",
+};
 
 /**
  * Adds the changes for the jobs whose state has not changed since the caller listed them, and

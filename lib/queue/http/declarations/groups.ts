@@ -170,7 +170,10 @@ const changeJobs = {
   answers: { count: required(whole, "The number of jobs that were changed."), warnings },
 };
 
-const retriedState = optional(word("dead", "delayed"), "Selects by state. The default is dead.");
+const retriedState = optional(
+  word("dead", "delayed", "suspended"),
+  "Selects by state. The default is dead.",
+);
 
 export const GROUP_ROUTES = {
   "GET /groups": {
@@ -254,7 +257,7 @@ export const GROUP_ROUTES = {
     ...changeJobs,
     takes: { ...changeJobs.takes, state: retriedState },
     operation: "retryJobs",
-    does: "make dead or delayed jobs ready now",
+    does: "make dead, delayed or suspended jobs ready now",
   },
   "POST /groups/{group}/jobs/cancel": {
     ...changeJobs,

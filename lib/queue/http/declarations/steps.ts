@@ -96,17 +96,20 @@ export const STEP_ROUTES = {
     takes: {
       job,
       name,
-      seconds: optional(delay, "The length of a sleep, or with `signals` the timeout of the wait."),
+      seconds: optional(
+        delay,
+        "The length of a sleep, or the timeout of a wait for `signals` or `children`.",
+      ),
       until_ms: optional(whole, "The same as a time, in milliseconds since the Unix epoch."),
       signals: optional(list(stepName, MAX_SIGNALS), "The signals that end the wait."),
       children: optional(
         list(newChild, MAX_SENT_MESSAGES, 0),
-        "The jobs to create and to wait for.",
+        "The jobs to create and to wait for. A timeout cancels those that have not ended.",
       ),
     },
     rules: {
       needsOneOf: ["seconds", "until_ms", "signals", "children"],
-      excludes: { seconds: ["until_ms"], children: ["seconds", "until_ms", "signals"] },
+      excludes: { seconds: ["until_ms"], children: ["signals"] },
     },
     answers: {
       suspended: required(

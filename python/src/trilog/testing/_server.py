@@ -85,7 +85,7 @@ class Server:
             time.sleep(_POLL_SECONDS)
 
     def end_delays(self, *queues: BaseQueue[Any, Any] | str) -> int:
-        """Ends the present delays, backoffs and sleeps, and lets waits for signals time out.
+        """Ends the present delays, backoffs and sleeps, and lets other waits time out.
 
         Returns the number of these jobs. Waits without a deadline continue.
         """

@@ -95,9 +95,7 @@ export class ChildKeys {
     const { table } = this.options.sharePartition;
     const found = new Map<number, ChildKey | null>(children.map((child) => [child, null]));
     const byName = new Map<string, ChildKey>();
-    const childrenFrom = (from: number) =>
-      children.values().filter((one) => one >= from).map((one) => ({ from: one, to: one + 1 }));
-    for await (const { offset, key } of this.read(childrenFrom)) {
+    for await (const { offset, key } of messagesAt(this.options, children)) {
       if (key === null || !found.has(offset)) continue;
       const named = (name: string) => ({ name, offsets: [] });
       found.set(offset, byName.getOrInsertComputed(hexOf(key), named));
@@ -108,26 +106,40 @@ export class ChildKeys {
         yield { from: jobs.from, to: jobs.to };
       }
     };
-    for await (const { offset, key } of this.read(freshFrom)) {
+    for await (const { offset, key } of messagesIn(this.options, freshFrom)) {
       if (key !== null) byName.get(hexOf(key))?.offsets.push(offset);
     }
     for (const { offsets } of byName.values()) offsets.reverse();
     for (const [child, key] of found) this.keys.set(child, key);
   }
+}
 
-  /** Yields the messages of the ranges that `rangesFrom` lists from an offset on. */
-  private async *read(
-    rangesFrom: (offset: number) => IteratorObject<OffsetRange>,
-  ): AsyncGenerator<BatchRecord, void, void> {
-    const { messages, sharePartition } = this.options;
-    for (let from = 0;;) {
-      const ranges = rangesFrom(from).take(READ_RANGES).toArray();
-      if (ranges.length === 0) return;
-      const { records, readTo } = await messages.readRanges(sharePartition, ranges, READ_BYTES);
-      const to = Math.min(readTo, ranges.at(-1)!.to);
-      yield* records.filter(({ offset }) => offset >= from && offset < to);
-      from = to;
-    }
+type Source = Pick<ChildKeysOptions, "messages" | "sharePartition">;
+
+/** Yields the messages at some ascending offsets. It may also yield those between them. */
+export function messagesAt(
+  source: Source,
+  offsets: readonly number[],
+): AsyncGenerator<BatchRecord> {
+  return messagesIn(
+    source,
+    (from) =>
+      offsets.values().filter((one) => one >= from).map((one) => ({ from: one, to: one + 1 })),
+  );
+}
+
+/** Yields the messages of the ranges that `rangesFrom` lists from an offset on. */
+async function* messagesIn(
+  { messages, sharePartition }: Source,
+  rangesFrom: (offset: number) => IteratorObject<OffsetRange>,
+): AsyncGenerator<BatchRecord, void, void> {
+  for (let from = 0;;) {
+    const ranges = rangesFrom(from).take(READ_RANGES).toArray();
+    if (ranges.length === 0) return;
+    const { records, readTo } = await messages.readRanges(sharePartition, ranges, READ_BYTES);
+    const to = Math.min(readTo, ranges.at(-1)!.to);
+    yield* records.filter(({ offset }) => offset >= from && offset < to);
+    from = to;
   }
 }
 

@@ -14,6 +14,7 @@ import type { JobRecord } from "../steps/job_record.ts";
 import type { RecordTable } from "../steps/record_table.ts";
 import type { Change } from "../table/changes.ts";
 import { ChildKeys } from "./child_keys.ts";
+import { ChildPromotion } from "./child_promotion.ts";
 import { DueJobs } from "./due_jobs.ts";
 import { expiryOf, postpone } from "./expiry.ts";
 import {
@@ -27,10 +28,10 @@ import { MessageCache } from "./message_cache.ts";
 import { OrderedJobs, type OrderedJobsOptions } from "./ordered_jobs.ts";
 import { PartitionScan, type PartitionScanOptions } from "./partition_scan.ts";
 import { ReadAhead } from "./read_ahead.ts";
-import { isFull, type Round } from "./round.ts";
+import type { Round } from "./round.ts";
 
 export interface PartitionJobsOptions
-  extends Omit<PartitionScanOptions, "isInUse" | "cache">, OrderedJobsOptions {
+  extends Omit<PartitionScanOptions, "isInUse" | "cache" | "onChild">, OrderedJobsOptions {
   readonly ordered: boolean;
   readonly recordTable: () => RecordTable;
 }
@@ -69,7 +70,7 @@ export class PartitionJobs {
   /** The number of rounds that have listed the due jobs of this partition. */
   listingCount = 0;
   private readonly childKeys: ChildKeys;
-  private areChildrenMarked = false;
+  private readonly promotion: ChildPromotion;
   private preparedIn: Round | null = null;
   private requestedIn: Round | null = null;
   private requestedMs = -Infinity;
@@ -79,12 +80,14 @@ export class PartitionJobs {
     this.sharePartition = sharePartition;
     this.order = ordered ? new OrderedJobs(sharePartition, this.cache, options) : null;
     this.childKeys = new ChildKeys({ ...options, holderOf: (key) => this.order!.holderOf(key) });
+    this.promotion = new ChildPromotion(options);
     const isFifoQueue = ordered && sharePartition.group === sqsGroupOf(sharePartition.topic);
     this.scan = new PartitionScan({
       ...options,
       fifo: isFifoQueue ? new FifoDueTimes(sharePartition) : undefined,
       isInUse: () => this.isInUse,
       cache: (fetched) => (ordered || this.isInUse) && this.readAhead.addScanned(fetched),
+      onChild: (offset, priority, hasKey) => this.promotion.add(offset, priority, hasKey),
     });
     // An ordered group ignores priorities, so one queue of each kind holds all of them.
     this.queues = KINDS_BY_URGENCY.flatMap((kind) =>
@@ -155,6 +158,7 @@ export class PartitionJobs {
   /** Records the changes that need no request, and starts the reads for the next rounds. */
   close(round: Round): void {
     this.prepare(round);
+    this.promotion.promote(round);
     const isRequested = this.requestedIn === round;
     this.readAhead.evict();
     if (isRequested) this.readAhead.readForQueues();
@@ -245,32 +249,13 @@ export class PartitionJobs {
     this.listsOnlyChildren = false;
     if (!isListing) return;
     this.listingCount += 1;
-    if (order === null) return this.markChildren(round);
+    if (order === null) return;
     this.listChildren(round);
     for (const { due } of queues) order.checkKeys(due, fresh.includes(due), round);
     for (const [kind, jobs] of Map.groupBy(order.unblock(round), queueKindOf)) {
       if (kind === "fresh" && this.listsOnlyChildren) continue;
       this.queueOf(kind, "normal").due.prepend(jobs.map(({ from }) => from), round);
     }
-  }
-
-  /**
-   * Moves the children that were admitted with keys while the group was ordered to the queue of jobs
-   * that have run before. Once is enough, because the scan puts all later ones there.
-   */
-  private markChildren(round: Round): void {
-    if (this.areChildrenMarked) return;
-    const { recordTable, startsOnlyChildren, sharePartition: { number, table } } = this.options;
-    const children = recordTable().of(number)?.newChildren;
-    if (!children?.size || !startsOnlyChildren()) return;
-    for (const offset of children) {
-      const job = table.at(offset);
-      if (job?.wasDelivered !== false) continue;
-      if (isFull(round)) return;
-      round.marks?.reach("keyed_child_exempted");
-      round.changes.add(number, "mark_delivered", offset, offset + 1);
-    }
-    this.areChildrenMarked = true;
   }
 
   /** Reduces the fresh queue of an ordered group that may start only children. */

@@ -39,6 +39,8 @@ export interface PartitionScanOptions {
   readonly isInUse: () => boolean;
   /** Called with a page whose messages workers will probably need soon. */
   readonly cache: (fetched: FetchedRecords) => void;
+  /** Called with each child that is admitted. */
+  readonly onChild: (offset: number, priority: JobPriority, hasKey: boolean) => void;
   /** Called when a read has ended, unless it was a long one that has found nothing. */
   readonly onRead: () => void;
   /** Called when a long read has found nothing. */
@@ -189,7 +191,7 @@ export class PartitionScan {
       const untilMs = this.options.fifo?.dueTimeOf(record, ownDueMs, nowMs) ?? ownDueMs;
       changes.add(number, "admit", offset, offset + 1, { untilMs, priority });
       if (recordsIds) changes.results.addId(number, record);
-      if (hasSteps) this.admitChild(record, round);
+      if (hasSteps) this.admitChild(record, priority, round);
       if (expiryOf(record, round) === "past") changes.add(number, "expire", offset, offset + 1);
       else if (untilMs <= nowMs) onReady(offset, priority);
     }
@@ -197,17 +199,13 @@ export class PartitionScan {
     this.page = null;
   }
 
-  /**
-   * Records the link of a child. The child also joins the queue of jobs that have run before, so that
-   * it starts even if fresh jobs are withheld. In an ordered group, that would be a claim to its key.
-   */
-  private admitChild({ offset, key, headers }: BatchRecord, { changes }: Round): void {
-    const { settings, sharePartition: { group, number } } = this.options;
-    const header = childHeaderIn(headers, group);
+  /** Records the link of a child to its parent. */
+  private admitChild(record: BatchRecord, priority: JobPriority, { changes }: Round): void {
+    const { onChild, sharePartition: { group, number } } = this.options;
+    const header = childHeaderIn(record.headers, group);
     if (header === null) return;
-    changes.steps.addLink(number, offset, header.link);
-    const needsLock = key !== null && settings()!.ordered;
-    if (!needsLock) changes.add(number, "mark_delivered", offset, offset + 1);
+    changes.steps.addLink(number, record.offset, header.link);
+    onChild(record.offset, priority, record.key !== null);
   }
 
   /**

@@ -11,7 +11,7 @@ import type { OrderedJobs } from "./ordered_jobs.ts";
 import { type PartitionScanOptions, READ_RETRY_DELAY_MS } from "./partition_scan.ts";
 import { ReadWindow } from "./read_window.ts";
 
-export interface ReadAheadOptions extends Omit<PartitionScanOptions, "cache"> {
+export interface ReadAheadOptions extends Omit<PartitionScanOptions, "cache" | "onChild"> {
   readonly cache: MessageCache;
   readonly queues: readonly DueJobs[];
   readonly order: OrderedJobs | null;

@@ -10,6 +10,7 @@ import { bytesOfNotice } from "../outbox/outbox.ts";
 import { NOTICE_BYTES, type OutboxTransport } from "../outbox/outbox_sender.ts";
 import { noticesForChildren } from "./children.ts";
 import { openChildSteps } from "./job_record.ts";
+import { groupJobOf } from "./step_context.ts";
 
 /** The interval between checks, and the age at which a child is overdue. */
 export const CHILD_CHECK_MS = 60_000;
@@ -63,7 +64,7 @@ export class ChildChecks {
         if (!record || !openChildSteps(record).some((step) => step.startedAtMs <= latestMs)) {
           continue;
         }
-        yield* noticesForChildren("check", owner, record);
+        yield* noticesForChildren("check", groupJobOf(owner, offset), openChildSteps(record));
       }
     }
   }

@@ -3,6 +3,7 @@
  * were sent and how they ended, and passes cancellations on to them.
  */
 
+import { CHILD_TIMEOUTS_LEVEL } from "../../../../base/levels.ts";
 import { type ChildEnding, type ChildEntry, type Notice } from "../../../protocol/job_steps.ts";
 import type { GroupJob, ParentLink } from "../../../protocol/parent_link.ts";
 import type { SharePartition } from "../table/work_group.ts";
@@ -12,12 +13,11 @@ import {
   emptyRecord,
   isOpen,
   type JobRecord,
-  openChildSteps,
+  type StoredStep,
   withFields,
   withStep,
 } from "./job_record.ts";
 import {
-  groupJobOf,
   hasSteps,
   isUnfinished,
   ownerOf,
@@ -36,7 +36,7 @@ const RESERVED_SHARE = 3 / 16;
 function updateChild(
   context: StepContext,
   { parent, token, index }: ParentLink,
-  change: (child: ChildEntry, record: JobRecord) => ChildEntry,
+  change: (child: ChildEntry, record: JobRecord, step: StoredStep) => ChildEntry,
 ): boolean {
   const { state, timeMs } = context;
   const owner = ownerOf(state, parent);
@@ -44,7 +44,7 @@ function updateChild(
   const step = record?.steps.findLast((one) => one.token === token && isOpen(one));
   const child = step?.children?.[index];
   if (!owner || !record || !step || !child) return false;
-  const changed = change(child, record);
+  const changed = change(child, record, step);
   if (changed === child) return true;
   const children = step.children!.with(index, changed);
   const hasEnded = ({ isSent, ending }: ChildEntry) => isSent && ending !== null;
@@ -69,7 +69,7 @@ export function recordRoute(
   );
 }
 
-/** Stores the address of a child. The child is cancelled if its parent has ended meanwhile. */
+/** Stores the address of a child. It is cancelled if its parent has ended or timed out meanwhile. */
 export function recordAppend(
   context: StepContext,
   { topic, child }: Pick<OutboxMessage, "topic" | "child">,
@@ -78,14 +78,22 @@ export function recordAppend(
 ): void {
   if (child === null) return;
   const { link, group } = child;
-  const isAwaited = updateChild(context, link, (entry) => {
+  let isLate = false;
+  const isAwaited = updateChild(context, link, (entry, _, step) => {
+    isLate = hasTimedOut(context, step);
     // An ending that arrived early from another offset was that of a copy.
     const isSame = entry.partition === partition && entry.offset === offset;
     return { ...entry, partition, offset, isSent: true, ending: isSame ? entry.ending : null };
   });
-  if (isAwaited) return;
+  if (isAwaited && !isLate) return;
   const address = { group, topic, partition, offset };
   context.state.outbox.addNotice({ kind: "cancel", link, child: address, ending: null });
+}
+
+/** Returns whether a step waits for children, and has reached its deadline. */
+export function hasTimedOut({ level, timeMs }: StepContext, step: StoredStep): boolean {
+  return level >= CHILD_TIMEOUTS_LEVEL && step.children !== null &&
+    (step.untilMs ?? Infinity) <= timeMs;
 }
 
 /** Records that a child was never sent, because its topic does not exist. */
@@ -169,16 +177,20 @@ function applyCheck(state: StepState, link: ParentLink, child: GroupJob): void {
   }
 }
 
-/** Returns a notice for each child of a job that was sent and has not ended. */
+/**
+ * Returns a notice for each child of some steps that was sent and has not ended. `includesDead` adds
+ * those whose first ending was their death, because they may have been retried, or may still be.
+ */
 export function noticesForChildren(
   kind: "cancel" | "check",
-  owner: SharePartition,
-  record: JobRecord,
+  parent: GroupJob,
+  steps: readonly StoredStep[],
+  includesDead = false,
 ): Notice[] {
-  const parent = groupJobOf(owner, record.offset);
-  return openChildSteps(record).flatMap(({ token, children }) =>
-    children!.flatMap(({ group, topic, partition, offset, isSent, ending }, index) => {
-      if (!isSent || ending !== null) return [];
+  return steps.flatMap(({ token, children }) =>
+    (children ?? []).flatMap(({ group, topic, partition, offset, isSent, ending }, index) => {
+      const mayRun = ending === null || (includesDead && ending.state === "dead");
+      if (!isSent || !mayRun) return [];
       const child = { group, topic, partition: partition!, offset: offset! };
       return [{ kind, link: { parent, token: token!, index }, child, ending: null }];
     })

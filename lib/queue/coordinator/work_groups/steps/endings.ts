@@ -4,6 +4,7 @@
  */
 
 import { utf8 } from "../../../../base/bytes.ts";
+import { DEAD_CHILDREN_LEVEL } from "../../../../base/levels.ts";
 import type { SentMessage } from "../../../protocol/job_messages.ts";
 import type { ResultOutcome } from "../../../protocol/job_results.ts";
 import type { SharePartition } from "../table/work_group.ts";
@@ -11,7 +12,7 @@ import type { Change } from "../table/changes.ts";
 import type { JobRange } from "../table/job_states.ts";
 import { type ChangeContext, changedJob } from "../table/transitions.ts";
 import { LOST, noticesForChildren } from "./children.ts";
-import type { JobRecord } from "./job_record.ts";
+import { type JobRecord, openChildSteps } from "./job_record.ts";
 import { groupJobOf, type StepContext, type StepState } from "./step_context.ts";
 import { sendAll } from "./step_writes.ts";
 
@@ -56,12 +57,13 @@ export function recordEndings(
   if (state === undefined) return;
   const { number, table } = owner;
   const isDeath = kind === "reject" || kind === "give_up";
+  const cancelsDead = kind === "cancel" && context.level >= DEAD_CHILDREN_LEVEL;
   for (const jobs of table.list(from, to)) {
     if (changedJob(jobs, change, entry) === null) continue;
     // A dead job has reported its ending, and removing it from the list is no further one.
     const wasDead = jobs.state === "dead" || jobs.state === "copied";
     if (!wasDead) reportAll(context, entry, owner, jobs, state);
-    if (!isDeath) deleteRecords(context.state, owner, jobs.from, jobs.to);
+    if (!isDeath) deleteRecords(context.state, owner, jobs.from, jobs.to, cancelsDead);
   }
   if ((kind !== "lose" && kind !== "pass") || from > table.next || to <= table.next) return;
   const unscanned = { state, offset: table.next, count: to - table.next, attempts: 0, value: null };
@@ -112,29 +114,39 @@ function sendOutcome(
   machine.outbox.add({ sender: group, topic: outcomes, ...content, child: null });
 }
 
-/** Deletes the records of finished jobs, and cancels their open children. */
+/** Deletes the records of finished jobs, and cancels their open children, or also their dead ones. */
 function deleteRecords(
   state: StepState,
   owner: SharePartition,
   from: number,
   to: number,
+  cancelsDead = false,
 ): JobRecord[] {
   const deleted = state.records.within(owner.number, from, to);
   for (const record of deleted) {
     state.records.finish(record);
-    for (const notice of noticesForChildren("cancel", owner, record)) {
+    const parent = groupJobOf(owner, record.offset);
+    const steps = cancelsDead ? record.steps : openChildSteps(record);
+    for (const notice of noticesForChildren("cancel", parent, steps, cancelsDead)) {
       state.outbox.addNotice(notice);
     }
   }
   return deleted;
 }
 
-/** Deletes the records of a share partition that is removed. Its children are lost to their parents. */
-export function removeRecords(state: StepState, owner: SharePartition): void {
+/**
+ * Deletes the records of a share partition that is removed. Its children are lost to their parents,
+ * except those from the offset `rescannedFrom` on, whose links a new scan will record again.
+ */
+export function removeRecords(
+  state: StepState,
+  owner: SharePartition,
+  rescannedFrom: number,
+): void {
   // An unfinished restore can be repeated, and a notice would then end the jobs that it restores.
   if (state.outbox.withheld.topics.has(owner.topic)) return state.records.deleteAll(owner.number);
   for (const { link, offset } of deleteRecords(state, owner, 0, Infinity)) {
-    if (link === null) continue;
+    if (link === null || offset >= rescannedFrom) continue;
     state.outbox.addNotice({ kind: "ended", link, child: groupJobOf(owner, offset), ending: LOST });
   }
 }

@@ -25,6 +25,7 @@ export interface StepState {
 export interface StepContext {
   readonly state: StepState;
   readonly timeMs: LogMs;
+  readonly level: number;
   /** Changes the state of one job as a consequence of the entry. */
   change(owner: SharePartition, kind: ChangeKind, offset: number, details?: Partial<Change>): void;
 }

@@ -52,8 +52,8 @@ export class StepLimits {
   }
 
   /**
-   * Whether the group must leave its fresh jobs alone. Children are not fresh, unless they have a key
-   * in an ordered group. `dispatch/child_keys.ts` exempts those.
+   * Whether the group must leave its fresh jobs alone. `dispatch/child_promotion.ts` exempts children,
+   * and `dispatch/child_keys.ts` those with a key in an ordered group.
    */
   withholdsFreshJobs(group: WorkGroup): boolean {
     return group.settings.steps && this.isTooLarge(group);

@@ -9,6 +9,7 @@ import { visible } from "../../../../base/visible.ts";
 import {
   BACKDATED_STATE_LEVEL,
   levelTooLowError,
+  RESCANNED_CHILDREN_LEVEL,
   SAVE_MESSAGES_LEVEL,
 } from "../../../../base/levels.ts";
 import { bytesOfAllSent } from "../../../protocol/job_messages.ts";
@@ -112,6 +113,18 @@ export class StepTracker {
     if (count === 0) return;
     const reason = `the steps or signals of ${counted(count, "unfinished job")} would be lost. ` +
       "Finish or cancel those jobs first";
+    throw new TrilogError("group_not_empty", `Cannot reset work group ${group}: ${reason}`);
+  }
+
+  /** Throws if a reset to an offset would report children as lost, and would then run them. */
+  requireNoRescannedChildren({ group, number }: SharePartition, offset: number): void {
+    const { machine, level } = this.options;
+    if (level() >= RESCANNED_CHILDREN_LEVEL) return;
+    const records = machine.records.within(number, offset, Infinity);
+    const count = records.filter(({ link }) => link !== null).length;
+    if (count === 0) return;
+    const reason = `${counted(count, "unfinished job")} would be reported to their parents as ` +
+      "lost, but would still run. Finish or cancel those children first";
     throw new TrilogError("group_not_empty", `Cannot reset work group ${group}: ${reason}`);
   }
 

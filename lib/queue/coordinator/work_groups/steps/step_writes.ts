@@ -4,6 +4,7 @@ import { MAX_JOB_TIME_MS } from "../../../protocol/delays.ts";
 import type { SentMessage } from "../../../protocol/job_messages.ts";
 import type { Change } from "../table/changes.ts";
 import type { SharePartition } from "../table/work_group.ts";
+import { hasTimedOut, noticesForChildren } from "./children.ts";
 import {
   emptyRecord,
   isOpen,
@@ -103,12 +104,38 @@ function applyWait(
   if (signal !== undefined) {
     record = withFields(record, { signals: record.signals.filter((other) => other !== signal) });
   }
+  if (step.children?.length && step.untilMs !== null) {
+    // A write whose deadline has passed ends the wait early, which is how the wake signal does.
+    const overdue = { ...step, untilMs: Math.min(step.untilMs, write.untilMs ?? Infinity) };
+    if (hasTimedOut(context, overdue)) {
+      return cancelChildren(context, owner, record, overdue, write);
+    }
+  }
   if (signal !== undefined || (step.untilMs ?? Infinity) <= timeMs || step.children?.length === 0) {
     const answer = { signal: signal?.name ?? null, value: signal?.value ?? null };
     return state.records.set(withStep(record, { ...step, ...answer, endedAtMs: timeMs }));
   }
   state.records.set(withStep(record, { ...step, suspendedDelivery: delivery }));
   context.change(owner, "suspend", offset, { delivery, untilMs: step.untilMs ?? MAX_JOB_TIME_MS });
+}
+
+/**
+ * Cancels the open children of a wait that has timed out. The wait goes on until they have reported
+ * their endings, because one of them may be done before its cancellation arrives.
+ */
+function cancelChildren(
+  context: StepContext,
+  owner: SharePartition,
+  record: JobRecord,
+  step: StoredStep,
+  { offset, delivery }: StepWrite,
+): void {
+  const { records, outbox } = context.state;
+  records.set(withStep(record, { ...step, suspendedDelivery: delivery }));
+  for (const notice of noticesForChildren("cancel", groupJobOf(owner, offset), [step])) {
+    outbox.addNotice(notice);
+  }
+  context.change(owner, "suspend", offset, { delivery, untilMs: MAX_JOB_TIME_MS });
 }
 
 /**

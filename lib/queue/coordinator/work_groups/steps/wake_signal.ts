@@ -31,5 +31,6 @@ export function wakeRequestOf(
   const deadline = stored === undefined ? request.forMs ?? request.untilMs : stored.untilMs;
   if (deadline === null || (stored !== undefined && !isOpen(stored))) return null;
   const name = `${WAKE_SIGNAL} ${record.steps.filter((step) => !isOpen(step)).length}`;
-  return { ...request, kind: "signal", name, signals: [WAKE_SIGNAL], forMs: 0, untilMs: null };
+  const fields = { signals: [WAKE_SIGNAL], forMs: 0, untilMs: null, messages: [] };
+  return { ...request, kind: "signal", name, ...fields };
 }

@@ -159,8 +159,12 @@ export class Application {
   }
 }
 
-function referenceOf({ name, address }: JobLife, { by }: Route): { id?: string; address?: string } {
-  return by === "id" || address === null ? { id: name } : { address };
+function referenceOf(
+  { name, address, plan, successor }: JobLife,
+  { by }: Route,
+): { id?: string; address?: string } {
+  const hasOwnId = plan.id === undefined && successor === null;
+  return (by === "id" && hasOwnId) || address === null ? { id: name } : { address };
 }
 
 /** Returns the name of the open wait if a signal would end it, and no stored signal does. */

@@ -71,7 +71,8 @@ export class StepAudit {
     const { ledger } = this;
     const all: Outcome[] = (await this.read(OUTCOMES_TOPIC)).map(([, text]) => JSON.parse(text));
     for (const outcome of all.sort((left, right) => left.ended_at_ms - right.ended_at_ms)) {
-      const name = outcome.id ?? outcome.result?.job ?? this.nameAt(outcome);
+      const id = ledger.jobs.get(outcome.id ?? "")?.successor ? null : outcome.id;
+      const name = id ?? outcome.result?.job ?? this.nameAt(outcome);
       if (name === undefined) continue;
       const job = ledger.recordAddress(name, outcome.address);
       this.outcomes.getOrInsert(job, []).push(outcome);
@@ -80,7 +81,7 @@ export class StepAudit {
     }
   }
 
-  /** An outcome has no id if the table of ids was full. A new topic may have reused its address. */
+  /** An id may be shared, or missing if the table of ids was full. A new topic may reuse an address. */
   private nameAt({ address, ended_at_ms }: Outcome): string | undefined {
     const jobs = [...this.ledger.jobs.values()].filter((job) => job.address === address);
     const wasAdded = ({ workflow }: JobLife) =>
@@ -100,8 +101,7 @@ export class StepAudit {
     const isDone = job.result !== null;
     const states = [isDone ? "done" : "cancelled", "forgotten"];
     ledger.require(job, states.includes(state), "A job keeps its ending", () => `is ${state}`);
-    const isCancelled = ledger.callsFor(job, "cancel_job")
-      .some(({ details, value }) => details!.job === job.name && value === 1);
+    const isCancelled = ledger.wasCancelled(job);
     const both = () => "was cancelled, but is done";
     ledger.require(job, !isCancelled || !isDone, "A cancelled job is never done", both);
     const hasAllOutcomes = this.checkOutcomes(job);

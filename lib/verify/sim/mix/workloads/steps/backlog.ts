@@ -9,15 +9,12 @@ const OPEN_STATES = ["waiting", "leased", "blocked", "dead"] as const;
 
 /** No front end shows the outbox, or a record that has outlived its job. */
 export function backlogOf(
-  { brokers, metadata }: Deployment,
+  deployment: Deployment,
   queue: string,
   topic = queue,
 ): string[] {
-  const running = brokers.flatMap(({ running, broker }) => running && broker ? [broker] : []);
-  const machine = running
-    .map((broker) => broker.servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf(queue)))
-    .map((served) => served?.replica.isLeader && "machine" in served && served.machine)
-    .find((machine) => machine instanceof GroupMachine);
+  const { metadata } = deployment;
+  const [running, machine] = [runningBrokers(deployment), machineOf(deployment, queue)];
   if (machine === undefined) return [`${queue} has no coordinator`];
   const reasons = machine.outbox.groupBytes.has(queue)
     ? [`the outbox of ${queue} is not empty`]
@@ -40,4 +37,27 @@ export function backlogOf(
     }
   }
   return reasons;
+}
+
+/** Returns for each partition the children that wait without a step in the queue of retries. */
+export function promotedOffsets(deployment: Deployment, queue: string): [number, number[]][] {
+  const machine = machineOf(deployment, queue);
+  return machine?.sharePartitionsOf(queue).map(({ partition, number, table }) => [
+    partition,
+    [...machine.records.of(number)?.newChildren ?? []].filter((offset) => {
+      const job = table.at(offset);
+      return job?.state === "waiting" && job.wasDelivered;
+    }),
+  ]) ?? [];
+}
+
+function runningBrokers({ brokers }: Deployment) {
+  return brokers.flatMap(({ running, broker }) => running && broker ? [broker] : []);
+}
+
+function machineOf(deployment: Deployment, queue: string): GroupMachine | undefined {
+  return runningBrokers(deployment)
+    .map((broker) => broker.servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf(queue)))
+    .map((served) => served?.replica.isLeader && "machine" in served && served.machine)
+    .find((machine) => machine instanceof GroupMachine);
 }

@@ -4,12 +4,14 @@
  * or a handler has a nonce, which shows which run has taken effect.
  */
 
+import { RESCANNED_CHILDREN_LEVEL } from "../../../../../base/levels.ts";
 import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
 import { WAKE_SIGNAL } from "../../../../../queue/protocol/job_steps.ts";
 import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
+import { firstLevelOf } from "../../plan.ts";
 import type { MixWorld } from "../../world.ts";
 import type { Settings } from "./settings.ts";
 import { type JobPlan, maxRecordBytesOf, stepCountOf, timeoutOf } from "./workflows.ts";
@@ -43,6 +45,11 @@ export class JobLife {
   rejections = 0;
   /** Whether an attempt has failed in a way that makes the job dead. */
   hasFailedFinally = false;
+  /** Whether a deployment has removed the handler's waits, and whether the job was then retried. */
+  hasRemovedWaits = false;
+  isFreed = false;
+  /** The child that has taken this job's id. */
+  successor: JobLife | null = null;
   /** The position of the part that the handler has called last. */
   at = -1;
   /** The nonce of the result, once any program has read it. */
@@ -93,6 +100,7 @@ export class StepLedger {
       const job = new JobLife(name, plan, parent, workflow);
       this.jobs.set(name, job);
       workflow.queues.add(plan.queue);
+      if (plan.id !== undefined) this.jobs.get(plan.id)!.successor = job;
       for (const [at, part] of plan.parts.entries()) {
         if (part.kind !== "children") continue;
         part.children.forEach((child, index) => add(job.childName(at, index), child, job));
@@ -140,7 +148,26 @@ export class StepLedger {
   mayBeCancelled(job: JobLife): boolean {
     const isPossible = ({ outcome, details }: Call) => outcome !== "refused" || details!.filter;
     return this.callsFor(job, "cancel_job").some(isPossible) ||
-      (job.parent !== null && this.mayBeCancelled(job.parent));
+      (job.parent !== null && (this.mayBeCancelled(job.parent) || this.mayHaveTimedOut(job)));
+  }
+
+  /** Returns whether a cancellation of a job was acknowledged. */
+  wasCancelled(job: JobLife): boolean {
+    return this.callsFor(job, "cancel_job")
+      .some(({ details, value }) => details!.job === job.name && value === 1);
+  }
+
+  /** A reset to the earliest offsets skips no child, so only another cause excuses a lost one. */
+  recordLostChild(parent: JobLife, { name, plan }: JobLife): void {
+    const { history, messages, judge } = this.world;
+    const { startMs } = parent.workflow.call;
+    const skips = history.possibleCalls(["reset_group"], plan.queue, startMs)
+      .some(({ details }) => details!.to !== "earliest");
+    const isRescanned = this.excuseOf(parent) === "reset" && !skips &&
+      firstLevelOf(this.world.plan.cluster) >= RESCANNED_CHILDREN_LEVEL &&
+      !messages.mayHaveExpired(plan.queue, startMs);
+    const evidence = () => `job ${parent.name} was told that ${name} is lost`;
+    judge.require(!isRescanned, "A child that can still run is not reported as lost", evidence);
   }
 
   /**
@@ -206,13 +233,9 @@ export class StepLedger {
   /** Records that a sleep has ended, or that a wait for a signal has timed out. */
   recordTimeout(job: JobLife, at: number): void {
     if (!this.recordAnswer(job, `${at}`, null, "waits")) return;
-    const { history, nowMs } = this.world;
+    const { nowMs } = this.world;
     const [part, calledAtMs] = [job.plan.parts[at], job.calledAtMs.get(at)!];
-    const hasWrongClock = history.periodsBetween(["clock", "lasting"], 0, nowMs).length > 0;
-    const toleranceMs = TOLERANCE_MS[hasWrongClock ? "wrongClock" : "rightClocks"];
-    const forMs = (timeoutOf(part) ?? Infinity) * (1 - MAX_CLOCK_DRIFT) - toleranceMs;
-    const mayBeWoken = forMs < Infinity && this.signalsTo(job, [WAKE_SIGNAL]).length > 0;
-    const earliestMs = calledAtMs + (mayBeWoken ? 0 : Math.max(0, forMs));
+    const earliestMs = this.earliestTimeoutOf(job, at);
     const early = () => `has left wait ${at} after ${Math.round(nowMs - calledAtMs)} ms`;
     this.require(job, nowMs >= earliestMs, "A wait does not end early", early);
     const missed = this.signalsTo(job, part.kind === "signal" ? part.signals : []).find((call) =>
@@ -261,6 +284,22 @@ export class StepLedger {
     const isLimit = /has at most|have at most/.test(error ?? "");
     if (isLimit || !this.mayHaveLostAttempt(job)) this.require(job, false, promise, evidence);
     else this.world.judge.excuse("unreported_attempt");
+  }
+
+  /** Returns the time from which a wait may time out, which is infinite before it has been called. */
+  private earliestTimeoutOf(job: JobLife, at: number): number {
+    const { history, nowMs } = this.world;
+    const hasWrongClock = history.periodsBetween(["clock", "lasting"], 0, nowMs).length > 0;
+    const toleranceMs = TOLERANCE_MS[hasWrongClock ? "wrongClock" : "rightClocks"];
+    const forMs = (timeoutOf(job.plan.parts[at]) ?? Infinity) * (1 - MAX_CLOCK_DRIFT) - toleranceMs;
+    const mayBeWoken = forMs < Infinity && this.signalsTo(job, [WAKE_SIGNAL]).length > 0;
+    return (job.calledAtMs.get(at) ?? Infinity) + (mayBeWoken ? 0 : Math.max(0, forMs));
+  }
+
+  private mayHaveTimedOut({ parent, plan }: JobLife): boolean {
+    const at = parent!.plan.parts
+      .findIndex((part) => part.kind === "children" && part.children.includes(plan));
+    return this.world.nowMs >= this.earliestTimeoutOf(parent!, at);
   }
 
   /** Returns whether a job without retries may have lost its only attempt to a fault. */

@@ -10,6 +10,7 @@ import type { Route } from "./application.ts";
 import type { JobLife } from "./ledger.ts";
 import { RunningSteps } from "./running.ts";
 import { drawSettings, type Settings } from "./settings.ts";
+import { SITUATIONS } from "./situations.ts";
 import { describeJob, drawWorkflow, type Part, SIGNALS, timeoutOf } from "./workflows.ts";
 
 const action = actionsOf<Settings, RunningSteps>();
@@ -228,7 +229,11 @@ export const STEP_FAULT_KINDS = [
   ...["crash", "power", "pause", "partition", "clog", "clock", "restart", "crash_point"] as const,
   ...["wipe", "lost_group", "worker"] as const,
 ];
-export const STEP_COMMAND_KINDS = Object.keys({ ...JOB_COMMANDS, ...QUEUE_COMMANDS });
+export const STEP_COMMAND_KINDS = Object.keys({
+  ...JOB_COMMANDS,
+  ...QUEUE_COMMANDS,
+  ...SITUATIONS,
+});
 
 export const steps: Workload<Settings, RunningSteps> = {
   name: "steps",
@@ -265,5 +270,5 @@ export const steps: Workload<Settings, RunningSteps> = {
     ...limits.stepsPerJob <= TINY_STEPS ? ["tiny_steps"] : [],
   ],
   start: (world, plan) => new RunningSteps(world, plan),
-  actions: { ...CLIENT_ACTIONS, ...JOB_COMMANDS, ...QUEUE_COMMANDS },
+  actions: { ...CLIENT_ACTIONS, ...JOB_COMMANDS, ...QUEUE_COMMANDS, ...SITUATIONS },
 };

@@ -1,16 +1,19 @@
 /** This module simulates the operator of the queues with steps, who finally helps every job to its end. */
 
+import { DEAD_CHILDREN_LEVEL } from "../../../../../base/levels.ts";
 import { describeWork, resetWorkTo } from "../../../../../queue/client/jobs/work_groups.ts";
 import type { JobFilter } from "../../../../../queue/client/jobs/job_types.ts";
 import type { QueueSettings } from "../../../../../queue/client/queues/queue_types.ts";
 import { WAKE_SIGNAL } from "../../../../../queue/protocol/job_steps.ts";
 import type { Call } from "../../history.ts";
 import { recordDeletion } from "../../operator/topics.ts";
+import { firstLevelOf } from "../../plan.ts";
 import type { MixWorld } from "../../world.ts";
 import { Application } from "./application.ts";
 import type { JobLife, StepLedger } from "./ledger.ts";
 import { queueOf, type WorkflowQueue } from "./queues.ts";
 import { OUTCOMES_TOPIC } from "./settings.ts";
+import type { Part } from "./workflows.ts";
 
 const BY_ADDRESS = { via: "library", by: "address" } as const;
 /** At the end, the operator wakes the jobs whose waits are longer than this. */
@@ -49,9 +52,18 @@ export class QueueOperator {
     return this.call("retry_job", plan.queue, details, (queue) => queue.retry(reference));
   }
 
+  /** Retries a suspended job. Unlike the retry of a dead one, that explains no further ending. */
+  rerun({ plan, address }: JobLife): Promise<Call> {
+    return this.call("rerun_job", plan.queue, { address }, (queue) => queue.retry(address!));
+  }
+
+  rerunAll(name: string): Promise<Call> {
+    return this.call("rerun_job", name, {}, (queue) => queue.retry({ state: "suspended" }));
+  }
+
   reset(name: string, kind: "earliest" | "latest"): Promise<Call> {
     const { client } = this.world.operator;
-    return this.call("reset_group", name, {}, async () => {
+    return this.call("reset_group", name, { to: kind }, async () => {
       const group = await describeWork(client, name);
       if (group !== null) await resetWorkTo(client, group, name, { kind }, null);
     });
@@ -86,12 +98,29 @@ export class QueueOperator {
           }
           if (data === undefined) continue;
           const job = this.ledger.recordAddress(data, address);
+          if (this.mustEndUnaided(job, state)) continue;
           tasks.push(state === "dead" ? this.removeDead(job) : this.endWait(job));
         }
         after = (page?.next ?? null) as string | null;
       } while (after !== null);
     }
     await Promise.all(tasks);
+  }
+
+  /** The run does not end if the cluster leaves such a job behind, because the operator ignores it. */
+  private mustEndUnaided(job: JobLife, state: "suspended" | "dead"): boolean {
+    const { ledger, world } = this;
+    const { parent } = job;
+    if (ledger.excuseOf(job) !== null) return false;
+    if (job.isFreed) return state === "suspended";
+    if (parent === null) return false;
+    const cancelsDead = firstLevelOf(world.plan.cluster) >= DEAD_CHILDREN_LEVEL;
+    if (cancelsDead && ledger.wasCancelled(parent)) return true;
+    const hasShortTimeout = (part: Part) =>
+      part.kind === "children" && (part.timeoutMs ?? Infinity) <= SHORT_WAIT_MS;
+    // A child that has died has had its ending, so the timeout leaves it alone after a retry.
+    return state === "suspended" && parent.plan.parts.some(hasShortTimeout) &&
+      ledger.callsFor(job, "retry_job").length === 0;
   }
 
   private removeDead(job: JobLife): Promise<Call> {

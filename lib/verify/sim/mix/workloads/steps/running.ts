@@ -1,6 +1,5 @@
 /** This module runs the workload `steps`: it supervises the workers, and brings all jobs to an end. */
 
-import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Program } from "../../programs.ts";
 import type { RunningWorkload } from "../../workload.ts";
@@ -12,7 +11,7 @@ import { type JobLife, StepLedger } from "./ledger.ts";
 import { QueueOperator } from "./operator.ts";
 import type { Settings } from "./settings.ts";
 import { WorkflowWorker } from "./worker.ts";
-import type { JobPlan } from "./workflows.ts";
+import { simpleJob } from "./workflows.ts";
 
 /** The time after which a supervisor replaces a worker that has failed. */
 const RESTART_MS = 2_000;
@@ -72,11 +71,15 @@ export class RunningSteps implements RunningWorkload {
   }
 
   /** Stops the workers of a queue for a command, and starts them again after `forMs`. */
-  async withoutWorkers(queue: string, forMs: number, command: () => Promise<Call>): Promise<Call> {
+  async withoutWorkers<T>(queue: string, forMs: number, command: () => Promise<T>): Promise<T> {
     const workers = this.workers.get(queue)!;
     await Promise.all(workers.map((worker) => worker.stop(forMs)));
     this.world.during("stop_program", queue, forMs);
     return await command();
+  }
+
+  hasWorkers(queue: string): boolean {
+    return this.workers.get(queue)!.some(({ session }) => session !== null);
   }
 
   private startWorker(queue: string, number: number): Program {
@@ -106,8 +109,7 @@ export class RunningSteps implements RunningWorkload {
 
   private async probeQueue(queue: string): Promise<void> {
     const { application, world } = this;
-    const parts = [{ kind: "steps", count: 1, bytes: 0, topic: null }] as const;
-    const plan: JobPlan = { queue, key: null, parts, rejections: 0, topic: null, resultBytes: 0 };
+    const plan = simpleJob(queue, { kind: "steps", count: 1, bytes: 0, topic: null });
     for (;; await world.sleep(500)) {
       // The job has no id, because a partition at its limit on ids would refuse it for an hour.
       const { value: job } = await application.add(plan, "library", 0, false);

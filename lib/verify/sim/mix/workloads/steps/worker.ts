@@ -72,7 +72,7 @@ export class WorkflowWorker {
       life.at = Math.max(life.at, at);
       life.calledAtMs.getOrInsert(at, this.world.nowMs);
       this.calledAtMs.set(job, this.world.nowMs);
-      await this.perform({ job, life }, at, part);
+      if (!life.hasRemovedWaits) await this.perform({ job, life }, at, part);
     }
     await this.work();
     if (life.rejections < rejections && !this.world.isHealed) {
@@ -115,14 +115,19 @@ export class WorkflowWorker {
         return ledger.recordSignal(life, at, signal.name, signal.value);
       }
       case "children": {
-        const children = part.children.map(({ queue, key }, index) => {
-          const id = life.childName(at, index);
-          return queueOf(session, ledger.settings, queue).child(id, { id, key });
+        const children = part.children.map(({ queue, key, id }, index) => {
+          const child = life.childName(at, index);
+          return queueOf(session, ledger.settings, queue).child(child, { id: id ?? child, key });
         });
-        const outcomes = (await job.children(name, children)).map((
+        const outcomes = (await job.children(name, children, { timeoutMs: part.timeoutMs })).map((
           { address, state, result, isOmitted },
         ) => ({ address, state, nonce: isOmitted ? undefined : result?.nonce ?? null }));
         ledger.recordAnswer(life, name, outcomes, "children");
+        for (const [index, { state }] of outcomes.entries()) {
+          if (state === "lost") {
+            ledger.recordLostChild(life, ledger.jobs.get(life.childName(at, index))!);
+          }
+        }
       }
     }
   }

@@ -12,11 +12,13 @@ export type Part =
   | { readonly kind: "cursor"; saves: number; workMs: number }
   | { readonly kind: "sleep"; forMs: number }
   | { readonly kind: "signal"; signals: readonly string[]; timeoutMs: number | null }
-  | { readonly kind: "children"; children: readonly JobPlan[] };
+  | { readonly kind: "children"; children: readonly JobPlan[]; timeoutMs?: number };
 
 export interface JobPlan {
   readonly queue: string;
   readonly key: string | null;
+  /** The name of an earlier job whose id this child takes. By default its id is its own name. */
+  readonly id?: string;
   readonly parts: readonly Part[];
   /** The number of times that the handler ends by making the job dead. */
   readonly rejections: number;
@@ -31,6 +33,10 @@ const HOUR_MS = 3_600_000;
 
 /** Upper bounds for what a record stores besides values. */
 const BYTES = { record: 450, step: 250, child: 350, signal: 450 };
+
+export function simpleJob(queue: string, ...parts: Part[]): JobPlan {
+  return { queue, key: null, parts, rejections: 0, topic: null, resultBytes: 0 };
+}
 
 export function drawWorkflow(random: Prng, settings: Settings): JobPlan {
   return drawJob(random, settings, 0, false);
@@ -86,7 +92,7 @@ function drawTarget(random: Prng, { shares, targets }: Settings): string | null 
 
 /** Returns the time after which a part ends by itself, or null if it is no wait with a deadline. */
 export function timeoutOf(part: Part): number | null {
-  return part.kind === "sleep" ? part.forMs : part.kind === "signal" ? part.timeoutMs : null;
+  return part.kind === "sleep" ? part.forMs : "timeoutMs" in part ? part.timeoutMs ?? null : null;
 }
 
 export function stepCountOf(parts: readonly Part[]): number {
@@ -112,6 +118,8 @@ export function describeJob({ queue, key, parts, rejections }: JobPlan): string 
 }
 
 function describePart(part: Part): string {
+  const timeoutMs = timeoutOf(part);
+  const timeout = timeoutMs === null ? "" : ` of up to ${formatDuration(timeoutMs)}`;
   switch (part.kind) {
     case "steps":
       return counted(part.count, "step");
@@ -119,11 +127,11 @@ function describePart(part: Part): string {
       return `${counted(part.saves, "save")} of a cursor`;
     case "sleep":
       return `a sleep of ${formatDuration(part.forMs)}`;
-    case "signal": {
-      const timeout = part.timeoutMs === null ? "" : ` of up to ${formatDuration(part.timeoutMs)}`;
+    case "signal":
       return `a wait${timeout} for ${part.signals.join(" or ")}`;
-    }
     case "children":
-      return `a wait for ${part.children.map(describeJob).join(" and ") || "no children"}`;
+      return `a wait${timeout} for ${
+        part.children.map(describeJob).join(" and ") || "no children"
+      }`;
   }
 }
