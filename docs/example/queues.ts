@@ -17,8 +17,14 @@ export const client = Client.unconnected({
 /** The id of an upload, which is also the name of its file and the id of its jobs. */
 export const uploadId = z.uuid();
 
-/** With a short lease, the jobs of a killed worker soon run again. */
-const settings = { leaseMs: 5_000, longestBackoffMs: 60_000, timeoutMs: 600_000 };
+const settings = {
+  // With a short lease, the jobs of a killed worker soon run again.
+  leaseMs: 5_000,
+  longestBackoffMs: 60_000,
+  timeoutMs: 600_000,
+  // During a deployment, an old worker leaves the inputs that it refuses to the new ones.
+  invalidInputGraceMs: 3_600_000,
+};
 
 /** Counts the words of an upload. */
 export const counts = client.queue("counts", {

@@ -8,6 +8,7 @@ import pytest
 from processes import PATIENCE, eventually
 
 import trilog
+from trilog.testing import run_job
 
 Old, New = Literal["welcome"], Literal["welcome", "invoice"]
 
@@ -63,3 +64,21 @@ def test_a_worker_is_told_that_the_queue_of_its_children_is_declared_without_ste
 
     assert warned_queues(both) == ["photos", "sounds"]
     assert warned_queues(lambda job: job.children("all", [videos.child(photos.add(0))])) == []
+
+
+def test_a_finished_job_is_replaced_once_its_id_is_freed(client, name, work):
+    queue = client.queue(name)
+    queue.handler(lambda job: job.data)
+    work(queue)
+    assert queue.add(1, id="doc").result(PATIENCE) == 1
+    assert queue.cancel(id="doc", free_finished_id=True) == 0
+    assert queue.add(2, id="doc").result(PATIENCE) == 2
+
+
+def test_children_that_have_not_ended_at_the_timeout_are_cancelled(client, name, work):
+    parents, idle = (client.queue(name + suffix, steps=True) for suffix in ("", "-idle"))
+    parents.handler(lambda job: job.children("all", [idle.child(0)], timeout=0.1)[0].state)
+    work(parents)
+    assert parents.add(None).result(PATIENCE) == "cancelled"
+    idle.handler(lambda job: job.wait_for("never"))
+    assert run_job(parents, None).result == "cancelled"

@@ -55,6 +55,14 @@ class Selection(TypedDict, total=False):
     error: str
 
 
+class Cancellation(Selection, total=False):
+    """By default, an id is freed only if the call has cancelled its job by `id`."""
+
+    free_id: bool
+    #: Frees the `id` even if its job is already finished.
+    free_finished_id: bool
+
+
 class AddManyError(TrilogError):
     """Some jobs may have been stored. `added` has a handle for each that is known to be."""
 
@@ -271,7 +279,8 @@ class BaseQueue(Generic[Input, Output]):
         if None in selection.values():
             raise invalid(f"{action} jobs", "a condition is None")
         path = self._definition.group_path("jobs", action)
-        request = Request("POST", path, fields_of(selection, Selection), _BULK_TIMEOUT)
+        fields = fields_of(selection, Cancellation if action == "cancel" else Selection)
+        request = Request("POST", path, fields, _BULK_TIMEOUT)
         response = yield from self._definition.send(request)
         _log_warnings(response)
         return int(response["count"])
@@ -373,7 +382,7 @@ class Queue(BaseQueue[Input, Output]):
         """
         return self._run(self._change("retry", where))
 
-    def cancel(self, **where: Unpack[Selection]) -> int:
+    def cancel(self, **where: Unpack[Cancellation]) -> int:
         """Finishes jobs without running them, and returns their number."""
         return self._run(self._change("cancel", where))
 
@@ -454,7 +463,7 @@ class AsyncQueue(BaseQueue[Input, Output]):
         """See `Queue.retry`."""
         return await self._run(self._change("retry", where))
 
-    async def cancel(self, **where: Unpack[Selection]) -> int:
+    async def cancel(self, **where: Unpack[Cancellation]) -> int:
         """See `Queue.cancel`."""
         return await self._run(self._change("cancel", where))
 
