@@ -178,7 +178,7 @@ export class WorkGroupService {
   }
 
   private async resetWork(group: GroupCall, { partitionRefs }: RequestOf<typeof resetWorkMethod>) {
-    const { name, partition: { machine }, coordinator: { removals, changes }, call } = group;
+    const { name, partition: { machine }, coordinator: { removals, changes, steps }, call } = group;
     const restartedPartitions = partitionRefs.filter(({ offset }) => offset !== null);
     const authorize = await group.authorizeChange((permissions) => {
       group.requireToConsume();
@@ -200,7 +200,7 @@ export class WorkGroupService {
       removals.requireIdle("reset", name);
       for (const { raftGroupId, offset } of partitionRefs) {
         const owner = machine.group(name)?.sharePartitions.get(raftGroupId);
-        if (owner) coordinator.steps.requireNoRescannedChildren(owner, offset ?? 0);
+        if (owner) steps.requireNoRescannedChildren(owner, offset ?? 0);
       }
       return [{ kind: "reset", group: name, partitionRefs }];
     });
