@@ -18,8 +18,8 @@ export const jobResultMutants: readonly Mutant[] = [
   {
     name: "changes-ignore-recorded-ids",
     file: "lib/queue/client/jobs/job_group.ts",
-    find: "remembered.length === 0 && settings.keepResultsMs",
-    put: "false",
+    find: "if (newest === null) return remembered;",
+    put: "if (newest === null || remembered.length === 0) return remembered;",
     breaks: "A dead job whose id has expired is listed with that id, but cannot be retried by it.",
     ...killedBy("ids", "an expired id"),
   },
