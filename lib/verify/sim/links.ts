@@ -78,9 +78,13 @@ export class Links extends LinkFaults {
     else this.down.add(machine);
   }
 
-  /** Refuses new connections from one machine to another, as a firewall does, until `heal`. */
-  refuse(from: string, to: string): void {
+  /**
+   * Refuses new connections from one machine to another, as a firewall does, until `heal` or the
+   * returned function is called.
+   */
+  refuse(from: string, to: string): () => void {
     this.refusals.add(linkOf(from, to));
+    return () => void this.refusals.delete(linkOf(from, to));
   }
 
   isRefused(from: string, to: string): boolean {

@@ -17,6 +17,7 @@ import { TOPIC_COMMANDS } from "./operator/topics.ts";
 import type { AnyAction, AnyWorkload } from "./workload.ts";
 import { jobs } from "./workloads/jobs/mod.ts";
 import { locks } from "./workloads/locks/mod.ts";
+import { relay } from "./workloads/relay/mod.ts";
 import { tenants } from "./workloads/tenants.ts";
 import { schedules } from "./workloads/schedules/mod.ts";
 import { sqs } from "./workloads/sqs/mod.ts";
@@ -43,6 +44,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   disks,
   steps,
   schedules,
+  relay,
 ];
 
 export const SHARED_ACTIONS: Readonly<Record<string, AnyAction>> = {

@@ -23,6 +23,11 @@ export const EXCUSES = {
     page: "security.md",
     sentence: "A server that reaches neither keeps serving the users that it last received",
   },
+  revocation_delay: { page: "security.md", sentence: "take effect within moments" },
+  stale_retention: {
+    page: "streams/retention.md",
+    sentence: "A broker that is cut off from the managers applies the limits that it last received",
+  },
   stalled_server: {
     page: "operations/troubleshooting.md",
     sentence: "If each sync takes seconds, the server itself stops responding while it starts or " +
@@ -62,6 +67,10 @@ export const EXCUSES = {
   },
   purged_ids: { page: "jobs/ids.md", sentence: "SQS's `PurgeQueue` frees all ids of its topic." },
   late_retry: { page: "jobs/rest.md", sentence: "is repeated unchanged within a minute" },
+  late_row: {
+    page: "jobs/database.md",
+    sentence: "A row can therefore arrive too late in only two ways",
+  },
   evicted_result: { page: "guarantees.md", sentence: "evict it sooner" },
   wrong_clocks: {
     page: "operations/troubleshooting.md",

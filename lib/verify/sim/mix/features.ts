@@ -2,18 +2,32 @@
 
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
 import { ACTIONS, workloadNamed, WORKLOADS } from "./catalog.ts";
-import { FRONT_ENDS, type Plan } from "./plan.ts";
+import { FRONT_ENDS, type Plan, type PlannedEvent, type Setting } from "./plan.ts";
+
+/** The number of events of one kind from which a plan has the feature `many.KIND`. */
+const MANY_EVENTS = 4;
+
+const isCall = ({ kind }: PlannedEvent) => ACTIONS.get(kind)!.action.role === "client";
+
+const EVENT_FEATURES: Readonly<Record<string, (plan: Plan) => boolean>> = {
+  no_faults: ({ events }) => events.every(isCall),
+  many_calls: ({ events }) => events.filter(isCall).length >= 30,
+  // The middle half of the events takes at least three seconds.
+  steady: ({ events }) =>
+    events.length > 0 &&
+    events[3 * events.length >> 2].atMs - events[events.length >> 2].atMs >= 3_000,
+};
 
 /** The features that a plan has or lacks as a whole. */
 const CLUSTER_FEATURES: Readonly<Record<string, (plan: Plan) => boolean>> = {
   users: ({ users }) => users.length > 0,
   limits: ({ cluster }) => Object.keys(cluster.limits ?? {}).length > 0,
   upgrade: ({ cluster }) => cluster.isUpgraded,
-  no_faults: ({ events }) =>
-    events.every(({ kind }) => ACTIONS.get(kind)!.action.role === "client"),
+  one_workload: ({ workloads }) => workloads.length === 1,
   one_server: ({ cluster }) => cluster.brokers === 1,
   three_servers: ({ cluster }) => cluster.growth !== null && cluster.brokers > 1,
   separate_managers: ({ cluster }) => cluster.growth === null,
+  ...EVENT_FEATURES,
 };
 
 /** The columns of the table of pairs. */
@@ -41,6 +55,7 @@ export function featuresOf(plan: Plan): string[] {
 export function isFeature(name: string): boolean {
   const [prefix, rest] = name.split(".");
   if (prefix === "via") return FRONT_ENDS.some((frontEnd) => frontEnd === rest);
+  if (prefix === "many") return ACTIONS.has(rest);
   if (prefix === "limits" && rest !== undefined) return Object.hasOwn(DEFAULT_LIMITS, rest);
   return Object.hasOwn(CLUSTER_FEATURES, name) || ACTIONS.has(name) ||
     workloadNamed(prefix) !== undefined;
@@ -48,6 +63,16 @@ export function isFeature(name: string): boolean {
 
 /** Returns whether a plan has every requirement, which is a feature, a kind of event, or `a|b`. */
 export function hasFeatures(plan: Plan, requirements: readonly string[]): boolean {
-  const present = new Set([...featuresOf(plan), ...plan.events.map(({ kind }) => kind)]);
+  const kinds = [...Map.groupBy(plan.events, ({ kind }) => kind)]
+    .flatMap(([kind, { length }]) => length >= MANY_EVENTS ? [kind, `many.${kind}`] : [kind]);
+  const present = new Set([...featuresOf(plan), ...kinds]);
   return requirements.every((either) => either.split("|").some((name) => present.has(name)));
+}
+
+/** Returns false if no events can give a setting the required features. */
+export function mayHaveFeatures(setting: Setting, requirements: readonly string[]): boolean {
+  const needsEvents = (name: string) =>
+    name.startsWith("many.") || ACTIONS.has(name) || Object.hasOwn(EVENT_FEATURES, name);
+  const decided = requirements.filter((either) => !either.split("|").some(needsEvents));
+  return hasFeatures({ ...setting, events: [] }, decided);
 }

@@ -51,9 +51,15 @@ const SHARES = { operator: [0, 0.15, 0.3, 0.6], fault: [0, 0.08, 0.15, 0.15, 0.3
 /** A workload's own commands are enabled more often, because they need that workload too. */
 const OWN_SHARES = [0.2, 0.5, 0.8];
 const LASTING_FAULT_PROBABILITY = 0.15;
+const SEED_MASK = 0x6d1c5;
+
+/** Returns a seed's plan without its events, which take most of the time to draw. */
+export function settingOf(seed: number, selection: Selection = {}): Setting {
+  return drawSetting(seed, new Prng(seed ^ SEED_MASK).fork(), selection);
+}
 
 export function drawPlan(seed: number, selection: Selection = {}): Plan {
-  const random = new Prng(seed ^ 0x6d1c5);
+  const random = new Prng(seed ^ SEED_MASK);
   const setting = drawSetting(seed, random.fork(), selection);
   const declared = setting.workloads.map(({ name }) => workloadNamed(name)!);
   const drawing = {
@@ -118,10 +124,12 @@ function chooseActions(random: Prng, setting: DrawingSetting, selection: Selecti
     .filter(({ kind, action }) =>
       action.role === "client" || (kinds ?? candidates ?? [kind]).includes(kind)
     );
-  const isEnabled = ({ action: { role }, workload }: Choice) => {
+  const favoured = favouredKinds(setting);
+  const isEnabled = ({ kind, action: { role }, workload }: Choice) => {
     if (role === "client") return random.chance(0.85);
     if (kinds !== undefined) return true;
-    return random.chance(workload !== null || candidates ? ownShare : shares[role]);
+    const isOwn = workload !== null || favoured.includes(kind);
+    return random.chance(isOwn || candidates ? ownShare : shares[role]);
   };
   const lasting = possible.filter(({ kind }) => kind in LASTING_FAULTS);
   const passing = possible.filter((choice) => !lasting.includes(choice) && isEnabled(choice));
@@ -132,13 +140,19 @@ function chooseActions(random: Prng, setting: DrawingSetting, selection: Selecti
   return [...passing.filter(({ action }) => !action.damages), random.pick(lasting)];
 }
 
+function favouredKinds({ workloads }: Setting): string[] {
+  return workloads.flatMap(({ name }) => workloadNamed(name)!.favours ?? []);
+}
+
 function possibleActions(random: Prng, setting: DrawingSetting): Choice[] {
+  const favoured = favouredKinds(setting);
   const excluded = setting.workloads.flatMap(({ name }) => workloadNamed(name)!.excludes ?? []);
   return ALL_ACTIONS.flatMap((entry) => {
     const owner = setting.workloads.find(({ name }) => name === entry.workload?.name);
     if ((entry.workload !== null && !owner) || excluded.includes(entry.kind)) return [];
     if (entry.action.appliesTo?.(setting, owner?.settings) === false) return [];
-    const weight = (entry.action.weight ?? 1) * random.pick([1, 1, 3]);
+    const factors = favoured.includes(entry.kind) ? [1, 3, 6] : [1, 1, 3];
+    const weight = (entry.action.weight ?? 1) * random.pick(factors);
     return [{ ...entry, weight, settings: owner?.settings }];
   });
 }

@@ -95,6 +95,8 @@ export interface Workload<Settings = unknown, Running extends RunningWorkload = 
   readonly requests?: readonly string[];
   /** Further such names, which depend on its settings. */
   requestsOf?(settings: Settings): readonly string[];
+  /** The shared faults and commands to which it is most exposed. Its seeds have more of them. */
+  readonly favours?: readonly string[];
   /** The actions that its judge cannot follow. They appear as gaps in the table of pairs. */
   readonly excludes?: readonly string[];
   /** Draws its settings as plain data, and declares its topics. */

@@ -11,7 +11,7 @@ import { TraceHash } from "../trace.ts";
 import { Clocks } from "./clocks.ts";
 import { Injector } from "./faults/injector.ts";
 import { RequestWatch } from "./faults/requests.ts";
-import { History, type Period } from "./history.ts";
+import { type Call, History, type Period } from "./history.ts";
 import { Judge } from "./judge.ts";
 import { MessageLedger } from "./messages.ts";
 import type { Plan } from "./plan.ts";
@@ -252,7 +252,12 @@ export class MixWorld {
 
   /** Records that no request of a call that has ended can still be in flight. */
   settle(): void {
-    this.history.settle(this.nowMs, (call) => this.sessions.some((one) => one.isRunning(call)));
+    this.history.settle(this.nowMs, (call) => this.isRunning(call));
+  }
+
+  /** Returns whether a process that is alive waits for the end of a call. */
+  isRunning(call: Call): boolean {
+    return this.sessions.some((session) => session.isRunning(call));
   }
 
   private loginOf(user: string): Login {

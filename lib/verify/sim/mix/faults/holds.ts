@@ -98,7 +98,38 @@ function responseMs({ forMs }: Aim): number {
   return Math.min(forMs, 1_000);
 }
 
+/** Most polls get nothing, so a hold that aims at a request seldom delays a message. */
+const holdDelivery = sharedAction({
+  role: "fault",
+  summary: "a response that carries a message or a job is delayed",
+  precedesEvent: true,
+  draw: (random) => ({
+    receiver: random.pick(["client", "gateway", "gateway", "gateway", "coordinator"] as const),
+    skip: random.below(random.pick([1, 4])),
+    forMs: random.between(...random.pick(DURATIONS_MS.slice(1))),
+  }),
+  describe: ({ receiver, forMs }) =>
+    `a response with a message for a ${receiver} is delayed by ${formatDuration(forMs)}`,
+  run: ({ receiver, skip, forMs }, world) =>
+    new Promise((resolve) => {
+      let skipped = 0;
+      world.atHealing(() => resolve(false));
+      world.requests.armForDelivery((socket) => {
+        const { name } = socket.peer.process;
+        const isServer = world.deployment.machines.some((machine) => machine.name === name);
+        const role = world.requests.hasFetched(socket.peer) ? "coordinator" : "gateway";
+        if ((isServer ? role : "client") !== receiver || skipped++ < skip) return false;
+        const text = `from ${socket.process.name} to ${name}`;
+        world.scheduler.addTraceLine(`fault hits a response ${text}`);
+        world.during("hold", name, forMs, socket.hold());
+        resolve(text);
+        return true;
+      });
+    }),
+});
+
 export const HOLDS = {
+  hold_delivery: holdDelivery,
   hold_request: aimed(
     "client",
     "a client's request is delayed",

@@ -1,6 +1,8 @@
-/** This module declares the faults in which all servers are down or paused at once. */
+/** This module declares the faults in which all servers stop at once, or the managers are away. */
 
 import { formatDuration } from "../../../../base/units.ts";
+import { COORDINATOR_TOPIC } from "../../../../queue/protocol/mod.ts";
+import { choosePartition } from "../operator/placement.ts";
 import { useShortTopic } from "../operator/topics.ts";
 import { sharedAction } from "../workload.ts";
 import type { MixWorld } from "../world.ts";
@@ -105,4 +107,33 @@ const managersDown = sharedAction({
   },
 });
 
-export const OUTAGES = { outage, managers_down: managersDown, pause_all: pauseAll };
+/** Such a broker keeps serving its clients and its partitions, with metadata that grows old. */
+const managersUnreachable = sharedAction({
+  role: "fault",
+  summary: "a broker is cut off from the managers, but not from other brokers and clients",
+  weight: 3,
+  atMost: 2,
+  appliesTo: ({ cluster }) => cluster.growth === null,
+  draw: (random) => ({
+    number: random.below(12),
+    prefersCoordinator: random.chance(0.6),
+    forMs: random.pick([2_000, 8_000, 20_000]),
+  }),
+  describe: ({ forMs }) => `a broker cannot reach the managers for ${formatDuration(forMs)}`,
+  run({ number, prefersCoordinator, forMs }, world) {
+    const { deployment, memberBrokers: brokers } = world;
+    const busiest = choosePartition(world, { topic: COORDINATOR_TOPIC, number: 0 });
+    const coordinator = prefersCoordinator && busiest ? deployment.leader(busiest.group) : null;
+    const { name } = coordinator?.machine ?? brokers[number % brokers.length];
+    const managers = deployment.currentManagers.map(({ name }) => name);
+    world.during("partition", name, forMs, deployment.links.isolate(name, managers));
+    return name;
+  },
+});
+
+export const OUTAGES = {
+  outage,
+  managers_down: managersDown,
+  managers_unreachable: managersUnreachable,
+  pause_all: pauseAll,
+};

@@ -20,6 +20,8 @@ const RECENT_MS = 3_000;
 const REQUEST_TAG = 0x95;
 const INTEGER_BYTES: Readonly<Record<number, number>> = { 0xcc: 1, 0xcd: 2, 0xce: 4 };
 const STRING_8_TAG = 0xd9;
+/** The start of the body of a message of the ledger, also within a JSON string. */
+const MESSAGE_BODY = /\{\\?"id\\?":\\?"m\d/;
 
 export interface SeenRequest {
   readonly name: string;
@@ -35,12 +37,19 @@ export type Trigger = (request: SeenRequest) => boolean;
 
 export class RequestWatch {
   private readonly triggers = new Set<Trigger>();
+  private readonly deliveryTriggers = new Set<(socket: SimSocket) => boolean>();
+  private readonly fetchers = new WeakSet<SimSocket>();
   private readonly waiters = new Set<{ program: string | null; left: number; run(): void }>();
   private readonly recentTimes = new Map<string, number[]>();
 
   constructor(private readonly deployment: Deployment) {
     deployment.streams.onWritten = (socket, bytes) => {
       if (socket.hasDialed) { for (const name of requestNames(bytes)) this.see(name, socket); }
+      else if (this.deliveryTriggers.size > 0 && MESSAGE_BODY.test(charactersOf(bytes))) {
+        for (const trigger of this.deliveryTriggers) {
+          if (trigger(socket)) return void this.deliveryTriggers.delete(trigger);
+        }
+      }
     };
   }
 
@@ -48,8 +57,19 @@ export class RequestWatch {
     this.triggers.add(trigger);
   }
 
+  /** Like {@link arm}, but the trigger gets each socket that has just sent a response with a message. */
+  armForDelivery(trigger: (socket: SimSocket) => boolean): void {
+    this.deliveryTriggers.add(trigger);
+  }
+
+  /** Returns whether a socket has ever fetched from a partition in trilog's own protocol. */
+  hasFetched(socket: SimSocket): boolean {
+    return this.fetchers.has(socket);
+  }
+
   disarm(): void {
     this.triggers.clear();
+    this.deliveryTriggers.clear();
   }
 
   /** Calls `run` when a program, or any if that is null, has opened `count` more transactions. */
@@ -68,6 +88,7 @@ export class RequestWatch {
 
   private see(name: string, socket: SimSocket): void {
     const { scheduler: { nowMs }, machines } = this.deployment;
+    if (name.startsWith("broker.fetch")) this.fetchers.add(socket);
     const times = this.recentTimes.getOrInsert(name, []);
     while (times[0] < nowMs - RECENT_MS) times.shift();
     const recent = times.push(nowMs) - 1;

@@ -20,6 +20,8 @@ const PROPAGATION_MS = 1_000;
 const RECONNECTION_MS = 20_000;
 /** The library sends these calls to the managers, which check them against their own log. */
 const CHECKED_BY_MANAGERS = ["create_topic", "delete_topic", "set_retention"];
+/** The calls that wait for messages. */
+const POLLS = ["receive"];
 
 interface AccountChange {
   readonly user: string;
@@ -91,6 +93,22 @@ function forbid(world: MixWorld, promise: string, isForbidden: (call: Call) => b
   });
 }
 
+/** Fails the run if a poll of a user still waits some time after the user has lost its grants. */
+async function requirePollsToEnd(world: MixWorld, user: string, isRevoked: () => boolean) {
+  const { history, judge, nowMs: changedMs } = world;
+  await world.sleep(2 * PROPAGATION_MS);
+  const poll = history.possibleCalls(POLLS, null, 0, changedMs)
+    .find((call) => call.user === user && world.isRunning(call));
+  if (poll === undefined || !isRevoked()) return;
+  const isDisturbed = history.periodsBetween(null, changedMs - RECONNECTION_MS, world.nowMs)
+    .some(({ kind }) => !/^(kill|stop)_program$|^account$|^clock$/.test(kind));
+  judge.requireExcuse(
+    isDisturbed ? "stale_users" : null,
+    "A revocation ends the requests that wait for messages",
+    () => `${user} still polls ${poll.subject}, and the account had changed at ${changedMs} ms`,
+  );
+}
+
 function accountCommand(
   summary: string,
   describe: (change: AccountChange) => string,
@@ -132,6 +150,7 @@ const revoke = accountCommand(
     let grantedMs = Infinity;
     const isForbidden = (call: Call) => call.user === user && call.endMs < grantedMs;
     forbid(world, "No call succeeds without its permission", isForbidden);
+    world.judge.watch(requirePollsToEnd(world, user, () => grantedMs === Infinity));
     await world.sleepUnlessHealed(forMs);
     grantedMs = world.nowMs;
     await setGrants(true);

@@ -32,6 +32,16 @@ export function recordDeletion({ history }: MixWorld, topic: string, cause: Call
   history.losses.push({ excuse: "deleted_topic", topic, partition: null, fromMs: 0, cause });
 }
 
+export function setRetention(
+  { operator, messages }: MixWorld,
+  topic: string,
+  retention: Pick<TopicPlan, "retentionBytes" | "retentionMs">,
+): Promise<Call> {
+  messages.addCleanup(topic, retention);
+  const description = { kind: "set_retention", subject: topic, details: retention };
+  return operator.call(description, () => operator.client.alterTopic(topic, retention));
+}
+
 const grow = sharedAction({
   role: "operator",
   summary: "a partition is added to a topic",
@@ -59,11 +69,7 @@ const alter = sharedAction({
   describe: ({ topic, retention: { retentionBytes, retentionMs } }) =>
     `the operator sets the retention of ${topic} to ` +
     (retentionBytes === undefined ? formatDuration(retentionMs) : formatSize(retentionBytes)),
-  run({ topic, retention }, { operator, messages }) {
-    messages.addCleanup(topic, retention);
-    const description = { kind: "set_retention", subject: topic, details: retention };
-    return operator.call(description, () => operator.client.alterTopic(topic, retention));
-  },
+  run: ({ topic, retention }, world) => setRetention(world, topic, retention),
 });
 
 const recreate = sharedAction({

@@ -37,7 +37,7 @@ const CLIENT_ACTIONS = {
     weight: 5,
     atMost: 25,
     draw: (random, _, settings) => ({
-      jobs: Array.from({ length: random.pick([1, 1, 2, 5]) }, () => drawJob(random, settings)),
+      jobs: Array.from({ length: random.pick([1, 1, 2, 5, 8]) }, () => drawJob(random, settings)),
       via: random.pick(settings.frontEnds),
       repeats: random.chance(0.5),
     }),
@@ -51,6 +51,7 @@ const CLIENT_ACTIONS = {
   cancel_job: action({
     role: "client",
     summary: "a program cancels a job by its address or its id",
+    weight: 1.5,
     draw: (random, _, settings) => ({
       ...drawTarget(random, settings),
       isById: random.chance(0.6),
@@ -251,7 +252,7 @@ const lostAcknowledgements = action({
   atMost: 2,
   draw: (random) => ({
     partition: random.below(random.between(1, 3)),
-    forMs: random.pick([500, 3_000, 36_000]),
+    forMs: random.pick([500, 3_000, 36_000, 36_000]),
   }),
   describe: ({ partition, forMs }) =>
     `the responses of partition ${partition} to new jobs are lost for ${formatDuration(forMs)}`,
@@ -273,6 +274,7 @@ export const jobs: Workload<Settings, RunningJobs> = {
     "POST messages",
     "POST take",
   ],
+  favours: ["crash", "revoke"],
   plan: drawSettings,
   describe: ({ group, topic, workers, declared }) =>
     `the group ${group} with ${JSON.stringify(declared)} runs the jobs of ${topic} ` +

@@ -1,6 +1,6 @@
 /** This module works out which values an attribute of a queue may have had at a given time. */
 
-import type { History } from "../../history.ts";
+import type { Call, History, Period } from "../../history.ts";
 import type { Attributes } from "./records.ts";
 
 /**
@@ -9,12 +9,34 @@ import type { Attributes } from "./records.ts";
  */
 const PROPAGATION_MS = { set_queue_attributes: 3_000, set_retention: 8_000 } as const;
 const WRITERS = ["create_queue", "set_queue_attributes", "set_retention"];
+/** The time after a fault for which connections between servers may still be stalled. */
+const RECOVERY_MS = 10_000;
+/** The kinds of periods that delay no response between two servers. */
+const HARMLESS = /_program$|^clock$|^account$/;
 
 export interface AttributeValue {
   readonly value: number;
   readonly fromMs: number;
   /** The time from which a later change has certainly replaced it. */
   readonly toMs: number;
+}
+
+/** Returns whether a fault may have delayed the traffic between servers between two times. */
+export function mayBeCutOff(history: History, fromMs: number, toMs: number): boolean {
+  return faultsBetween(history, fromMs, toMs).length > 0;
+}
+
+function faultsBetween(history: History, fromMs: number, toMs: number): Period[] {
+  return history.periodsBetween(null, fromMs - RECOVERY_MS, toMs)
+    .filter(({ kind }) => !HARMLESS.test(kind));
+}
+
+/** A change through another protocol reaches the coordinator only through the managers. */
+function appliedMs(history: History, { kind, endMs }: Call): number {
+  const delayMs = PROPAGATION_MS[kind as keyof typeof PROPAGATION_MS] ?? Infinity;
+  const dueMs = history.afterRunning(endMs, delayMs);
+  const faults = kind === "set_retention" ? faultsBetween(history, endMs, dueMs) : [];
+  return Math.max(dueMs, ...faults.map(({ toMs }) => history.afterRunning(toMs, RECOVERY_MS)));
 }
 
 export function valuesOf(
@@ -29,10 +51,7 @@ export function valuesOf(
   return writes.map((write) => {
     const endsMs = writes
       .filter(({ outcome, startMs }) => outcome === "done" && startMs > write.effectUntilMs)
-      .map(({ kind, endMs }) => {
-        const delayMs = PROPAGATION_MS[kind as keyof typeof PROPAGATION_MS] ?? Infinity;
-        return history.afterRunning(endMs, delayMs);
-      });
+      .map((change) => appliedMs(history, change));
     const toMs = isRewound ? Infinity : Math.min(...endsMs);
     return { value: write.details![attribute] as number, fromMs: write.startMs, toMs };
   });

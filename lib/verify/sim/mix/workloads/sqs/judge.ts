@@ -5,16 +5,16 @@ import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 import type { MixWorld } from "../../world.ts";
-import { valuesBetween, valuesOf } from "./attributes.ts";
+import { mayBeCutOff, valuesBetween, valuesOf } from "./attributes.ts";
 import type { Delivery, Records, Settings } from "./records.ts";
 
 /** The allowance for the drift of the servers' clocks. */
 const TOLERANCE_MS = 150;
 
-/** The time after a fault for which connections between servers may still be stalled. */
-const RECOVERY_MS = 10_000;
-/** The kinds of periods that delay no response between two servers. */
-const HARMLESS = /_program$|^clock$|^account$/;
+/** The interval at which the retention periods of the leaders are sampled. */
+export const WATCH_MS = 250;
+/** The time after the start of a revocation within which a waiting poll may still get a message. */
+const REVOCATION_MS = 2_000;
 
 const mayHaveHappened = ({ outcome }: Pick<Call, "outcome">) => outcome !== "refused";
 const nameOf = ({ message, id, queue }: Delivery) => `${message?.id ?? id} in ${queue}`;
@@ -138,7 +138,11 @@ export class SqsJudge {
       ? this.possibleReceives(message, before, seenMs)
       : Infinity;
     const receives = Math.min(letter.receiveCount - 1, possible);
-    const sinceMs = Math.max(message.call.startMs, ...before.map(({ receive }) => receive.startMs));
+    // Only a visible message can become a dead letter.
+    const sinceMs = Math.max(
+      message.call.startMs,
+      ...before.flatMap((one) => [one.receive.startMs, hiddenUntilMs(one, seenMs)]),
+    );
     const policies = valuesOf(history, queue, "maxReceiveCount");
     const limits = valuesBetween(policies, Math.min(sinceMs, seenMs), seenMs);
     if (limits.some((limit) => limit > 0 && receives >= limit)) return;
@@ -222,7 +226,17 @@ export class SqsJudge {
         .some(({ details }) => Number(details!.retentionBytes) > 0);
       if (hasExpired || hasSizeLimit) return "retention";
     }
-    return null;
+    return this.hasMetStaleRetention(call.startMs, atMs) ? "stale_retention" : null;
+  }
+
+  /** Returns whether a fault has kept a raised retention period from a leader of the queue. */
+  private hasMetStaleRetention(sentMs: number, untilMs: number): boolean {
+    const { world: { history }, records } = this;
+    return records.staleRetentions.some(({ retentionMs, atMs }) =>
+      atMs - WATCH_MS <= untilMs &&
+      history.afterRunning(atMs, WATCH_MS) - sentMs > retentionMs - TOLERANCE_MS &&
+      mayBeCutOff(history, atMs, atMs)
+    );
   }
 
   /** Returns the number of receives of a copy that clients have seen, or may have missed. */
@@ -239,12 +253,15 @@ export class SqsJudge {
 
   private excuseForLostReceive(message: Message | null, untilMs: number): ExcuseName | null {
     const { history } = this.world;
-    const faults = history.periodsBetween(
-      null,
-      (message?.call.startMs ?? 0) - RECOVERY_MS,
-      untilMs,
+    const sentMs = message?.call.startMs ?? 0;
+    if (mayBeCutOff(history, sentMs, untilMs)) return "sqs_lost_receive";
+    const isOvertaken = history.periodsBetween(["account"], sentMs, untilMs).some(({ fromMs }) =>
+      history.calls.some(({ kind, outcome, startMs, endMs }) =>
+        kind === "receive" && outcome === "refused" && endMs >= Math.max(sentMs, fromMs) &&
+        endMs <= fromMs + REVOCATION_MS && startMs <= untilMs
+      )
     );
-    return faults.some(({ kind }) => !HARMLESS.test(kind)) ? "sqs_lost_receive" : null;
+    return isOvertaken ? "revocation_delay" : null;
   }
 
   private mayHaveMoved(byMs: number): boolean {

@@ -9,19 +9,42 @@ import {
   receiveMessagesMethod,
 } from "../../../../../queue/protocol/sqs.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
-import type { Attributes, Receive, Settings } from "./records.ts";
+import type { Attributes, Habits, Receive, Settings } from "./records.ts";
 import { SqsRun } from "./run.ts";
 
 const RETENTIONS_MS = [60_000, 300_000, 4 * 86_400_000];
+/** With this period, messages expire within a run that has no sleep. */
+const TINY_RETENTION_MS = 3_000;
+const IMPATIENT_MS = 500;
 const action = actionsOf<Settings, SqsRun>();
 
-function drawReceive(random: Prng, waitsSeconds: readonly number[]): Receive {
+/** The clients of one application resemble each other, so a seed leaves out some of the values. */
+function drawHabits(random: Prng): Habits {
+  return {
+    ...random.pick([
+      { waitsSeconds: [0, 1, 5, 20], patiencesMs: [IMPATIENT_MS, 2_000, 15_000] },
+      { waitsSeconds: [0, 0, 1], patiencesMs: [300, IMPATIENT_MS] },
+      { waitsSeconds: [5, 20], patiencesMs: [15_000] },
+    ]),
+    visibilitiesSeconds: random.pick([[1, 2, 6, 20], [1, 2], [6, 20]]),
+    groups: random.pick([3, 100]),
+  };
+}
+
+function drawReceive(random: Prng, habits: Habits, minWaitSeconds = 0): Receive {
   return {
     max: random.pick([1, 3, 10]),
-    waitSeconds: random.pick(waitsSeconds),
-    visibilitySeconds: random.pick([1, 2, 6, 20]),
-    patienceMs: random.pick([500, 2_000, 15_000]),
+    waitSeconds: Math.max(minWaitSeconds, random.pick(habits.waitsSeconds)),
+    visibilitySeconds: random.pick(habits.visibilitiesSeconds),
+    patienceMs: random.pick(habits.patiencesMs),
   };
+}
+
+function drawAttributes(random: Prng, { attributes }: Settings): Attributes {
+  if (random.chance(attributes.retentionMs === TINY_RETENTION_MS ? 0.7 : 0.3)) {
+    return { retentionMs: random.pick([attributes.retentionMs, ...RETENTIONS_MS]) };
+  }
+  return { maxReceiveCount: random.pick([0, 0, 1, 2, 50]) };
 }
 
 function drawQueue(random: Prng, { queue, deadLetters }: Settings): string {
@@ -46,7 +69,7 @@ const CLIENT_ACTIONS = {
     draw: (random, _, settings) => ({
       queue: drawQueue(random, settings),
       count: random.pick([1, 1, 2, 5]),
-      group: `g${random.below(3)}`,
+      group: `g${random.below(settings.habits.groups)}`,
       delaySeconds: random.pick([0, 0, 0, 2]),
     }),
     describe: ({ queue, count }) => `an SQS client sends ${counted(count, "message")} to ${queue}`,
@@ -58,7 +81,7 @@ const CLIENT_ACTIONS = {
     weight: 2,
     draw: (random, _, settings) => ({
       queue: drawQueue(random, settings),
-      ...drawReceive(random, [0, 1, 5, 20]),
+      ...drawReceive(random, settings.habits),
       then: random.pick(["deletes", "keeps", "keeps", "releases", "extends"] as const),
       afterMs: random.below(random.pick([10, 1_000, 3_000])),
     }),
@@ -90,11 +113,7 @@ const OPERATOR_ACTIONS = {
     role: "operator",
     summary: "the retention period or the redrive policy of an SQS queue is changed",
     weight: 2,
-    draw: (random): { attributes: Attributes } => ({
-      attributes: random.chance(0.4)
-        ? { retentionMs: random.pick(RETENTIONS_MS) }
-        : { maxReceiveCount: random.pick([0, 0, 1, 2, 50]) },
-    }),
+    draw: (random, _, settings) => ({ attributes: drawAttributes(random, settings) }),
     describe: ({ attributes }) => `the operator gives the SQS queue ${attributesText(attributes)}`,
     run: ({ attributes }, { queues, session }) => queues.setAttributes(session, attributes),
   }),
@@ -155,15 +174,18 @@ export const sqs: Workload<Settings, SqsRun> = {
     endReceiveMethod.name,
     changeMessagesMethod.name,
   ],
+  favours: ["hold_delivery", "managers_unreachable", "revoke", "transfer"],
   plan(random, draft) {
     const isFifo = random.chance(0.5);
+    const habits = drawHabits(random);
+    const retentionMs = random.pick([TINY_RETENTION_MS, ...RETENTIONS_MS]);
     const [queue, deadLetters] = ["mail", "mail-dead"].map((name) =>
       isFifo ? `${name}.fifo` : name
     );
     for (const name of [queue, deadLetters]) {
       // CreateQueue makes one partition, and adopts a topic that has more.
       const partitions = random.pick([1, 1, 2]);
-      const isShared = name === queue && !isFifo;
+      const isShared = name === queue && !isFifo && retentionMs !== TINY_RETENTION_MS;
       draft.topic({
         name,
         partitions,
@@ -176,23 +198,27 @@ export const sqs: Workload<Settings, SqsRun> = {
       queue,
       deadLetters,
       isFifo,
-      attributes: {
-        retentionMs: random.pick(RETENTIONS_MS),
-        maxReceiveCount: random.pick([0, 1, 1, 2]),
-      },
+      attributes: { retentionMs, maxReceiveCount: random.pick([0, 0, 1, 1, 2]) },
+      habits,
       consumers: Array.from(
         { length: random.below(3) },
-        () => ({ ...drawReceive(random, [1, 5, 20]), failing: random.pick([0, 0.3, 0.8]) }),
+        () => ({ ...drawReceive(random, habits, 1), failing: random.pick([0, 0.3, 0.8]) }),
       ),
     };
   },
   describe: ({ queue, attributes, consumers }) =>
     `the queue ${queue} has ${attributesText(attributes)}, and ` +
     counted(consumers.length, "consumer"),
-  traits: ({ isFifo, attributes }) => [
+  traits: ({ isFifo, attributes, habits, consumers }) => [
     isFifo ? "fifo" : "standard",
     ...attributes.maxReceiveCount > 0 ? ["redrive"] : [],
     ...attributes.retentionMs === RETENTIONS_MS[0] ? ["short_retention"] : [],
+    ...attributes.retentionMs === TINY_RETENTION_MS ? ["tiny_retention"] : [],
+    ...consumers.length > 0 ? ["consumers"] : [],
+    // A stored plan may have no habits.
+    ...habits?.patiencesMs.every((patienceMs) => patienceMs <= IMPATIENT_MS) ? ["impatient"] : [],
+    ...habits?.waitsSeconds.every((seconds) => seconds > 1) ? ["long_polls"] : [],
+    ...habits?.visibilitiesSeconds.every((seconds) => seconds > 2) ? ["long_visibility"] : [],
   ],
   start: (world, plan) => new SqsRun(world, plan),
   actions: { ...CLIENT_ACTIONS, ...OPERATOR_ACTIONS },

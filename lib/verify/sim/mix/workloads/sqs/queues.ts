@@ -1,10 +1,18 @@
 /** This module performs the operations of the workload `sqs`, and records what they return. */
 
 import type { Call } from "../../history.ts";
-import { recordDeletion } from "../../operator/topics.ts";
+import { recordDeletion, setRetention } from "../../operator/topics.ts";
 import type { Session } from "../../session.ts";
 import type { MixWorld } from "../../world.ts";
-import type { Attributes, Delivery, Receive, Records, SentMessage, Settings } from "./records.ts";
+import {
+  type Attributes,
+  type Delivery,
+  MIN_RETENTION_MS,
+  type Receive,
+  type Records,
+  type SentMessage,
+  type Settings,
+} from "./records.ts";
 import { arnOf, callSqs, type SqsOptions, urlOf } from "./sdk.ts";
 
 /** A server responds to every request but a receive within ten seconds. */
@@ -32,7 +40,9 @@ export class Queues {
 
   /** Creates a queue with its first attributes, as frameworks do whenever they miss it. */
   create(session: Session, queue: string): Promise<Call> {
-    const details = queue === this.settings.queue ? this.settings.attributes : {};
+    const { attributes } = this.settings;
+    const retentionMs = Math.max(MIN_RETENTION_MS, attributes.retentionMs);
+    const details = queue === this.settings.queue ? { ...attributes, retentionMs } : {};
     const { RedrivePolicy, ...others } = this.wireAttributes(queue, details);
     const Attributes = {
       ...others,
@@ -45,6 +55,8 @@ export class Queues {
 
   setAttributes(session: Session, attributes: Attributes): Promise<Call> {
     const { queue } = this.settings;
+    const { retentionMs = Infinity } = attributes;
+    if (retentionMs < MIN_RETENTION_MS) return setRetention(this.world, queue, { retentionMs });
     const input = { QueueUrl: urlOf(queue), Attributes: this.wireAttributes(queue, attributes) };
     const options = optionsOf("set_queue_attributes", queue, "admin", { ...attributes });
     return callSqs(session, "SetQueueAttributes", options, () => input);

@@ -3,6 +3,9 @@
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 
+/** SQS accepts no shorter retention period, but a queue follows one that its topic is given. */
+export const MIN_RETENTION_MS = 60_000;
+
 /** The attributes that decide where a message goes. A `maxReceiveCount` of 0 means no policy. */
 export interface Attributes {
   readonly retentionMs?: number;
@@ -17,11 +20,21 @@ export interface Receive {
   readonly patienceMs: number;
 }
 
+/** The values from which the clients of one application choose. */
+export interface Habits {
+  readonly waitsSeconds: readonly number[];
+  readonly visibilitiesSeconds: readonly number[];
+  readonly patiencesMs: readonly number[];
+  /** The number of message groups. */
+  readonly groups: number;
+}
+
 export interface Settings {
   readonly queue: string;
   readonly deadLetters: string;
   readonly isFifo: boolean;
   readonly attributes: Required<Attributes>;
+  readonly habits: Habits;
   /** The programs that poll the queue. Each fails to delete this share of its messages. */
   readonly consumers: readonly (Receive & { readonly failing: number })[];
 }
@@ -55,6 +68,8 @@ export class Records {
   readonly deliveries: Delivery[] = [];
   /** For each move task that was seen as completed, the times of its start and of that sighting. */
   readonly completedMoves: { readonly startMs: number; readonly seenMs: number }[] = [];
+  /** The outdated retention periods that leaders have had, each with the time of its sighting. */
+  readonly staleRetentions: { readonly retentionMs: number; readonly atMs: number }[] = [];
 
   of(message: Message): Delivery[] {
     return this.deliveries.filter((delivery) => delivery.message === message);

@@ -1,14 +1,15 @@
 /** This module runs the workload `sqs`: its consumers, its probe and its audit. */
 
+import { raftGroupName } from "../../../../../queue/broker/replicas/replica_manifest.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
-import { SqsJudge } from "./judge.ts";
+import { SqsJudge, WATCH_MS } from "./judge.ts";
 import { Queues } from "./queues.ts";
-import { type Receive, Records, type Settings } from "./records.ts";
+import { MIN_RETENTION_MS, type Receive, Records, type Settings } from "./records.ts";
 
 const RETRY_DELAY_MS = 500;
 /** The receives that empty both queues after healing. */
@@ -32,12 +33,16 @@ export class SqsRun implements RunningWorkload {
   }
 
   async setUp(): Promise<void> {
-    const { queue, deadLetters, consumers } = this.settings;
+    const { queue, deadLetters, consumers, attributes: { retentionMs } } = this.settings;
     for (const name of [deadLetters, queue]) {
       while ((await this.queues.create(this.session, name)).outcome !== "done") {
         await this.world.sleep(RETRY_DELAY_MS);
       }
     }
+    if (retentionMs < MIN_RETENTION_MS) {
+      await this.queues.setAttributes(this.session, { retentionMs });
+    }
+    this.world.judge.watch(this.watchRetention());
     for (const [at, consumer] of consumers.entries()) this.consume(`sqs${at + 1}`, queue, consumer);
   }
 
@@ -89,6 +94,22 @@ export class SqsRun implements RunningWorkload {
       () => `${queue} has ${counts!.join(", ")} visible, hidden and delayed messages`,
     );
     return counts;
+  }
+
+  /** No client can see which retention period the leader of a partition applies. */
+  private async watchRetention(): Promise<void> {
+    const { world, records, settings: { queue } } = this;
+    const { deployment } = world;
+    for (;; await world.sleep(WATCH_MS)) {
+      const topic = deployment.metadata?.topics.get(queue);
+      for (const partition of topic?.partitions ?? []) {
+        const leader = deployment.leader(raftGroupName(partition))?.machine;
+        const retentionMs = deployment.brokers.find((machine) => machine === leader)
+          ?.broker?.assignments.replica(partition.raftGroupId)?.settings.retentionMs;
+        if (!retentionMs || retentionMs === topic!.settings.retentionMs) continue;
+        records.staleRetentions.push({ retentionMs, atMs: world.nowMs });
+      }
+    }
   }
 
   private consume(name: string, queue: string, consumer: Receive & { failing: number }): void {

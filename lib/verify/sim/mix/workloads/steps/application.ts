@@ -20,6 +20,10 @@ export interface Route {
 
 /** The time within which a healthy cluster identifies the job of a wait. */
 const IDENTIFICATION_MS = 500;
+/** The time within which two responses on one connection arrive, even if one is retransmitted. */
+const SAME_RESPONSE_MS = 300;
+/** A wait of this length outlasts a long poll. */
+export const LONG_WAIT_MS = 25_000;
 /** The time after a fault during which requests may still be slow. */
 const RECOVERY_MS = 10_000;
 
@@ -112,15 +116,26 @@ export class Application {
     });
   }
 
-  async awaitResult(job: JobLife, by: Route["by"], timeoutMs: number): Promise<Call<Value>> {
+  async awaitResult(
+    job: JobLife,
+    by: Route["by"],
+    timeoutMs: number,
+    session = this.session(),
+  ): Promise<Call<Value>> {
     const { ledger } = this;
-    const session = this.session();
     const { queue } = job.plan;
     const handle = this.handleOf(session, job, { via: "library", by });
-    const call = await session.call(
+    const waiting = session.call(
       { kind: "await_result", subject: queue, via: "library" },
       () => handle.result({ timeoutMs }),
     );
+    // This read takes the same way as the request with which the wait identifies its job.
+    let foundMs = Infinity;
+    if (timeoutMs >= LONG_WAIT_MS) {
+      this.handleOf(session, job, { via: "library", by }).status()
+        .then(() => foundMs = this.world.nowMs, () => {});
+    }
+    const call = await waiting;
     const { value, error } = call;
     if (error instanceof JobFailedError) {
       ledger.recordFailure(job, error.state, error.lastError?.message ?? null);
@@ -129,7 +144,9 @@ export class Application {
       const isPinned = this.handles.get(session)?.get(job) === handle;
       const namedAtMs = isPinned ? job.workflow.call.endMs : call.startMs;
       this.world.judge.requireExcuse(
-        this.mayBeReplaced(job, namedAtMs) ? ledger.excuseOf(job) : null,
+        this.mayBeReplaced(job, namedAtMs, isPinned ? Infinity : foundMs)
+          ? ledger.excuseOf(job)
+          : null,
         "A wait returns the result of its own job",
         () => `the wait for job ${job.name} at ${job.address} got that of ${value.job}`,
       );
@@ -137,11 +154,17 @@ export class Application {
     return call;
   }
 
-  /** Returns whether another job may have taken an address before the library had identified its job. */
-  private mayBeReplaced({ plan }: JobLife, namedAtMs: number): boolean {
+  /**
+   * Returns whether another job may have taken an address before the library had identified its job.
+   * If a read has found the job at `foundMs`, the faults before the wait no longer delay requests.
+   */
+  private mayBeReplaced({ plan }: JobLife, namedAtMs: number, foundMs: number): boolean {
     const { history } = this.world;
-    const identifiedMs = namedAtMs + IDENTIFICATION_MS;
-    const faults = history.periodsBetween(null, namedAtMs - RECOVERY_MS, identifiedMs);
+    const isFound = foundMs < Infinity;
+    const identifiedMs = (isFound ? foundMs : namedAtMs) + IDENTIFICATION_MS;
+    const faults = isFound
+      ? history.periodsBetween(null, namedAtMs, foundMs + SAME_RESPONSE_MS)
+      : history.periodsBetween(null, namedAtMs - RECOVERY_MS, identifiedMs);
     return faults.some(({ kind }) => !kind.endsWith("_program")) ||
       history.losses.some(({ topic, cause }) =>
         topic !== plan.queue ? topic === null : cause.startMs <= identifiedMs

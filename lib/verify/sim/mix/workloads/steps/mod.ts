@@ -6,7 +6,7 @@ import { counted, formatDuration } from "../../../../../base/units.ts";
 import { WAKE_SIGNAL } from "../../../../../queue/protocol/job_steps.ts";
 import { drawDuration } from "../../faults/machines.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
-import type { Route } from "./application.ts";
+import { LONG_WAIT_MS, type Route } from "./application.ts";
 import type { JobLife } from "./ledger.ts";
 import { RunningSteps } from "./running.ts";
 import { drawSettings, type Settings } from "./settings.ts";
@@ -91,13 +91,23 @@ const CLIENT_ACTIONS = {
     atMost: 12,
     draw: (random, _, settings) => ({
       ...drawTarget(random, settings),
-      timeoutMs: settings.hasLongWaits ? 25_000 : random.pick([0, 500, 5_000]),
+      timeoutMs: settings.hasLongWaits ? LONG_WAIT_MS : random.pick([0, 500, 5_000]),
+      isElsewhere: random.chance(0.7),
+      others: random.pick([0, 5]),
     }),
-    describe: ({ by, timeoutMs }) =>
-      `a program waits up to ${formatDuration(timeoutMs)} for the result of a job, by its ${by}`,
-    run({ number, by, timeoutMs }, running) {
-      const job = running.pick(number, isUnfinished);
-      return job !== null && running.application.awaitResult(job, by, timeoutMs);
+    describe: ({ by, timeoutMs, isElsewhere, others }) =>
+      `${isElsewhere ? "the waiter" : "a program"} waits up to ${formatDuration(timeoutMs)} ` +
+      `for the result of a job, by its ${isElsewhere && by === "handle" ? "address" : by}` +
+      (others > 0 ? `, and for up to ${others} earlier jobs` : ""),
+    async run({ number, by, timeoutMs, isElsewhere, others = 0 }, running) {
+      const jobs = Array.from(
+        { length: 1 + others },
+        (_, at) => running.pick(number + at, isUnfinished),
+      );
+      const session = isElsewhere ? running.waiter : undefined;
+      const waits = [...new Set(jobs)].filter((job) => job !== null)
+        .map((job) => running.application.awaitResult(job, by, timeoutMs, session));
+      return (await Promise.all(waits))[0] ?? false;
     },
   }),
   cancel_workflow: action({
@@ -224,6 +234,23 @@ const QUEUE_COMMANDS = {
   }),
 };
 
+/** The holds cannot aim at long polls, which were sent long before. */
+const waiterOffline = action({
+  role: "fault",
+  summary: "a program that waits for results loses its connections for a while",
+  weight: 3,
+  atMost: 2,
+  appliesTo: (_, { hasLongWaits }) => hasLongWaits === true,
+  draw: (random) => ({ forMs: random.pick([500, 4_000, 12_000]) }),
+  describe: ({ forMs }) => `the waiter loses its connections for ${formatDuration(forMs)}`,
+  run({ forMs }, { waiter: { name }, world }) {
+    const { machines, streams, links } = world.deployment;
+    for (const server of machines) streams.reset(name, server.name);
+    const refusals = machines.map((server) => links.refuse(name, server.name));
+    world.during("reset", name, forMs, () => refusals.forEach((end) => end()));
+  },
+});
+
 /** The faults of the system `steps`. */
 export const STEP_FAULT_KINDS = [
   ...["crash", "power", "pause", "partition", "clog", "clock", "restart", "crash_point"] as const,
@@ -270,5 +297,11 @@ export const steps: Workload<Settings, RunningSteps> = {
     ...limits.stepsPerJob <= TINY_STEPS ? ["tiny_steps"] : [],
   ],
   start: (world, plan) => new RunningSteps(world, plan),
-  actions: { ...CLIENT_ACTIONS, ...JOB_COMMANDS, ...QUEUE_COMMANDS, ...SITUATIONS },
+  actions: {
+    ...CLIENT_ACTIONS,
+    ...JOB_COMMANDS,
+    ...QUEUE_COMMANDS,
+    ...SITUATIONS,
+    waiter_offline: waiterOffline,
+  },
 };

@@ -2,6 +2,7 @@
 
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Program } from "../../programs.ts";
+import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
 import { Application } from "./application.ts";
@@ -30,6 +31,11 @@ export class RunningSteps implements RunningWorkload {
     this.ledger = new StepLedger(world, plan.settings);
     this.application = new Application(this.ledger, () => world.session(plan.user));
     this.operator = new QueueOperator(this.ledger);
+  }
+
+  /** A process that adds no jobs, and only waits for results. */
+  get waiter(): Session {
+    return this.world.session(this.plan.user, "waiter");
   }
 
   private get queues(): string[] {
