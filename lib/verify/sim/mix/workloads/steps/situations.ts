@@ -17,6 +17,8 @@ import { describeJob, drawWorkflow, type JobPlan, type Part, simpleJob } from ".
 const action = actionsOf<Settings, RunningSteps>();
 
 const ENDLESS_WAIT: Part = { kind: "signal", signals: ["paid"], timeoutMs: null };
+/** The programs of the workload would soon end a wait for a signal. */
+const LONG_SLEEP: Part = { kind: "sleep", forMs: 3_600_000 };
 const BY_ADDRESS = { via: "library", by: "address" } as const;
 const PATIENCE = { polls: 30, pauseMs: 100 };
 /** The time within which a healthy cluster stores and scans children. */
@@ -54,9 +56,9 @@ export const SITUATIONS = {
     atMost: 4,
     draw(random, _, settings) {
       const other = drawWorkflow(random, settings);
-      const children = [simpleJob(drawQueue(random, settings), ENDLESS_WAIT), other]
+      const children = [simpleJob(drawQueue(random, settings), LONG_SLEEP), other]
         .slice(0, settings.limits.messagesPerStep);
-      const timeoutMs = random.pick([0, 50, 1_000, 3_600_000]);
+      const timeoutMs = random.pick([0, 50, 500, 1_000, 3_600_000]);
       return {
         root: simpleJob(drawQueue(random, settings), { kind: "children", children, timeoutMs }),
       };

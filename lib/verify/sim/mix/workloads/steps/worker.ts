@@ -163,7 +163,11 @@ export class WorkflowWorker {
     const call = { startMs: world.nowMs, effectUntilMs: Infinity, outcome: "unknown" } as const;
     const message = world.messages.create(topic, call, { key });
     // Other workloads may read the message before a loss has been recorded.
-    Object.defineProperty(message, "mayRepeat", { get: () => this.ledger.excuseOf(life) });
+    let assigned = message.mayRepeat;
+    Object.defineProperty(message, "mayRepeat", {
+      get: () => assigned ?? this.ledger.excuseOf(life),
+      set: (excuse) => assigned = excuse,
+    });
     life.sent.push({ step, nonce, message });
     job.send(topic, message.body, { key });
     return isKeyless && isCompacted;
