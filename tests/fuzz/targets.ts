@@ -33,8 +33,8 @@ import {
 import { WireReader } from "../../lib/queue/kafka/wire/wire.ts";
 import * as partition from "../../lib/queue/partition/commands.ts";
 import * as methods from "../../lib/queue/protocol/mod.ts";
-import * as brokerRegistrations from "../../lib/queue/registrations/broker_methods.ts";
-import * as managerRegistrations from "../../lib/queue/registrations/manager_methods.ts";
+import * as brokerRegistrations from "../../lib/queue/protocol/registrations/broker_methods.ts";
+import * as managerRegistrations from "../../lib/queue/protocol/registrations/manager_methods.ts";
 import { JournalDisk } from "../consensus/storage/journal_disk.ts";
 import { batchWith } from "../queue/batch/support.ts";
 import type { Target } from "./fuzz.ts";

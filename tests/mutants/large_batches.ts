@@ -31,7 +31,7 @@ export const largeBatchMutants: readonly Mutant[] = [
   },
   {
     name: "large-message-sent-to-older-client",
-    file: "lib/queue/compat/broker/contiguous_batches.ts",
+    file: "lib/queue/broker/compat/contiguous_batches.ts",
     find: "if (isLargeMessage(value, recordBytes)) {",
     put: "if (false) {",
     breaks: "An older client takes a large message for a corrupt batch.",

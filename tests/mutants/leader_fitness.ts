@@ -74,7 +74,7 @@ export const leaderFitnessMutants: readonly Mutant[] = [
   },
   {
     name: "older-broker-is-no-witness",
-    file: "lib/queue/compat/broker/link_witnesses.ts",
+    file: "lib/queue/broker/compat/link_witnesses.ts",
     find: "absence.wasSeenLeading ||= follows",
     put: "follows",
     breaks: "During an upgrade, a broken link is taken for a server that is down.",

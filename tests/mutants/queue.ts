@@ -160,7 +160,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "older-generation-claims",
-    file: "lib/queue/coordinator/consumer_groups/state/committed_offsets.ts",
+    file: "lib/queue/partition/offsets/committed_offsets.ts",
     find: "      generation < fence.generation ||\n",
     put: "",
     breaks: "A member of an older generation claims a partition back.",
@@ -168,7 +168,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "two-members-of-one-generation-claim",
-    file: "lib/queue/coordinator/consumer_groups/state/committed_offsets.ts",
+    file: "lib/queue/partition/offsets/committed_offsets.ts",
     find: "(generation === fence.generation && member !== fence.member)",
     put: "(generation === fence.generation && member === null)",
     breaks: "Two members claim a partition in the same generation.",
@@ -176,7 +176,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "fenced-member-commits",
-    file: "lib/queue/coordinator/consumer_groups/state/committed_offsets.ts",
+    file: "lib/queue/partition/offsets/committed_offsets.ts",
     find:
       "if (fence === undefined || fence.generation !== generation || fence.member !== member) {",
     put: "if (fence === undefined) {",
@@ -185,7 +185,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "commit-goes-back",
-    file: "lib/queue/coordinator/consumer_groups/state/committed_offsets.ts",
+    file: "lib/queue/partition/offsets/committed_offsets.ts",
     find: "if (fence.isCommittedInGeneration && fence.offset !== null && offset < fence.offset) {",
     put: "if (fence.offset === Infinity) {",
     breaks: "A retried commit that arrives late moves the offset back.",
@@ -193,7 +193,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "deleted-group-is-remembered",
-    file: "lib/queue/coordinator/consumer_groups/state/committed_offsets.ts",
+    file: "lib/queue/partition/offsets/committed_offsets.ts",
     find:
       "if (fence !== undefined && fence.generation < born && generation >= born) fence = undefined;",
     put: "",
@@ -202,7 +202,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "owned-partition-granted-at-once",
-    file: "lib/queue/coordinator/consumer_groups/state/groups.ts",
+    file: "lib/queue/metadata/groups/groups.ts",
     find: "if (!isDeleted) partitions.push({ ...current, target });",
     put: "if (!isDeleted) partitions.push({ ...current, owner: target ?? current.owner, " +
       "generation, target });",
@@ -211,7 +211,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "release-of-an-older-grant",
-    file: "lib/queue/coordinator/consumer_groups/state/groups.ts",
+    file: "lib/queue/metadata/groups/groups.ts",
     find: "partition?.owner === member && partition.generation === generation",
     put: "partition?.owner === member",
     breaks: "A delayed release frees a partition that has since been granted again.",
@@ -227,7 +227,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "takeover-without-a-fence",
-    file: "lib/queue/coordinator/consumer_groups/state/groups.ts",
+    file: "lib/queue/metadata/groups/groups.ts",
     find: "return { ...partition, owner: id, generation, target };",
     put: "return { ...partition, owner: id, target };",
     breaks: "A member that replaces a static member does not fence its predecessor.",
@@ -412,7 +412,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "overtaken-summary-counts",
-    file: "lib/queue/compat/partition/stored_offsets.ts",
+    file: "lib/queue/partition/compat/stored_offsets.ts",
     find: "if (this.lastCommandIndex > asOf || earlierParts.length !== part) return false;",
     put: "if (earlierParts.length !== part) return false;",
     breaks: "An offset summary that misses an earlier commit reverts that commit.",
@@ -420,7 +420,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "emptied-command-leaves-no-place",
-    file: "lib/queue/compat/partition/stored_offsets.ts",
+    file: "lib/queue/partition/compat/stored_offsets.ts",
     find: "    this.recordCommand(index);\n    this.isExact = false;\n",
     put: "    this.isExact = false;\n",
     breaks: "Replicas disagree on whether an offset summary is outdated.",
@@ -513,7 +513,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "running-job-loses-its-key",
-    file: "lib/queue/compat/work_groups/ready_jobs.ts",
+    file: "lib/queue/coordinator/work_groups/compat/ready_jobs.ts",
     find: `this.keys!.enterDelivered(offset, key, "running")`,
     put: "this.keys!.enter(offset, key)",
     breaks: "After a failover, a revived job runs concurrently with a later job of its key.",
@@ -546,7 +546,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "instance-id-taken-from-a-running-member",
-    file: "lib/queue/coordinator/consumer_groups/state/groups.ts",
+    file: "lib/queue/metadata/groups/groups.ts",
     find: "exclusive && replaced?.isSuspended === false",
     put: "false",
     breaks: "Two processes with one instance id both own a partition.",
@@ -554,7 +554,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "keys-forgotten-by-a-new-leader",
-    file: "lib/queue/compat/work_groups/ready_jobs.ts",
+    file: "lib/queue/coordinator/work_groups/compat/ready_jobs.ts",
     find: "this.keysRecoveredTo = ordered ? table.first : this.keyRecoveryEnd;",
     put: "this.keysRecoveredTo = this.keyRecoveryEnd;",
     breaks:

@@ -212,7 +212,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "offsets-apply-in-commit-order",
-    file: "lib/queue/coordinator/consumer_groups/state/committed_offsets.ts",
+    file: "lib/queue/partition/offsets/committed_offsets.ts",
     find: "if (storedOffset.index !== 0 && storedOffset.index < fence.index) return;",
     put: "",
     breaks: "A slow commit moves a group's offset back, so messages are processed twice.",

@@ -10,8 +10,8 @@ import { temporaryDirectory } from "../support/surroundings.ts";
 import type { Codec } from "../../lib/base/codec.ts";
 import { FIRST_LEVEL, FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../lib/base/levels.ts";
 import * as present from "../../lib/queue/protocol/mod.ts";
-import * as brokerRegistrations from "../../lib/queue/registrations/broker_methods.ts";
-import * as managerRegistrations from "../../lib/queue/registrations/manager_methods.ts";
+import * as brokerRegistrations from "../../lib/queue/protocol/registrations/broker_methods.ts";
+import * as managerRegistrations from "../../lib/queue/protocol/registrations/manager_methods.ts";
 import { withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import {
@@ -58,8 +58,8 @@ const LEVELS = [
 /** The modules that declare methods. Early releases have only the first one. */
 const PROTOCOL_MODULES = [
   "protocol/mod.ts",
-  "registrations/broker_methods.ts",
-  "registrations/manager_methods.ts",
+  "protocol/registrations/broker_methods.ts",
+  "protocol/registrations/manager_methods.ts",
 ];
 
 /**

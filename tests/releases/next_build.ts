@@ -63,7 +63,7 @@ export const nextRelease: readonly Patch[] = [
   },
   { file: COMMANDS, find: '  "commit",\n', put: '  "commit",\n  "commit_again",\n' },
   {
-    file: "lib/queue/coordinator/consumer_groups/state/offset_tables.ts",
+    file: "lib/queue/partition/offsets/offset_tables.ts",
     find: '    case "commit":\n',
     put: '    case "commit_again":\n    case "commit":\n',
   },

@@ -59,15 +59,15 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "base",
     "queue/batch",
     "queue/compat/partition",
-    "queue/compat/released_refusals.ts",
+    "queue/protocol/compat/released_refusals.ts",
     STATE_MACHINE,
   ],
   "queue/metadata": [
     "base",
     "queue/protocol",
     "queue/compat/metadata",
-    "queue/compat/released_refusals.ts",
-    "queue/registrations/state.ts",
+    "queue/protocol/compat/released_refusals.ts",
+    "queue/metadata/registrations.ts",
     STATE_MACHINE,
   ],
   "queue/client": [
@@ -92,9 +92,9 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "queue/client",
     "queue/compat/coordinator",
     // Only `work_groups/coordinator.ts` needs it, to select the supply for the feature level.
-    "queue/compat/work_groups/second_level_supply.ts",
+    "queue/coordinator/work_groups/compat/second_level_supply.ts",
     // Only the recovery of key locks needs it.
-    "queue/compat/work_groups/released_jobs.ts",
+    "queue/coordinator/work_groups/compat/released_jobs.ts",
     "queue/registrations",
     "consensus/multiraft",
     RPC,

@@ -59,7 +59,7 @@ import {
   consumerPositionMethod,
   deleteConsumerMethod,
   dequeueMethod,
-} from "../registrations/broker_methods.ts";
+} from "../protocol/registrations/broker_methods.ts";
 import { serve } from "../protocol/calls.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import type { NodeInfo, ReplicaId } from "../../consensus/raft/types.ts";
@@ -73,7 +73,7 @@ import { DeferredSyncs } from "../../consensus/storage/deferred_syncs.ts";
 import { JournaledDisk } from "../../consensus/storage/journaled_disk.ts";
 import { BrokerMetrics } from "./monitoring/broker_metrics.ts";
 import { consumerPosition, deleteConsumer, dequeue } from "../registrations/broker_service.ts";
-import { fetchForClient } from "../compat/broker/contiguous_batches.ts";
+import { fetchForClient } from "./compat/contiguous_batches.ts";
 import { CoordinatorLink } from "./links/coordinator_link.ts";
 import { DiskSpace } from "./space/disk_space.ts";
 import { logStartOf, LogStarts } from "./retention/log_starts.ts";
@@ -91,7 +91,7 @@ import { newValidationMutex } from "./produce/large_batches.ts";
 import { LatestAssignments } from "./replicas/latest_assignments.ts";
 import { type Heartbeat, ManagerLink } from "./links/manager_link.ts";
 import { ManagerProbes } from "./links/manager_probes.ts";
-import { LinkWitnesses } from "../compat/broker/link_witnesses.ts";
+import { LinkWitnesses } from "./compat/link_witnesses.ts";
 import { OffsetCleaner } from "../coordinator/service/offset_cleaning.ts";
 import { committedOffset, lastCompaction, listOffsets, lostOffsets } from "./fetch/offsets.ts";
 import { verifyPartition } from "../coordinator/service/transaction_status.ts";
@@ -114,8 +114,8 @@ import { UserCache } from "./links/user_cache.ts";
 import { recordFetch } from "./monitoring/tracing.ts";
 import { CoordinatorPartition } from "../coordinator/service/coordinator_partition.ts";
 import { ServedReplica } from "../replica/served_replica.ts";
-import { forwardedOffsets } from "../compat/broker/offset_forwarding.ts";
-import { offsetsForMigration, unmigratedOffsets } from "../compat/broker/offset_migration.ts";
+import { forwardedOffsets } from "./compat/offset_forwarding.ts";
+import { offsetsForMigration, unmigratedOffsets } from "./compat/offset_migration.ts";
 import { fetchRanges } from "./fetch/range_fetching.ts";
 import { raiseLevel, requireLevel } from "./feature_level.ts";
 import type { StoreHosting } from "./replicas/store_hosting.ts";

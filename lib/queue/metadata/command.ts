@@ -16,7 +16,7 @@ import { FIRST_LEVEL, levelTooLowError, REPEATED_CHECKS_LEVEL } from "../../base
 import { type Packable, unpack } from "../../base/msgpack.ts";
 import { packStandard } from "../../base/standard_msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
-import { reworded } from "../compat/released_refusals.ts";
+import { reworded } from "../protocol/compat/released_refusals.ts";
 import { type Changed, changed } from "../protocol/method.ts";
 import type { MetadataState } from "./state.ts";
 

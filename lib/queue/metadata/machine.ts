@@ -43,13 +43,13 @@ import {
   levelOneGroupCommands,
   nextGroupGeneration,
   refuseFrozenGroupCommand,
-} from "../compat/metadata/frozen_groups.ts";
+} from "./compat/frozen_groups.ts";
 import { skipVersions } from "./recovery_skip.ts";
 import { applyPlannedMoves, movePartition } from "./moves.ts";
 import { recover } from "./recoveries.ts";
 import { report } from "./reports.ts";
 import { restoreCommands } from "./restores.ts";
-import { recordUses, register, retireConsumer, unregister } from "../registrations/state.ts";
+import { recordUses, register, retireConsumer, unregister } from "./registrations.ts";
 import type { SectionItems } from "./section_builders.ts";
 import { sections } from "./sections.ts";
 import { storeSilences } from "./silences.ts";

@@ -17,7 +17,7 @@ import {
   decodeVersion1Requests,
   decodeVersion1Topics,
   levelOneGroupSections,
-} from "../compat/metadata/snapshot_sections.ts";
+} from "./compat/snapshot_sections.ts";
 import { topicOptions } from "../protocol/topic_options.ts";
 import { storedRequest } from "./requests.ts";
 import {

@@ -17,7 +17,7 @@ import {
 } from "../protocol/mod.ts";
 import { outlivesTopic, type TopicOption } from "../protocol/topic_options.ts";
 import { type AuditEntry, type UserRecord, userRecord } from "../protocol/users.ts";
-import { LevelOneGroupState } from "../compat/metadata/level_1_group_state.ts";
+import { LevelOneGroupState } from "./compat/level_1_group_state.ts";
 import { RequestResults } from "./requests.ts";
 import { COORDINATOR_TOPIC } from "../protocol/work.ts";
 
@@ -166,7 +166,7 @@ const fullRegistration = t.record({
   /** The log timestamp of the registration's creation or last use, accurate to within an hour. */
   usedAtMs: t.whole,
 });
-/** A producer or consumer of the HTTP API; see `../registrations/state.ts`. */
+/** A producer or consumer of the HTTP API; see `./registrations.ts`. */
 export type Registration = t.Decoded<typeof fullRegistration>;
 /** Older records lack the `usedAtMs` field. */
 export const registrationCodec = t.extended(fullRegistration, { fields: 6, added: [0] });

@@ -30,7 +30,7 @@ import {
 } from "../../base/levels.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { storedDate, storedLogTime } from "../../base/time_kinds.ts";
-import { reworded } from "../compat/released_refusals.ts";
+import { reworded } from "../protocol/compat/released_refusals.ts";
 
 /**
  * The fields with which a member of a consumer group "claims" a partition. A claim makes that
@@ -143,7 +143,7 @@ const definitions = {
   /**
    * One of the consecutive parts of a "summary", which is a copy of all committed offsets. A
    * complete summary makes earlier offset commands redundant, and changes nothing that is visible
-   * to clients. See `../compat/partition/stored_offsets.ts`.
+   * to clients. See `./compat/stored_offsets.ts`.
    */
   summary: defineCommand(11, {
     /**

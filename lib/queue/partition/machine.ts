@@ -61,8 +61,8 @@ import {
   restoreFirstTables,
   type SenderTables,
   tablesForEntry,
-} from "../compat/partition/first_release.ts";
-import { StoredOffsets } from "../compat/partition/stored_offsets.ts";
+} from "./compat/first_release.ts";
+import { StoredOffsets } from "./compat/stored_offsets.ts";
 import { withTick } from "./tick_history.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
 
@@ -346,7 +346,7 @@ export class PartitionMachine implements StateMachine {
 
   /**
    * Applies an "emptied" entry, whose offset command was erased because a later summary of all
-   * committed offsets made it redundant (see `../compat/partition/stored_offsets.ts`).
+   * committed offsets made it redundant (see `./compat/stored_offsets.ts`).
    */
   applyEmptied(context: ApplyContext): void {
     this.recordAppendTime(context);

@@ -10,7 +10,7 @@ import {
   serverTooOldError,
 } from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import { firstReleaseFormat } from "../compat/protocol/first_release_messages.ts";
+import { firstReleaseFormat } from "./compat/first_release_messages.ts";
 import type { Method } from "./method.ts";
 
 /** The part of an RPC client that makes calls. */

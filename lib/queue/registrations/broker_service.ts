@@ -10,7 +10,7 @@ import type {
   consumerPositionMethod,
   deleteConsumerMethod,
   dequeueMethod,
-} from "./broker_methods.ts";
+} from "../protocol/registrations/broker_methods.ts";
 import { batchAt } from "../broker/fetch/fetching.ts";
 import { deletedResponse, dequeueResponse } from "../partition/commands.ts";
 import type { CommittedOffsetHandler } from "../broker/links/committed_offsets.ts";

@@ -15,7 +15,7 @@ import {
   type RegistrationKind,
   registrationMethod,
   type RegistrationResponse,
-} from "./manager_methods.ts";
+} from "../protocol/registrations/manager_methods.ts";
 import { type Exchange, type Queue, topicOf } from "../http/exchange.ts";
 import { RecentMap } from "../../base/lru.ts";
 import { RequestHash } from "../http/identities.ts";

@@ -22,8 +22,11 @@ import {
   deleteConsumerMethod,
   dequeueMethod,
   type DequeueResponse,
-} from "./broker_methods.ts";
-import { retireConsumerMethod, unregisterMethod } from "./manager_methods.ts";
+} from "../protocol/registrations/broker_methods.ts";
+import {
+  retireConsumerMethod,
+  unregisterMethod,
+} from "../protocol/registrations/manager_methods.ts";
 import type { PartitionRequest } from "../client/connection/access.ts";
 import type { Exchange, Queue } from "../http/exchange.ts";
 import { RequestHash } from "../http/identities.ts";

@@ -15,7 +15,7 @@ import {
   retireConsumer,
   unknownRegistration,
   unregister,
-} from "./state.ts";
+} from "../metadata/registrations.ts";
 import {
   registerMethod,
   type RegistrationKind,
@@ -23,7 +23,7 @@ import {
   retireConsumerMethod,
   unknownConsumersMethod,
   unregisterMethod,
-} from "./manager_methods.ts";
+} from "../protocol/registrations/manager_methods.ts";
 import { type Handlers, serve } from "../protocol/calls.ts";
 import { isReservedTopic, reservedTopicError } from "../protocol/reserved_topics.ts";
 import type { PermissionGate } from "../manager/gate.ts";

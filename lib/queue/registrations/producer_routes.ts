@@ -4,7 +4,7 @@ import { utf8 } from "../../base/bytes.ts";
 import { limits } from "../../base/limits.ts";
 import { RecentMap } from "../../base/lru.ts";
 import { sendOneMessage } from "../client/producer/one_message.ts";
-import { unregisterMethod } from "./manager_methods.ts";
+import { unregisterMethod } from "../protocol/registrations/manager_methods.ts";
 import type { Exchange, Queue } from "../http/exchange.ts";
 import { RequestHash } from "../http/identities.ts";
 import { success } from "../http/message.ts";

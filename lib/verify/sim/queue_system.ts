@@ -33,7 +33,7 @@ import {
 import { QueueClient, TOPIC } from "./queue_client.ts";
 import { COMPACTION } from "./queue_compaction.ts";
 import type * as system from "./system.ts";
-import { forwardedOffsets } from "../../queue/compat/broker/offset_forwarding.ts";
+import { forwardedOffsets } from "../../queue/broker/compat/offset_forwarding.ts";
 
 /** The server-side and client-side records of one partition. */
 interface Partition {

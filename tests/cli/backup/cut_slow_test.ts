@@ -9,7 +9,7 @@ import { deferred } from "../../../lib/base/deferred.ts";
 import { deleteBefore } from "../../../lib/queue/broker/retention/retention.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
-import { dequeueMethod } from "../../../lib/queue/registrations/broker_methods.ts";
+import { dequeueMethod } from "../../../lib/queue/protocol/registrations/broker_methods.ts";
 import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { beforeRequests, EAGER_COMPACTION, type Program, tableOf, World } from "./world.ts";

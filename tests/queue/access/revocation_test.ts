@@ -9,7 +9,7 @@ import {
   removeUserMethod,
   userDirectoryMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { registerMethod } from "../../../lib/queue/registrations/manager_methods.ts";
+import { registerMethod } from "../../../lib/queue/protocol/registrations/manager_methods.ts";
 import { eventually } from "../../support/real_time.ts";
 import { fetchRequest } from "../kafka/client.ts";
 import { WholeCluster } from "./whole_cluster.ts";

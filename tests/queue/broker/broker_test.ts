@@ -12,7 +12,7 @@ import {
   storedOffsetMethod,
   storeOffsetMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { dequeueMethod } from "../../../lib/queue/registrations/broker_methods.ts";
+import { dequeueMethod } from "../../../lib/queue/protocol/registrations/broker_methods.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { heldMemory } from "../../support/memory.ts";
 import { rejectsWith } from "../../support/refusals.ts";

@@ -37,9 +37,9 @@ import {
   userDirectoryMethod,
   type UserRecord,
 } from "../../../lib/queue/protocol/mod.ts";
-import { unknownConsumersMethod } from "../../../lib/queue/registrations/manager_methods.ts";
+import { unknownConsumersMethod } from "../../../lib/queue/protocol/registrations/manager_methods.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
-import { encodeGroupForImport } from "../../../lib/queue/compat/metadata/frozen_groups.ts";
+import { encodeGroupForImport } from "../../../lib/queue/metadata/compat/frozen_groups.ts";
 import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import type { DiskFile } from "../../../lib/consensus/storage/disk.ts";

@@ -19,7 +19,7 @@ import {
   consumerPositionMethod,
   deleteConsumerMethod,
   dequeueMethod,
-} from "../../../lib/queue/registrations/broker_methods.ts";
+} from "../../../lib/queue/protocol/registrations/broker_methods.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { batchOf } from "../partition/support.ts";
 import { ATTEMPT_MS, codeOf, NAMES, TARGET, TestBrokers } from "./cluster.ts";

@@ -6,7 +6,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
-import { fetchForClient } from "../../../lib/queue/compat/broker/contiguous_batches.ts";
+import { fetchForClient } from "../../../lib/queue/broker/compat/contiguous_batches.ts";
 import { FetchService } from "../../../lib/queue/broker/fetch/fetching.ts";
 import type { Call } from "../../../lib/consensus/net/rpc.ts";
 import { codeOf, NAMES, TARGET, TestBrokers } from "./cluster.ts";

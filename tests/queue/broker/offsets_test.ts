@@ -15,7 +15,7 @@ import { listOffsets } from "../../../lib/queue/broker/fetch/offsets.ts";
 import { CommittedOffsets } from "../../../lib/queue/broker/links/committed_offsets.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { MESSAGE_BYTES, PartitionWorld } from "./partition_world.ts";
-import { forwardedOffsets } from "../../../lib/queue/compat/broker/offset_forwarding.ts";
+import { forwardedOffsets } from "../../../lib/queue/broker/compat/offset_forwarding.ts";
 
 async function offsetAt({ partition }: PartitionWorld, timeMs: number): Promise<number> {
   const request = { raftGroupId: "g", epoch: 1, at: "time", timeMs } as const;

@@ -6,7 +6,7 @@ import {
   assign,
   type GroupTopic,
   type Subscriber,
-} from "../../../lib/queue/coordinator/consumer_groups/state/assign.ts";
+} from "../../../lib/queue/metadata/groups/assign.ts";
 import type { AssignmentStrategy } from "../../../lib/queue/protocol/mod.ts";
 import { processorMs } from "../../support/processor_time.ts";
 

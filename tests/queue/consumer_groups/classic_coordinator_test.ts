@@ -19,7 +19,7 @@ import {
 import type {
   ConsumerGroup,
   KafkaGroup,
-} from "../../../lib/queue/coordinator/consumer_groups/state/group_records.ts";
+} from "../../../lib/queue/metadata/groups/group_records.ts";
 import { assignmentOf, KafkaMembers, type Member } from "../manager/kafka_group_fixture.ts";
 import { second } from "../manager/manager_fixture.ts";
 import { processorMs } from "../../support/processor_time.ts";

@@ -17,23 +17,23 @@ import {
   joinMembers,
   leaveMembers,
   releaseMany,
-} from "../../../lib/queue/coordinator/consumer_groups/state/group_batches.ts";
+} from "../../../lib/queue/metadata/groups/group_batches.ts";
 import {
   type ConsumerGroup,
   groupCodec,
-} from "../../../lib/queue/coordinator/consumer_groups/state/group_records.ts";
+} from "../../../lib/queue/metadata/groups/group_records.ts";
 import {
   expelMembers,
   joinGroup,
   leaveGroup,
   releasePartitions,
-} from "../../../lib/queue/compat/coordinator/single_member_commands.ts";
+} from "../../../lib/queue/metadata/compat/single_member_commands.ts";
 import {
   isBalanced,
   rebalanceGroups,
   reserveGeneration,
-} from "../../../lib/queue/coordinator/consumer_groups/state/groups.ts";
-import { deleteGroup } from "../../../lib/queue/coordinator/consumer_groups/state/group_removal.ts";
+} from "../../../lib/queue/metadata/groups/groups.ts";
+import { deleteGroup } from "../../../lib/queue/metadata/groups/group_removal.ts";
 import { alterTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { type Cluster, clusterOf, joining } from "../metadata/fixture.ts";
 import { processorMs } from "../../support/processor_time.ts";

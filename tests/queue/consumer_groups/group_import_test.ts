@@ -8,11 +8,11 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { decodeCommandResult, encodeCommand } from "../../../lib/queue/metadata/command.ts";
-import type { GroupCommand } from "../../../lib/queue/coordinator/consumer_groups/state/group_state.ts";
+import type { GroupCommand } from "../../../lib/queue/metadata/groups/group_state.ts";
 import {
   joinGroup,
   leaveGroup,
-} from "../../../lib/queue/compat/coordinator/single_member_commands.ts";
+} from "../../../lib/queue/metadata/compat/single_member_commands.ts";
 import {
   createCoordinatorTopicMethod,
   deleteGroupMethod,

@@ -6,7 +6,7 @@ import {
   joinGroup,
   leaveGroup,
   releasePartitions,
-} from "../../../lib/queue/compat/coordinator/single_member_commands.ts";
+} from "../../../lib/queue/metadata/compat/single_member_commands.ts";
 import { type Cluster, clusterOf, joining } from "../metadata/fixture.ts";
 
 const MEMBERS = 50;

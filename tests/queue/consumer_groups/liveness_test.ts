@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { GroupLiveness } from "../../../lib/queue/coordinator/consumer_groups/group_liveness.ts";
-import type { ConsumerGroup } from "../../../lib/queue/coordinator/consumer_groups/state/group_records.ts";
+import type { ConsumerGroup } from "../../../lib/queue/metadata/groups/group_records.ts";
 import { groupOf } from "../metadata/fixture.ts";
 
 const CHECK_INTERVAL_MS = 250;

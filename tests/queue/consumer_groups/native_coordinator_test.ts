@@ -6,7 +6,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import type { ConsumerGroup } from "../../../lib/queue/coordinator/consumer_groups/state/group_records.ts";
+import type { ConsumerGroup } from "../../../lib/queue/metadata/groups/group_records.ts";
 import {
   addUserMethod,
   grantMethod,

@@ -15,12 +15,12 @@ import {
   deletedOffsets,
   deleteGroup,
   expireGroups,
-} from "../../../lib/queue/coordinator/consumer_groups/state/group_removal.ts";
+} from "../../../lib/queue/metadata/groups/group_removal.ts";
 import {
   joinGroup,
   leaveGroup,
-} from "../../../lib/queue/compat/coordinator/single_member_commands.ts";
-import { reserveGeneration } from "../../../lib/queue/coordinator/consumer_groups/state/groups.ts";
+} from "../../../lib/queue/metadata/compat/single_member_commands.ts";
+import { reserveGeneration } from "../../../lib/queue/metadata/groups/groups.ts";
 import { clusterOf, joining, joinRequest } from "../metadata/fixture.ts";
 import { KafkaMembers } from "../manager/kafka_group_fixture.ts";
 import { Managers } from "../manager/manager_fixture.ts";

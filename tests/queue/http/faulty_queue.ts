@@ -7,7 +7,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Client } from "../../../lib/queue/client/client.ts";
 import type { Queue } from "../../../lib/queue/http/exchange.ts";
 import type { TopicMetadata } from "../../../lib/queue/protocol/mod.ts";
-import { dequeueMethod } from "../../../lib/queue/registrations/broker_methods.ts";
+import { dequeueMethod } from "../../../lib/queue/protocol/registrations/broker_methods.ts";
 
 export class FaultyQueue implements Queue {
   /** While it is set, every request to the managers throws this error. */

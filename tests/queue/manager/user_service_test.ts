@@ -30,7 +30,7 @@ import {
   registerMethod,
   retireConsumerMethod,
   unregisterMethod,
-} from "../../../lib/queue/registrations/manager_methods.ts";
+} from "../../../lib/queue/protocol/registrations/manager_methods.ts";
 import { changeManagersMethod } from "../../../lib/queue/manager/change_managers.ts";
 import type { Principal } from "../../../lib/consensus/net/credentials.ts";
 import { limits } from "../../../lib/base/limits.ts";

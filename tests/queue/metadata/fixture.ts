@@ -12,7 +12,7 @@ import {
   decodeCommandResult,
   encodeCommand,
 } from "../../../lib/queue/metadata/command.ts";
-import type { joinGroup } from "../../../lib/queue/compat/coordinator/single_member_commands.ts";
+import type { joinGroup } from "../../../lib/queue/metadata/compat/single_member_commands.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import {
   type PartitionReport,
@@ -21,7 +21,7 @@ import {
 } from "../../../lib/queue/metadata/reports.ts";
 import { createTopic } from "../../../lib/queue/metadata/topics.ts";
 import type { Partition } from "../../../lib/queue/metadata/state.ts";
-import type { ConsumerGroup } from "../../../lib/queue/coordinator/consumer_groups/state/group_records.ts";
+import type { ConsumerGroup } from "../../../lib/queue/metadata/groups/group_records.ts";
 import { movePartition } from "../../../lib/queue/metadata/moves.ts";
 import {
   joinGroupMethod,

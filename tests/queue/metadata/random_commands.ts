@@ -13,7 +13,7 @@ import type { AnyCommand, Command } from "../../../lib/queue/metadata/command.ts
 import { drain, removeBroker } from "../../../lib/queue/metadata/drains.ts";
 import { applyPlannedMoves, movePartition } from "../../../lib/queue/metadata/moves.ts";
 import { lostMajority, recover } from "../../../lib/queue/metadata/recoveries.ts";
-import { register, retireConsumer, unregister } from "../../../lib/queue/registrations/state.ts";
+import { register, retireConsumer, unregister } from "../../../lib/queue/metadata/registrations.ts";
 import { report } from "../../../lib/queue/metadata/reports.ts";
 import type { MetadataView, Partition } from "../../../lib/queue/metadata/state.ts";
 import { alterTopic, createTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";

@@ -12,12 +12,12 @@ import {
   registrationView,
   retireConsumer,
   unregister,
-} from "../../../lib/queue/registrations/state.ts";
+} from "../../../lib/queue/metadata/registrations.ts";
 import { alterTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import {
   registerMethod,
   type RegistrationKind,
-} from "../../../lib/queue/registrations/manager_methods.ts";
+} from "../../../lib/queue/protocol/registrations/manager_methods.ts";
 import { type Cluster, clusterOf } from "./fixture.ts";
 import { codeOf } from "../../support/refusals.ts";
 

@@ -13,7 +13,7 @@ import {
   type PartitionCommand,
   produceResponse,
 } from "../../../lib/queue/partition/commands.ts";
-import { lookUpOffset } from "../../../lib/queue/coordinator/consumer_groups/state/offset_tables.ts";
+import { lookUpOffset } from "../../../lib/queue/partition/offsets/offset_tables.ts";
 import { resultOrCode } from "../../support/refusals.ts";
 
 /** Returns a batch of `count` small messages. */

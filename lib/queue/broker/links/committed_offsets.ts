@@ -1,7 +1,7 @@
 /**
  * This module gives a partition's leader access to the committed offsets of consumer groups and of
  * consumers of the HTTP API. The coordinator partitions store these offsets, so most methods send a
- * request to a coordinator. `../../compat/broker/partition_offsets.ts` handles feature level 1, at
+ * request to a coordinator. `../compat/partition_offsets.ts` handles feature level 1, at
  * which the partition stores them itself.
  */
 
@@ -22,7 +22,7 @@ import {
   changeInPartition,
   lookUpInPartition,
   usesCoordinators,
-} from "../../compat/broker/partition_offsets.ts";
+} from "../compat/partition_offsets.ts";
 import { partitionRefOf } from "../../replica/served_replica.ts";
 import { coordinatorPartitionOfOwner, type Owner, ownerFields } from "./offset_owners.ts";
 

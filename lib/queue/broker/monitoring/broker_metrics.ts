@@ -9,7 +9,7 @@ import { metric, MetricCollector } from "../../../base/metric_catalog.ts";
 import { Histogram, type MetricFamily } from "../../../base/metrics.ts";
 import { field, readBatchHeader } from "../../batch/batch_header.ts";
 import { beyondEnd, lossesAhead, type ProduceResponse } from "../../protocol/mod.ts";
-import type { DequeueResponse } from "../../registrations/broker_methods.ts";
+import type { DequeueResponse } from "../../protocol/registrations/broker_methods.ts";
 import type { OffsetMetrics } from "./offset_metrics.ts";
 import { missingRoomBytes } from "../retention/round_boundaries.ts";
 import type { ServedPartition } from "../served_partition.ts";

@@ -13,7 +13,7 @@ import {
   offsetMetricsInPartitions,
   usesCoordinators,
   withoutUnmigratedGroups,
-} from "../../compat/broker/partition_offsets.ts";
+} from "../compat/partition_offsets.ts";
 
 /** The committed offsets in one partition, as reported in metrics. */
 export interface OffsetMetrics extends Omit<PartitionProgress, "raftGroupId"> {

@@ -30,7 +30,7 @@ import {
   type ServedPartition,
 } from "../served_partition.ts";
 import { requireLevel } from "../feature_level.ts";
-import { migrateForBackup } from "../../compat/broker/offset_migration.ts";
+import { migrateForBackup } from "../compat/offset_migration.ts";
 
 /** Validates a batch from a backup. Returns null for a large batch, which is validated later. */
 function validateUnlessLarge(partition: ServedPartition, batch: Uint8Array): BatchHeader | null {

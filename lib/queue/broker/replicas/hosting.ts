@@ -57,7 +57,7 @@ import { isCoordinatorPartition, type ReplicaStartOptions, startReplica } from "
 import { type HostedReplica, ServedPartition } from "../served_partition.ts";
 import { partitionLabel } from "../../protocol/partition_label.ts";
 import type { PartitionIdentity, ServedReplica } from "../../replica/served_replica.ts";
-import { reopenStranded } from "../../compat/broker/stranded_replicas.ts";
+import { reopenStranded } from "../compat/stranded_replicas.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
 
 export interface HostingOptions extends ReplicaFilesOptions, ReplicaStartOptions {

@@ -12,7 +12,7 @@ import {
 import { OffsetRanges } from "../../partition/offset_ranges.ts";
 import type { CoordinatorLink } from "../links/coordinator_link.ts";
 import type { ServedPartition } from "../served_partition.ts";
-import { usesCoordinators } from "../../compat/broker/partition_offsets.ts";
+import { usesCoordinators } from "../compat/partition_offsets.ts";
 import { partitionRefOf } from "../../replica/served_replica.ts";
 
 /** The offsets of a partition that all groups have finished. */

@@ -23,9 +23,9 @@ import type {
   ServeGroups,
 } from "../../coordinator/consumer_groups/context.ts";
 import type { AnyCommand } from "../../metadata/command.ts";
-import { deleteGroup } from "../../coordinator/consumer_groups/state/group_removal.ts";
-import { GENERATIONS, reserveGeneration } from "../../coordinator/consumer_groups/state/groups.ts";
-import { encodeGroupForImport, forgetGroups } from "../metadata/frozen_groups.ts";
+import { deleteGroup } from "../../metadata/groups/group_removal.ts";
+import { GENERATIONS, reserveGeneration } from "../../metadata/groups/groups.ts";
+import { encodeGroupForImport, forgetGroups } from "../../metadata/compat/frozen_groups.ts";
 import { type MetadataState, sortedValues } from "../../metadata/state.ts";
 import {
   COORDINATOR_TOPIC,

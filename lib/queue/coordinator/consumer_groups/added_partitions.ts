@@ -5,7 +5,7 @@
  */
 
 import * as t from "../../../base/codec.ts";
-import type { ConsumerGroup } from "./state/group_records.ts";
+import type { ConsumerGroup } from "../../metadata/groups/group_records.ts";
 
 export const storedAddedPartitions = t.nullable(
   t.list(t.record({ topic: t.name, group: t.name, from: t.whole })),

@@ -14,16 +14,20 @@ import { toTrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
-import { type JoinedKafkaMember, type KafkaGroup, metadataOf } from "./state/group_records.ts";
-import { type GroupCommand, shareOf } from "./state/group_state.ts";
+import {
+  type JoinedKafkaMember,
+  type KafkaGroup,
+  metadataOf,
+} from "../../metadata/groups/group_records.ts";
+import { type GroupCommand, shareOf } from "../../metadata/groups/group_state.ts";
 import {
   assignKafkaGroup,
   detachedCopy,
   formKafkaGroup,
   removeKafkaMembers,
   replaceKafkaMember,
-} from "./state/kafka_groups.ts";
-import { kafkaGroupViews } from "./state/group_views.ts";
+} from "../../metadata/groups/kafka_groups.ts";
+import { kafkaGroupViews } from "../../metadata/groups/group_views.ts";
 import {
   joinKafkaGroupMethod,
   type JoinKafkaGroupRequest,

@@ -5,7 +5,7 @@ import type {
   JoinKafkaGroupResponse,
   KafkaGroupRefusal,
 } from "../../protocol/mod.ts";
-import type { JoinedKafkaMember } from "./state/group_records.ts";
+import type { JoinedKafkaMember } from "../../metadata/groups/group_records.ts";
 
 /** The response after which the broker repeats the join. */
 export const WAITING_TO_JOIN: JoinKafkaGroupResponse = {

@@ -26,15 +26,19 @@ import { joinedMember, refusedJoin, WAITING_TO_JOIN } from "./classic_joins.ts";
 import { chosenProtocol, sameAs, sizeOf } from "./classic_rebalance.ts";
 import type { GroupContext } from "./context.ts";
 import { MEMBER_BYTES } from "./group_memory.ts";
-import { leaveMembers } from "./state/group_batches.ts";
+import { leaveMembers } from "../../metadata/groups/group_batches.ts";
 import {
   canDowngrade,
   downgradeGroup,
   hasStorableIds,
   joinClassicMember,
   mustRejoin,
-} from "./state/group_migration.ts";
-import type { ClassicMembership, GroupMember, JoinedKafkaMember } from "./state/group_records.ts";
+} from "../../metadata/groups/group_migration.ts";
+import type {
+  ClassicMembership,
+  GroupMember,
+  JoinedKafkaMember,
+} from "../../metadata/groups/group_records.ts";
 
 /** The sessions and the memory limit that classic members share with the group's other members. */
 export interface SharedMembership {

@@ -10,7 +10,11 @@ import {
   subscribedTopics,
   subscriptionOf,
 } from "../../protocol/kafka_assignment.ts";
-import { type JoinedKafkaMember, type KafkaGroup, metadataOf } from "./state/group_records.ts";
+import {
+  type JoinedKafkaMember,
+  type KafkaGroup,
+  metadataOf,
+} from "../../metadata/groups/group_records.ts";
 import { MEMBER_BYTES } from "./group_memory.ts";
 
 /** The first rebalance of an empty group ends when no new member has joined for this long. */

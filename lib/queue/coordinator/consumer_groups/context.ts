@@ -7,7 +7,7 @@ import type { Clock } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { LogMs } from "../../../base/time_kinds.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
-import type { GroupCommand, GroupsView } from "./state/group_state.ts";
+import type { GroupCommand, GroupsView } from "../../metadata/groups/group_state.ts";
 import type { AllowedCallers } from "../../protocol/calls.ts";
 import { deleteGroupMethod, reserveGenerationMethod } from "../../protocol/groups.ts";
 import type { Consistency } from "../../protocol/metadata.ts";

@@ -9,8 +9,8 @@ import type { Call } from "../../../consensus/net/rpc.ts";
 import { COMMIT_REQUEST_PREFIX, type reserveGenerationMethod } from "../../protocol/groups.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/method.ts";
 import type { GroupContext } from "./context.ts";
-import type { ConsumerGroup } from "./state/group_records.ts";
-import { reserveGeneration } from "./state/groups.ts";
+import type { ConsumerGroup } from "../../metadata/groups/group_records.ts";
+import { reserveGeneration } from "../../metadata/groups/groups.ts";
 
 /** Only a new generation keeps a group from expiring, so each is used for a limited time. */
 const MAX_REUSE_MS = 600_000;

@@ -5,7 +5,7 @@
  * process was paused does not count.
  */
 
-import type { GroupMemberName } from "./state/groups.ts";
+import type { GroupMemberName } from "../../metadata/groups/groups.ts";
 
 /** The fields of a group that are needed to check its sessions. */
 export interface GroupSessions {

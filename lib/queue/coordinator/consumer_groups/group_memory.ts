@@ -5,7 +5,7 @@
  */
 
 import { limits } from "../../../base/limits.ts";
-import { type GroupsView, shareOf } from "./state/group_state.ts";
+import { type GroupsView, shareOf } from "../../metadata/groups/group_state.ts";
 
 /** The approximate overhead of a member, in addition to the data in its join request. */
 export const MEMBER_BYTES = 512;

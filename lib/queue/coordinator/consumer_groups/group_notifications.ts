@@ -5,7 +5,7 @@
  * did not observe is assumed to affect every member.
  */
 
-import type { ConsumerGroup, GroupPartition } from "./state/group_records.ts";
+import type { ConsumerGroup, GroupPartition } from "../../metadata/groups/group_records.ts";
 
 interface ObservedGroup {
   group: ConsumerGroup;

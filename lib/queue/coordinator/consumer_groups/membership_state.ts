@@ -18,16 +18,16 @@ import { mixOf } from "../../../base/mix.ts";
 import { type Packable, unpack } from "../../../base/msgpack.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
 import { encodeRefusal, encodeSuccess } from "../../metadata/command.ts";
-import { groupCommands } from "./state/group_commands.ts";
+import { groupCommands } from "../../metadata/groups/group_commands.ts";
 import {
   type ConsumerGroup,
   decodeStoredGroup,
   encodeStoredGroup,
   type GroupPartition,
   type KafkaGroup,
-} from "./state/group_records.ts";
-import type { GroupsState, GroupTopic } from "./state/group_state.ts";
-import { GENERATIONS } from "./state/groups.ts";
+} from "../../metadata/groups/group_records.ts";
+import type { GroupsState, GroupTopic } from "../../metadata/groups/group_state.ts";
+import { GENERATIONS } from "../../metadata/groups/groups.ts";
 import { RequestResults, storedRequest } from "../../metadata/requests.ts";
 import { sortedValues } from "../../metadata/state.ts";
 import { AddedPartitions, storedAddedPartitions } from "./added_partitions.ts";

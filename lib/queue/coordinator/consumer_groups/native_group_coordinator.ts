@@ -44,9 +44,13 @@ import {
   type MemberJoin,
   type Refusal,
   releaseMany,
-} from "./state/group_batches.ts";
-import { upgradeGroup } from "./state/group_migration.ts";
-import { type ConsumerGroup, type GroupMember, metadataOf } from "./state/group_records.ts";
+} from "../../metadata/groups/group_batches.ts";
+import { upgradeGroup } from "../../metadata/groups/group_migration.ts";
+import {
+  type ConsumerGroup,
+  type GroupMember,
+  metadataOf,
+} from "../../metadata/groups/group_records.ts";
 import { sizeOf as classicSizeOf } from "./classic_rebalance.ts";
 import { GenerationReservations } from "./generation_reservations.ts";
 import { GroupLiveness } from "./group_liveness.ts";
@@ -58,8 +62,12 @@ import {
   expireGroups,
   inventedClaims,
   isExpired,
-} from "./state/group_removal.ts";
-import { assignmentView, descriptionView, groupSummaries } from "./state/group_views.ts";
+} from "../../metadata/groups/group_removal.ts";
+import {
+  assignmentView,
+  descriptionView,
+  groupSummaries,
+} from "../../metadata/groups/group_views.ts";
 import {
   countAssignablePartitions,
   type GroupMemberName,
@@ -70,7 +78,7 @@ import {
   requireGroup,
   suspendMember,
   validateJoin,
-} from "./state/groups.ts";
+} from "../../metadata/groups/groups.ts";
 
 export interface NativeGroupCoordinatorOptions extends GroupContext {
   /** Throws if the caller lacks permission to consume the topic. */

@@ -5,8 +5,8 @@
  * memory.
  */
 
-import type { KafkaGroup } from "./state/group_records.ts";
-import type { GroupsView } from "./state/group_state.ts";
+import type { KafkaGroup } from "../../metadata/groups/group_records.ts";
+import type { GroupsView } from "../../metadata/groups/group_state.ts";
 
 interface PendingGeneration {
   readonly generation: number;

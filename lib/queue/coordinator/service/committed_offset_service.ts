@@ -9,7 +9,7 @@ import type { PartitionRequest } from "../../client/connection/access.ts";
 import type { GroupMachine } from "../machine.ts";
 import type { OffsetManager } from "../consumer_groups/offset_manager.ts";
 import { requireNotWorkGroup } from "../work_groups/work_rules.ts";
-import { lookUpOffset } from "../consumer_groups/state/offset_tables.ts";
+import { lookUpOffset } from "../../partition/offsets/offset_tables.ts";
 import {
   changeOffsetsMethod,
   coordinatorOffsetMethod,

@@ -16,7 +16,7 @@ import { toTrilogError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Client } from "../../client/client.ts";
 import { deletedGroupsMethod } from "../../protocol/mod.ts";
-import { unknownConsumersMethod } from "../../registrations/manager_methods.ts";
+import { unknownConsumersMethod } from "../../protocol/registrations/manager_methods.ts";
 import type { OffsetCommand } from "../../partition/commands.ts";
 
 /** The maximum number of groups or consumers in one request. */

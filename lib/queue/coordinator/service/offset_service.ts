@@ -24,7 +24,7 @@ import {
 } from "../../protocol/mod.ts";
 import { groupResponse, type GroupResult, type OffsetCommand } from "../../partition/commands.ts";
 import { CLASSIC_GROUP_MEMBER } from "../consumer_groups/membership_state.ts";
-import type { CommittedOffset } from "../consumer_groups/state/committed_offsets.ts";
+import type { CommittedOffset } from "../../partition/offsets/committed_offsets.ts";
 
 /**
  * The highest valid generation. It is far above any that is ever assigned, even after unclean

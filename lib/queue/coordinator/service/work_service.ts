@@ -13,7 +13,7 @@ import type { CoordinatorCommand } from "../commands.ts";
 import type { GroupMachine, SharePartition } from "../machine.ts";
 import type { MembershipState } from "../consumer_groups/membership_state.ts";
 import { topicPrefixOf } from "../consumer_groups/offset_store.ts";
-import { offsetsForMetrics } from "../consumer_groups/state/offset_tables.ts";
+import { offsetsForMetrics } from "../../partition/offsets/offset_tables.ts";
 import type {
   PartitionProgress,
   RequestOf,

@@ -38,7 +38,7 @@ import { LogTimeRecorder } from "./dispatch/log_time_recorder.ts";
 import type { MessageSource } from "./message_source.ts";
 import type { Round } from "./dispatch/round.ts";
 import type { ScanBudget } from "./dispatch/scan_budget.ts";
-import { SecondLevelSupply } from "../../compat/work_groups/second_level_supply.ts";
+import { SecondLevelSupply } from "./compat/second_level_supply.ts";
 import { type CoordinatorLeadership, isTopicDeletedError } from "../leadership.ts";
 import type { SharePartition } from "../machine.ts";
 import { EMPTY_WORK, ResultTracker } from "./results/result_tracker.ts";

@@ -16,13 +16,13 @@ import {
   consumerPositionMethod,
   deleteConsumerMethod,
   dequeueMethod,
-} from "../../../../lib/queue/registrations/broker_methods.ts";
+} from "../../../../lib/queue/protocol/registrations/broker_methods.ts";
 import {
   registerMethod,
   registrationMethod,
   retireConsumerMethod,
   unregisterMethod,
-} from "../../../../lib/queue/registrations/manager_methods.ts";
+} from "../../../../lib/queue/protocol/registrations/manager_methods.ts";
 import { MANAGERS_GROUP } from "../../../../lib/server/stored_commands.ts";
 import { joinRequest, type UserSession } from "../secured_cluster.ts";
 import * as objects from "./objects.ts";

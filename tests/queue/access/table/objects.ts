@@ -8,7 +8,7 @@ import * as protocol from "../../../../lib/queue/protocol/mod.ts";
 import {
   registerMethod,
   type RegistrationKind,
-} from "../../../../lib/queue/registrations/manager_methods.ts";
+} from "../../../../lib/queue/protocol/registrations/manager_methods.ts";
 import { joinOf, subscription } from "../../kafka/groups/fixture.ts";
 import type { UserSession } from "../secured_cluster.ts";
 

@@ -4,7 +4,7 @@
  * to its key if it is running, invisible, or waiting after a delivery.
  */
 
-import { mayBeReleased } from "../../../compat/work_groups/released_jobs.ts";
+import { mayBeReleased } from "../compat/released_jobs.ts";
 import { classesOf, classesOfQueues, type JobRange } from "../table/job_states.ts";
 import type { WorkTable } from "../table/work_table.ts";
 
