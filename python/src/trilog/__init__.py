@@ -1,7 +1,7 @@
 """Background jobs with results, steps and children, on a trilog cluster."""
 
 from ._client import AsyncClient, Client
-from ._errors import JobFailedError, PermanentError, Release, Retry, Suspended, TrilogError
+from ._errors import PermanentError, Release, Retry, Suspended, TrilogError
 from ._handle import AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle
 from ._job import AsyncJob, Job
 from ._logs import JobLogFilter
@@ -13,6 +13,7 @@ from ._records import (
     ChildOutcome,
     Counts,
     FailedAttempt,
+    JobFailedError,
     JobResult,
     JobStatus,
     Message,

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from ._options import Duration
-    from ._records import JobStatus
+from datetime import timedelta
+from typing import Any
 
 
 class TrilogError(Exception):
@@ -26,20 +23,6 @@ class TrilogError(Exception):
         return Exception.__new__, (type(self), *self.args), self.__dict__
 
 
-class JobFailedError(TrilogError):
-    """The error of `result` for a job that is dead, cancelled, expired or lost."""
-
-    def __init__(self, status: JobStatus[Any]) -> None:
-        reason = f"it is {status.state}"
-        if status.error is not None:
-            reason += f". Its last error was: {status.error.message}"
-        super().__init__("job_failed", f"Cannot get the result of job {status.address}: {reason}")
-        self.address = status.address
-        self.state = status.state
-        self.attempts = status.attempts
-        self.last_error = status.error
-
-
 class PermanentError(Exception):
     """A handler raises this error to make its job dead without any retry."""
 
@@ -47,7 +30,7 @@ class PermanentError(Exception):
 class Retry(Exception):
     """A handler raises this error to fail its attempt, and to choose the delay of the next."""
 
-    def __init__(self, reason: str = "", *, delay: Duration | None = None) -> None:
+    def __init__(self, reason: str = "", *, delay: float | timedelta | None = None) -> None:
         super().__init__(reason)
         self.delay = delay
 
@@ -55,7 +38,7 @@ class Retry(Exception):
 class Release(Exception):
     """A handler raises this error to return its job to the queue without counting the attempt."""
 
-    def __init__(self, *, delay: Duration | None = None) -> None:
+    def __init__(self, *, delay: float | timedelta | None = None) -> None:
         super().__init__()
         self.delay = delay
 

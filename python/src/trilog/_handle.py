@@ -8,10 +8,10 @@ from typing import Any, Generic
 
 from ._async_transport import AsyncTransport
 from ._definition import Definition, topic_exists
-from ._errors import JobFailedError, TrilogError, invalid
+from ._errors import TrilogError, invalid
 from ._json import convert
 from ._options import Duration, Fields, seconds_of
-from ._records import JobStatus, Output
+from ._records import JobFailedError, JobStatus, Output
 from ._requests import RESPONSE_TIMEOUT, Operation, Pause, Request, is_outage, request_id
 from ._transport import Transport
 

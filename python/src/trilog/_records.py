@@ -1,4 +1,4 @@
-"""The plain records that calls take and return."""
+"""The plain records that calls take and return, and the error that carries a job's status."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -7,7 +7,7 @@ from typing import Any, Generic, Literal
 
 from typing_extensions import TypeVar, Unpack
 
-from ._errors import invalid
+from ._errors import TrilogError, invalid
 from ._options import AddOptions, Fields, Priority, SendOptions
 
 Input = TypeVar("Input", default=Any)
@@ -62,6 +62,20 @@ class JobStatus(Generic[Result_co]):
     ready_at: datetime | None
     ended_at: datetime | None
     run_seconds: float | None
+
+
+class JobFailedError(TrilogError):
+    """The error of `result` for a job that is dead, cancelled, expired or lost."""
+
+    def __init__(self, status: JobStatus[Any]) -> None:
+        reason = f"it is {status.state}"
+        if status.error is not None:
+            reason += f". Its last error was: {status.error.message}"
+        super().__init__("job_failed", f"Cannot get the result of job {status.address}: {reason}")
+        self.address = status.address
+        self.state = status.state
+        self.attempts = status.attempts
+        self.last_error = status.error
 
 
 @dataclass(frozen=True)

@@ -3,8 +3,16 @@
 
 import { html, useState } from "./preact.js";
 import { readExactly, store } from "./store.js";
-import { Failure, formatInteger, formatTimestamp, linkTo, useResponse } from "./parts.js";
-import { Body, previewOf, RelativeTime } from "./job_card.js";
+import {
+  Body,
+  Failure,
+  formatInteger,
+  formatTimestamp,
+  linkTo,
+  previewOf,
+  RelativeTime,
+  useResponse,
+} from "./parts.js";
 import { printable } from "./job_text.js";
 import { groupPath } from "./queues.js";
 import { formatLength, timelineEntries } from "./timeline_entries.js";

@@ -3,8 +3,16 @@
 
 import { html, useEffect, useState } from "./preact.js";
 import { callApi, entriesOf, store } from "./store.js";
-import { bytes, Command, Failure, Note, useResponse, Waiting } from "./parts.js";
-import { Body, RelativeTime } from "./job_card.js";
+import {
+  Body,
+  bytes,
+  Command,
+  Failure,
+  Note,
+  RelativeTime,
+  useResponse,
+  Waiting,
+} from "./parts.js";
 import { Pages } from "./job_pages.js";
 import {
   cursorOf,

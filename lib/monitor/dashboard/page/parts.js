@@ -1,7 +1,15 @@
 // This module holds the formatters, small components and hooks that several views share.
 
-import { html, useEffect, useRef, useState } from "./preact.js";
+import { html, useEffect, useMemo, useRef, useState } from "./preact.js";
 import { callApi, store } from "./store.js";
+import { jsonTokens, printable } from "./job_text.js";
+
+const PREVIEW_CHARACTERS = 300;
+/** The part of a body that is shown until the user asks for all of it. */
+const INITIAL_CHARACTERS = 20_000;
+const MAX_HEX_BYTES = 1_024;
+const DELETED = "(retention or compaction has deleted the message)";
+const HIDDEN = "(reading the message needs the consume permission)";
 
 const integerFormat = new Intl.NumberFormat("en");
 const compactFormat = new Intl.NumberFormat("en", {
@@ -216,4 +224,67 @@ export function useResponse(path, everyMs = null, read = () => callApi(path), re
     };
   }, [path, everyMs, revision]);
   return state.path === path ? state : { answer: null, failure: null };
+}
+
+/** Shows a time relative to now, with the exact time as a tooltip. */
+export function RelativeTime({ time }) {
+  const atMs = Date.parse(time);
+  const aheadMs = atMs - Date.now() - store.offsetMs;
+  const text = aheadMs >= 1_000
+    ? `in ${duration(aheadMs)}`
+    : aheadMs < -172_800_000
+    ? `${duration(-aheadMs)} ago`
+    : ago(atMs);
+  return html`<time datetime=${time} title=${formatTimestamp(atMs)}>${text}</time>`;
+}
+
+/**
+ * Returns the `text` or the `base64` of a job's or a schedule's body, or the `absence` that
+ * explains why there is none.
+ */
+export function bodyOf({ message, message_base64: base64, message_hidden: isHidden, time }) {
+  if (time === null) return { absence: isHidden ? HIDDEN : DELETED };
+  return base64 === undefined ? { text: message } : { base64 };
+}
+
+export function previewOf({ text, base64, absence = DELETED }) {
+  if (typeof text === "string") return printable(text.slice(0, PREVIEW_CHARACTERS)) || "(empty)";
+  return typeof base64 === "string" ? `(${bytes(atob(base64).length)} of binary data)` : absence;
+}
+
+/** Shows text, as indented JSON if it is JSON, or bytes in hexadecimal. */
+export function Body({ text, base64, absence = DELETED, title = "Body" }) {
+  const [isRaw, setRaw] = useState(false);
+  const [showsAll, setShowsAll] = useState(false);
+  const isText = typeof text === "string";
+  const tokens = useMemo(() => isText ? jsonTokens(text) : null, [text]);
+  const isCut = isText && !showsAll && (tokens === null || isRaw) &&
+    text.length > INITIAL_CHARACTERS;
+  const content = useMemo(() => {
+    if (!isText) return typeof base64 === "string" ? hexOf(base64) : absence;
+    if (tokens === null || isRaw) {
+      return printable(isCut ? text.slice(0, INITIAL_CHARACTERS) : text);
+    }
+    return tokens.map(([kind, token]) =>
+      kind === "plain" ? token : html`<span class=${kind}>${printable(token)}</span>`
+    );
+  }, [text, base64, absence, isRaw, isCut]);
+  return html`
+    <div class="row"><h3>${title}</h3>
+      ${tokens !== null &&
+        html`<label class="small soft push"><input type="checkbox" checked=${isRaw}
+        onChange=${() => setRaw(!isRaw)} /> As sent</label>`}</div>
+    <pre class="body" tabindex="0">${content}</pre>
+    ${isCut &&
+      html`<button type="button" onClick=${() => setShowsAll(true)}>Show all ${
+        formatInteger(text.length)
+      } characters</button>`}
+  `;
+}
+
+function hexOf(base64) {
+  const raw = atob(base64);
+  const hex = [...raw.slice(0, MAX_HEX_BYTES)]
+    .map((character) => character.charCodeAt(0).toString(16).padStart(2, "0"));
+  return hex.join(" ") + (raw.length > MAX_HEX_BYTES ? ` … (${bytes(raw.length)})` : "");
 }

@@ -1,8 +1,8 @@
 // This module shows a finished job: its outcome, its durations, and its value or last error.
 
 import { html, useMemo } from "./preact.js";
-import { formatInteger, formatTimestamp } from "./parts.js";
-import { Attempt, Body, countAttempts, Facts, Identity, moment, previewOf } from "./job_card.js";
+import { Body, formatInteger, formatTimestamp, previewOf } from "./parts.js";
+import { Attempt, countAttempts, Facts, Identity, moment } from "./job_card.js";
 import { formatElapsed, textOf } from "./job_text.js";
 
 /** The outcomes of stored results. `meaning` is shown where a result has no value. */

@@ -2,9 +2,17 @@
 
 import { html } from "./preact.js";
 import { callApi } from "./store.js";
-import { Failure, Note, options, useResponse, Waiting } from "./parts.js";
+import {
+  bodyOf,
+  Failure,
+  Note,
+  options,
+  previewOf,
+  RelativeTime,
+  useResponse,
+  Waiting,
+} from "./parts.js";
 import { Dialog, Field } from "./dialog.js";
-import { bodyOf, previewOf, RelativeTime } from "./job_card.js";
 import { MessageFields, messageOf, PriorityField, TopicField } from "./job_forms.js";
 
 const POLL_INTERVAL_MS = 5_000;
