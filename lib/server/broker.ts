@@ -14,6 +14,7 @@ import { PartitionMachine } from "../queue/partition/machine.ts";
 import { describeEntry, MANAGERS_GROUP } from "./stored_commands.ts";
 import { requireKnownStoreState, storeHosting } from "./store_partition.ts";
 import { serveStore } from "./store_service.ts";
+import { serveHttpConsumers } from "../queue/registrations/broker_service.ts";
 
 /** The timeout for reading the state of the managers' log. */
 const VIEW_TIMEOUT_MS = 3_000;
@@ -39,6 +40,7 @@ export type KafkaSettings = Pick<KafkaHost, "autoCreatesTopics" | "logDirectory"
 export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
   const broker = Broker.start({ ...options, keyValueStore: storeHosting(options) });
   serveStore(broker, options.clock);
+  serveHttpConsumers(broker);
   const { mux, peers, host, directory } = broker.process;
   mux.register(
     new KafkaGateway({

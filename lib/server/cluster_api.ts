@@ -23,6 +23,7 @@ import { SqsService } from "../queue/sqs/service.ts";
 import { dashboardRoutes } from "../monitor/dashboard/mod.ts";
 import { clusterStorePageRoutes } from "../monitor/dashboard/store_page.ts";
 import { MANAGERS_GROUP } from "./stored_commands.ts";
+import { registrationHandlers } from "../queue/registrations/routes.ts";
 
 export interface ClusterApiOptions {
   readonly process: ServerProcess;
@@ -135,6 +136,7 @@ function newApi(
 ): HttpApi {
   const { process: { options: { clock, token }, directory }, access, operations } = options;
   return new HttpApi({
+    registrationHandlers,
     queue: client,
     managers,
     logger,

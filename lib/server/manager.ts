@@ -19,6 +19,7 @@ import { checkLinksMethod, metricsMethod, signingKeyMethod } from "../queue/prot
 import { Recorder } from "../monitor/dashboard/recorder.ts";
 import { BARRIER_QUERY } from "../queue/manager/leadership.ts";
 import { describeEntry, MANAGERS_GROUP } from "./stored_commands.ts";
+import { MANAGER_EXTENSIONS } from "./manager_extensions.ts";
 
 const SIZES = {
   /** A checkpoint is taken each time the log has grown by this much. */
@@ -94,7 +95,7 @@ export function startManager(
     levels: node.levels,
     homes: brokerClient,
   };
-  const manager = new Manager({ ...settings, ...dependencies });
+  const manager = new Manager({ ...settings, ...dependencies, extensions: MANAGER_EXTENSIONS });
   const keyTimer = copySigningKey(
     options,
     access,

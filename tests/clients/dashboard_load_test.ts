@@ -28,6 +28,7 @@ import { processorMs } from "../support/processor_time.ts";
 import { broker, cluster, partition } from "../queue/manager/status_fixture.ts";
 import { launch, openPage } from "./browser.ts";
 import { findChromium } from "../support/programs.ts";
+import { registrationHandlers } from "../../lib/queue/registrations/routes.ts";
 
 const PARTITIONS = 1_000;
 const OBSERVE_MS = 10_000;
@@ -75,6 +76,7 @@ async function serveDashboard() {
   const client = Client.unconnected({ bootstrap: ["m1:9001"], caller: new BusyCluster() });
   const common = { logger: silentLogger, clock: systemClock };
   const api = new HttpApi({
+    registrationHandlers,
     ...common,
     queue: client,
     managers: client.managers,

@@ -55,9 +55,11 @@ const LEVELS = [
   [LEVEL_4_RELEASE, FOURTH_LEVEL],
 ] as const;
 
-/** The modules that declare methods. Early releases have only the first one. */
+/** The modules that declare methods. Each release has only some of them. */
 const PROTOCOL_MODULES = [
   "protocol/mod.ts",
+  "registrations/broker_methods.ts",
+  "registrations/manager_methods.ts",
   "protocol/registrations/broker_methods.ts",
   "protocol/registrations/manager_methods.ts",
 ];

@@ -67,7 +67,11 @@ export async function httpLines(source: string): Promise<string[]> {
   const folders = ["lib/queue/http", "lib/http"].map((path) => join(source, path));
   const folder = folders.find((path) => existsSync(path))!;
   const { HttpApi } = await import(`${toFileUrl(join(folder, "api.ts"))}`);
-  const api = new HttpApi({ queue: anything, observation: anything, admission: anything });
+  // Releases up to 0.5.0 import these handlers themselves.
+  const registrations = join(source, "lib/queue/registrations/routes.ts");
+  const passedIn = existsSync(registrations) ? await import(`${toFileUrl(registrations)}`) : {};
+  const options = { queue: anything, observation: anything, admission: anything };
+  const api = new HttpApi({ ...options, ...passedIn });
   // Routes are indexed by path and then by method. Some releases keep them in a separate router.
   const byPath: Map<string, Map<string, Route>> = (api.router ?? api).routes;
   const routes = [...byPath.values()].flatMap((methods) => [...methods.values()]);

@@ -30,10 +30,8 @@ const RPC = "consensus/net/rpc.ts";
 
 /**
  * The folders and single files that each folder of lib may import, besides its own files. A file
- * belongs to the deepest folder that is named here.
- *
- * `queue/compat` and `queue/registrations` extend other folders of the queue, so those folders
- * and they import each other. No single file may import itself through others.
+ * belongs to the deepest folder that is named here. A folder may import only folders that are listed
+ * before it.
  */
 export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   "types": [],
@@ -53,21 +51,17 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   ],
   "consensus/embedded": ["base", "consensus/raft"],
   "queue/batch": ["base"],
-  "queue/protocol": ["base", "queue/compat/protocol"],
+  "queue/protocol": ["base"],
   "queue/access": ["base", "queue/protocol", "consensus/net/credentials.ts", RPC],
   "queue/partition": [
     "base",
     "queue/batch",
-    "queue/compat/partition",
     "queue/protocol/compat/released_refusals.ts",
     STATE_MACHINE,
   ],
   "queue/metadata": [
     "base",
     "queue/protocol",
-    "queue/compat/metadata",
-    "queue/protocol/compat/released_refusals.ts",
-    "queue/metadata/registrations.ts",
     STATE_MACHINE,
   ],
   "queue/client": [
@@ -90,12 +84,6 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "queue/partition",
     "queue/metadata",
     "queue/client",
-    "queue/compat/coordinator",
-    // Only `work_groups/coordinator.ts` needs it, to select the supply for the feature level.
-    "queue/coordinator/work_groups/compat/second_level_supply.ts",
-    // Only the recovery of key locks needs it.
-    "queue/coordinator/work_groups/compat/released_jobs.ts",
-    "queue/registrations",
     "consensus/multiraft",
     RPC,
   ],
@@ -108,8 +96,6 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "queue/partition",
     "queue/client",
     "queue/coordinator",
-    "queue/compat",
-    "queue/registrations",
     "consensus",
   ],
   "queue/manager": [
@@ -118,8 +104,6 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "queue/access",
     "queue/metadata",
     "queue/client",
-    "queue/compat/manager",
-    "queue/registrations",
     "consensus",
   ],
   "queue/http": [
@@ -127,7 +111,6 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "queue/protocol",
     "queue/access",
     "queue/client",
-    "queue/registrations",
     "consensus/net",
   ],
   "queue/sqs": [
@@ -149,8 +132,30 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "queue/broker",
     "consensus/net",
   ],
-  "queue/registrations": ["base", "consensus/net", "queue"],
-  "queue/compat": ["base", "consensus", "queue"],
+  // The assembly in `server` passes these two to the managers, the brokers and the HTTP API.
+  "queue/registrations": [
+    "base",
+    "consensus/net",
+    "queue/batch",
+    "queue/protocol",
+    "queue/access",
+    "queue/partition",
+    "queue/metadata",
+    "queue/client",
+    "queue/broker",
+    "queue/manager",
+    "queue/http",
+  ],
+  "queue/compat": [
+    "base",
+    RPC,
+    "queue/protocol",
+    "queue/access",
+    "queue/metadata",
+    "queue/client",
+    "queue/coordinator",
+    "queue/manager",
+  ],
   "monitor/web": [],
   "monitor/explain": ["base", "terminal", "queue/protocol", "queue/metadata/survivors.ts"],
   "monitor/dashboard": ["base", "consensus/node", "queue", "monitor/explain", "monitor/web"],
@@ -231,6 +236,24 @@ export function importsOf(file: SourceFile): string[] {
     .map(([, target]) => normalize(join(dirname(file.path), target)));
 }
 
+/**
+ * Returns the paths of the package's own modules that a Python file imports. Imports inside
+ * functions and those for the type checker count too.
+ */
+function pythonImportsOf(file: SourceFile, paths: ReadonlySet<string>): string[] {
+  const statement = /^[ \t]*from (\.+)([\w.]*) import (\([^)]*\)|.*)/gm;
+  const fileOf = (module: string) =>
+    [`${module}.py`, `${module}/__init__.py`].find((path) => paths.has(path));
+  return [...file.text.matchAll(statement)].flatMap(([, dots, name, imported]) => {
+    const module = join(file.path, "../".repeat(dots.length), name.replaceAll(".", "/"))
+      .replace(/\/$/, "");
+    const names = imported.replace(/#.*|\bas \w+/g, "").match(/\w+/g) ?? [];
+    return [
+      ...new Set(names.flatMap((name) => fileOf(`${module}/${name}`) ?? fileOf(module) ?? [])),
+    ];
+  });
+}
+
 export function isCode(file: SourceFile): boolean {
   return file.path.endsWith(".ts");
 }
@@ -265,7 +288,13 @@ function mayImport(from: string, target: string): boolean {
 
 /** Reports import cycles, because files in a cycle cannot be read in dependency order. */
 export function importCycles(files: readonly SourceFile[]): string[] {
-  const imports = new Map(files.filter(isCode).map((file) => [file.path, importsOf(file)]));
+  const paths = new Set(files.map(({ path }) => path));
+  const imports = new Map(
+    files.filter(({ path }) => /\.(ts|js|py)$/.test(path)).map((file) => [
+      file.path,
+      file.path.endsWith(".py") ? pythonImportsOf(file, paths) : importsOf(file),
+    ]),
+  );
   const done = new Set<string>();
   const circles: string[] = [];
   const visit = (path: string, way: readonly string[]) => {

@@ -116,7 +116,7 @@ function isMarkedPure(file: SourceFile): boolean {
  * purity.
  */
 const CHECKED_WITH_PURE =
-  /^lib\/(queue\/(metadata|partition|protocol|compat|coordinator|registrations|http\/message)|monitor\/explain|terminal\/(common_flags|width)|apps\/history)/;
+  /^lib\/(queue\/(metadata|partition|protocol|coordinator|http\/message)|monitor\/explain|terminal\/(common_flags|width)|apps\/history)/;
 
 /** Reports impure imports of pure files. Imports from a file's own folder must be pure too. */
 function pureImports(files: readonly SourceFile[]): string[] {
@@ -223,6 +223,8 @@ const RULES: readonly {
       "lib/base/x.ts": `import { a } from "../consensus/raft/types.ts";`,
       "lib/consensus/storage/x.ts": `import type {\n  A,\n} from "../raft/core.ts";`,
       "lib/queue/client/x.ts": `export * from "../../../tests/helper.ts";`,
+      "lib/queue/manager/x.ts": `import { a } from "../compat/manager/a.ts";`,
+      "lib/queue/http/x.ts": `import { a } from "../registrations/a.ts";`,
       "lib/terminal/x.ts": `const a = await import("../../cmd/atm.ts");`,
       "tests/e2e/x_test.ts": `import "../../lib/base/bytes.ts";`,
       "cmd/x.ts": `import { a } from "../tests/a.ts";`,
@@ -237,10 +239,17 @@ const RULES: readonly {
   {
     description: "no file imports itself through others",
     rule: importCycles,
-    bad: { "lib/base/x.ts": `import { a } from "./x.ts";` },
+    bad: {
+      "lib/base/x.ts": `import { a } from "./x.ts";`,
+      "lib/monitor/page/x.js": `import { a } from "./x.js";`,
+      "python/p/x.py": "if TYPE_CHECKING:\n    from .x import A",
+      "python/p/y.py": "from . import (\n    y,\n)",
+      "python/p/q/__init__.py": "from ..q import a",
+    },
     good: {
       "lib/base/x.ts": `import { a } from "./y.ts";`,
       "lib/base/y.ts": `import { a } from "./z.ts";`,
+      "python/p/x.py": "from .y import x\n# from .x import a",
     },
   },
   {
@@ -364,10 +373,10 @@ Deno.test(`the rule can fail: no function has more than ${MAX_FUNCTION_LINES} li
 function tree(): SourceFile[] {
   const files: SourceFile[] = [];
   const add = (path: string) => {
-    if (/\.(png|svg)$/.test(path)) return;
+    if (/\.(png|svg|pyc)$/.test(path)) return;
     files.push({ path: relative(ROOT, path), text: Deno.readTextFileSync(path) });
   };
-  const names = ["lib", "cmd", "tests", "tools", "docs", ".ci"];
+  const names = ["lib", "cmd", "tests", "tools", "docs", ".ci", "python/src"];
   for (const folder of names.map((name) => join(ROOT, name))) {
     if (!existsSync(folder)) continue;
     for (const entry of walkSync(folder, { includeDirs: false })) add(entry.path);
@@ -412,6 +421,18 @@ Deno.test("no layer may import from a higher top-level folder", () => {
   );
   assertEquals(upwards, []);
   assertEquals(Object.keys(LAYERS).filter((folder) => height(folder) < 0), []);
+});
+
+Deno.test("no folder may import from one that is listed after it", () => {
+  const folders = Object.keys(LAYERS);
+  const upwards = folders.flatMap((folder, height) =>
+    folders.slice(height + 1).filter((later) =>
+      LAYERS[folder].some((target) =>
+        `${later}/`.startsWith(`${target}/`) || target.startsWith(`${later}/`)
+      )
+    ).map((later) => `${folder} may import ${later}`)
+  );
+  assertEquals(upwards, []);
 });
 
 Deno.test("the program itself uses each of the six standard packages", () => {

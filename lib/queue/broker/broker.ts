@@ -55,11 +55,6 @@ import {
   surveyMethod,
   traceMethod,
 } from "../protocol/mod.ts";
-import {
-  consumerPositionMethod,
-  deleteConsumerMethod,
-  dequeueMethod,
-} from "../protocol/registrations/broker_methods.ts";
 import { serve } from "../protocol/calls.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import type { NodeInfo, ReplicaId } from "../../consensus/raft/types.ts";
@@ -72,7 +67,6 @@ import { UserOffers } from "./links/user_offers.ts";
 import { DeferredSyncs } from "../../consensus/storage/deferred_syncs.ts";
 import { JournaledDisk } from "../../consensus/storage/journaled_disk.ts";
 import { BrokerMetrics } from "./monitoring/broker_metrics.ts";
-import { consumerPosition, deleteConsumer, dequeue } from "../registrations/broker_service.ts";
 import { fetchForClient } from "./compat/contiguous_batches.ts";
 import { CoordinatorLink } from "./links/coordinator_link.ts";
 import { DiskSpace } from "./space/disk_space.ts";
@@ -465,17 +459,6 @@ export class Broker {
       this.metrics.recordFetch(response.batches);
       return response;
     });
-    this.handleOffsets(dequeueMethod, async (partition, request, committedOffsets) => {
-      const response = await this.metrics.recordDequeue(
-        dequeue(partition, request, committedOffsets),
-      );
-      const { offset } = response;
-      const consumer = `consumer ${request.consumer}`;
-      if (offset !== null) {
-        partition.trace.recordFetched(offset, offset + 1, consumer, "the HTTP API");
-      }
-      return response;
-    });
   }
 
   /**
@@ -574,8 +557,6 @@ export class Broker {
           handler(forwardedOffsets(this.committedOffsets, partition), request),
       );
     }
-    this.handleOffsets(consumerPositionMethod, consumerPosition);
-    this.handleOffsets(deleteConsumerMethod, deleteConsumer);
     this.handleOffsets(committedOffsetMethod, committedOffset);
   }
 
@@ -726,7 +707,8 @@ export class Broker {
     });
   }
 
-  private handleOffsets<Request extends PartitionRequest, Reply>(
+  /** Registers a handler that needs the `consume` permission and the committed offsets. */
+  handleOffsets<Request extends PartitionRequest, Reply>(
     method: Method<Request, Reply>,
     run: CommittedOffsetHandler<Method<Request, Reply>>,
   ): void {

@@ -115,7 +115,7 @@ const commandTypes = {
     raftGroupId: t.token,
     page: savedSharePartition,
   }),
-  /** Wraps a command of `consumer_groups/state/group_commands.ts` and returns its response. */
+  /** Wraps a command of `metadata/groups/group_commands.ts` and returns its response. */
   members: defineCommand(9, { command: t.binary }),
   /**
    * Records the partitions of the topics that groups consume. `partitions` is null if the topic

@@ -5,9 +5,6 @@
 
 import { limits } from "../../base/limits.ts";
 import type { KeyValueStore } from "../client/store/kv_types.ts";
-import { Registrations } from "../registrations/cache.ts";
-import { ConsumerRoutes } from "../registrations/consumer_routes.ts";
-import { producerHandlers } from "../registrations/producer_routes.ts";
 import { clusterHandlers } from "./cluster.ts";
 import type { Declaration, Declarations } from "./declaration.ts";
 import type { Exchange, Handlers, Queue, Route } from "./exchange.ts";
@@ -30,6 +27,8 @@ type DerivedOptions = "clock" | "newIdentity" | "routes";
 export interface HttpApiOptions extends Omit<HttpRouterOptions, DerivedOptions> {
   readonly queue: Queue & { readonly kv: KeyValueStore };
   readonly observation: Observation;
+  /** Creates the handlers for registered producers and consumers, which a higher layer has. */
+  readonly registrationHandlers: (queue: Queue) => Handlers<typeof SUBJECTS.registrations>;
 }
 
 type RouteFlags = Omit<Route, "method" | "path" | "run">;
@@ -73,7 +72,6 @@ const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
 export class HttpApi extends HttpRouter {
   constructor(options: HttpApiOptions) {
     const { queue, observation, admission: { access } } = options;
-    const registrations = new Registrations(queue);
     // The router handles the session routes itself.
     const handlers: Handlers<Omit<typeof ROUTES, "POST /session" | "DELETE /session">> = {
       ...topicHandlers(queue),
@@ -84,8 +82,7 @@ export class HttpApi extends HttpRouter {
       ...stepHandlers(queue),
       ...scheduleHandlers(queue),
       ...storeHandlers({ kv: queue.kv, clock: queue.clock, access }),
-      ...producerHandlers(queue, registrations),
-      ...new ConsumerRoutes(queue, registrations).handlers,
+      ...options.registrationHandlers(queue),
       ...clusterHandlers(queue),
       ...observationHandlers(queue, observation, () => this.counts.families()),
       ...descriptionHandlers(SUBJECTS),

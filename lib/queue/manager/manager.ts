@@ -37,8 +37,7 @@ import { type GatedContext, PermissionGate } from "./gate.ts";
 import { serveLevel } from "./cluster_level.ts";
 import { Leadership, type ManagerNode, type PermissionCheck, serveCommand } from "./leadership.ts";
 import { Liveness, type LivenessSettings } from "./liveness.ts";
-import { LevelOneGroups } from "../compat/manager/level_1_groups.ts";
-import { RegistrationUses, serveRegistrations } from "../registrations/manager_service.ts";
+import type { ManagerExtension } from "./extension.ts";
 import { serveRestores } from "./restore_service.ts";
 import { ReplicaMover, type ReplicaMoveSettings } from "./replica_mover.ts";
 import { UserService, type UserServiceOptions } from "./user_service.ts";
@@ -83,6 +82,8 @@ export interface ManagerOptions {
   readonly levels?: LevelService;
   /** The client for the coordinator partitions, which coordinate groups from feature level 2 on. */
   readonly homes?: CoordinatorAccess;
+  /** The services of higher layers that run inside this manager. */
+  readonly extensions: readonly ManagerExtension[];
 }
 
 const INITIALISE_INTERVAL_MS = 25;
@@ -94,10 +95,9 @@ export class Manager {
   private readonly liveness: Liveness;
   private readonly gate: PermissionGate;
   private readonly brokers: BrokerService;
-  private readonly groups: LevelOneGroups;
+  private readonly extensions: readonly ReturnType<ManagerExtension>[];
   private readonly maintenance: ReplicaMover;
   private readonly users: UserService;
-  private readonly registrationUses: RegistrationUses;
   private readonly defaultRetention: DefaultRetention;
   private readonly checkTimer: Timer;
   private readonly initialiseTimer: Timer;
@@ -121,16 +121,14 @@ export class Manager {
     });
     this.brokers = new BrokerService({ ...context, liveness: this.liveness });
     const coordinatorPartitions = options.homes ?? null;
-    this.groups = new LevelOneGroups(
-      { ...gatedContext, groupRetentionMs, homes: coordinatorPartitions },
-      responseThrottle,
+    this.extensions = options.extensions.map((start) =>
+      start({ ...gatedContext, groupRetentionMs, homes: coordinatorPartitions, responseThrottle })
     );
     this.maintenance = new ReplicaMover({
       ...context,
       settings: options.maintenance ?? NO_REPLICA_MOVES,
       sizeOf: (raftGroupId) => this.brokers.heartbeats.led(raftGroupId)?.sizeBytes ?? 0,
     });
-    this.registrationUses = new RegistrationUses(context);
     this.defaultRetention = new DefaultRetention(context, options.defaultRetentionMs ?? 0);
     this.views = new ClusterViews({
       ...context,
@@ -161,10 +159,9 @@ export class Manager {
     this.checkTimer.cancel();
     this.initialiseTimer.cancel();
     this.brokers.stop();
-    this.groups.stop();
+    for (const extension of this.extensions) extension.stop();
     this.users.stop();
     this.gate.stop();
-    this.registrationUses.stop();
   }
 
   private serveCommand<Fields, Reply>(
@@ -210,7 +207,6 @@ export class Manager {
       leadership.require("rebalance");
       return this.maintenance.rebalance(leadership.term!);
     });
-    serveRegistrations(rpc, machine, leadership, gate, this.registrationUses);
     serveManagerChanges(context);
     serveRestores(context);
     if (levels !== undefined) serveLevel(context, levels);

@@ -6,7 +6,7 @@
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { maxRecordBytes, recordsOf } from "../batch/batch_reader.ts";
 import { hasNoGaps, readableFrom } from "../broker/fetch/readable_offsets.ts";
-import type {
+import {
   consumerPositionMethod,
   deleteConsumerMethod,
   dequeueMethod,
@@ -15,6 +15,23 @@ import { batchAt } from "../broker/fetch/fetching.ts";
 import { deletedResponse, dequeueResponse } from "../partition/commands.ts";
 import type { CommittedOffsetHandler } from "../broker/links/committed_offsets.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
+import type { Broker } from "../broker/broker.ts";
+
+export function serveHttpConsumers(broker: Pick<Broker, "handleOffsets" | "metrics">): void {
+  broker.handleOffsets(dequeueMethod, async (partition, request, committedOffsets) => {
+    const response = await broker.metrics.recordDequeue(
+      dequeue(partition, request, committedOffsets),
+    );
+    const { offset } = response;
+    const consumer = `consumer ${request.consumer}`;
+    if (offset !== null) {
+      partition.trace.recordFetched(offset, offset + 1, consumer, "the HTTP API");
+    }
+    return response;
+  });
+  broker.handleOffsets(consumerPositionMethod, consumerPosition);
+  broker.handleOffsets(deleteConsumerMethod, deleteConsumer);
+}
 
 export const dequeue: CommittedOffsetHandler<typeof dequeueMethod> = async (
   partition,
@@ -40,7 +57,7 @@ export const dequeue: CommittedOffsetHandler<typeof dequeueMethod> = async (
   return { offset, value, skipped: hasNoGaps(partition) ? skipped : 0 };
 };
 
-export const consumerPosition: CommittedOffsetHandler<typeof consumerPositionMethod> = async (
+const consumerPosition: CommittedOffsetHandler<typeof consumerPositionMethod> = async (
   partition,
   { consumer },
   committedOffsets,
@@ -51,7 +68,7 @@ export const consumerPosition: CommittedOffsetHandler<typeof consumerPositionMet
   return { size, sequence: answeredRequests };
 };
 
-export const deleteConsumer: CommittedOffsetHandler<typeof deleteConsumerMethod> = async (
+const deleteConsumer: CommittedOffsetHandler<typeof deleteConsumerMethod> = async (
   partition,
   { consumer },
   committedOffsets,

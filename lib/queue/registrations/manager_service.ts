@@ -7,7 +7,6 @@
 import type { Timer } from "../../base/clock.ts";
 import { every } from "../../base/periodic.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
-import type { MetadataMachine } from "../metadata/machine.ts";
 import {
   recordUses,
   register,
@@ -24,10 +23,10 @@ import {
   unknownConsumersMethod,
   unregisterMethod,
 } from "../protocol/registrations/manager_methods.ts";
-import { type Handlers, serve } from "../protocol/calls.ts";
+import { serve } from "../protocol/calls.ts";
 import { isReservedTopic, reservedTopicError } from "../protocol/reserved_topics.ts";
-import type { PermissionGate } from "../manager/gate.ts";
-import { type Leadership, serveCommand, type ServiceContext } from "../manager/leadership.ts";
+import type { GatedContext } from "../manager/gate.ts";
+import { serveCommand, type ServiceContext } from "../manager/leadership.ts";
 
 interface Use {
   readonly kind: RegistrationKind;
@@ -38,7 +37,7 @@ interface Use {
  * Collects the ids of the registrations that have been used, and writes them to the managers' log
  * every 30 seconds. This protects them from eviction, which removes only unused registrations.
  */
-export class RegistrationUses {
+class RegistrationUses {
   private readonly uses = new Map<string, Use>();
   private readonly timer: Timer;
 
@@ -69,13 +68,9 @@ export class RegistrationUses {
   }
 }
 
-export function serveRegistrations(
-  rpc: Handlers<Call>,
-  machine: Pick<MetadataMachine, "state">,
-  leadership: Pick<Leadership, "run" | "barrier" | "awaitCurrentUsers">,
-  gate: Pick<PermissionGate, "require" | "requirePartitionCapacity">,
-  uses: Pick<RegistrationUses, "record">,
-): void {
+export function serveRegistrations(context: GatedContext): { stop(): void } {
+  const { rpc, machine, leadership, gate } = context;
+  const uses = new RegistrationUses(context);
   const authorize = (kind: RegistrationKind, topic: string, call: Call) =>
     gate.require(call, kind === "producer" ? "produce" : "consume", topic);
   const find = (kind: RegistrationKind, id: number) =>
@@ -131,4 +126,5 @@ export function serveRegistrations(
     uses.record(kind, id);
     return registrationView(machine.state, kind, id, topic);
   });
+  return uses;
 }

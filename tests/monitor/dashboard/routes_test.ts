@@ -10,12 +10,14 @@ import { Admission } from "../../../lib/queue/http/admission.ts";
 import { HttpApi } from "../../../lib/queue/http/api.ts";
 import type { HttpRequest } from "../../../lib/queue/http/message.ts";
 import { dashboardRoutes } from "../../../lib/monitor/dashboard/mod.ts";
+import { registrationHandlers } from "../../../lib/queue/registrations/routes.ts";
 
 function newApi(operations: boolean): HttpApi & Disposable {
   const client = Client.unconnected({ bootstrap: ["127.0.0.1:1"] });
   const clock = systemClock;
   const manager = { client, clock, logger: silentLogger, name: "m1" };
   const api = new HttpApi({
+    registrationHandlers,
     queue: client,
     managers: client.managers,
     logger: silentLogger,

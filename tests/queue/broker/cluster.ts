@@ -51,6 +51,7 @@ import { temporaryDirectory } from "../../support/surroundings.ts";
 import { FlowingTime } from "../../support/virtual_time.ts";
 import { groupOf, unlimited } from "../metadata/fixture.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
+import { serveHttpConsumers } from "../../../lib/queue/registrations/broker_service.ts";
 
 export const NAMES = ["b1", "b2", "b3"];
 /** The partition that most tests use. */
@@ -404,6 +405,7 @@ export class TestBrokers {
       retentionEveryMs: 50,
       offsetCleaningEveryMs: 50,
     });
+    serveHttpConsumers(broker);
     const running: Running = { broker, disk, fatal: null };
     this.running.set(name, running);
     return running;

@@ -16,6 +16,7 @@ import { alterTopicMethod } from "../../../lib/queue/protocol/mod.ts";
 import type { DeploymentOptions } from "../../../lib/verify/sim/deployment/options.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { FaultyQueue } from "./faulty_queue.ts";
+import { registrationHandlers } from "../../../lib/queue/registrations/routes.ts";
 
 export interface ApiResponse {
   readonly http: number;
@@ -78,6 +79,7 @@ export class Api {
   ) {
     const { access = new Access(true) } = options;
     this.api = new HttpApi({
+      registrationHandlers,
       queue,
       managers: queue.managers,
       observation: { ...observation, ...options.observation },

@@ -29,6 +29,7 @@ import type { NodeStatus } from "../../../lib/consensus/node/protocol.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { unlimited } from "../metadata/fixture.ts";
 import { InstantCoordinators } from "./instant_coordinators.ts";
+import { MANAGER_EXTENSIONS } from "../../../lib/server/manager_extensions.ts";
 
 export const second = 1000;
 const names = ["m1", "m2", "m3"];
@@ -90,6 +91,7 @@ export class Managers {
         logger: silentLogger,
         liveness,
         groupRetentionMs,
+        extensions: MANAGER_EXTENSIONS,
         ...(maintenance === undefined ? {} : { maintenance }),
         ...(this.coordinatorPartitions === null ? {} : { homes: this.coordinatorPartitions }),
       });

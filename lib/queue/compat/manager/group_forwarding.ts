@@ -13,10 +13,7 @@ import type { Call } from "../../../consensus/net/rpc.ts";
 import { principalName } from "../../access/access.ts";
 import { requesterOf } from "../../access/delegation.ts";
 import { callCoordinators } from "../../client/consumer/group_requests.ts";
-import {
-  type CoordinatorAccess,
-  coordinatorPartitionOf,
-} from "../../client/connection/coordinators.ts";
+import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
 import type {
   GroupContext,
   GroupLeadership,
@@ -40,14 +37,8 @@ import {
   reserveGenerationMethod,
 } from "../../protocol/mod.ts";
 import { requireLogin, serve } from "../../protocol/calls.ts";
-import type { GatedContext } from "../../manager/gate.ts";
+import type { ExtensionContext } from "../../manager/extension.ts";
 import { RESPONSE_MARGIN_MS } from "../../manager/leadership.ts";
-
-export interface GroupForwarderOptions extends GatedContext {
-  /** The client for the coordinator partitions, or null if this manager has none. */
-  readonly homes: CoordinatorAccess | null;
-  readonly groupRetentionMs: number;
-}
 
 /** The target size of one chunk of imported groups. A single group may take up to 1 MiB. */
 const CHUNK_BYTES = 256 * 1024;
@@ -61,7 +52,7 @@ const auditedCommands: ReadonlyMap<string, AnyCommand> = new Map<string, AnyComm
 ]);
 
 export class GroupForwarder {
-  constructor(private readonly options: GroupForwarderOptions) {
+  constructor(private readonly options: ExtensionContext) {
     const { rpc, groupRetentionMs: retentionMs } = options;
     serve(
       rpc,

@@ -7,18 +7,15 @@
 import { ResponseThrottle } from "../../../base/response_throttle.ts";
 import { NativeGroupCoordinator } from "../../coordinator/consumer_groups/native_group_coordinator.ts";
 import { ClassicGroupCoordinator } from "../../coordinator/consumer_groups/classic_group_coordinator.ts";
-import { GroupForwarder, type GroupForwarderOptions } from "./group_forwarding.ts";
+import type { ExtensionContext } from "../../manager/extension.ts";
+import { GroupForwarder } from "./group_forwarding.ts";
 
 export class LevelOneGroups {
   private readonly groups: NativeGroupCoordinator;
   private readonly kafkaGroups: ClassicGroupCoordinator;
 
-  /**
-   * `responseThrottle` is the throttle that limits the rate of the manager's expensive responses about the
-   * whole cluster.
-   */
-  constructor(options: GroupForwarderOptions, responseThrottle: ResponseThrottle) {
-    const { clock, gate, groupRetentionMs } = options;
+  constructor(options: ExtensionContext) {
+    const { clock, gate, groupRetentionMs, responseThrottle } = options;
     const context = new GroupForwarder(options).newContext();
     // Kafka groups have a separate throttle, so that new members do not wait behind status
     // requests.

@@ -1,0 +1,14 @@
+/** This module joins the routes of producers and consumers, which share one cache. */
+
+import type { HttpApiOptions } from "../http/api.ts";
+import { Registrations } from "./cache.ts";
+import { ConsumerRoutes } from "./consumer_routes.ts";
+import { producerHandlers } from "./producer_routes.ts";
+
+export const registrationHandlers: HttpApiOptions["registrationHandlers"] = (queue) => {
+  const registrations = new Registrations(queue);
+  return {
+    ...producerHandlers(queue, registrations),
+    ...new ConsumerRoutes(queue, registrations).handlers,
+  };
+};
