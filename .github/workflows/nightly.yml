@@ -22,7 +22,7 @@ jobs:
           - crashpoints
           - suites/kafka
           - suites/kafka-differential
-          - suites/sqs suites/localstack suites/openapi
+          - suites/sqs suites/localstack suites/openapi suites/relay
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:

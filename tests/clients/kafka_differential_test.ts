@@ -1,5 +1,5 @@
 /**
- * This test runs a sample of `deno task kafka:differential`, which compares trilog's responses with
+ * This test runs a sample of `deno task suite kafka-differential`, which compares trilog's responses with
  * those of a real Kafka.
  */
 

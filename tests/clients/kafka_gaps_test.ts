@@ -1,4 +1,4 @@
-/** This test runs the comparison of `deno task kafka:gaps`, without writing its table. */
+/** This test runs the comparison of `deno task suite kafka-gaps`, without writing its table. */
 
 import { assertEquals } from "@std/assert";
 import { withHarness } from "../e2e/harness.ts";

@@ -1,6 +1,6 @@
 /**
  * These tests run a sample of the crash points, disk errors and flipped bytes. `deno task
- * crashpoints` runs all of them.
+ * nightly crashpoints` runs all of them.
  */
 
 import { assert } from "@std/assert";

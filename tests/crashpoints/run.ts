@@ -1,8 +1,8 @@
 /**
- * This script implements `deno task crashpoints`, which takes several minutes. It crashes both
+ * This script implements `deno task nightly crashpoints`, which takes several minutes. It crashes both
  * scripts after every disk operation in every crash mode, injects every possible disk error
  * followed by a crash, and flips a bit in every byte of a small directory. It prints a table for
- * each of these and exits with 1 if data was lost. The arguments
+ * each of these and exits with 1 if data was lost. Its arguments
  * `"crash points"`, `"disk errors"` and `"flipped bytes"` select one table.
  */
 

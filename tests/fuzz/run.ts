@@ -1,5 +1,5 @@
 /**
- * This script implements `deno task fuzz`, which feeds many inputs to every decoder of socket or
+ * This script implements `deno task nightly fuzz`, which feeds many inputs to every decoder of socket or
  * file data.
  */
 

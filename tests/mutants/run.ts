@@ -1,5 +1,5 @@
 /**
- * This script (`deno task mutants`) applies one mutant at a time to a copy of the repository and
+ * This script (`deno task nightly mutants`) applies one mutant at a time to a copy of the repository and
  * searches for a test that kills it. It tries the mutant's test files, the mutant's seeds, the
  * other fast tests of its area, and finally default seeds of the simulator.
  *

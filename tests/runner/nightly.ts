@@ -11,6 +11,10 @@
  *     --shard 2/4     runs the second of four parts of the mutants
  *     --jobs N        uses N processes for mutants, seeds and sweeps
  *     --named         tries only the tests and the seeds that each mutant names
+ *
+ * A single search with a flag of its own script runs that script directly, and does not resume:
+ *
+ *     deno task nightly mutants --only=vote-before-sync
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -29,19 +33,43 @@ import { FULL_SWEEPS_VARIABLE } from "./sweeps.ts";
 const FOLDER = join(ROOT, "dist", "tests", "nightly");
 const DAY_MS = 86_400_000;
 
-/** `sim:night` runs this many seeds of a bare Raft group, and one in fifty of a deployment. */
+/** The part `seeds` runs this many seeds of a bare Raft group, and one in fifty of a deployment. */
 const SEEDS = 2_000;
 const DEPLOYMENT_SEEDS = SEEDS / 50;
 /** The seeds of deployments stay above those of CI and below the dense ones. */
 const FIRST_DEPLOYMENT_SEED = 10_001;
 /** This is more than the mix runs in an hour. */
 const MIX_SEEDS = 100_000;
+const CRASH_POINTS = "tests/crashpoints/run.ts";
 const JOB_MODEL = "tests/queue/job_model/sweep.ts";
 const JOB_MODEL_SEEDS = 100;
 
+/** The scripts of the searches that have flags of their own. */
+const SEARCHES = {
+  "mutants": "tests/mutants/run.ts",
+  "seeds": "tests/verify/sim/night.ts",
+  "seeds/year": "tests/verify/year/run.ts",
+  "fuzz": "tests/fuzz/run.ts",
+} as const;
+const FLAGS = { string: ["seed", "shard", "jobs"], boolean: ["list", "restart", "named"] } as const;
+
+const run = (script: string) => ["run", "--quiet", "-A", "--no-check", script];
+
+function isFlagOfSearch(word: string): boolean {
+  const name = /^--([^=]+)/.exec(word)?.[1];
+  return name !== undefined && !Object.values(FLAGS).flat().some((own) => own === name);
+}
+
+const [search, ...searchWords] = Deno.args;
+if (Object.hasOwn(SEARCHES, search) && searchWords.some(isFlagOfSearch)) {
+  // Ctrl-C reaches the search too, which may still print its results.
+  Deno.addSignalListener("SIGINT", () => {});
+  const args = [...run(SEARCHES[search as keyof typeof SEARCHES]), ...searchWords];
+  Deno.exit((await new Deno.Command(Deno.execPath(), { args, cwd: ROOT }).spawn().status).code);
+}
+
 const options = parseArgs(Deno.args, {
-  string: ["seed", "shard", "jobs"],
-  boolean: ["list", "restart", "named"],
+  ...FLAGS,
   unknown: (word) =>
     !word.startsWith("-") || refuse(`${word} is unknown; see tests/runner/nightly.ts`),
 });
@@ -58,7 +86,8 @@ function stepsOf(seed: number): [name: string, words: string[]][] {
   const jobModel = ["run", "-A", "--no-check", JOB_MODEL, seed * JOB_MODEL_SEEDS, JOB_MODEL_SEEDS];
   const steps: Record<string, readonly (string | number)[]> = {
     [shard.count === 1 ? "mutants" : `mutants/${shard.index + 1}-of-${shard.count}`]: [
-      ...["task", "mutants", "--jobs", jobs, "--shard", `${shard.index + 1}/${shard.count}`],
+      ...run(SEARCHES.mutants),
+...["--jobs", jobs, "--shard", `${shard.index + 1}/${shard.count}`],
       ...["--progress", join(FOLDER, "mutants.txt"), ...options.named ? ["--named"] : []],
     ],
     ...Object.fromEntries(
@@ -68,7 +97,7 @@ function stepsOf(seed: number): [name: string, words: string[]][] {
             seed * DEPLOYMENT_SEEDS % (DENSE_FROM - 2 * FIRST_DEPLOYMENT_SEED)
           : DENSE_FROM + seed % 1_000_000 * SEEDS;
         const words = ["--systems", system, "--from", from, "--seeds", SEEDS, "--cores", jobs];
-        return [`seeds/${system}`, ["task", "sim:night", ...words]];
+        return [`seeds/${system}`, [...run(SEARCHES.seeds), ...words]];
       }),
     ),
     "seeds/mix": [
@@ -79,19 +108,20 @@ function stepsOf(seed: number): [name: string, words: string[]][] {
     "seeds/sqs-jobs": [...jobModel, "--sqs"],
     "seeds/early-jobs": [...jobModel, "--early"],
     "seeds/scenarios": ["task", "scenarios", "--seed", seed],
-    "seeds/year": ["task", "year", "--seed", seed],
+    "seeds/year": [...run(SEARCHES["seeds/year"]), "--seed", seed],
     "sweeps": ["run", "-A", "--no-check", "tests/runner/run.ts", "--jobs", jobs, ...sweepFiles()],
-    "crashpoints/crashes": ["task", "crashpoints", "crash points"],
-    "crashpoints/disk-errors": ["task", "crashpoints", "disk errors"],
-    "crashpoints/flipped-bytes": ["task", "crashpoints", "flipped bytes"],
-    "fuzz": ["task", "fuzz", "--seed", seed],
+    "crashpoints/crashes": [...run(CRASH_POINTS), "crash points"],
+    "crashpoints/disk-errors": [...run(CRASH_POINTS), "disk errors"],
+    "crashpoints/flipped-bytes": [...run(CRASH_POINTS), "flipped bytes"],
+    "fuzz": [...run(SEARCHES.fuzz), "--seed", seed],
     "upgrade": ["task", "upgrade"],
-    "suites/kafka": ["task", "kafka"],
-    "suites/kafka-differential": ["task", "kafka:differential"],
-    "suites/sqs": ["task", "sqs"],
-    "suites/localstack": ["task", "sqs:localstack"],
-    "suites/openapi": ["task", "openapi"],
-    "python-install": ["task", "python:install"],
+    "suites/kafka": ["task", "suite", "kafka"],
+    "suites/kafka-differential": ["task", "suite", "kafka-differential"],
+    "suites/sqs": ["task", "suite", "sqs"],
+    "suites/localstack": ["task", "suite", "localstack"],
+    "suites/openapi": ["task", "suite", "openapi"],
+    "suites/relay": ["task", "suite", "relay"],
+    "python-install": ["task", "suite", "python-install"],
   };
   return Object.entries(steps).map(([name, words]) => [name, words.map(String)]);
 }

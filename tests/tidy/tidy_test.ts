@@ -7,6 +7,8 @@
 import { assertEquals } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
 import { join, relative } from "@std/path";
+import configuration from "../../deno.json" with { type: "json" };
+import { BENCHMARKS, type Scripts, SUITES } from "../../tools/tasks/scripts.ts";
 import tidy, { MAX_FUNCTION_LINES } from "./function_length.ts";
 import {
   importCycles,
@@ -205,6 +207,18 @@ function foreignPrograms(files: readonly SourceFile[]): string[] {
   );
 }
 
+/** Reports a `deno task` that names no task of deno.json, or no benchmark or suite. */
+function knownTasks(files: readonly SourceFile[]): string[] {
+  const named: Readonly<Record<string, Scripts>> = { bench: BENCHMARKS, suite: SUITES };
+  return files.filter(({ path }) => !/^tests\/releases\/[0-9a-f]{7,8}\//.test(path))
+    .flatMap(({ path, text }) =>
+      [...text.matchAll(/\bdeno(?:@[\d.]+)?\s+task\s+([a-z][\w:]*)(?: ([a-z][\w-]*))?/g)]
+        .filter(([, task, name]) =>
+          !(task in configuration.tasks) || name && task in named && !(name in named[task])
+        ).map(([command]) => `${path} names an unknown task: ${command}`)
+    );
+}
+
 /** File contents by path. */
 type Samples = Readonly<Record<string, string>>;
 
@@ -328,6 +342,12 @@ const RULES: readonly {
     rule: commandsOnlyDeclare,
     bad: { "cmd/x.ts": "for (const line of lines) print(line);" },
     good: { "cmd/x.ts": `const help = "waits for (at most) a minute";` },
+  },
+  {
+    description: "every task that is mentioned exists",
+    rule: knownTasks,
+    bad: { "a.md": "deno " + "task bench:tls", "b.md": "deno " + "task suite tls" },
+    good: { "a.md": "deno task bench tls, deno task bench --list or deno task suite NAME" },
   },
   {
     description: "every command is in the table of main.ts",

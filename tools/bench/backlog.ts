@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench:backlog`) measures throughput and memory while a partition grows
+ * This benchmark (`deno task bench backlog`) measures throughput and memory while a partition grows
  * to 10 GB, and then while a consumer reads the whole backlog and the producer continues. It writes
  * a table in docs/figures/capacity.md. It takes several minutes and needs 35 GB of disk space.
  */

@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench:compaction`) fills a partition on three servers, turns on
+ * This benchmark (`deno task bench compaction`) fills a partition on three servers, turns on
  * compaction, and measures its first round and the latency of a producer meanwhile. It writes a
  * table in docs/figures/capacity.md.
  *

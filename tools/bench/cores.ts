@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench:cores`) runs the same load alternately on a server with one
+ * This benchmark (`deno task bench cores`) runs the same load alternately on a server with one
  * broker process and on a server with two. It writes a table in docs/figures/capacity.md and takes
  * a minute.
  */

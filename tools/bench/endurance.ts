@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench:endurance`) measures the memory of each process during ten
+ * This benchmark (`deno task bench endurance`) measures the memory of each process during ten
  * minutes of full load, the cost of many idle partitions, and the time to serve a large data set
  * again after crashes and disk losses. It writes two tables in docs/figures/capacity.md. It takes
  * 15 minutes and needs 10 GB of disk space.

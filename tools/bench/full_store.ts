@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench:store`) fills the key-value store of three `trilog server`
+ * This benchmark (`deno task bench store`) fills the key-value store of three `trilog server`
  * processes, and overwrites it until every replica has written checkpoints of the full store.
  * Meanwhile a producer sends to a topic. The benchmark counts the elections in the queue's
  * partitions, writes a table in docs/figures/capacity.md, and takes about a minute.

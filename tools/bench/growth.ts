@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench:growth`) measures how throughput, latency and CPU time per
+ * This benchmark (`deno task bench growth`) measures how throughput, latency and CPU time per
  * message change with the load and the cluster size. It writes a table in docs/figures/capacity.md
  * and takes several minutes on an idle machine.
  */

@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench:job-memory`) measures the memory of three servers, a worker and
+ * This benchmark (`deno task bench job-memory`) measures the memory of three servers, a worker and
  * a producer during a steady rate of jobs, of which some are retried and some die, while workers
  * are killed. It writes a table in docs/figures/capacity.md after each sample, and checks at the
  * end that every job has finished or died.

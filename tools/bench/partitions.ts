@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench:partitions`) measures what thousands of partitions cost three
+ * This benchmark (`deno task bench partitions`) measures what thousands of partitions cost three
  * brokers on this machine. It creates the partitions, leaves them idle, adds more, and restarts all
  * brokers after killing them. It counts elections by the terms of the Raft groups. With the default
  * numbers it writes a table in docs/figures/capacity.md.

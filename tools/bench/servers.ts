@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench:servers`) compares one and three `trilog server` processes with
+ * This benchmark (`deno task bench servers`) compares one and three `trilog server` processes with
  * a cluster of three managers and three brokers. All run on this machine at the same time. It
  * writes a table in docs/figures/capacity.md and takes three minutes.
  *

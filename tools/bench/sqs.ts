@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench:sqs`) measures the SQS API of three `trilog server` processes
+ * This benchmark (`deno task bench sqs`) measures the SQS API of three `trilog server` processes
  * beside one ElasticMQ, and the cost of idle long polls. It runs in a network namespace that has
  * only loopback, and writes a table in docs/figures.md unless one of the last four flags is given.
  *

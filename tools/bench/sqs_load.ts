@@ -1,5 +1,5 @@
 /**
- * This module generates the loads of `deno task bench:sqs`. It sends unsigned requests of the JSON
+ * This module generates the loads of `deno task bench sqs`. It sends unsigned requests of the JSON
  * dialect with `fetch`, because an SDK would use more processor time than the servers.
  */
 

@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench:tls`) runs the same loads alternately on three servers with TLS
+ * This benchmark (`deno task bench tls`) runs the same loads alternately on three servers with TLS
  * and on three without. It writes a table in docs/figures/capacity.md and takes two minutes.
  */
 

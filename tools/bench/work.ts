@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench:work`) runs the same jobs on three trilog servers, on three
+ * This benchmark (`deno task bench work`) runs the same jobs on three trilog servers, on three
  * RabbitMQ nodes, and on BullMQ with a Redis that syncs every write and with one at its defaults.
  * It then measures a backlog of a million jobs, a million that are due at random times, jobs whose
  * results are kept, a full table of results, and idle queues. It writes tables in the manual, unless

@@ -1,5 +1,5 @@
 /**
- * This script (`deno task docs:peers`) runs the programs for BullMQ and Celery that the manual shows
+ * This script (`deno task suite peers`) runs the programs for BullMQ and Celery that the manual shows
  * beside trilog's. It needs `redis-server` on the PATH, which it starts on a free port.
  */
 

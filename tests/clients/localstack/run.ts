@@ -1,11 +1,11 @@
 /**
- * This script (`deno task sqs:localstack`) runs those of LocalStack's SQS tests that were validated
+ * This script (`deno task suite localstack`) runs those of LocalStack's SQS tests that were validated
  * against Amazon, and writes the result into docs/sqs.md. It needs Linux, git and Python 3.10 or
  * later. The tests and their server run in a network namespace that has only loopback, so that the
  * SDK cannot reach Amazon or a metadata address.
  *
- *     deno task sqs:localstack           runs all tests (three minutes)
- *     deno task sqs:localstack FILTER    runs those that pytest's `-k` selects, and writes nothing
+ *     deno task suite localstack           runs all tests (three minutes)
+ *     deno task suite localstack FILTER    runs those that pytest's `-k` selects, and writes nothing
  *
  * The suite is kept in ~/.cache/trilog-localstack. LOCALSTACK_REPOSITORY may name a mirror of it.
  */

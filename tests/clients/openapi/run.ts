@@ -1,11 +1,11 @@
 /**
- * This script (`deno task openapi`) checks `/openapi.json` with other people's tools, against a
+ * This script (`deno task suite openapi`) checks `/openapi.json` with other people's tools, against a
  * server that it starts on this machine. It needs Python 3.10 or later with the `venv` module.
  *
- *     deno task openapi                 runs all steps
- *     deno task openapi install         only installs the tools, in ~/.cache/trilog-openapi
- *     deno task openapi client          runs a producer and a worker from a generated Python client
- *     deno task openapi schemathesis    sends generated requests, and checks the responses
+ *     deno task suite openapi                 runs all steps
+ *     deno task suite openapi install         only installs the tools, in ~/.cache/trilog-openapi
+ *     deno task suite openapi client          runs a producer and a worker from a generated Python client
+ *     deno task suite openapi schemathesis    sends generated requests, and checks the responses
  *
  * Further arguments go to schemathesis, for example `--seed 7 --max-time 600` (in seconds).
  */

@@ -1,5 +1,5 @@
 /**
- * This script (`deno task python:install`) installs the Python package as docs/jobs/python.md says,
+ * This script (`deno task suite python-install`) installs the Python package as docs/jobs/python.md says,
  * from a wheel and from the git URL of this repository's last commit. Each goes into a new
  * environment without Pydantic, which then runs a job. It also installs what docs/example/README.md needs.
  */

@@ -1,6 +1,6 @@
 /**
  * These tests compare docs/sqs.md with what a server answers, and docs/sqs-frameworks.md with the
- * programs that `deno task sqs` runs.
+ * programs that `deno task suite sqs` runs.
  */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";

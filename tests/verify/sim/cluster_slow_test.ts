@@ -1,4 +1,4 @@
-/** These tests simulate whole deployments. `deno task sim:night` runs more seeds. */
+/** These tests simulate whole deployments. `deno task nightly seeds` runs more seeds. */
 
 import { assert } from "@std/assert";
 import { cleanSweep, seedsFrom } from "./clean_run.ts";

@@ -1,5 +1,5 @@
 /**
- * This script implements `deno task sim:night [--seeds N] [--from N] [--cores N] [--systems
+ * This script implements `deno task nightly seeds [--seeds N] [--from N] [--cores N] [--systems
  * atm,kv,queue,cluster,servers] [--minutes N]`. It runs many seeds of every system in parallel
  * processes, and prints a failing seed immediately. `--minutes` or Ctrl-C ends a run early.
  */

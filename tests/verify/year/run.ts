@@ -1,5 +1,5 @@
 /**
- * This script (`deno task year`) simulates a year of a cluster, and prints its memory and disk usage
+ * This script (`deno task nightly seeds/year`) simulates a year of a cluster, and prints its memory and disk usage
  * month by month. It fails if they grow or if a guarantee is broken. README.md describes the method.
  *
  *     --seed N        selects the due times, the delays of the network and the victims of troubles

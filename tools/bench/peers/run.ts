@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench:peers`) compares trilog with a minimal replicator, Kafka, NATS
+ * This benchmark (`deno task bench peers`) compares trilog with a minimal replicator, Kafka, NATS
  * JetStream, RabbitMQ and etcd. Each system runs as three nodes on this machine, and the systems
  * are measured alternately. Systems that are not installed are reported and skipped. The measured
  * rows are written to docs/figures.md and its chart after each load. A failure costs only its own

@@ -1,4 +1,4 @@
-"""The trivial job of `deno task bench:python`, for trilog and for Celery.
+"""The trivial job of `deno task bench python`, for trilog and for Celery.
 
 As a script, it adds as many jobs as the variable COUNT says. A worker prints the jobs per second
 between its first and its last job.

@@ -1,5 +1,5 @@
 /**
- * This script (`deno task bench:python`) compares one Python worker with one of Celery on Redis. It
+ * This script (`deno task bench python`) compares one Python worker with one of Celery on Redis. It
  * needs `redis-server`, and installs Celery in ~/.cache. `--jobs N` sets the jobs of each of
  * Celery's rounds, and prints the table instead of writing it.
  */

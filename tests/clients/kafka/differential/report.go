@@ -73,7 +73,7 @@ func (r *Report) fail(run *Run, title, details string) {
 		r.failures[index].count++
 		return
 	}
-	repeat := fmt.Sprintf("repeat: deno task kafka:differential --only %s --seed %d", run.scenario.Name, run.seed)
+	repeat := fmt.Sprintf("repeat: deno task suite kafka-differential --only %s --seed %d", run.scenario.Name, run.seed)
 	r.failures = append(r.failures, &failure{title, details + "\n" + repeat, 1})
 }
 

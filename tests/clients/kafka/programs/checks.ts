@@ -1,6 +1,6 @@
 /**
  * These tests run third-party programs on a cluster in which a broker is killed with SIGKILL. Only
- * `deno task kafka` runs them.
+ * `deno task suite kafka` runs them.
  */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";

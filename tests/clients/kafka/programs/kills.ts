@@ -1,7 +1,7 @@
 /**
  * These tests run stream processing frameworks in their exactly-once modes. Messages flow
  * continuously while one broker after another is killed with SIGKILL and restarted. Only `deno task
- * kafka` runs them.
+ * suite kafka` runs them.
  */
 
 import { assert, assertEquals } from "@std/assert";

@@ -1,6 +1,6 @@
 /**
  * This test moves a topic and a group from a real Kafka. It takes its commands and MirrorMaker's
- * configuration from docs/moving-from-kafka.md. Only `deno task kafka` runs it.
+ * configuration from docs/moving-from-kafka.md. Only `deno task suite kafka` runs it.
  */
 
 import { assert, assertEquals } from "@std/assert";

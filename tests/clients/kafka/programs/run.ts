@@ -3,8 +3,8 @@
  * table in docs/kafka.md. If a program is unavailable, it is reported and its row is left
  * unchanged.
  *
- *     deno task kafka                    all rows
- *     deno task kafka spring franz-go    only these rows
+ *     deno task suite kafka                    all rows
+ *     deno task suite kafka spring franz-go    only these rows
  */
 
 import { join } from "@std/path";
@@ -100,7 +100,7 @@ async function write(title: string, text: string): Promise<void> {
 }
 
 if (Deno.args.some((name) => !Object.hasOwn(rows, name))) {
-  console.error(`usage: deno task kafka [ROW...], of ${Object.keys(rows).join(", ")}`);
+  console.error(`usage: deno task suite kafka [ROW...], of ${Object.keys(rows).join(", ")}`);
   Deno.exit(2);
 }
 await binary();

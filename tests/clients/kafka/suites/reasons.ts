@@ -56,7 +56,7 @@ const excuses: Readonly<Record<string, readonly Excuse[]>> = {
     cases: ["TestClientJoinGroup"],
   }, {
     reason: "It needs segments of 200 bytes. The smallest have 1 MiB, as in Kafka 4. " +
-      "`deno task kafka:gaps` has kafka-go read compacted partitions.",
+      "`deno task suite kafka-gaps` has kafka-go read compacted partitions.",
     symptom: /reader_test\.go:1857: context deadline exceeded/,
     cases: ["TestReaderReadCompactedMessage"],
   }, {
