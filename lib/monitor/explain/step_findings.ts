@@ -23,7 +23,7 @@ export function explainSteps(
     .flatMap((rule) => rule(report) ?? [])
     .map(({ code, text, fact, advice, args }) => ({
       ...codeAndLevel(code),
-      ...{ subject: group, text, advice, ageMs },
+      subject: group, text, advice, ageMs,
       queue: { group, label: STEP_FINDINGS[code].label },
       fact: `its coordinator, ${server}, ${fact}`,
       command: command(args),

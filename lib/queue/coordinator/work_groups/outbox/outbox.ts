@@ -140,7 +140,7 @@ export class Outbox {
     for (const [message, partition] of routed) {
       const raftGroupId = raftGroupIds[partition];
       this.queues.getOrInsertComputed(raftGroupId, () => ({
-        ...{ target: { topic, partition, raftGroupId }, number: 0, batchLength: 0, messages: [] },
+        target: { topic, partition, raftGroupId }, number: 0, batchLength: 0, messages: [],
       })).messages.push(message);
     }
     for (const raftGroupId of raftGroupIds) {

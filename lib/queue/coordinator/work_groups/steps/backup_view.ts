@@ -28,7 +28,7 @@ interface Frozen extends Pick<ViewPage, "groups" | "messages" | "notices"> {
 }
 
 const EMPTY: ViewPage = {
-  ...{ groups: [], jobs: [], records: [], messages: [], notices: [] },
+  groups: [], jobs: [], records: [], messages: [], notices: [],
   isLast: false,
 };
 /** A page has at most this many groups. */
