@@ -487,7 +487,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Group {{ $labels.group }} has filled the outbox"
+          summary: "Group {{ $labels.group }} has filled its coordinator's outbox"
           description: >-
             A group gets no deliveries until the messages of its jobs are sent. `trilog explain
             GROUP` names the receiver that does not accept them.

@@ -26,8 +26,14 @@ const ZONE =
 const ZONE_AFTER_DATE = /(?<=\d) *(?:Z|UTC?|GMT)$/i;
 /** The North American zones that RFC 5322 defines, in hours east of UTC. */
 const ZONE_HOURS: Readonly<Record<string, number>> = {
-  EST: -5, CST: -6, MST: -7, PST: -8,
-  EDT: -4, CDT: -5, MDT: -6, PDT: -7,
+  EST: -5,
+  CST: -6,
+  MST: -7,
+  PST: -8,
+  EDT: -4,
+  CDT: -5,
+  MDT: -6,
+  PDT: -7,
 };
 
 /** The unambiguous date formats, in which the year comes first or the month is given by name. */

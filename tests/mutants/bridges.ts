@@ -3,7 +3,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const RELAY = "tests/queue/relay/relay_test.ts";
-const MOVER = "lib/queue/client/relay/outbox_mover.ts";
+const MOVER = "lib/queue/client/relay/row_mover.ts";
 
 export const bridgeMutants: readonly Mutant[] = [
   {

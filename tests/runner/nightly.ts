@@ -87,7 +87,7 @@ function stepsOf(seed: number): [name: string, words: string[]][] {
   const steps: Record<string, readonly (string | number)[]> = {
     [shard.count === 1 ? "mutants" : `mutants/${shard.index + 1}-of-${shard.count}`]: [
       ...run(SEARCHES.mutants),
-...["--jobs", jobs, "--shard", `${shard.index + 1}/${shard.count}`],
+      ...["--jobs", jobs, "--shard", `${shard.index + 1}/${shard.count}`],
       ...["--progress", join(FOLDER, "mutants.txt"), ...options.named ? ["--named"] : []],
     ],
     ...Object.fromEntries(

@@ -178,7 +178,7 @@ const JOB_GRAPHS: readonly Panel[] = [
     queries: { "{{group}}": `max by (group) (${gauge("trilog_jobs_records_used_ratio", GROUP)})` },
   },
   {
-    title: "Outbox",
+    title: "Coordinator's outbox",
     description: "The messages, children and outcomes of jobs that are not sent yet.",
     unit: "bytes",
     queries: { "{{group}}": `max by (group) (${gauge("trilog_jobs_outbox_bytes", GROUP)})` },

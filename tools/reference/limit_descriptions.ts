@@ -288,8 +288,8 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
 }, {
   title: "Jobs with steps",
   introduction: "A job's record holds its steps, waits, signals and the outcomes of its children " +
-    "until the job finishes. The outbox holds the messages of jobs until they are sent. Neither is " +
-    "ever evicted, and `trilog explain` reports a group that is held back.",
+    "until the job finishes. The coordinator's outbox holds the messages of jobs until they are " +
+    "sent. Neither is ever evicted, and `trilog explain` reports a group that is held back.",
   rows: [
     [
       "Name of a step or a signal",
@@ -324,7 +324,7 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "yet are refused with `storage_full`.",
     ],
     [
-      "Outbox of one internal partition",
+      "Outbox of one coordinator",
       size(DEFAULT_LIMITS.outboxBytes),
       "The groups that fill it get no deliveries until their messages are sent. With a topic of outcomes, the cancellation of several jobs waits too.",
     ],

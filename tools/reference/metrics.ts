@@ -56,7 +56,7 @@ const SECTIONS: Readonly<Record<Subject, readonly [title: string, ...text: strin
     "group has not read yet. The `limit` is `time` or `bytes`. The totals survive restarts, and start again when",
     `the group is reset. A broker reports at most ${groupedNumber(MAX_QUEUES)} pairs of a group`,
     "and a topic, and prefers those that need attention.",
-    "Only groups with steps have the metrics of records and of the outbox.",
+    "Only groups with steps have the metrics of records and of the coordinator's outbox.",
   ],
   workGroups: [
     "Work groups",

@@ -17,19 +17,19 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/run.ts",
     needsBinary: true,
     description: "measure the client library's table of docs/figures/capacity.md on this machine " +
-"(--rounds N)",
+      "(--rounds N)",
   },
   "endurance": {
     script: "tools/bench/endurance.ts",
     needsBinary: true,
     description: "measure memory during ten minutes of full load, the cost of idle partitions, " +
-"and restarts with large data sets",
+      "and restarts with large data sets",
   },
   "backlog": {
     script: "tools/bench/backlog.ts",
     needsBinary: true,
     description: "measure throughput and memory while 10 GB are written, and then read while the " +
-"producer continues; needs 35 GB of disk",
+      "producer continues; needs 35 GB of disk",
   },
   "cores": {
     script: "tools/bench/cores.ts",
@@ -40,76 +40,76 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/servers.ts",
     needsBinary: true,
     description: "compare one and three `trilog server` processes with separate managers and " +
-"brokers; writes a table of docs/figures/capacity.md",
+      "brokers; writes a table of docs/figures/capacity.md",
   },
   "tls": {
     script: "tools/bench/tls.ts",
     needsBinary: true,
     description: "compare three servers with TLS to three without; writes a table of " +
-"docs/figures/capacity.md",
+      "docs/figures/capacity.md",
   },
   "work": {
     script: "tools/bench/work.ts",
     needsBinary: true,
     description: "measure a work group's throughput and latency, and a backlog of a million " +
-"jobs; writes tables of docs/figures.md and docs/figures/capacity.md",
+      "jobs; writes tables of docs/figures.md and docs/figures/capacity.md",
   },
   "steps": {
     script: "tools/bench/steps.ts",
     needsBinary: true,
     description: "measure steps beside DBOS, children beside BullMQ's flows, and 100,000 " +
-"sleeping jobs (--only steps,children,sleeping); writes tables of " +
-"docs/figures.md and docs/figures/capacity.md",
+      "sleeping jobs (--only steps,children,sleeping); writes tables of " +
+      "docs/figures.md and docs/figures/capacity.md",
   },
   "job-memory": {
     script: "tools/bench/job_memory.ts",
     needsBinary: true,
     description: "measure memory during ten minutes of jobs with retries, dead jobs and killed " +
-"workers (--minutes N); writes a table of docs/figures/capacity.md",
+      "workers (--minutes N); writes a table of docs/figures/capacity.md",
   },
   "python": {
     script: "tools/bench/python/run.ts",
     description: "compare one Python worker with one of Celery on Redis; needs redis-server, and " +
-"writes a table of docs/figures.md",
+      "writes a table of docs/figures.md",
   },
   "compaction": {
     script: "tools/bench/compaction.ts",
     needsBinary: true,
     description: "measure the speed of log compaction, and a producer's latency meanwhile; " +
-"writes a table of docs/figures/capacity.md",
+      "writes a table of docs/figures/capacity.md",
   },
   "sqs": {
     script: "tools/bench/sqs.ts",
     needsBinary: true,
     description: "measure the SQS API beside ElasticMQ, and 2,000 idle long polls; writes a " +
-"table of docs/figures.md",
+      "table of docs/figures.md",
   },
   "store": {
     script: "tools/bench/full_store.ts",
     needsBinary: true,
     description: "fill the cluster's key-value store, and count the queue's elections while it " +
-"writes checkpoints; writes a table of docs/figures/capacity.md",
+      "writes checkpoints; writes a table of docs/figures/capacity.md",
   },
   "partitions": {
     script: "tools/bench/partitions.ts",
     needsBinary: true,
     description: "measure creating thousands of partitions, their idle cost, adding more, and " +
-"recovery after all brokers are killed; writes a table of " +
-"docs/figures/capacity.md (--partitions N --more N: print the table instead)",
+      "recovery after all brokers are killed; writes a table of " +
+      "docs/figures/capacity.md (--partitions N --more N: print the table instead)",
   },
   "growth": {
     script: "tools/bench/growth.ts",
     needsBinary: true,
     description: "measure how throughput and CPU time change with the load and the cluster size; " +
-"writes a table of docs/figures/capacity.md, in under ten minutes",
+      "writes a table of docs/figures/capacity.md, in under ten minutes",
   },
   "peers": {
     script: "tools/bench/peers/run.ts",
     needsBinary: true,
     description: "compare trilog with a minimal replicator, and with Kafka, NATS, RabbitMQ and " +
-"etcd if they are installed (--only " +
-"idle,floor,steady,transactions,librdkafka,java,partitions,own,store,failover " +
-"--previous BINARY); writes tables and the chart of docs/figures.md",
+      "etcd if they are installed (--only " +
+      "idle,floor,steady,transactions,librdkafka,java,partitions,own,store,failover " +
+      "--previous BINARY); writes tables and the chart of docs/figures.md",
   },
 };
 
@@ -117,44 +117,44 @@ export const SUITES: Scripts = {
   "kafka": {
     script: "tests/clients/kafka/programs/run.ts",
     description: "run Kafka's frameworks and the clients' own test suites, fetched with Maven, " +
-"Go and npm; writes a table of docs/kafka.md",
+      "Go and npm; writes a table of docs/kafka.md",
   },
   "kafka-differential": {
     script: "tests/clients/kafka/differential/run.ts",
     description: "send the same requests to a real Kafka and to trilog, and compare the " +
-"responses (--only NAME --seed N); needs Java, Maven and Go; writes a table of " +
-"docs/kafka.md",
+      "responses (--only NAME --seed N); needs Java, Maven and Go; writes a table of " +
+      "docs/kafka.md",
   },
   "kafka-gaps": {
     script: "tests/clients/kafka/gaps/run.ts",
     description: "have nine Kafka clients read aborted, compacted and restored partitions from " +
-"trilog and from a real Kafka; installs them in ~/.cache, and writes the table " +
-"of docs/kafka/consumers.md",
+      "trilog and from a real Kafka; installs them in ~/.cache, and writes the table " +
+      "of docs/kafka/consumers.md",
   },
   "sqs": {
     script: "tests/clients/sqs/run.ts",
     description: "run Amazon's SDKs and five job frameworks against SQS's API (--only NAME); " +
-"installs them in ~/.cache, and writes the table of docs/sqs-frameworks.md",
+      "installs them in ~/.cache, and writes the table of docs/sqs-frameworks.md",
   },
   "localstack": {
     script: "tests/clients/localstack/run.ts",
     description: "run LocalStack's SQS tests that were validated against Amazon, in a network " +
-"namespace; writes a table of docs/sqs.md",
+      "namespace; writes a table of docs/sqs.md",
   },
   "openapi": {
     script: "tests/clients/openapi/run.ts",
     description: "check /openapi.json with schemathesis, and run a producer and a worker from a " +
-"generated Python client; installs these tools in ~/.cache",
+      "generated Python client; installs these tools in ~/.cache",
   },
   "python-install": {
     script: "tests/clients/python/install.ts",
     description: "install the Python package from a wheel and from the git URL of this " +
-"repository, and run a job with each",
+      "repository, and run a job with each",
   },
   "peers": {
     script: "tests/clients/docs/peers.ts",
     description: "run the programs for BullMQ and Celery that the manual shows beside trilog's; " +
-"needs redis-server",
+      "needs redis-server",
   },
   relay: {
     script: "tests/clients/relay/run.ts",

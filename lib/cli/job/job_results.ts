@@ -145,9 +145,16 @@ function resultObject(result: ListedResult): object {
   const { id, outcome: state, count, attempts, value, error, enqueuedAtMs, endedAtMs, runMs } =
     result;
   return {
-    address: formatJobAddress(result), id, state, count, attempts,
+    address: formatJobAddress(result),
+    id,
+    state,
+    count,
+    attempts,
     result: optionalJsonText(value),
-    error, enqueuedAtMs, endedAtMs, runMs,
+    error,
+    enqueuedAtMs,
+    endedAtMs,
+    runMs,
   };
 }
 

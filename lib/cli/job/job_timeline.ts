@@ -53,11 +53,17 @@ export function timelineLines(
     ...steps.map((step) => entryOf(step, job.state)),
     ...job.errors.map(({ attempt, atMs, message }) => ({
       ...instant(atMs),
-      kind: "failure", name: `attempt ${attempt}`, text: cell(message), mark: "x",
+      kind: "failure",
+      name: `attempt ${attempt}`,
+      text: cell(message),
+      mark: "x",
     })),
     ...signals.map(({ name, value, atMs }) => ({
       ...instant(atMs),
-      kind: "signal", name, text: withValue("not consumed yet", value), mark: "*",
+      kind: "signal",
+      name,
+      text: withValue("not consumed yet", value),
+      mark: "*",
     })),
   ].sort((left, right) => left.startMs - right.startMs);
   const [{ startMs: firstMs }] = entries;

@@ -96,8 +96,17 @@ export function statusObject(job: WireJobStatus): object {
   const { id, state, attempts, error, enqueuedAtMs, readyAtMs, endedAtMs, runMs } = job;
   const [progress, result] = [job.progress, job.value].map(optionalJsonText);
   return {
-    address: formatJobAddress(job), id, state, attempts, progress, result, error,
-    enqueuedAtMs, readyAtMs, endedAtMs, runMs,
+    address: formatJobAddress(job),
+    id,
+    state,
+    attempts,
+    progress,
+    result,
+    error,
+    enqueuedAtMs,
+    readyAtMs,
+    endedAtMs,
+    runMs,
   };
 }
 

@@ -175,7 +175,9 @@ function changeJobs(
     const freed = freedIds === 0 ? "" : ` and freed ${counted(freedIds, "id")}`;
     const verb = action === "retry" ? "retried" : "cancelled";
     const object = {
-      group, jobs, ...freedIds > 0 && { freedIds },
+      group,
+      jobs,
+      ...freedIds > 0 && { freedIds },
       ...warnings.length > 0 && { warnings },
     };
     // Scripts may compare the line of a plain cancellation by id.

@@ -278,7 +278,10 @@ export class Mux {
       },
     };
     const connection: Connection = new Connection({
-      socket, clock, counters, sink,
+      socket,
+      clock,
+      counters,
+      sink,
       onBuffersGrown: (bytes) => this.clients.onBuffersGrown(bytes),
       largestChunkBytes: () =>
         this.admitted.get(connection)?.role === "peer" ? Infinity : this.clients.chunkBytes,

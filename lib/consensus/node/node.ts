@@ -330,7 +330,9 @@ export class Node {
       bootstrap: isBootstrapMember
         ? withLevel(bootstrapRecord!.membership, FIRST_LEVEL)
         : NO_MEMBERS,
-      segmentBytes, spareBytes, logger,
+      segmentBytes,
+      spareBytes,
+      logger,
     });
     if (intact.length > 0 && directory.groups !== null) return store;
     const { hardState, last } = store.recovered;

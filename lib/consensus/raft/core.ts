@@ -28,7 +28,7 @@ import type {
 } from "./types.ts";
 
 /** The output that has been produced since the last Ready. */
-export interface Outbox {
+export interface Output {
   messages: Message[];
   messagesAfterSync: Message[];
   outcomes: Outcome[];
@@ -37,7 +37,7 @@ export interface Outbox {
   snapshot: SnapshotMeta | null;
 }
 
-export function emptyOutbox(): Outbox {
+export function emptyOutput(): Output {
   return {
     messages: [],
     messagesAfterSync: [],
@@ -158,7 +158,7 @@ export class Core {
    */
   reportedLeaseUntilMs = 0;
 
-  out: Outbox = emptyOutbox();
+  out: Output = emptyOutput();
   /** The hard state that was last passed to storage. */
   stored: HardState;
   /**

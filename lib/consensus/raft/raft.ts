@@ -10,7 +10,7 @@
 import { unreachable } from "../../base/assert.ts";
 import type { Random } from "../../base/prng.ts";
 import { advanceCommit } from "./commit.ts";
-import { Core, emptyOutbox } from "./core.ts";
+import { Core, emptyOutput } from "./core.ts";
 import {
   isCampaignDue,
   leaderUnreachable,
@@ -141,7 +141,7 @@ export class Raft {
     const ready = assembleReady(core, this.sequence + 1);
     if (ready === null) return null;
     this.sequence = ready.sequence;
-    core.out = emptyOutbox();
+    core.out = emptyOutput();
     return ready;
   }
 

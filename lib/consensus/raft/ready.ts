@@ -1,8 +1,8 @@
 /**
- * This module assembles a {@link Ready} from the outbox and the log.
+ * This module assembles a {@link Ready} from the core's output and the log.
  *
  * A Ready is one batch of work that the core returns, such as entries to store and messages to
- * send. The outbox holds the core's output since the last Ready.
+ * send. `core.out` holds the output since the last Ready.
  */
 
 import type { Core } from "./core.ts";

@@ -23,7 +23,10 @@ export function explainSteps(
     .flatMap((rule) => rule(report) ?? [])
     .map(({ code, text, fact, advice, args }) => ({
       ...codeAndLevel(code),
-      subject: group, text, advice, ageMs,
+      subject: group,
+      text,
+      advice,
+      ageMs,
       queue: { group, label: STEP_FINDINGS[code].label },
       fact: `its coordinator, ${server}, ${fact}`,
       command: command(args),
@@ -55,7 +58,8 @@ function fullOutbox({ group, heldBackBy, outboxBytes, failing }: StepReport): St
   if (heldBackBy !== "outbox_full") return null;
   return {
     code: "outbox_full",
-    text: `Group ${group} gets no deliveries: the unsent messages of its jobs fill the outbox`,
+    text: `Group ${group} gets no deliveries: the unsent messages of its jobs fill the ` +
+      "coordinator's outbox",
     fact: `holds ${roundedSize(outboxBytes)} of them` +
       (failing === null ? "" : `, and cannot send to ${failing.receiver}`),
     advice: "Nothing is lost, and deliveries resume as the messages are sent. To check the cluster",

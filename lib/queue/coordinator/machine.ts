@@ -44,7 +44,7 @@ import { WorkTable } from "./work_groups/table/work_table.ts";
 import type { StoredResult } from "./work_groups/results/group_results.ts";
 import { restoreResults } from "./work_groups/results/result_backups.ts";
 import { ResultTable } from "./work_groups/results/result_table.ts";
-import { Outbox } from "./work_groups/outbox/outbox.ts";
+import { CoordinatorOutbox } from "./work_groups/outbox/outbox.ts";
 import { removeRecords } from "./work_groups/steps/endings.ts";
 import { RecordTable } from "./work_groups/steps/record_table.ts";
 import { restoreSteps } from "./work_groups/steps/restored_steps.ts";
@@ -87,7 +87,7 @@ export class GroupMachine implements StateMachine {
   failures: FailureLog;
   results = new ResultTable();
   records = new RecordTable();
-  outbox: Outbox;
+  outbox: CoordinatorOutbox;
   moves = new MoveTable();
   readonly recentReceives = new RecentReceives();
   /**
@@ -105,7 +105,7 @@ export class GroupMachine implements StateMachine {
     this.transactions = new TransactionTable(limits);
     this.schedules = new ScheduleTable(limits);
     this.failures = new FailureLog(limits);
-    this.outbox = new Outbox(limits);
+    this.outbox = new CoordinatorOutbox(limits);
   }
 
   keepResultsMs(group: string): number {

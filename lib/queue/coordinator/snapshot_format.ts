@@ -9,7 +9,7 @@ import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { StateReader, streamOf } from "../../consensus/multiraft/state_stream.ts";
-import { Outbox } from "./work_groups/outbox/outbox.ts";
+import { CoordinatorOutbox } from "./work_groups/outbox/outbox.ts";
 import { ResultTable } from "./work_groups/results/result_table.ts";
 import { RecordTable } from "./work_groups/steps/record_table.ts";
 import type { ServerLimits } from "../../base/server_limits.ts";
@@ -18,7 +18,7 @@ import type { ServerLimits } from "../../base/server_limits.ts";
 export interface StreamedTables {
   readonly results: ResultTable;
   readonly records: RecordTable;
-  readonly outbox: Outbox;
+  readonly outbox: CoordinatorOutbox;
 }
 
 export const SNAPSHOT_VERSION = 1;
@@ -87,6 +87,8 @@ export function* readSnapshot(
     state,
     results: isStream ? yield* ResultTable.load(reader) : new ResultTable(),
     records: isStream ? yield* RecordTable.load(reader) : new RecordTable(),
-    outbox: isStream ? yield* Outbox.load(reader, limits) : new Outbox(limits),
+    outbox: isStream
+      ? yield* CoordinatorOutbox.load(reader, limits)
+      : new CoordinatorOutbox(limits),
   };
 }

@@ -108,7 +108,10 @@ function warningFields(warnings: readonly string[]): JsonFields {
 function optionsOf(input: Input<"PUT /groups/{group}">): JobGroupOptions {
   const { topics, retries, ordered, concurrency, rate } = input;
   return {
-    topics, retries, ordered, concurrency,
+    topics,
+    retries,
+    ordered,
+    concurrency,
     backoffMs: optionalMs(input.backoff_seconds),
     longestBackoffMs: optionalMs(input.longest_backoff_seconds),
     leaseMs: optionalMs(input.lease_seconds),

@@ -24,7 +24,13 @@ const LAST_TIME_MS = Date.UTC(9999, 11, 31, 23, 59, 59, 999);
 export function countFields(counts: JobCounts): ValueOf<typeof jobCounts> {
   const { ready, delayed, blocked, running, suspended, dead, unscanned, oldestReadyAgeMs } = counts;
   return {
-    ready, delayed, blocked, running, suspended, dead, unscanned,
+    ready,
+    delayed,
+    blocked,
+    running,
+    suspended,
+    dead,
+    unscanned,
     oldest_ready_age_seconds: oldestReadyAgeMs === null ? null : oldestReadyAgeMs / 1_000,
     completed: counts.completed,
     failed_attempts: counts.failedAttempts,
@@ -59,7 +65,10 @@ export function groupFields(description: JobGroupDescription): ValuesOf<typeof g
       early_delivery: settings.earlyDelivery,
     },
     workers: workers.map(({ worker, client, host, jobs, oldestMs, lastHeardMs }) => ({
-      worker, client, host, jobs,
+      worker,
+      client,
+      host,
+      jobs,
       oldest_job_seconds: oldestMs / 1_000,
       last_heard_seconds: lastHeardMs / 1_000,
     })),
@@ -70,7 +79,11 @@ export function groupFields(description: JobGroupDescription): ValuesOf<typeof g
 export function jobFields(job: JobDetails): ValueOf<typeof listedJob> {
   const { address, id, state, priority, attempts } = job;
   return {
-    address, id, state, priority, attempts,
+    address,
+    id,
+    state,
+    priority,
+    attempts,
     ready_at: optionalTime(job.readyAtMs),
     died_at: optionalTime(job.diedAtMs),
     dead_lettered: job.isDeadLettered,
@@ -89,7 +102,10 @@ function attemptFields({ attempt, atMs, worker, message, stack }: JobAttempt) {
 
 export function statusFields(job: WireJobStatus): ValueOf<typeof jobStatus> {
   return {
-    address: formatJobAddress(job), id: job.id, state: job.state, ended: hasEnded(job.state),
+    address: formatJobAddress(job),
+    id: job.id,
+    state: job.state,
+    ended: hasEnded(job.state),
     progress: embedded(job.progress),
     ...endingFields(job),
     ready_at: optionalTime(job.readyAtMs),
@@ -119,7 +135,10 @@ export function embedded(json: string | null): Json {
 export function scheduleFields(schedule: Schedule): ValueOf<typeof scheduleSchema> {
   const { name, topic, cron, zone, priority, missed, problem, warning } = schedule;
   return {
-    name, topic, cron, zone,
+    name,
+    topic,
+    cron,
+    zone,
     headers: {},
     ...contentFields(schedule),
     priority,

@@ -11,7 +11,9 @@ import { runJobs } from "./jobs.ts";
 import { programs } from "./programs.ts";
 
 if (Deno.networkInterfaces().some(({ name }) => name !== "lo")) {
-  console.error("Cannot run an SDK: there is a network other than loopback. Use `deno task suite sqs`.");
+  console.error(
+    "Cannot run an SDK: there is a network other than loopback. Use `deno task suite sqs`.",
+  );
   Deno.exit(1);
 }
 // Python would otherwise write its bytecode into the project.

@@ -56,7 +56,9 @@ async function write(title: string, text: string): Promise<void> {
 const only = Deno.args.filter((_, index) => Deno.args[index - 1] === "--only");
 const names = only.length > 0 ? only : Object.keys(programs);
 if (Deno.args.length !== 2 * only.length || names.some((name) => !Object.hasOwn(programs, name))) {
-  console.error(`usage: deno task suite sqs [--only NAME]..., of ${Object.keys(programs).join(", ")}`);
+  console.error(
+    `usage: deno task suite sqs [--only NAME]..., of ${Object.keys(programs).join(", ")}`,
+  );
   Deno.exit(2);
 }
 const unshare = findProgram("unshare -rn, with ip", ["unshare"], [...ISOLATED, "true"]);

@@ -161,7 +161,7 @@ Deno.test("coordinators delete the offsets of deleted groups and of deleted topi
   cluster.managers.registeredConsumers = 2;
   const { broker } = cluster.get("b1");
   const left = () =>
-    [...broker["coordinators"].storedOffsets()].flatMap(({ groups, consumers }) => [
+    [...broker["coordinators"].offsets.storedOffsets()].flatMap(({ groups, consumers }) => [
       ...[...groups].map(([group]) => group),
       ...consumers,
     ]);

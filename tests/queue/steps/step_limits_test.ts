@@ -8,7 +8,7 @@ import { explainJobs } from "../../../lib/monitor/explain/job_findings.ts";
 import { allJobReports } from "../../../lib/monitor/explain/job_reports.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { PermanentError } from "../../../lib/queue/client/mod.ts";
-import { Outbox } from "../../../lib/queue/coordinator/work_groups/outbox/outbox.ts";
+import { CoordinatorOutbox } from "../../../lib/queue/coordinator/work_groups/outbox/outbox.ts";
 import { OutboxSender } from "../../../lib/queue/coordinator/work_groups/outbox/outbox_sender.ts";
 import { StepLimits } from "../../../lib/queue/coordinator/work_groups/steps/step_limits.ts";
 import { WAKE_SIGNAL } from "../../../lib/queue/protocol/mod.ts";
@@ -345,7 +345,7 @@ Deno.test("messages for a deleted topic are reported until their group is delete
   }));
 
 Deno.test("the outbox remembers only the latest groups that have dropped messages", () => {
-  const outbox = new Outbox();
+  const outbox = new CoordinatorOutbox();
   for (let at = 0; at < 150; at += 1) {
     outbox.add({ sender: `g${at}`, topic: "t", key: null, value: null, headers: [], child: null });
     outbox.drop("t", 1, at);

@@ -39,7 +39,11 @@ export function useJobPages(group, { route, fixed = {}, read }, revision) {
   const { answer, failure } = useResponse(path, POLL_INTERVAL_MS, poll, revision);
   const page = opened?.page ?? answer;
   return {
-    page, failure, search, starts, setStarts,
+    page,
+    failure,
+    search,
+    starts,
+    setStarts,
     openAddress: opened?.address ?? null,
     toggle: (address) => setOpened(opened?.address === address ? null : { address, page }),
     applySearch(fields) {

@@ -27,13 +27,20 @@ export function timelineEntries({ steps, signals }, { errors, state }, nowMs) {
     ...steps.map((step) => entryOf(step, state === "suspended", nowMs)),
     ...errors.map(({ attempt, time, message }) => ({
       ...event(time),
-      key: `failure ${attempt} ${time}`, kind: "failure", title: "Failed",
-      name: `attempt ${attempt}`, text: message.slice(0, 300),
+      key: `failure ${attempt} ${time}`,
+      kind: "failure",
+      title: "Failed",
+      name: `attempt ${attempt}`,
+      text: message.slice(0, 300),
     })),
     ...signals.map(({ name, value, time }) => ({
       ...event(time),
-      key: `signal ${name}`, kind: "pending", title: "Signal",
-      name, value, text: "Stored, and not consumed yet",
+      key: `signal ${name}`,
+      kind: "pending",
+      title: "Signal",
+      name,
+      value,
+      text: "Stored, and not consumed yet",
     })),
   ].sort((left, right) => left.startMs - right.startMs);
   const endOf = ({ startMs, lengthMs }) => startMs + (lengthMs ?? 0);
@@ -51,7 +58,14 @@ function entryOf(step, isSuspended, nowMs) {
   const isOpen = step.ended_at === null;
   const startMs = Date.parse(step.started_at);
   return {
-    key: `step ${name}`, kind, title: TITLES[kind], name, value, children, isOpen, startMs,
+    key: `step ${name}`,
+    kind,
+    title: TITLES[kind],
+    name,
+    value,
+    children,
+    isOpen,
+    startMs,
     lengthMs: Math.max(0, (isOpen ? nowMs : Date.parse(step.ended_at)) - startMs),
     text: outcomeOf(step, isSuspended),
     until: isOpen && isSuspended ? step.until : null,

@@ -47,14 +47,15 @@ export const STEP_FINDINGS = {
   },
   outbox_full: {
     level: "trouble",
-    meaning: "A group gets no deliveries, because its unsent messages fill the outbox.",
+    meaning:
+      "A group gets no deliveries, because its unsent messages fill the coordinator's outbox.",
     label: "outbox full",
     alert: {
       name: "TrilogOutboxIsFull",
       expression: heldBackBy("outbox_full"),
       duration: "1m",
       severity: "critical",
-      summary: "Group {{ $labels.group }} has filled the outbox",
+      summary: "Group {{ $labels.group }} has filled its coordinator's outbox",
       description: "A group gets no deliveries until the messages of its jobs are sent. " +
         "`trilog explain GROUP` names the receiver that does not accept them.",
     },

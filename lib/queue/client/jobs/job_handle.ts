@@ -150,10 +150,17 @@ export class JobHandle<Result = unknown> {
   private async statusOf(job: WireJobStatus): Promise<JobStatus<Result>> {
     const { id, state, attempts, error, enqueuedAtMs, readyAtMs, endedAtMs, runMs } = job;
     return {
-      address: formatJobAddress(job), id, state, attempts,
+      address: formatJobAddress(job),
+      id,
+      state,
+      attempts,
       progress: parsedJson(job.progress, this.source.values) ?? null,
       result: state === "done" ? await this.decode(job.value) : undefined,
-      error, enqueuedAtMs, readyAtMs, endedAtMs, runMs,
+      error,
+      enqueuedAtMs,
+      readyAtMs,
+      endedAtMs,
+      runMs,
     };
   }
 

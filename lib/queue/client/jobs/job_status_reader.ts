@@ -234,7 +234,10 @@ export class JobStatusReader {
     const [waitEndMs, endMs] = [waitMs, timeoutMs].map((ms) => clock.monotonicMs() + ms);
     const remainingWaitMs = () => this.msUntil(waitEndMs);
     const request = {
-      group, address, id: address === null ? id : null, ...condition,
+      group,
+      address,
+      id: address === null ? id : null,
+      ...condition,
       // The request is sent again after a failover, and must then wait only for the remaining time.
       get maxWaitMs() {
         return remainingWaitMs();
@@ -298,9 +301,19 @@ export class JobStatusReader {
 /** Returns the status of a job whose group does not exist yet. */
 function unscannedStatus(address: PinnedAddress, id: string | null): WireJobStatus {
   return {
-    ...address, raftGroupId: address.raftGroupId!, id, state: "unscanned", version: 0,
-    attempts: 0, value: null, error: null, progress: null, runMs: null,
-    enqueuedAtMs: null, readyAtMs: null, endedAtMs: null,
+    ...address,
+    raftGroupId: address.raftGroupId!,
+    id,
+    state: "unscanned",
+    version: 0,
+    attempts: 0,
+    value: null,
+    error: null,
+    progress: null,
+    runMs: null,
+    enqueuedAtMs: null,
+    readyAtMs: null,
+    endedAtMs: null,
   };
 }
 

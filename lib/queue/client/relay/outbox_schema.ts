@@ -1,6 +1,6 @@
 /**
- * PURE. This module defines the outbox, which is the table of the application's database that holds
- * jobs until a relay has moved them to their queues.
+ * PURE. This module defines the outbox table, in which the application's database holds jobs until
+ * a relay has moved them to their queues. It is unrelated to the outbox of a coordinator.
  */
 
 import { TrilogError } from "../../../base/errors.ts";

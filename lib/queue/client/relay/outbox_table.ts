@@ -1,6 +1,6 @@
 /**
- * This module reads and changes the outbox through the application's query function. Every statement
- * returns rows, because some drivers need a different call for a statement that does not.
+ * This module reads and changes the outbox table through the application's query function. Every
+ * statement returns rows, because some drivers need a different call for a statement that does not.
  */
 
 import type { Clock } from "../../../base/clock.ts";

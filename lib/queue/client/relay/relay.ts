@@ -1,4 +1,4 @@
-/** This module defines the relay, which moves the rows of an outbox to their queues. */
+/** This module defines the relay, which moves the rows of an outbox table to their queues. */
 
 import type { Clock } from "../../../base/clock.ts";
 import { isCausedByClosedClient, TrilogError } from "../../../base/errors.ts";
@@ -7,7 +7,7 @@ import { validDelayMs } from "../../protocol/delays.ts";
 import { asError } from "../workers/job_errors.ts";
 import { DEFAULT_UNIQUE_FOR_MS } from "../jobs/job_ids.ts";
 import { durationOption, integerOption, numberOption, requireKnownOptions } from "../options.ts";
-import { OutboxMover } from "./outbox_mover.ts";
+import { RowMover } from "./row_mover.ts";
 import { DEFAULT_OUTBOX_TABLE } from "./outbox_schema.ts";
 import { OutboxTable, STRAY_AGE_MS } from "./outbox_table.ts";
 import type { Queue } from "../queues/queue.ts";
@@ -57,7 +57,7 @@ export class Relay {
     const table = new OutboxTable(clock, query, dialect, name);
     const report = (error: Error, row: InvalidOutboxRow | null) => this.report(error, row);
     this.movers = queues.map((queue) => {
-      const mover = new OutboxMover(clock, table, queue, { batchSize, uniqueForMs, report });
+      const mover = new RowMover(clock, table, queue, { batchSize, uniqueForMs, report });
       const onFailure = (thrown: unknown) => this.onFailure(queue.name, asError(thrown));
       return new RelayLoop(clock, intervalMs, () => mover.moveBatch(), onFailure);
     });

@@ -92,8 +92,12 @@ export class GroupCall {
     const group = machine.group(this.name);
     if (group === undefined) throw noSuchWorkGroup(this.name);
     return {
-      group, failures: machine.failures, results: machine.results.of(this.name),
-      nowMs: replica.logTimeMs(), time: replica.time, trustedMs: replica.time.trustedMs(),
+      group,
+      failures: machine.failures,
+      results: machine.results.of(this.name),
+      nowMs: replica.logTimeMs(),
+      time: replica.time,
+      trustedMs: replica.time.trustedMs(),
       timeSteps: replica.time.clusterSteps,
       maySeeIds: (topic) => this.options.access.allows(this.call.principal, "consume", topic),
       progressOf: (sharePartition, offset) =>

@@ -127,8 +127,15 @@ export class MessageMover {
     );
     const receive = () =>
       sqs.receive({
-        group, topic, partitionId, requestId: task.id, maxMessages,
-        visibilityMs: VISIBILITY_MS, retentionMs: 0, maxWaitMs: 0, isCancelled: () => false,
+        group,
+        topic,
+        partitionId,
+        requestId: task.id,
+        maxMessages,
+        visibilityMs: VISIBILITY_MS,
+        retentionMs: 0,
+        maxWaitMs: 0,
+        isCancelled: () => false,
         appliesRedrive: false,
       });
     let picked = await receive();

@@ -120,8 +120,15 @@ export class SqsService {
       const isStored = () => machine.moves.of(source.number).some((task) => task.id === id);
       if (isStored()) return { isStarted: true };
       await mover.store(source, {
-        id, destination, origins, maxPerSecond, startedAtMs: replica.time.nowMs(),
-        toMove: visible + inFlight + inTransit, moved: 0, status: "running", failure: null,
+        id,
+        destination,
+        origins,
+        maxPerSecond,
+        startedAtMs: replica.time.nowMs(),
+        toMove: visible + inFlight + inTransit,
+        moved: 0,
+        status: "running",
+        failure: null,
       });
       mover.check();
       return { isStarted: isStored() };

@@ -153,8 +153,15 @@ export function describeJob(
   const hasDueTime = state === "ready" || state === "delayed" ||
     (state === "suspended" && dueAtMs < MAX_JOB_TIME_MS);
   return {
-    topic, partition, offset, raftGroupId, sharePartition: number,
-    state, stamp: spanValueOf(job), priority, attempts,
+    topic,
+    partition,
+    offset,
+    raftGroupId,
+    sharePartition: number,
+    state,
+    stamp: spanValueOf(job),
+    priority,
+    attempts,
     readyAtMs: hasDueTime && dueAtMs > 0 ? time.toDate(dueAtMs, nowMs) : null,
     diedAtMs: state === "dead" ? time.toDate(diedAtMs, nowMs) : null,
     isDeadLettered: job.state === "copied",

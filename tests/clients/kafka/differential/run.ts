@@ -9,7 +9,8 @@ import { writeDifferences } from "./docs.ts";
 import { compare, hasPrograms, type RunningSystems } from "./program.ts";
 import { startKafka } from "./servers.ts";
 
-const USAGE = "usage: deno task suite kafka-differential [--only NAME[,...]] [--seed N] [--runs N] " +
+const USAGE =
+  "usage: deno task suite kafka-differential [--only NAME[,...]] [--seed N] [--runs N] " +
   "[--sample] [--trace] [--kafka ADDRESS] [--trilog ADDRESS] | --serve-kafka | --docs";
 
 const flags = parseArgs(Deno.args, {

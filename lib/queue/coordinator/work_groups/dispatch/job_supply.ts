@@ -317,7 +317,12 @@ export class JobSupply implements JobSource {
     }
     const { clock, logTimeMs, messages, scanBudget: budget, onReadFailed, wake } = this.options;
     const partition: PartitionJobs = new PartitionJobs({
-      clock, logTimeMs, messages, budget, sharePartition, ordered,
+      clock,
+      logTimeMs,
+      messages,
+      budget,
+      sharePartition,
+      ordered,
       level: this.options.level,
       limits: this.options.machine.limits,
       secondLevelEnd: () => this.secondLevelEnds.get(sharePartition) ?? 0,

@@ -7,7 +7,7 @@ import { assert } from "../../../../base/assert.ts";
 import { senderOf } from "../../../protocol/job_steps.ts";
 import type { GroupMachine, SharePartition, WorkGroup } from "../../machine.ts";
 import { MAX_ATTEMPTS_PER_JOB } from "../failures/failure_log.ts";
-import { bytesOfMessage, bytesOfNotice, type Outbox } from "../outbox/outbox.ts";
+import { bytesOfMessage, bytesOfNotice, type CoordinatorOutbox } from "../outbox/outbox.ts";
 import { bytesOfId, bytesOfResult } from "../results/group_results.ts";
 import { isOpen, measured } from "../steps/job_record.ts";
 import { PartitionRecords } from "../steps/record_table.ts";
@@ -111,7 +111,7 @@ function checkRecords(machine: GroupMachine, owner: SharePartition): number {
   return items;
 }
 
-function checkOutbox({ unrouted, queues, notices, groupBytes, bytes }: Outbox): number {
+function checkOutbox({ unrouted, queues, notices, groupBytes, bytes }: CoordinatorOutbox): number {
   const lists = [...unrouted.values(), ...queues.values().map(({ messages }) => messages)];
   const hasEmptyList = [...lists, ...notices.values()].some(({ length }) => length === 0);
   assert(!hasEmptyList, "no list of the outbox is empty");

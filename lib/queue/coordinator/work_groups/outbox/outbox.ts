@@ -1,6 +1,7 @@
 /**
  * MACHINE. This module stores the outbox of one coordinator partition, which holds messages for
- * topics and notices for work groups until their receivers have acknowledged them.
+ * topics and notices for work groups until their receivers have acknowledged them. It is unrelated
+ * to the outbox table of a relay.
  *
  * A message first waits for the leader to route it, because the state machine does not know the
  * partitions of topics. It then joins the queue of its partition. The first messages of each queue
@@ -76,7 +77,7 @@ export function bytesOfNotice({ link, child, ending }: Notice): number {
     bytesOfEnding(ending);
 }
 
-export class Outbox {
+export class CoordinatorOutbox {
   /** The messages that have no partition yet, by topic. */
   readonly unrouted = new Map<string, OutboxMessage[]>();
   /** The queues by the Raft group id of their partition. */
@@ -140,7 +141,10 @@ export class Outbox {
     for (const [message, partition] of routed) {
       const raftGroupId = raftGroupIds[partition];
       this.queues.getOrInsertComputed(raftGroupId, () => ({
-        target: { topic, partition, raftGroupId }, number: 0, batchLength: 0, messages: [],
+        target: { topic, partition, raftGroupId },
+        number: 0,
+        batchLength: 0,
+        messages: [],
       })).messages.push(message);
     }
     for (const raftGroupId of raftGroupIds) {
@@ -230,8 +234,11 @@ export class Outbox {
   }
 
   /** Reads the frames of {@link freeze}, one in each step. Throws `malformed`. */
-  static *load(reader: StateReader, limits: ServerLimits): Generator<void, Outbox, void> {
-    const outbox = new Outbox(limits);
+  static *load(
+    reader: StateReader,
+    limits: ServerLimits,
+  ): Generator<void, CoordinatorOutbox, void> {
+    const outbox = new CoordinatorOutbox(limits);
     const { nextNumber, dropped } = storedCounters.decode(reader.next(), "outbox");
     outbox.nextNumber = nextNumber;
     for (const { group, ...one } of dropped) outbox.dropped.set(group, one);

@@ -34,9 +34,19 @@ export function statusWith(address: Address, details: Details): WireJobStatus {
   const { topic, partition, offset, raftGroupId } = address;
   const { state, attempts = 0, progress = null } = details;
   return {
-    topic, partition, offset, raftGroupId, attempts, progress,
-    id: null, value: null, error: null, enqueuedAtMs: null, runMs: null,
-    readyAtMs: null, endedAtMs: null,
+    topic,
+    partition,
+    offset,
+    raftGroupId,
+    attempts,
+    progress,
+    id: null,
+    value: null,
+    error: null,
+    enqueuedAtMs: null,
+    runMs: null,
+    readyAtMs: null,
+    endedAtMs: null,
     ...details,
     version: crc32c(utf8(`${state} ${attempts} ${progress}`)),
   };

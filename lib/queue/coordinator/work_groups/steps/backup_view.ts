@@ -12,7 +12,7 @@ import type { ViewPage } from "../../../protocol/step_backups.ts";
 import { endOfSavedSharePartition } from "../../../protocol/work.ts";
 import type { GroupMachine } from "../../machine.ts";
 import { currentSharePartitions } from "../job_search.ts";
-import { bytesOfMessage, bytesOfNotice, type Outbox } from "../outbox/outbox.ts";
+import { bytesOfMessage, bytesOfNotice, type CoordinatorOutbox } from "../outbox/outbox.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import { WorkTable } from "../table/work_table.ts";
 import type { JobRecord } from "./job_record.ts";
@@ -28,7 +28,11 @@ interface Frozen extends Pick<ViewPage, "groups" | "messages" | "notices"> {
 }
 
 const EMPTY: ViewPage = {
-  groups: [], jobs: [], records: [], messages: [], notices: [],
+  groups: [],
+  jobs: [],
+  records: [],
+  messages: [],
+  notices: [],
   isLast: false,
 };
 /** A page has at most this many groups. */
@@ -114,7 +118,7 @@ export class BackupView {
 }
 
 /** Returns the messages in the order in which the outbox would send those for one partition. */
-function messagesIn({ queues, unrouted }: Outbox): ViewPage["messages"] {
+function messagesIn({ queues, unrouted }: CoordinatorOutbox): ViewPage["messages"] {
   const routed = [...queues.values()].flatMap(({ target, number, batchLength, messages }) =>
     messages.map((message, index) => ({
       ...message,

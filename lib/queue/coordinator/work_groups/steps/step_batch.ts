@@ -95,8 +95,17 @@ export class StepBatch {
 
   add<Name extends Part>(part: Name, item: EntrySteps[Name][number]): void {
     this.parts ??= {
-      released: [], writes: [], signals: [], appended: [], delivered: [], notices: [],
-      unrouted: [], dropped: [], links: [], sent: [], routes: [],
+      released: [],
+      writes: [],
+      signals: [],
+      appended: [],
+      delivered: [],
+      notices: [],
+      unrouted: [],
+      dropped: [],
+      links: [],
+      sent: [],
+      routes: [],
     };
     this.parts[part].push(item);
   }

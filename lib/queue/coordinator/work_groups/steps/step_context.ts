@@ -3,7 +3,7 @@
 import type { GroupJob } from "../../../protocol/parent_link.ts";
 import type { SharePartition, WorkGroup } from "../table/work_group.ts";
 import type { FailureLog } from "../failures/failure_log.ts";
-import type { Outbox } from "../outbox/outbox.ts";
+import type { CoordinatorOutbox } from "../outbox/outbox.ts";
 import type { ResultTable } from "../results/result_table.ts";
 import type { Change, ChangeKind } from "../table/changes.ts";
 import type { RecordTable } from "./record_table.ts";
@@ -14,7 +14,7 @@ import type { LogMs } from "../../../../base/time_kinds.ts";
 export interface StepState {
   readonly limits: ServerLimits;
   readonly records: RecordTable;
-  readonly outbox: Outbox;
+  readonly outbox: CoordinatorOutbox;
   readonly results: ResultTable;
   readonly failures: FailureLog;
   group(name: string): WorkGroup | undefined;

@@ -211,7 +211,10 @@ export class JobAdder {
 
   private async addByHttp(session: Session, additions: readonly Addition[], repeats: boolean) {
     const messages = additions.map(({ message, plan }) => ({
-      text: message.body, id: plan.id, key: plan.key, priority: plan.priority,
+      text: message.body,
+      id: plan.id,
+      key: plan.key,
+      priority: plan.priority,
       delay_seconds: plan.delayMs && plan.delayMs / 1_000,
       expires_in_seconds: plan.expiresInMs && plan.expiresInMs / 1_000,
       unique_for_seconds: plan.id && plan.uniqueForMs && plan.uniqueForMs / 1_000,

@@ -21,7 +21,10 @@ export function queueOf(session: Session, { topic, group, declared }: Settings):
 export function kafkaClientOf(session: Session): RemoteCluster {
   const { clock, sockets, random, addresses, kafkaUser: user } = session;
   return new RemoteCluster({
-    clock, sockets, user, bootstrap: random.shuffled(addresses),
+    clock,
+    sockets,
+    user,
+    bootstrap: random.shuffled(addresses),
     newNonce: () => session.client.newRequestId(),
     attemptTimeoutMs: KAFKA_TIMEOUT_MS,
   });

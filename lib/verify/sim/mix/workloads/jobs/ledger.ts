@@ -76,8 +76,15 @@ export interface Selection {
 
 /** The settings of a group that a worker has created. Kafka's default has the fewest retries. */
 const DEFAULTS: Change = {
-  retries: 4, leaseMs: 30_000, timeoutMs: 0, ordered: false, deadLetters: null,
-  keepResultsMs: 0, earlyDelivery: false, concurrency: null, rate: null,
+  retries: 4,
+  leaseMs: 30_000,
+  timeoutMs: 0,
+  ordered: false,
+  deadLetters: null,
+  keepResultsMs: 0,
+  earlyDelivery: false,
+  concurrency: null,
+  rate: null,
 };
 
 export class JobLedger {
@@ -121,13 +128,20 @@ export class JobLedger {
     const earliestMs = Math.max(poll.sentMs, job.message.call.startMs);
     const delivery: Delivery = {
       job,
-        poll,
-        earliestMs,
-        receivedMs: world.nowMs,
-        renewedMs: earliestMs,
-        connectedMs: Infinity,
-      isPrefetched: false, isUnconfirmed: false, mayWait: false, value: null, outcome: null,
-      reportedMs: Infinity, acknowledgedMs: Infinity, lostMs: Infinity, ...receipt,
+      poll,
+      earliestMs,
+      receivedMs: world.nowMs,
+      renewedMs: earliestMs,
+      connectedMs: Infinity,
+      isPrefetched: false,
+      isUnconfirmed: false,
+      mayWait: false,
+      value: null,
+      outcome: null,
+      reportedMs: Infinity,
+      acknowledgedMs: Infinity,
+      lostMs: Infinity,
+      ...receipt,
     };
     job.deliveries.push(delivery);
     world.operations.add("jobs");
@@ -283,8 +297,16 @@ export class JobLedger {
 function unknownJob(address: string): Job {
   const call = { startMs: 0, effectUntilMs: Infinity, outcome: "unknown" } as const;
   const message = {
-    id: "?", topic: "", key: null, body: "", data: null, sender: null, call,
-    address: null, mayRepeat: null, mayBeMissing: null,
+    id: "?",
+    topic: "",
+    key: null,
+    body: "",
+    data: null,
+    sender: null,
+    call,
+    address: null,
+    mayRepeat: null,
+    mayBeMissing: null,
   };
   return { message, address, plan: null, deliveries: [] };
 }

@@ -206,8 +206,13 @@ export class ShareConsumer extends PollingWorker {
         poll,
         cluster.callAt(address, "ShareFetch", 2, {
           ...this.identityOf(share),
-          maxWaitMs, minBytes: 1, maxBytes: 2 ** 20, maxRecords: batchSize, batchSize,
-          topics: [{ topicId, partitions }], forgottenTopicsData: [],
+          maxWaitMs,
+          minBytes: 1,
+          maxBytes: 2 ** 20,
+          maxRecords: batchSize,
+          batchSize,
+          topics: [{ topicId, partitions }],
+          forgottenTopicsData: [],
         }),
       );
       requireSuccess(response.errorCode);

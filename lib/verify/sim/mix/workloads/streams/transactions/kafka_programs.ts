@@ -170,7 +170,12 @@ export class KafkaMember extends KafkaProcess {
   private async heartbeat(memberEpoch: number): Promise<void> {
     const { groupId, memberId } = this.metadata;
     const request = {
-      groupId, memberId, memberEpoch, instanceId: null, rackId: null, serverAssignor: null,
+      groupId,
+      memberId,
+      memberEpoch,
+      instanceId: null,
+      rackId: null,
+      serverAssignor: null,
       rebalanceTimeoutMs: 30_000,
       subscribedTopicNames: [INPUT],
       topicPartitions: this.assigned,

@@ -1,4 +1,4 @@
-/** This module turns the outbox's rows for one queue into jobs, and deletes the rows. */
+/** This module turns the outbox table's rows for one queue into jobs, and deletes the rows. */
 
 import { JsonText } from "../../../base/json_text.ts";
 import type { Clock } from "../../../base/clock.ts";
@@ -28,7 +28,7 @@ export interface MoverOptions {
   readonly report: (error: Error, row: InvalidOutboxRow | null) => void;
 }
 
-export class OutboxMover {
+export class RowMover {
   /**
    * The rows that have become jobs and have not been seen to disappear. They are never sent again,
    * since the database may refuse their deletion for longer than the queue remembers their ids.
