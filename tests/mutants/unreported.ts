@@ -32,6 +32,14 @@ export const unreportedMutants: readonly Mutant[] = [
     killers: [TEST],
   },
   {
+    name: "prefetched-jobs-time-out",
+    file: RULE,
+    find: "if (isSuspect) return true;",
+    put: 'if (isSuspect || end.cause === "timeout") return true;',
+    breaks: "One handler that holds the event loop fails all jobs that its worker has prefetched.",
+    killers: [TEST],
+  },
+  {
     name: "job-behind-others-times-out",
     file: RULE,
     find: " && !end.lease.isBehindOthers",

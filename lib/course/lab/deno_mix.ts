@@ -4,19 +4,19 @@ import { TrilogError } from "../../base/errors.ts";
 import { counted } from "../../base/units.ts";
 import { readTextFile, writeTextFile } from "../../terminal/deno_text_file.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";
-import { hasFeatures, isFeature } from "../../verify/sim/mix/features.ts";
+import { isFeature, planWith } from "../../verify/sim/mix/features.ts";
 import type { Plan } from "../../verify/sim/mix/plan.ts";
 import { describePlan, parsePlan, planJson } from "../../verify/sim/mix/plan_text.ts";
 import { shrinkPlan } from "../../verify/sim/mix/shrink.ts";
 import {
-  mixPlanOf,
+  selectionOf,
   type SimOverrides,
   type SimResult,
   simulate,
 } from "../../verify/sim/simulate.ts";
 
 /** The number of consecutive seeds after which a search for features gives up. */
-const MAX_SKIPPED_SEEDS = 200_000;
+const MAX_SKIPPED_SEEDS = 1_000_000;
 
 export function readPlan(path: string): Plan {
   return parsePlan(readTextFile(path), path);
@@ -35,7 +35,7 @@ export function nextSeedWith(
   const unknown = required.flatMap((either) => either.split("|")).find((name) => !isFeature(name));
   if (unknown !== undefined) refuse(`there is no feature ${unknown}`);
   for (let seed = first; seed < first + MAX_SKIPPED_SEEDS; seed += 1) {
-    if (hasFeatures(mixPlanOf(seed, overrides)!, required)) return seed;
+    if (planWith(seed, selectionOf(overrides), required) !== null) return seed;
   }
   return refuse(`no seed has ${required.join(" and ")} together`);
 }

@@ -56,6 +56,8 @@ export class SimSocket implements Socket {
   private retransmitMs = 0;
   /** Whether this side's output is held back. See {@link hold}. */
   private isHeld = false;
+  /** See {@link resetOwnEnd}. */
+  private isDetached = false;
   /** Whether this side has opened the connection. */
   hasDialed = false;
   /** Called once, after the next write. */
@@ -106,6 +108,15 @@ export class SimSocket implements Socket {
   reset(): void {
     this.fail();
     this.other!.fail();
+  }
+
+  /**
+   * Breaks the connection only at this end, as a proxy may. The segments in flight still arrive, and
+   * the other end notices nothing until the end of the stream follows them.
+   */
+  resetOwnEnd(): void {
+    this.isDetached = true;
+    this.failReadsAndWrites();
   }
 
   read(into: Uint8Array): Promise<number | null> {
@@ -250,6 +261,7 @@ export class SimSocket implements Socket {
 
   /** Receives a segment in the kernel. The process may be paused or dead. */
   private receive(segment: Segment): void {
+    if (this.isDetached) return;
     if (this.state !== "open") {
       // A closed socket responds to data with a reset, but ignores the end of the stream.
       if (segment.bytes > 0) this.sendReset();
@@ -275,6 +287,10 @@ export class SimSocket implements Socket {
 
   private fail(): void {
     this.drop();
+    this.failReadsAndWrites();
+  }
+
+  private failReadsAndWrites(): void {
     if (this.state !== "open" || this.failure !== null) return;
     const failure = this.failure = socketError("reset");
     this.process.deliver("reset", () => this.rejectWaiting(failure));

@@ -8,7 +8,7 @@ import { MICROTASK_TURNS } from "./deployment/deployment.ts";
 import { type Fault, scheduleOf } from "./faults.ts";
 import { GroupSimulation } from "./group_simulation.ts";
 import type { Reach } from "./mix/coverage.ts";
-import { drawPlan } from "./mix/generator.ts";
+import { drawPlan, type Selection } from "./mix/generator.ts";
 import type { Plan as MixPlan } from "./mix/plan.ts";
 import { PRESETS } from "./mix/presets.ts";
 import { MixSimulation } from "./mix/simulation.ts";
@@ -93,15 +93,21 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
 }
 
 /** Returns the plan of a seed, or null if its system is neither the mix nor one of its presets. */
-export function mixPlanOf(seed: number, { options = {}, plan }: SimOverrides): MixPlan | null {
-  const { system = "atm", kinds, level, faultsMs } = options;
+export function mixPlanOf(seed: number, overrides: SimOverrides): MixPlan | null {
+  const { options: { system = "atm" } = {}, plan } = overrides;
   if (plan !== undefined || !(system in PRESETS)) return plan ?? null;
-  return drawPlan(seed, {
+  return drawPlan(seed, selectionOf(overrides));
+}
+
+/** Returns the choices that the options make for the mix or one of its presets. */
+export function selectionOf({ options = {} }: SimOverrides): Selection {
+  const { system = "mix", kinds, level, faultsMs } = options;
+  return {
     ...PRESETS[system],
     ...kinds !== undefined && { kinds },
     ...level !== undefined && { level },
     ...faultsMs !== undefined && { loadMs: faultsMs },
-  });
+  };
 }
 
 function start(seed: number, overrides: SimOverrides) {

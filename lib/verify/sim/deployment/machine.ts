@@ -11,7 +11,7 @@ import type { Prng } from "../../../base/prng.ts";
 import { Host, type HostOptions } from "../../../consensus/multiraft/host.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { type GroupDirectory, listGroups } from "../../../consensus/storage/groups.ts";
-import { joinPath } from "../../../consensus/storage/layout.ts";
+import { joinPath, SPARE_FILE } from "../../../consensus/storage/layout.ts";
 import type { NodeInfo } from "../../../consensus/raft/types.ts";
 import type { ProcessOptions, ServerProcess } from "../../../consensus/multiraft/process.ts";
 import type { CrashKind } from "../disk.ts";
@@ -167,6 +167,11 @@ export abstract class Machine extends SimMachine {
   listAll(path: string): string[] {
     return this.roots.map((root) => joinPath(root, path))
       .flatMap((directory) => this.disk.list(directory).map((name) => joinPath(directory, name)));
+  }
+
+  /** Whether its broker stores enough to have reserved space for cleanup. */
+  get hasSpareFile(): boolean {
+    return this.roots.some((root) => this.disk.exists(joinPath(root, SPARE_FILE)));
   }
 
   start(): void {

@@ -2,24 +2,11 @@
 
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
 import { ACTIONS, workloadNamed, WORKLOADS } from "./catalog.ts";
+import { drawPlan, type Selection, settingOf, workloadsOf } from "./generator.ts";
 import { FRONT_ENDS, type Plan, type PlannedEvent, type Setting } from "./plan.ts";
 
-/** The number of events of one kind from which a plan has the feature `many.KIND`. */
-const MANY_EVENTS = 4;
-
-const isCall = ({ kind }: PlannedEvent) => ACTIONS.get(kind)!.action.role === "client";
-
-const EVENT_FEATURES: Readonly<Record<string, (plan: Plan) => boolean>> = {
-  no_faults: ({ events }) => events.every(isCall),
-  many_calls: ({ events }) => events.filter(isCall).length >= 30,
-  // The middle half of the events takes at least three seconds.
-  steady: ({ events }) =>
-    events.length > 0 &&
-    events[3 * events.length >> 2].atMs - events[events.length >> 2].atMs >= 3_000,
-};
-
-/** The features that a plan has or lacks as a whole. */
-const CLUSTER_FEATURES: Readonly<Record<string, (plan: Plan) => boolean>> = {
+/** The features that the setting of a plan has or lacks as a whole. */
+const CLUSTER_FEATURES: Readonly<Record<string, (setting: Setting) => boolean>> = {
   users: ({ users }) => users.length > 0,
   limits: ({ cluster }) => Object.keys(cluster.limits ?? {}).length > 0,
   upgrade: ({ cluster }) => cluster.isUpgraded,
@@ -27,7 +14,21 @@ const CLUSTER_FEATURES: Readonly<Record<string, (plan: Plan) => boolean>> = {
   one_server: ({ cluster }) => cluster.brokers === 1,
   three_servers: ({ cluster }) => cluster.growth !== null && cluster.brokers > 1,
   separate_managers: ({ cluster }) => cluster.growth === null,
-  ...EVENT_FEATURES,
+};
+
+/** The number of events of one kind from which a plan has the feature `many.KIND`. */
+const MANY_EVENTS = 4;
+
+const isCall = ({ kind }: PlannedEvent) => ACTIONS.get(kind)!.action.role === "client";
+
+/** The features that its events have or lack as a whole. */
+const EVENT_FEATURES: Readonly<Record<string, (plan: Plan) => boolean>> = {
+  no_faults: ({ events }) => events.every(isCall),
+  many_calls: ({ events }) => events.filter(isCall).length >= 30,
+  // The middle half of the events takes at least three seconds.
+  steady: ({ events }) =>
+    events.length > 0 &&
+    events[3 * events.length >> 2].atMs - events[events.length >> 2].atMs >= 3_000,
 };
 
 /** The columns of the table of pairs. */
@@ -40,6 +41,11 @@ export const MAIN_FEATURES: readonly string[] = [
 
 /** Returns the workloads of a plan, their traits, its front ends, its lowered limits and its kind of cluster. */
 export function featuresOf(plan: Plan): string[] {
+  const ofEvents = Object.keys(EVENT_FEATURES).filter((name) => EVENT_FEATURES[name](plan));
+  return [...featuresOfSetting(plan), ...ofEvents];
+}
+
+function featuresOfSetting(plan: Setting): string[] {
   return [
     ...plan.workloads.flatMap(({ name, settings }) => [
       name,
@@ -57,8 +63,36 @@ export function isFeature(name: string): boolean {
   if (prefix === "via") return FRONT_ENDS.some((frontEnd) => frontEnd === rest);
   if (prefix === "many") return ACTIONS.has(rest);
   if (prefix === "limits" && rest !== undefined) return Object.hasOwn(DEFAULT_LIMITS, rest);
-  return Object.hasOwn(CLUSTER_FEATURES, name) || ACTIONS.has(name) ||
+  return Object.hasOwn(EVENT_FEATURES, name) || ACTIONS.has(name) || isOfSetting(name);
+}
+
+function isOfSetting(name: string): boolean {
+  const [prefix] = name.split(".");
+  return prefix === "via" || Object.hasOwn(CLUSTER_FEATURES, name) ||
     workloadNamed(prefix) !== undefined;
+}
+
+/**
+ * Returns the plan of a seed if it has every requirement, and otherwise null. A search may skip
+ * thousands of seeds for each one that it runs, so most are ruled out before their events are drawn.
+ */
+export function planWith(
+  seed: number,
+  selection: Selection,
+  requirements: readonly string[],
+): Plan | null {
+  const mayHave = (isPossible: (name: string) => boolean) =>
+    requirements.every((either) => either.split("|").some(isPossible));
+  const workloads = workloadsOf(seed, selection);
+  const fitsWorkloads = (name: string) => {
+    const needed = workloadNamed(name.split(".")[0]);
+    return name === "one_workload" ? workloads.length === 1 : !needed || workloads.includes(needed);
+  };
+  if (!mayHave(fitsWorkloads)) return null;
+  const features = featuresOfSetting(settingOf(seed, selection));
+  if (!mayHave((name) => features.includes(name) || !isOfSetting(name))) return null;
+  const plan = drawPlan(seed, selection);
+  return hasFeatures(plan, requirements) ? plan : null;
 }
 
 /** Returns whether a plan has every requirement, which is a feature, a kind of event, or `a|b`. */
@@ -67,12 +101,4 @@ export function hasFeatures(plan: Plan, requirements: readonly string[]): boolea
     .flatMap(([kind, { length }]) => length >= MANY_EVENTS ? [kind, `many.${kind}`] : [kind]);
   const present = new Set([...featuresOf(plan), ...kinds]);
   return requirements.every((either) => either.split("|").some((name) => present.has(name)));
-}
-
-/** Returns false if no events can give a setting the required features. */
-export function mayHaveFeatures(setting: Setting, requirements: readonly string[]): boolean {
-  const needsEvents = (name: string) =>
-    name.startsWith("many.") || ACTIONS.has(name) || Object.hasOwn(EVENT_FEATURES, name);
-  const decided = requirements.filter((either) => !either.split("|").some(needsEvents));
-  return hasFeatures({ ...setting, events: [] }, decided);
 }

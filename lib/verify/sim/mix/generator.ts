@@ -46,20 +46,36 @@ interface Choice extends CatalogEntry {
   readonly settings: unknown;
 }
 
+/** A short period of a plan, and the share of the events that happen in it. */
+interface Burst {
+  readonly fromMs: number;
+  readonly forMs: number;
+  readonly share: number;
+}
+
 /** The share of the commands and of the faults that a seed enables. */
 const SHARES = { operator: [0, 0.15, 0.3, 0.6], fault: [0, 0.08, 0.15, 0.15, 0.3] } as const;
 /** A workload's own commands are enabled more often, because they need that workload too. */
 const OWN_SHARES = [0.2, 0.5, 0.8];
 const LASTING_FAULT_PROBABILITY = 0.15;
-const SEED_MASK = 0x6d1c5;
+const BURST_PROBABILITY = 0.5;
 
-/** Returns a seed's plan without its events, which take most of the time to draw. */
-export function settingOf(seed: number, selection: Selection = {}): Setting {
-  return drawSetting(seed, new Prng(seed ^ SEED_MASK).fork(), selection);
+function generatorOf(seed: number): Prng {
+  return new Prng(seed ^ 0x6d1c5);
+}
+
+/** Returns the workloads that the plan of a seed has, and draws nothing else. */
+export function workloadsOf(seed: number, selection: Selection): AnyWorkload[] {
+  return chooseWorkloads(generatorOf(seed).fork(), selection);
+}
+
+/** Returns the setting from which the events of a seed are drawn. */
+export function settingOf(seed: number, selection: Selection): Setting {
+  return drawSetting(seed, generatorOf(seed).fork(), selection);
 }
 
 export function drawPlan(seed: number, selection: Selection = {}): Plan {
-  const random = new Prng(seed ^ SEED_MASK);
+  const random = generatorOf(seed);
   const setting = drawSetting(seed, random.fork(), selection);
   const declared = setting.workloads.map(({ name }) => workloadNamed(name)!);
   const drawing = {
@@ -78,11 +94,16 @@ export function drawPlan(seed: number, selection: Selection = {}): Plan {
   return { ...setting, cluster, events };
 }
 
-function drawSetting(seed: number, random: Prng, selection: Selection): Setting {
+function chooseWorkloads(random: Prng, selection: Selection): AnyWorkload[] {
   const names = selection.workloads?.(random, selection.kinds) ??
     drawWorkloads(random, selection.level);
-  const chosen = WORKLOADS.filter(({ name }) => names.includes(name))
+  return WORKLOADS.filter(({ name }) => names.includes(name))
     .filter(({ minLevel }) => minLevel <= (selection.level ?? Infinity));
+}
+
+function drawSetting(seed: number, random: Prng, selection: Selection): Setting {
+  const chosen = chooseWorkloads(random, selection);
+  const names = chosen.map(({ name }) => name);
   const minLevel = Math.max(1, ...chosen.map(({ minLevel }) => minLevel));
   const { levels, level = levels && random.pick(levels) } = selection;
   const cluster = {
@@ -161,9 +182,11 @@ function drawEvents(
   random: Prng,
   setting: DrawingSetting,
   choices: readonly Choice[],
-  { favoursHolds }: Selection,
+  { favoursHolds, workloads }: Selection,
 ): PlannedEvent[] {
   const events: PlannedEvent[] = [];
+  // The programs of a preset run all the time, so its faults meet them without a burst.
+  const burst = workloads === undefined ? drawBurst(random, setting) : null;
   const add = (among: readonly Choice[], counts: readonly number[]) => {
     for (let count = random.pick(counts); count > 0; count -= 1) {
       const open = among.filter(({ kind, action: { atMost = Infinity } }) =>
@@ -172,7 +195,8 @@ function drawEvents(
       if (open.length === 0) return;
       const choice = weightedPick(random, open, ({ weight }) => weight);
       const fields = choice.action.draw(random, setting, choice.settings);
-      events.push({ kind: choice.kind, ...drawTime(random, setting, choice, events), ...fields });
+      const time = drawTime(random, setting, choice, events, burst);
+      events.push({ kind: choice.kind, ...time, ...fields });
     }
   };
   const withRole = (role: string, workload?: AnyWorkload) =>
@@ -199,17 +223,26 @@ function drawEvents(
   );
 }
 
+/** Events that are spread over a whole run rarely coincide in threes, as many faults require. */
+function drawBurst(random: Prng, { loadMs }: Setting): Burst | null {
+  if (!random.chance(BURST_PROBABILITY)) return null;
+  const forMs = Math.min(loadMs, random.pick([100, 400, 1_500]));
+  return { fromMs: random.below(1 + (loadMs - forMs >> 1)), forMs, share: random.pick([0.5, 0.9]) };
+}
+
 /** Many events closely follow another one, because most races last only milliseconds. */
 function drawTime(
   random: Prng,
   { loadMs }: Setting,
   { action }: Choice,
   events: readonly PlannedEvent[],
+  burst: Burst | null,
 ): Pick<PlannedEvent, "atMs" | "isEarly"> {
   if (action.mayBeEarly && random.chance(0.05)) return { atMs: random.below(2_000), isEarly: true };
   const other = events.length === 0 ? null : random.pick(events);
   if (other === null || other.isEarly || (!action.precedesEvent && random.chance(0.55))) {
-    return { atMs: random.below(loadMs) };
+    const { fromMs = 0, forMs = loadMs } = burst && random.chance(burst.share) ? burst : {};
+    return { atMs: fromMs + random.below(forMs) };
   }
   const offsetMs = action.precedesEvent ? -1 : random.below(random.pick([1, 4, 30, 600]));
   return { atMs: Math.max(0, Math.min(loadMs - 1, other.atMs + offsetMs)) };

@@ -36,6 +36,8 @@ export interface Call<Value = unknown> extends CallDescription {
   effectUntilMs: number;
   /** A `refused` call has no effect, and an `unknown` one may have. A running call is `unknown`. */
   outcome: "done" | "refused" | "unknown";
+  /** Whether a judge has seen its effect, which matters if the outcome is not `done`. */
+  isEffectSeen?: boolean;
   value?: Value;
   error?: TrilogError;
 }

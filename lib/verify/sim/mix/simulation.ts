@@ -21,6 +21,8 @@ import { type LastingFault, MixWorld } from "./world.ts";
 
 /** The time within which work must continue under a lasting fault, and `explain` must name it. */
 const LASTING_FAULT_MS = 30_000;
+/** The time within which a server gives up its leaderships once it knows of its fault. */
+const TRANSFERS_MS = 5_000;
 /** Conditions are polled, because a check after every step would take longer than the steps. */
 const POLL_MS = 100;
 /** The time within which the requests that were held until the faults healed arrive. */
@@ -64,6 +66,11 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     await this.finish("The cluster can be set up", this.setUp());
     await this.play(events.filter(({ isEarly }) => !isEarly), loadMs);
     world.heal();
+    // Such a fault ends first, because some commands are repeated until they succeed.
+    if (world.lastingFault?.probe) {
+      await this.pass(SETTLE_MS);
+      await this.outlast(world.lastingFault);
+    }
     await this.poll("Every call ends", () => this.unfinishedEvents(), 3 * PROGRESS_MS);
     if (world.lastingFault !== null) await this.outlast(world.lastingFault);
     await this.finish("An upgrade completes", completeUpgrade(world));
@@ -129,6 +136,10 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
       await world.awaitUsers();
     }
     await this.createTopics();
+    for (const event of this.faults) {
+      const task = ACTIONS.get(event.kind)!.action.setUp?.(event, world);
+      if (task !== undefined) await task;
+    }
     await Promise.all(this.workloads.values().map((workload) => workload.setUp()));
   }
 
@@ -194,12 +205,19 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
   }
 
   private async outlast(fault: LastingFault): Promise<void> {
-    await this.finish("Topics can be created under one lasting fault", this.createTopics());
-    await this.requireProgress("under one lasting fault", LASTING_FAULT_MS);
+    if (fault.probe === undefined) {
+      await this.finish("Topics can be created under one lasting fault", this.createTopics());
+      await this.requireProgress("under one lasting fault", LASTING_FAULT_MS);
+    } else await this.finish(fault.probe.promise, fault.probe.run(), LASTING_FAULT_MS);
     await this.finish(
       "`explain` names a lasting fault",
       this.awaitFinding(fault),
       LASTING_FAULT_MS,
+    );
+    await this.poll(
+      "A server that cannot do a leader's work gives up its leaderships",
+      () => fault.keptLeaderships?.() ?? [],
+      TRANSFERS_MS,
     );
     this.world.lastingFault = null;
     fault.end();

@@ -45,6 +45,8 @@ export interface Action<Fields = never, Target = MixWorld, Settings = undefined>
   draw(random: Prng, setting: DrawingSetting, settings: Settings): Fields;
   /** Returns a clause in plain words, such as "s2 is killed, and starts again after 300ms". */
   describe(fields: Fields, setting: Setting): string;
+  /** Creates what an event needs, before the workloads are set up. */
+  setUp?(fields: Fields, world: MixWorld): Promise<void> | void;
   /** Performs an event. The run waits for the result after healing, and fails if it rejects. */
   run(fields: Fields, target: Target): Effect | Promise<Effect>;
 }

@@ -30,6 +30,10 @@ export interface LastingFault {
   readonly servers: readonly string[];
   /** Whether those servers may not respond for a long time. */
   readonly stallsServers?: boolean;
+  /** Returns the Raft groups that its servers still lead, although they must give them up. */
+  keptLeaderships?(): string[];
+  /** If it rightly stops new work, this completes the work that must continue in spite of it. */
+  readonly probe?: { readonly promise: string; run(): Promise<void> };
 }
 
 export class MixWorld {

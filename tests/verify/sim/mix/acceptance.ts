@@ -52,7 +52,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "ca0a4f7f",
     mutant: "delayed-save-overwrites-cursor",
     class: "limit",
-    features: ["steps.cursor", "steps.long_lease", "hold_request", "one_server"],
+    features: ["steps.cursor", "late_request", "one_server", "one_workload"],
   },
   {
     commit: "6514b3e5",
@@ -70,7 +70,14 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "1f75e812",
     mutant: "steps-use-up-the-spare-file",
     class: "limit",
-    features: ["steps", "disk_full", "one_server"],
+    features: [
+      "steps.values",
+      "steps.large_values",
+      "steps.delays",
+      "lasting_full_disks",
+      "one_server",
+      "one_workload",
+    ],
   },
   {
     commit: "22eb832a",
@@ -96,7 +103,14 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "3cc1f633",
     mutant: "manager-trusts-ended-login",
     class: "permission",
-    features: ["tenants", "new_password", "three_servers", "partition|pause|hold_request"],
+    features: [
+      "tenants",
+      "via.library",
+      "new_password",
+      "three_servers",
+      "partition|pause|clog",
+      "one_workload",
+    ],
   },
   {
     commit: "0ddf32e0",
@@ -152,7 +166,14 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "edea3a32",
     mutant: "compaction-unknown-without-quorum",
     class: "stale",
-    features: ["steps.compacted", "managers_down"],
+    features: [
+      "steps.values",
+      "steps.compacted",
+      "steps.delays",
+      "separate_managers",
+      "managers_down",
+      "one_workload",
+    ],
   },
   {
     commit: "8da8d321",
@@ -272,19 +293,19 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "787167ea",
     mutant: "recovery-gap-counted-as-unscanned",
     class: "gap",
-    features: ["jobs", "count_jobs", "recover|salvage"],
+    features: ["jobs", "count_jobs", "salvage", "one_server", "one_workload"],
   },
   {
     commit: "5d04ff34",
     mutant: "open-transaction-read-behind-gap",
     class: "gap",
-    features: ["transactions.kafka_writer", "transactions.reads", "recover"],
+    features: ["transactions.kafka_writer", "transactions.reads", "recover", "one_workload"],
   },
   {
     commit: "e245d45b",
     mutant: "salvage-leaves-transactions-open",
     class: "gap",
-    features: ["transactions", "salvage", "one_server"],
+    features: ["transactions.kafka_writer", "salvage", "one_server", "one_workload", "steady"],
   },
   {
     commit: "a93ca562",
@@ -296,12 +317,38 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
       "transactions.long",
       "delete_records",
       "one_server",
+      "one_workload",
     ],
   },
 ];
 
 /** The faults of release 0.5.0 that needed only one failure. */
 export const RELEASED_FAULTS: readonly KnownFault[] = [
+  {
+    commit: "be2ec5c5",
+    mutant: "orphan-loses-an-attempt",
+    class: "single",
+    features: ["jobs", "lost_delivery", "one_server", "one_workload"],
+  },
+  {
+    commit: "18814847",
+    mutant: "lost-take-keeps-its-jobs",
+    class: "single",
+    features: ["jobs.http", "lost_delivery", "one_server", "one_workload"],
+  },
+  {
+    commit: "be2ec5c5",
+    mutant: "prefetched-jobs-time-out",
+    class: "single",
+    features: [
+      "jobs.library",
+      "jobs.timeouts",
+      "jobs.long_lease",
+      "jobs.block",
+      "one_server",
+      "one_workload",
+    ],
+  },
   {
     commit: "cd3f78c7",
     mutant: "gap-is-reported-at-once",
@@ -312,6 +359,24 @@ export const RELEASED_FAULTS: readonly KnownFault[] = [
     commit: "996be52c",
     mutant: "retention-ignores-time-steps",
     class: "single",
-    features: ["messages.time_limit", "clock_jump", "sleep"],
+    features: ["messages.time_limit", "clock_jump", "sleep", "one_workload"],
+  },
+  {
+    commit: "bdc1f5b3",
+    mutant: "broken-link-keeps-leaderships",
+    class: "single",
+    features: ["jobs.partitions", "lasting_link", "one_workload"],
+  },
+  {
+    commit: "bdc1f5b3",
+    mutant: "full-disk-keeps-leaderships",
+    class: "single",
+    features: ["jobs", "lasting_full_disk", "one_workload"],
+  },
+  {
+    commit: "bdc1f5b3",
+    mutant: "full-coordinator-ignores-other-disks",
+    class: "single",
+    features: ["jobs.results", "lasting_full_disk", "one_workload"],
   },
 ];

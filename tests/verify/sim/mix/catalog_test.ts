@@ -4,6 +4,7 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { join } from "@std/path";
 import { ACTIONS, ALL_ACTIONS, WORKLOADS } from "../../../../lib/verify/sim/mix/catalog.ts";
 import { EXCUSES } from "../../../../lib/verify/sim/mix/excuses.ts";
+import { hasFeatures, planWith } from "../../../../lib/verify/sim/mix/features.ts";
 import { drawPlan } from "../../../../lib/verify/sim/mix/generator.ts";
 import { describePlan, parsePlan, planJson } from "../../../../lib/verify/sim/mix/plan_text.ts";
 import { PRESETS } from "../../../../lib/verify/sim/mix/presets.ts";
@@ -34,6 +35,17 @@ Deno.test("mix: the seeds draw every workload and every action", () => {
   const workloads = new Set(PLANS.flatMap((plan) => plan.workloads.map(({ name }) => name)));
   assertEquals([...ACTIONS.keys()].filter((kind) => !drawn.has(kind)), []);
   assertEquals(workloads.size, WORKLOADS.length);
+});
+
+Deno.test("mix: skipping seeds early selects the same ones as drawing their plans", () => {
+  for (const required of ["steps.cursor,one_server", "sqs|crash,via.http", "one_workload,limits"]) {
+    const features = required.split(",");
+    const plans = PLANS.slice(1, 300);
+    assertEquals(
+      plans.flatMap(({ seed }) => planWith(seed, {}, features) ?? []),
+      plans.filter((plan) => hasFeatures(plan, features)),
+    );
+  }
 });
 
 Deno.test("mix: a plan is equal after it was stored, and each event has a sentence", () => {

@@ -128,6 +128,24 @@ const holdDelivery = sharedAction({
     }),
 });
 
+/** The retry follows at once, so even a short delay lets later requests overtake the first copy. */
+const lateRequest = sharedAction<Aim>({
+  ...aimed(
+    "any",
+    "a request arrives after its retry, because only its sender's end was reset",
+    (request, duration) => `${request} is delayed by ${duration}, and its sender is disconnected`,
+    (request, aim, world) => {
+      holdRequest(request, aim, world);
+      request.socket.resetOwnEnd();
+    },
+  ),
+  weight: 2,
+  draw: (random, setting) => ({
+    ...drawAim(random, { ...setting, namedShare: 0.9 }, "any"),
+    forMs: random.between(20, random.pick([200, 1_000, 5_000])),
+  }),
+});
+
 export const HOLDS = {
   hold_delivery: holdDelivery,
   hold_request: aimed(
@@ -142,6 +160,7 @@ export const HOLDS = {
     (request, duration) => `${request} is delayed by ${duration}`,
     holdRequest,
   ),
+  late_request: lateRequest,
   hold_answer: aimed(
     "any",
     "the response to a request is delayed",

@@ -8,6 +8,7 @@ import type { Machine } from "../../deployment/machine.ts";
 import { machineNamesOf, type Setting } from "../plan.ts";
 import { type Action, sharedAction } from "../workload.ts";
 import type { LastingFault, MixWorld } from "../world.ts";
+import { fullDisks, mayStoreBacklog, storeBacklog } from "./full_disks.ts";
 import { CLOCK_ERRORS_MS, clockErrorText, hasThreeMachines, mayBeWrong } from "./time.ts";
 
 const SLOW_SYNC_MS = 2_000;
@@ -19,7 +20,7 @@ function drawBrokers(random: Prng, { cluster }: Setting): string[] {
 }
 
 function lasting<Fields extends { readonly servers: readonly string[] }>(
-  declaration: Pick<Action<Fields>, "summary" | "draw" | "describe">,
+  declaration: Pick<Action<Fields>, "summary" | "draw" | "describe" | "setUp">,
   create: (machines: Machine[], fields: Fields, world: MixWorld) =>
     | Omit<LastingFault, "servers">
     | null,
@@ -64,13 +65,25 @@ export const LASTING_FAULTS = {
   })),
   lasting_full_disk: lasting({
     summary: "one disk stays full",
-    draw: oneBroker,
+    draw: (random, setting) => ({
+      ...oneBroker(random, setting),
+      hasBacklog: random.chance(0.5) && mayStoreBacklog(setting),
+    }),
+    setUp: ({ hasBacklog }, world) => hasBacklog ? storeBacklog(world) : undefined,
     describe: ({ servers }) => `the disk of ${servers[0]} becomes full, and stays full`,
-  }, ([{ disk }]) => ({
-    apply: () => disk.fill(0),
-    end: () => disk.setCapacity(null),
+  }, ([machine], _, world) => ({
+    apply: () => machine.disk.fill(0),
+    end: () => machine.disk.setCapacity(null),
+    // A disk counts as full only while its spare file is spent, or after a write has failed.
+    keptLeaderships: () =>
+      [...world.memberBrokers.find((one) => one === machine)?.broker?.hosting.served() ?? []]
+        .filter(({ replica, space }) =>
+          replica.isLeader && replica.raft.membership.voters.length >= 3 && space.isFull()
+        )
+        .map(({ label }) => `${machine.name} leads ${label}`),
     codes: ["disk_full", "disk_nearly_full", "disk_refuses_data"],
   })),
+  lasting_full_disks: fullDisks,
   lasting_slow_disk: lasting({
     summary: "one disk stays slow",
     draw: oneBroker,

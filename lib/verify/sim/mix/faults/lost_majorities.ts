@@ -256,7 +256,8 @@ const salvage = sharedAction({
   appliesTo: ({ cluster }) => cluster.newLevel >= SALVAGE_LEVEL,
   draw: (random, setting) => ({
     ...drawLoss(random, setting),
-    place: random.next(),
+    // Only corruption after the newest checkpoint cuts the log.
+    place: 1 - Math.max(1e-6, random.next() ** random.pick([1, 3])),
     mask: 1 << random.below(8),
   }),
   describe: (fault) =>

@@ -93,7 +93,7 @@ const managersDown = sharedAction({
   atMost: 2,
   appliesTo: ({ cluster }) => cluster.growth === null && cluster.managers > 1,
   draw: (random, { cluster: { managers } }) => ({
-    count: random.between(Math.ceil(managers / 2), managers),
+    count: random.chance(0.25) ? managers : Math.ceil(managers / 2),
     forMs: random.pick([1_000, 5_000, 20_000]),
   }),
   describe: ({ count, forMs }) =>

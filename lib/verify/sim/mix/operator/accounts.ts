@@ -75,7 +75,8 @@ function forbid(world: MixWorld, promise: string, isForbidden: (call: Call) => b
   world.finalChecks.push(() => {
     for (const call of history.calls) {
       const { kind, subject, user, via, outcome, needs = [], startMs } = call;
-      if (outcome !== "done" || needs.length === 0 || !isForbidden(call)) continue;
+      const hasEffect = outcome === "done" || call.isEffectSeen;
+      if (!hasEffect || needs.length === 0 || !isForbidden(call)) continue;
       const isExact = via === "library" && CHECKED_BY_MANAGERS.includes(kind);
       if (startMs <= (isExact ? changedMs : history.afterRunning(changedMs, PROPAGATION_MS))) {
         continue;
@@ -148,7 +149,7 @@ const revoke = accountCommand(
     };
     await setGrants(false);
     let grantedMs = Infinity;
-    const isForbidden = (call: Call) => call.user === user && call.endMs < grantedMs;
+    const isForbidden = (call: Call) => call.user === user && call.effectUntilMs < grantedMs;
     forbid(world, "No call succeeds without its permission", isForbidden);
     world.judge.watch(requirePollsToEnd(world, user, () => grantedMs === Infinity));
     await world.sleepUnlessHealed(forMs);

@@ -13,7 +13,8 @@ import {
 } from "../../../../queue/protocol/mod.ts";
 import type { BrokerMachine } from "../../deployment/servers.ts";
 import type { Call } from "../history.ts";
-import type { Setting } from "../plan.ts";
+import type { Setting, TopicPlan } from "../plan.ts";
+import { weightedPick } from "../weights.ts";
 import { sharedAction } from "../workload.ts";
 import type { MixWorld } from "../world.ts";
 import { command, REQUEST_TIMEOUT_MS, RETRY_DELAY_MS } from "./commands.ts";
@@ -33,10 +34,12 @@ export interface ChosenPartition {
 }
 
 export function drawPartition(random: Prng, { topics }: Setting): PartitionChoice {
+  // Some of the other topics stay empty in most runs.
+  const weightOf = ({ isStream, untilDone }: TopicPlan) => isStream || untilDone ? 4 : 1;
   const isInternal = topics.length === 0 || random.chance(0.35);
   return isInternal
     ? { topic: COORDINATOR_TOPIC, number: random.pick([0, 0, 0, 1, 2]) }
-    : { topic: random.pick(topics).name, number: random.below(12) };
+    : { topic: weightedPick(random, topics, weightOf).name, number: random.below(12) };
 }
 
 export function partitionText({ topic }: PartitionChoice): string {

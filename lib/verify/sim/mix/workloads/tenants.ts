@@ -15,6 +15,8 @@ const GROUPS = 8;
 /** The name that the tenants give to a group changes at this interval, so that many are new. */
 const NAME_MS = 500;
 const REQUEST_TIMEOUT_MS = 5_000;
+/** Each change of a topic adds another number of seconds to this, so that its effect can be seen. */
+const RETENTION_SECONDS = 1_000 * 86_400;
 
 interface Settings {
   readonly frontEnds: readonly ("library" | "http")[];
@@ -26,7 +28,8 @@ interface Request {
 }
 
 class Tenants implements RunningWorkload {
-  private topics = 0;
+  /** The calls that create or change a topic, each with the retention time that it sets. */
+  private readonly changes: { readonly call: Call; readonly retentionMs: number }[] = [];
 
   constructor(private readonly world: MixWorld) {}
 
@@ -48,7 +51,15 @@ class Tenants implements RunningWorkload {
   }
 
   async audit(): Promise<void> {
-    const { operator } = this.world;
+    const { operator, judge } = this.world;
+    this.recordEffects();
+    for (const { call: { user, kind, subject, outcome, error, isEffectSeen } } of this.changes) {
+      judge.require(
+        outcome !== "refused" || !isEffectSeen,
+        "A refused call has no effect",
+        () => `${kind} of ${subject} by ${user} took effect, but "${error!.message}"`,
+      );
+    }
     for (let number = 0; number < GROUPS; number += 1) await this.checkGroup(`team${number}`);
     const request = { consistency: "linearizable" } as const;
     const { entries } = await operator.retried(() =>
@@ -59,7 +70,7 @@ class Tenants implements RunningWorkload {
       const [verb, object] = act.split(" ");
       if (verb === "revoke") revoked.add(object);
       if (verb === "grant") revoked.delete(object);
-      this.world.judge.require(
+      judge.require(
         object !== "topic" || !revoked.has(who),
         "In the audit log, no operation of a user follows the loss of its permission",
         () => `${who}: ${act}`,
@@ -107,18 +118,23 @@ class Tenants implements RunningWorkload {
     const { world } = this;
     const session = world.session(tenant);
     const { client } = session;
-    const name = isNew ? `${owner}-${this.topics += 1}` : `${owner}-jobs`;
+    const number = this.changes.length + 1;
+    const name = isNew ? `${owner}-${number}` : `${owner}-jobs`;
+    const retention_seconds = RETENTION_SECONDS + number;
+    const retentionMs = 1_000 * retention_seconds;
+    this.recordEffects();
     const describe = (kind: string) =>
       ({ kind, subject: name, via, needs: [["admin", name]], details: {} }) as const;
     const call = await session.call<unknown>(
       describe(isNew ? "create_topic" : "set_retention"),
-      () => {
+      (call) => {
+        this.changes.push({ call, retentionMs });
         if (via === "library") {
-          return isNew ? client.createTopic(name) : client.alterTopic(name, { retentionMs: 0 });
+          return client[isNew ? "createTopic" : "alterTopic"](name, { retentionMs });
         }
         return isNew
-          ? session.http("POST /topics", { name })
-          : session.http(`PATCH /topics/${name}`, { retention_seconds: 0 });
+          ? session.http("POST /topics", { name, retention_seconds })
+          : session.http(`PATCH /topics/${name}`, { retention_seconds });
       },
     );
     world.judge.require(
@@ -133,6 +149,13 @@ class Tenants implements RunningWorkload {
       );
     }
     return call;
+  }
+
+  private recordEffects(): void {
+    const topics = this.world.deployment.metadata?.topics;
+    for (const { call, retentionMs } of this.changes) {
+      call.isEffectSeen ||= topics?.get(call.subject)?.settings.retentionMs === retentionMs;
+    }
   }
 
   async checkGroup(group: string): Promise<void> {
@@ -166,6 +189,7 @@ export const tenants: Workload<Settings, Tenants> = {
   summary: "two users with different permissions administer topics, and share names of groups",
   minLevel: REPEATED_CHECKS_LEVEL,
   weight: 0.6,
+  favours: ["new_password"],
   plan(_, draft) {
     for (const name of TENANTS) {
       draft.users.push({ name, grants: [{ right: "admin", topics: `${name}*` }] });

@@ -290,6 +290,7 @@ export const jobs: Workload<Settings, RunningJobs> = {
       long_ids: shares.id > 0.5 && uniqueForMs > HOUR_MS,
       no_retries: declared.retries === 0,
       timeouts: declared.timeoutMs > 0,
+      long_lease: declared.leaseMs > 2_000,
       ordered: declared.ordered,
       early: declared.earlyDelivery,
       results: declared.keepResultsMs,

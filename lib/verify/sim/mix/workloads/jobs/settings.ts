@@ -94,7 +94,8 @@ export function drawSettings(random: Prng, draft: Draft): Settings {
     },
     behaviours: [
       ...Array.from({ length: random.pick([2, 8]) }, () => "done" as const),
-      ...BEHAVIOURS.filter(() => random.chance(0.35)),
+      ...BEHAVIOURS.filter(() => random.chance(0.35))
+        .flatMap((behaviour) => Array<Behaviour>(random.pick([1, 1, 4])).fill(behaviour)),
     ],
     shares: { id: share(), key: share(), delay: share() / 2, expiry: share() / 2 },
     uniqueForMs: random.pick([1, 20]) * HOUR_MS,

@@ -9,7 +9,7 @@ import { actionsOf, type Workload } from "../../workload.ts";
 import { LONG_WAIT_MS, type Route } from "./application.ts";
 import type { JobLife } from "./ledger.ts";
 import { RunningSteps } from "./running.ts";
-import { drawSettings, type Settings } from "./settings.ts";
+import { drawSettings, LARGE_VALUE_BYTES, type Settings } from "./settings.ts";
 import { SITUATIONS } from "./situations.ts";
 import { describeJob, drawWorkflow, type Part, SIGNALS, timeoutOf } from "./workflows.ts";
 
@@ -49,10 +49,12 @@ const CLIENT_ACTIONS = {
     summary: "a program adds a job with steps, waits and children",
     weight: 2,
     atMost: 12,
-    draw: (random, _, settings) => ({
+    draw: (random, { loadMs }, settings) => ({
       root: drawWorkflow(random, settings),
       via: random.pick(settings.frontEnds),
-      delayMs: random.pick([0, 0, 0, 500, 3_000]),
+      delayMs: settings.hasDelays
+        ? random.between(loadMs >> 2, loadMs >> 1)
+        : random.pick([0, 0, 0, 500, 3_000]),
     }),
     describe: ({ root, via, delayMs }) =>
       `a program adds ${describeJob(root)} through the front end ${via}` +
@@ -267,6 +269,7 @@ export const steps: Workload<Settings, RunningSteps> = {
   summary: "workers run workflows with steps, waits, children and messages",
   minLevel: FOURTH_LEVEL,
   programs: ["worker"],
+  favours: ["late_request", "managers_down"],
   // A request that is listed twice is hit more often.
   requests: [
     "groups.store_steps",
@@ -285,11 +288,13 @@ export const steps: Workload<Settings, RunningSteps> = {
       `${name} (${counted(workers, "worker")}${isOrdered ? ", ordered" : ""}` +
       `${hasRetries ? "" : ", no retries"})`
     ).join(", "),
-  traits: ({ queues, targets, kinds, limits, shares, leaseMs, hasChildQueue, hasLongWaits }) => [
-    ...hasChildQueue ? ["child_queue"] : [],
-    ...hasLongWaits ? ["long_waits"] : [],
+  traits: ({ queues, targets, kinds, limits, shares, leaseMs, maxValueBytes, ...rest }) => [
+    ...rest.hasChildQueue ? ["child_queue"] : [],
+    ...rest.hasLongWaits ? ["long_waits"] : [],
+    ...rest.hasDelays ? ["delays"] : [],
+    ...maxValueBytes === LARGE_VALUE_BYTES ? ["large_values"] : [],
     ...leaseMs > LONG_LEASE_MS ? ["long_lease"] : [],
-    ...new Set(kinds.filter((kind) => kind !== "steps")),
+    ...new Set(kinds.map((kind) => kind === "steps" ? "values" : kind)),
     ...queues.some(({ isOrdered }) => isOrdered) ? ["ordered"] : [],
     ...targets.some(({ isCompacted }) => isCompacted) && shares.send > 0 ? ["compacted"] : [],
     ...shares.reject > 0 ? ["dead"] : [],

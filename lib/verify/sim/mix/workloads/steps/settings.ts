@@ -7,6 +7,8 @@ import type { ClusterPlan } from "../../plan.ts";
 
 export const OUTCOMES_TOPIC = "outcomes";
 
+/** Nearly the limit of a value. A few such values exceed a small spare file. */
+export const LARGE_VALUE_BYTES = 60_000;
 export const PART_KINDS = ["steps", "cursor", "sleep", "signal", "children"] as const;
 export type PartKind = typeof PART_KINDS[number];
 
@@ -23,6 +25,8 @@ export interface Settings {
   readonly hasChildQueue?: boolean;
   /** Whether the waits for results outlast a long poll. */
   readonly hasLongWaits?: boolean;
+  /** Whether all workflows are delayed, so that they run during faults that refuse new jobs. */
+  readonly hasDelays?: boolean;
   readonly frontEnds: readonly ("library" | "http")[];
   /** The topics to which jobs send messages. */
   readonly targets: readonly { readonly name: string; readonly isCompacted: boolean }[];
@@ -31,8 +35,15 @@ export interface Settings {
   readonly kinds: readonly PartKind[];
   readonly keys: readonly string[];
   readonly maxValueBytes: number;
+  readonly maxParallelSteps?: number;
   /** The probabilities that a step sends a message, that it fails, and that a job makes itself dead. */
-  readonly shares: { readonly send: number; readonly fail: number; readonly reject: number };
+  readonly shares: {
+    readonly send: number;
+    readonly fail: number;
+    readonly reject: number;
+    /** The probability that a step's message for a compacted topic has no key. */
+    readonly keyless?: number;
+  };
   /** Whether the operator finally retries dead jobs once before cancelling them. */
   readonly retriesDeadJobs: boolean;
   /** Whether the operator finally lets parents find out by themselves that their children are lost. */
@@ -64,20 +75,25 @@ export function drawSettings(random: Prng, draft: Draft): Settings {
     ...random.chance(0.4) ? [draft.topic({ name: "balances", partitions: 1, compact: true })] : [],
   ];
   const kinds = Array.from({ length: random.pick([2, 4, 12]) }, () => random.pick(PART_KINDS));
+  const hasRoom = stepBytesPerJob === DEFAULT_LIMITS.stepBytesPerJob;
+  const maxValueBytes = random.pick([0, 300, 1_500, hasRoom ? LARGE_VALUE_BYTES : 1_500]);
   return {
     queues,
     hasChildQueue: queues.length > 1 && kinds.includes("children") && random.chance(0.5),
     hasLongWaits: random.chance(0.2),
+    hasDelays: random.chance(0.3),
     frontEnds: draft.frontEndsAmong(["library", "http"]),
     targets: targets.map(({ name, compact = false }) => ({ name, isCompacted: compact })),
     leaseMs: random.pick([1_000, 3_000, 12_000]),
     kinds,
     keys: ["a", "b", "c"].slice(0, random.between(1, 3)),
-    maxValueBytes: random.pick([0, 300, 1_500]),
+    maxValueBytes,
+    maxParallelSteps: Math.min(stepsPerJob, maxValueBytes === LARGE_VALUE_BYTES ? 6 : 2),
     shares: {
       send: random.pick([0, 0.5, 1]),
       fail: random.pick([0, 0.05, 0.2]),
       reject: random.pick([0, 0.1, 0.6]),
+      keyless: random.pick([0.1, 0.8]),
     },
     retriesDeadJobs: random.chance(0.7),
     waitsForLostChildren: jobRecordsBytes === DEFAULT_LIMITS.jobRecordsBytes && random.chance(0.3),

@@ -104,7 +104,8 @@ export class WorkflowWorker {
           await job.save(name, value);
           ledger.recordCursor(life, at, value);
         }
-        return await this.work(part.workMs);
+        await this.work(part.workMs);
+        return this.world.judge.watch(this.checkCursor(life, name, job.saved<number>(name)!));
       case "sleep":
         await job.sleep(name, part.forMs);
         return ledger.recordTimeout(life, at);
@@ -132,6 +133,15 @@ export class WorkflowWorker {
     }
   }
 
+  /** Reads a cursor as a page that shows the progress of a job would. */
+  private async checkCursor(life: JobLife, name: string, saved: number): Promise<void> {
+    const handle = queueOf(this.session, this.ledger.settings, this.queue).job(life.address!);
+    const timeline = await handle.timeline().catch(() => null);
+    const stored = timeline?.steps.find((step) => step.name === name)?.value ?? saved;
+    const evidence = () => `has saved the value ${saved} of cursor ${name}, but shows ${stored}`;
+    this.ledger.require(life, Number(stored) >= saved, "A cursor never goes back", evidence);
+  }
+
   private async step(run: Run, name: string, part: Part & { kind: "steps" }): Promise<void> {
     const { ledger, world } = this;
     let called: { nonce: number; atMs: number; isUnfit: boolean } | null = null;
@@ -157,7 +167,7 @@ export class WorkflowWorker {
     const { world, session: { random }, ledger: { settings } } = this;
     const { isCompacted } = settings.targets.find(({ name }) => name === topic)!;
     const isKeyless = isCompacted
-      ? step !== null && random.chance(KEYLESS.compacted)
+      ? step !== null && random.chance(settings.shares.keyless ?? KEYLESS.compacted)
       : random.chance(KEYLESS.plain);
     const key = isKeyless ? null : `n${nonce}`;
     const call = { startMs: world.nowMs, effectUntilMs: Infinity, outcome: "unknown" } as const;
@@ -224,8 +234,10 @@ function asReported(thrown: unknown): Error {
 
 /** Returns whether a server may have been unable to get a response from any manager. */
 function mayLackManagers({ history, deployment, nowMs }: MixWorld, fromMs: number): boolean {
+  const isServer = (name: string) => deployment.machines.some((machine) => machine.name === name);
   const faults = history.periodsBetween(null, fromMs, nowMs)
-    .filter(({ kind }) => !kind.endsWith("_program") && kind !== "transfer");
+    .filter(({ kind }) => !kind.endsWith("_program") && kind !== "transfer")
+    .filter(({ kind, subject }) => (kind !== "hold" && kind !== "reset") || isServer(subject));
   return faults.some(({ kind }) => kind !== "crash" && kind !== "restart") ||
     deployment.currentManagers.every(({ name }) => faults.some(({ subject }) => subject === name));
 }

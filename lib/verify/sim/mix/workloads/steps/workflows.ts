@@ -73,7 +73,8 @@ function drawPart(random: Prng, settings: Settings, kind: Exclude<PartKind, "chi
   switch (kind) {
     case "steps": {
       const bytes = random.below(settings.maxValueBytes + 1);
-      return { kind, count: random.between(1, 2), bytes, topic: drawTarget(random, settings) };
+      const count = random.between(1, settings.maxParallelSteps ?? 2);
+      return { kind, count, bytes, topic: drawTarget(random, settings) };
     }
     case "cursor":
       return { kind, saves: random.between(1, 4), workMs: random.pick([0, 300, 4_000]) };

@@ -82,6 +82,7 @@ export const transactions: Workload<Settings, Transactions> = {
   summary: "programs commit and abort transactions, and readers follow their output",
   minLevel: TRANSACTIONS_LEVEL,
   programs: ["producer", "consumer"],
+  favours: ["delete_records", "salvage"],
   // A request that is listed twice is hit more often.
   requestsOf: (
     { programs },

@@ -1,0 +1,76 @@
+/**
+ * This module declares the lasting fault in which another program fills the disks of all brokers. New
+ * messages are then refused, but workers must finish their jobs, whatever the workloads try to store.
+ */
+
+import { FOURTH_LEVEL } from "../../../../base/levels.ts";
+import { coordinatorPartitionOf } from "../../../../queue/client/connection/coordinators.ts";
+import { COORDINATOR_TOPIC } from "../../../../queue/protocol/work.ts";
+import { missingServers } from "../operator/members.ts";
+import { choosePartition } from "../operator/placement.ts";
+import { createTopic } from "../operator/topics.ts";
+import { firstLevelOf, type Setting } from "../plan.ts";
+import { sharedAction } from "../workload.ts";
+import type { MixWorld } from "../world.ts";
+
+/** A broker has a spare file only if it stores a mebibyte, which no workload does. */
+const BACKLOG = { topic: "archive", jobs: 9, jobBytes: 136 * 1024 };
+
+export function mayStoreBacklog(setting: Setting): boolean {
+  return firstLevelOf(setting.cluster) >= FOURTH_LEVEL && missingServers(setting) === 0;
+}
+
+export async function storeBacklog(world: MixWorld): Promise<void> {
+  const { operator } = world;
+  const { topic, jobs, jobBytes } = BACKLOG;
+  await createTopic(world, { name: topic, partitions: 1 });
+  // The first group of a cluster creates the coordinator partitions.
+  await operator.retried(() => operator.client.jobs(topic).configure({ topics: [topic] }));
+  for (let left = jobs; left > 0; left -= 1) {
+    await operator.retried(() => operator.client.enqueue(topic, new Uint8Array(jobBytes)));
+  }
+}
+
+/** Runs the backlog in a group that shares the busiest coordinator partition with the workloads. */
+async function finishBacklog(world: MixWorld): Promise<void> {
+  const { topic, jobs } = BACKLOG;
+  const partition = choosePartition(world, { topic: COORDINATOR_TOPIC, number: 0 })?.partition ?? 0;
+  let group = topic;
+  for (let at = 0; coordinatorPartitionOf(group) !== partition; at += 1) group = `${topic}${at}`;
+  const session = world.newSession(world.users.administrator, "archive-worker");
+  const { client } = session;
+  client.process(topic, { group, onError() {} }, () => {});
+  const counts = () => session.retried(() => client.jobs(group).counts(), ["no_such_group"]);
+  do await session.sleep(200); while ((await counts()).completed < jobs);
+  session.process.kill();
+}
+
+export const fullDisks = sharedAction({
+  role: "fault",
+  summary: "the disks of all brokers stay full",
+  appliesTo: mayStoreBacklog,
+  draw: () => ({}),
+  setUp: (_, world) => storeBacklog(world),
+  describe: () => "the disks of all brokers that have a spare file become full, and stay full",
+  run(_, world) {
+    const disks = world.memberBrokers.filter((one) => one.hasSpareFile).map(({ disk }) => disk);
+    if (disks.length === 0) return false;
+    const period = { kind: "disk_full", subject: "", fromMs: world.nowMs, toMs: Infinity };
+    world.history.periods.push(period);
+    world.lastingFault = {
+      apply: () => disks.forEach((disk) => disk.fill(0)),
+      end() {
+        world.endPeriod(period);
+        for (const disk of disks) disk.setCapacity(null);
+      },
+      codes: ["disk_full", "disk_nearly_full", "disk_refuses_data"],
+      servers: [],
+      probe: {
+        promise: "Workers finish their jobs on full disks",
+        run: () => finishBacklog(world),
+      },
+    };
+    world.lastingFault.apply();
+    return true;
+  },
+});
