@@ -97,4 +97,12 @@ export const sqsDeliveryMutants: readonly Mutant[] = [
     breaks: "A message that was on its way to a deleted dead-letter queue is never seen again.",
     killers: ["tests/queue/sqs/dead_letters_test.ts"],
   },
+  {
+    name: "sqs-missing-partition-is-internal",
+    file: "lib/queue/sqs/errors.ts",
+    find: 'no_such_partition: "ServiceUnavailable",',
+    put: "",
+    breaks: "A send fails with an internal error if its queue returns with fewer partitions.",
+    killers: ["tests/queue/sqs/lost_responses_test.ts"],
+  },
 ];

@@ -101,6 +101,8 @@ const TRANSLATIONS: { readonly [Code in ErrorCode]?: SqsErrorName } = {
   unsupported_version: "UnsupportedOperation",
   unknown_method: "UnsupportedOperation",
   group_not_empty: "UnsupportedOperation",
+  // No request names a partition, so its queue was just created again with fewer of them.
+  no_such_partition: "ServiceUnavailable",
   unavailable: "ServiceUnavailable",
   // A retry finds the new queue, or uses a new producer.
   topic_replaced: "ServiceUnavailable",

@@ -58,3 +58,21 @@ for (const response of ["lost", "late"] as const) {
     assertEquals(await other.bodies(QueueUrl, { WaitTimeSeconds: 20 }), ["m"]);
   });
 }
+
+sqsTest("a send may be retried if its queue returns with fewer partitions", async (sqs, other) => {
+  await sqs.cluster.createTopic("mail", 8);
+  const QueueUrl = await sqs.create("mail");
+  const client = sqs["api"]["sqsClient"];
+  const route = client.route.bind(client);
+  client.route = async (...request) => {
+    client.route = route;
+    await other.ok("DeleteQueue", { QueueUrl });
+    await other.create("mail");
+    await client.latestMetadata();
+    return await route(...request);
+  };
+  const input = { QueueUrl, MessageBody: "m" };
+  assertEquals(await sqs.outcome("SendMessage", input), "503 ServiceUnavailable");
+  await sqs.ok("SendMessage", input);
+  assertEquals(await sqs.bodies(QueueUrl), ["m"]);
+});

@@ -76,6 +76,10 @@ async function send(
   return positions.map((position, index) => {
     if (position instanceof Error) return toSqsError(position);
     const { partition, offset } = position;
+    if (partition >= partitions.length) {
+      const reason = "the queue was deleted and created again meanwhile";
+      throw new SqsError("ServiceUnavailable", `Cannot send to queue ${queue.name}: ${reason}`);
+    }
     return {
       MessageId: messageIdOf(queue.clusterId, partitions[partition].raftGroupId, offset),
       SequenceNumber: queue.isFifo ? sequenceNumberOf(offset) : undefined,
