@@ -116,8 +116,6 @@ def test_a_stop_gives_a_job_back_only_when_nothing_runs_it_any_more(
 
 
 def test_a_reload_applies_new_code_and_outlasts_a_broken_file(client, name, command, tmp_path):
-    pytest.importorskip("watchfiles")
-
     def write(version):
         (tmp_path / "changing.py").write_text(
             "import trilog\n"

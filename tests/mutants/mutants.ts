@@ -29,6 +29,7 @@ import { jobResultMutants } from "./job_results.ts";
 import { jobStepMutants } from "./job_steps.ts";
 import { journalMutants } from "./journal.ts";
 import { leakMutants } from "./leaks.ts";
+import { pythonMutants } from "./python.ts";
 import { lockMutants } from "./locks.ts";
 import { stepBackupMutants } from "./step_backups.ts";
 import { storeBackupMutants } from "./store_backups.ts";
@@ -119,6 +120,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...tracingMutants,
   ...gradingMutants,
   ...leakMutants,
+  ...pythonMutants,
   ...lockMutants,
   ...stepBackupMutants,
   ...storeBackupMutants,

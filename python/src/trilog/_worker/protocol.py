@@ -18,6 +18,7 @@ A supervisor sends:
 
 import dataclasses
 import json
+import os
 import pickle
 import struct
 from dataclasses import dataclass
@@ -55,6 +56,9 @@ class Plan:
     def of(cls, queue: Definition, concurrency: int) -> "Plan":
         """The supervisor must not import the application, not even for an enum's member."""
         connection = dataclasses.replace(redirected(queue.connection), timeout=_SETUP_TIMEOUT)
+        if connection.tls_ca and connection.tls_ca != "system":
+            # The application may have changed its directory, and the supervisor has not.
+            connection = dataclasses.replace(connection, tls_ca=os.path.abspath(connection.tls_ca))
         declared = [queue.name, queue.partitions, queue.settings]
         name, partitions, settings = json.loads(dumps(declared, "start the worker"))
         bare = Definition(connection, name, None, None, partitions, settings)
