@@ -1,96 +1,25 @@
 /**
- * This script (`deno task bench python`) compares one Python worker with one of Celery on Redis. It
- * needs `redis-server`, and installs Celery in ~/.cache. `--jobs N` sets the jobs of each of
- * Celery's rounds, and prints the table instead of writing it.
+ * This script (`deno task bench python`) measures Python's worker: the cost of idle queues, two
+ * processes against one, and trivial jobs beside Celery. It needs Linux and `redis-server`, and
+ * installs Celery in ~/.cache.
+ *
+ * `--only idle`, `--only processes` or `--only celery` selects one part. `--jobs N` sets the jobs of
+ * each round, and prints those tables instead of writing them.
  */
 
-import { assertEquals } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
-import { join } from "@std/path";
-import { Client } from "../../../lib/queue/client/mod.ts";
-import { startServer } from "../../../tests/clients/bridges/project.ts";
-import { environmentWith, PACKAGE, pythonWithTools } from "../../../tests/clients/python/tools.ts";
-import { eventually, freePort, type Harness, withHarness } from "../../../tests/e2e/harness.ts";
-import { findProgram, outputOf } from "../../../tests/support/programs.ts";
-import { formatInteger, measureInterleaved, median, report } from "../figures.ts";
-import { versionOf, waitForPorts } from "../peers/peer.ts";
+import { withHarness } from "../../../tests/e2e/harness.ts";
+import { compareWithCelery } from "./celery.ts";
+import { measureIdleQueues } from "./idle.ts";
+import { compareProcesses } from "./processes.ts";
 
-const CELERY_VERSION = "5.7.0";
-const ROUNDS = 3;
-const TIMEOUT_MS = 300_000;
-const HERE = import.meta.dirname!;
+const PARTS = { idle: measureIdleQueues, processes: compareProcesses, celery: compareWithCelery };
 
-const options = parseArgs(Deno.args, { string: ["jobs"] });
-const celeryJobs = Number(options.jobs ?? 1_000);
-/** A prefetched job counts as finished too early, so trilog's rounds must dwarf its prefetch. */
-const trilogJobs = 20 * celeryJobs;
-
-/** Adds the jobs, starts a worker, and returns its rate once `check` has passed. */
-async function measure(
-  harness: Harness,
-  python: string[],
-  worker: string[],
-  check: () => Promise<unknown> = () => Promise.resolve(),
-): Promise<number> {
-  await outputOf(["env", ...python, "-B", join(HERE, "jobs.py")]);
-  const process = harness.startCommand("env", ...python, "-B", "-m", ...worker);
-  const { text } = await process.line("stdout", /^rate /, { timeoutMs: TIMEOUT_MS });
-  await check();
-  assertEquals(await process.terminate(), 0, process.text("stderr"));
-  return Number(text.split(" ")[1]);
+const { only, jobs } = parseArgs(Deno.args, { string: ["only", "jobs"] });
+const chosen = Object.entries(PARTS).filter(([name]) => only === undefined || name === only);
+if (chosen.length === 0) {
+  throw new Error(`Cannot run part ${only}: the parts are ${Object.keys(PARTS).join(", ")}`);
 }
-
-async function trilogRound(harness: Harness): Promise<() => Promise<number>> {
-  const address = await startServer(harness);
-  const client = await Client.connect({ bootstrap: [address] });
-  harness.defer(() => client.close());
-  const paths = `PYTHONPATH=${HERE}:${join(PACKAGE, "src")}`;
-  const variables = [paths, `COUNT=${trilogJobs}`, `TRILOG_BOOTSTRAP=${address}`];
-  const python = [...variables, await pythonWithTools()];
-  let total = 0;
-  const isComplete = async () => (await client.queue("echo").counts()).completed === total;
-  return () => {
-    total += trilogJobs;
-    const check = () => eventually("all results", isComplete);
-    return measure(harness, python, ["trilog", "worker", "jobs:queue"], check);
-  };
+for (const [, part] of chosen) {
+  await withHarness((harness) => part(harness, jobs === undefined ? null : Number(jobs)));
 }
-
-await withHarness(async (harness) => {
-  const redis = findProgram("redis-server");
-  if (redis === null) throw new Error("Cannot run the benchmark: install redis-server first");
-  const celery = await environmentWith("trilog-celery", `celery[redis]==${CELERY_VERSION}`);
-  const port = freePort();
-  const place = ["--bind", "127.0.0.1", "--port", `${port}`, "--dir", harness.temporaryDirectory()];
-  harness.startCommand(redis, ...place);
-  await waitForPorts([port]);
-  const celeryRound = (pool: string, ...variables: string[]) => () =>
-    measure(harness, [
-      ...[`PYTHONPATH=${HERE}`, `COUNT=${celeryJobs}`, `REDIS_URL=redis://127.0.0.1:${port}`],
-      ...[...variables, celery],
-    ], [
-      ...["celery", "-A", "jobs:app", "worker", "--pool", pool, "--concurrency", "1"],
-      ...["--prefetch-multiplier", "100", "--without-mingle", "--without-gossip"],
-    ]);
-  const subjects = {
-    "trilog, with results": await trilogRound(harness),
-    "Celery, prefork pool, with results": celeryRound("prefork"),
-    "Celery, solo pool, with results": celeryRound("solo"),
-    "Celery, solo pool, without results": celeryRound("solo", "NO_RESULTS=1"),
-  };
-  const rates = await measureInterleaved(ROUNDS, Object.values(subjects), (round) => round());
-  await report(
-    options.jobs === undefined ? "python" : null,
-    [
-      `Celery ${CELERY_VERSION}, Redis ${versionOf(redis, "--version")}`,
-      ...["jobs per second", "slowest and fastest round", "trilog's rate divided by this"],
-    ],
-    Object.keys(subjects).map((name, at) => [
-      name,
-      formatInteger(median(rates[at])),
-      [Math.min(...rates[at]), Math.max(...rates[at])].map(formatInteger).join(" to "),
-      (median(rates[0]) / median(rates[at])).toFixed(1),
-    ]),
-  );
-  console.log("The target is twice Celery's rate.");
-});
