@@ -128,6 +128,20 @@ def test_a_lost_response_costs_no_attempt_and_repeats_no_job(proxy, name, route,
     assert (runs, len(lost)) == (["running", 0, 1], 1)
 
 
+def test_a_load_balancer_without_a_route_is_an_outage(proxy, name):
+    queue = trilog.Client(proxy.address).queue(name, retries=0)
+    queue.handler(lambda job: job.attempt)
+    refusals = {
+        "POST messages": (404, {"status": 404}),
+        "POST take": (404, "page not found"),
+        "POST done": (404, "page not found"),
+    }
+    for rule in refusals:
+        proxy.rules[rule] = lambda body, forward, rule=rule: refusals.pop(rule, None) or forward()
+    proxy.work(queue)
+    assert (queue.add(None).result(PATIENCE), refusals) == (1, {})
+
+
 def test_a_stop_ends_a_long_poll_and_releases_the_jobs_of_its_lost_response(proxy, client, name):
     queue, polls = trilog.Client(proxy.address).queue(name, retries=0), []
     queue.handler(lambda job: None)
