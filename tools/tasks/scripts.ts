@@ -69,8 +69,13 @@ export const BENCHMARKS: Scripts = {
   },
   "python": {
     script: "tools/bench/python/run.ts",
-    description: "compare one Python worker with one of Celery on Redis; needs redis-server, and " +
-      "writes a table of docs/figures.md",
+    description: "measure a Python worker's idle cost and processes, and compare it with Celery " +
+      "(--only idle, processes or celery); needs redis-server, and writes tables of docs/figures.md",
+  },
+  "python-soak": {
+    script: "tools/bench/python/soak.ts",
+    description: "check that Python workers do not grow during an hour of failures, timeouts and " +
+      "crashes (--minutes N)",
   },
   "compaction": {
     script: "tools/bench/compaction.ts",

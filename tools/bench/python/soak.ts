@@ -1,7 +1,7 @@
 /**
- * This script runs two Python workers under a light load for `--minutes N` (60). It then compares
- * their memory, threads and descriptors with those at the start, and exits with 1 if they have
- * grown. It needs Linux.
+ * This script (`deno task bench python-soak`) runs two Python workers under a light load for
+ * `--minutes N` (60). It then compares their memory, threads and descriptors with those at the
+ * start, and exits with 1 if they have grown. It needs Linux.
  *
  * Jobs fail and time out in both workers. Only those of one also crash and hang, because a new
  * process would hide what the old one has leaked.
