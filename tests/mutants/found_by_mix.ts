@@ -1,13 +1,13 @@
 /**
  * These mutants bring back the faults that the simulation `mix` has found. Each is killed by the
- * stored plan of the same name.
+ * stored plan of the same name, unless it names a test.
  */
 
 import type { Mutant } from "./mutant.ts";
 
 const PLANS = "tests/verify/sim/mix/plans_slow_test.ts";
 
-const FAULTS: readonly Omit<Mutant, "killers" | "filter">[] = [
+const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "child-hides-holders-at-blocked-limit",
     file: "lib/queue/coordinator/work_groups/dispatch/ordered_jobs.ts",
@@ -50,8 +50,17 @@ const FAULTS: readonly Omit<Mutant, "killers" | "filter">[] = [
     put: "() => {}",
     breaks: "ChangeMessageVisibility is refused, although it has made its message visible.",
   },
+  {
+    name: "delayed-signal-reported-as-missing-job",
+    file: "lib/queue/client/steps/job_signals.ts",
+    find: "isLost ? refusalAfterLostAttempt(refusal) : refusal",
+    put: "refusal",
+    breaks: "A signal gets no_such_job, although its delayed first attempt then reaches the job.",
+    killers: ["tests/queue/steps/changes_test.ts"],
+    filter: "delayed attempt may still find its job",
+  },
 ];
 
 export const foundByMixMutants: readonly Mutant[] = FAULTS.map((fault) => (
-  { ...fault, killers: [PLANS], filter: fault.name }
+  { killers: [PLANS], filter: fault.name, ...fault }
 ));

@@ -1,6 +1,7 @@
 /** These tests change the code, the queues or the cluster while jobs with steps are unfinished. */
 
 import { assertEquals } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { resetWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { emptyRecord } from "../../../lib/queue/coordinator/work_groups/steps/job_record.ts";
@@ -27,6 +28,28 @@ Deno.test("a signal that has finished its job succeeds when it is repeated at th
     };
     assertEquals(await job.signal("go", 5), true);
     await failure(job.signal("go", 6), "job_finished");
+    await worker.stop();
+  }));
+
+Deno.test("a signal whose delayed attempt may still find its job has an unknown outcome", () =>
+  scenario(async ({ client }) => {
+    const queue = client.queue("q", { steps: true });
+    const worker = queue.process(async (job) => (await job.waitFor("go")).value);
+    await (await queue.add(0)).signal("go");
+    const askLeader = client.askLeader.bind(client);
+    let deliver;
+    client.askLeader = (...request) => {
+      if (request[1].name !== "groups.signal_job" || deliver) return askLeader(...request);
+      deliver = () => askLeader(...request);
+      return Promise.reject(new TrilogError("connection_closed", "Cannot send: it was reset"));
+    };
+    const early = queue.job({ id: "late" });
+    await failure(early.signal("go", 5), "outcome_unknown");
+    await failure(early.signal("go", 6), "no_such_job");
+    const job = await queue.add(1, { id: "late" });
+    await untilState(job, "suspended");
+    await deliver();
+    assertEquals(await job.result(), 5);
     await worker.stop();
   }));
 

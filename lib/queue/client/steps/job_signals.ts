@@ -4,6 +4,7 @@ import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { visible } from "../../../base/visible.ts";
 import {
   type ChildEntry,
+  COORDINATOR_TOPIC,
   jobTimelineMethod,
   noSuchWorkGroup,
   type PinnedAddress,
@@ -12,7 +13,12 @@ import {
   type WireTimeline,
 } from "../../protocol/mod.ts";
 import type { PartitionRequests } from "../connection/access.ts";
-import { callCoordinatorOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
+import {
+  callCoordinatorOf,
+  coordinatorPartitionOf,
+  isCoordinatorTopicMissing,
+} from "../connection/coordinators.ts";
+import { refusalAfterLostAttempt } from "../connection/unknown_outcomes.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
 import type { JsonReader } from "../jobs/job_json.ts";
 import type { JobTarget } from "../jobs/job_status_reader.ts";
@@ -42,8 +48,11 @@ export async function sendSignal(
     throw new TrilogError("invalid_argument", `Cannot send a signal: ${problem}`);
   }
   const request = { group, address, id: address === null ? id : null, ...signal };
+  let isLost = false;
+  const options = { deadlineMs: REQUEST_TIMEOUT_MS, onUnknownOutcome: () => isLost = true };
+  const partition = coordinatorPartitionOf(group);
   const send = () =>
-    callCoordinatorOf(access, group, signalJobMethod, request, REQUEST_TIMEOUT_MS).catch(
+    access.partitionRequest(COORDINATOR_TOPIC, partition, signalJobMethod, request, options).catch(
       (thrown) => {
         throw isCoordinatorTopicMissing(thrown) ? noSuchWorkGroup(group) : thrown;
       },
@@ -57,7 +66,9 @@ export async function sendSignal(
   const action = `Cannot send signal ${visible(signal.name)} to job ${label}`;
   if (job !== null) throw new TrilogError("job_finished", `${action}: it is finished`);
   const reason = `group ${group} knows no such job. It was never added, or is no longer remembered`;
-  throw new TrilogError("no_such_job", `${action}: ${reason}`);
+  const refusal = new TrilogError("no_such_job", `${action}: ${reason}`);
+  // A delayed attempt may still reach a job that is added under this id.
+  throw isLost ? refusalAfterLostAttempt(refusal) : refusal;
 }
 
 /** Returns all pages of a job's timeline, with its values as JSON text. */
