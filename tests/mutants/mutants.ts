@@ -26,6 +26,7 @@ import { clockMutants } from "./clocks.ts";
 import { firstBatchMutants } from "./first_batches.ts";
 import { followerBatchingMutants } from "./follower_batching.ts";
 import { jobResultMutants } from "./job_results.ts";
+import { handlerMutants } from "./handlers.ts";
 import { jobStepMutants } from "./job_steps.ts";
 import { journalMutants } from "./journal.ts";
 import { leakMutants } from "./leaks.ts";
@@ -127,4 +128,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...betweenFeatureMutants,
   ...foundByMixMutants,
   ...queueMutants,
+  ...handlerMutants,
 ];

@@ -70,3 +70,21 @@ Deno.test("an HTTP worker stores steps, waits for a signal and a child, and send
       /Cannot send/,
     );
   }));
+
+Deno.test("the messages of a save are sent once, however often it is repeated", () =>
+  RestWorld.run({}, async (world) => {
+    await world.ok(`PUT ${GROUP}`, { topics: ["mail"], steps: true });
+    await world.ok(SEND, { text: "import" });
+    const { job } = await takeOne(world);
+    const save = (text, sequence) =>
+      world.ask(`POST ${WORK}/save`, {
+        job,
+        name: "page",
+        sequence,
+        messages: [{ topic: "mail", text }],
+      });
+    assertMatch((await save("unnumbered")).message, /needs a sequence/);
+    for (const sequence of [1, 1, 2, 1, 3]) await save(`page ${sequence}`, sequence);
+    const pages = [await takeOne(world), await takeOne(world), await takeOne(world)];
+    assertEquals(pages.map(({ message }) => message), ["page 1", "page 2", "page 3"]);
+  }));

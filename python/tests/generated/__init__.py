@@ -1,0 +1,1 @@
+"""Python's side of tests/queue/steps/generated, which generates the programs and judges them."""

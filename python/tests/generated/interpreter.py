@@ -1,0 +1,246 @@
+"""Runs a generated program as a handler. tests/queue/steps/generated/interpreter.ts is its twin."""
+
+import collections
+import contextlib
+from functools import partial
+
+import trilog
+
+TOPIC = "sent"
+_PARTS = trilog.Client().queue("parts", steps=True)
+
+
+class Injected(Exception):
+    """A failure that the test has caused, which no `try` of a program catches."""
+
+
+class Interpreter:
+    """It serves all runs of one job. `form` runs it with tasks or with threads."""
+
+    def __init__(self, program, interruption, form, owner):
+        self._program = program
+        self._interruption = interruption
+        self._form = form
+        self._owner = owner
+        self.winners = {}
+        self.reactions = []
+        self.returns = collections.Counter()
+        #: Its keys are the interruptions that the runs so far could have had.
+        self.possible = {}
+        self._limited = collections.deque()
+        self._has_interrupted = False
+
+    async def handle(self, job):
+        if busy_ms := self._program["busyMs"]:
+            self._submit(partial(self._pause, busy_ms), keeps_context=False)
+        body = self._program["body"]
+        value = await self._run(job, body, "")
+        if body["parts"][-1]["kind"] != "timeout":
+            await self._arrive(job, "the end", True)
+        return value
+
+    def reach(self, kind, point):
+        """Returns whether to interrupt the handler in this way at this point."""
+        self.possible[kind, point] = None
+        if (kind, point) != self._interruption or self._has_interrupted:
+            return False
+        self._has_interrupted = kind != "wait"
+        if kind == "failure":
+            raise Injected(point)
+        if kind == "stop":
+            self._owner.stop_worker()
+        return True
+
+    async def _pause(self, ms):
+        if ms:
+            await self._form.sleep(ms / 1000)
+
+    def _submit(self, task, *, keeps_context=True):
+        """Runs one task at a time, in the context of the one that has found the limiter idle."""
+        self._limited.append((task, future := self._form.future()))
+        if len(self._limited) == 1:
+            self._form.spawn(self._run_limited, keeps_context=keeps_context)
+        return future
+
+    async def _run_limited(self):
+        while self._limited:
+            task, future = self._limited[0]
+            try:
+                future.set_result(await task())
+            except (Exception, trilog.Suspended) as error:
+                future.set_exception(error)
+            self._limited.popleft()
+
+    async def _through(self, detour, task):
+        if detour is None:
+            return await task()
+        is_pool = detour == "pool"
+        future = self._form.spawn(task, keeps_context=False) if is_pool else self._submit(task)
+        await self._form.wait([future])
+        return future.result()
+
+    async def _call(self, method, *arguments, **options):
+        return await self._form.awaitable(method(*arguments, **options))
+
+    def _store(self, job, name, function):
+        return self._call(job.step, name, self._form.for_job(function))
+
+    async def _arrive(self, job, point, may_wait):
+        self.reach("failure", point)
+        if may_wait and self.reach("wait", point):
+            await self._call(job.sleep, "inserted", 1)
+
+    async def _run(self, job, part, round):
+        if "parts" in part:
+            return [part["id"] + round, *await self._compound(job, part, round)]
+        await self._arrive(job, f"before {part['id']}{round}", part["mayWait"])
+        if part["kind"] == "step":
+            return await self._step(job, part, round)
+        return [part["id"] + round, *await self._simple(job, part, part["id"] + round)]
+
+    async def _compound(self, job, part, round):
+        kind, parts = part["kind"], part["parts"]
+        branches = [
+            partial(self._step if one["kind"] == "step" else self._run, job, one, round)
+            for one in parts
+        ]
+        match kind:
+            case "sequence":
+                return [await self._run(job, one, round) for one in parts]
+            case "loop":
+                rounds = range(part["times"])
+                return [await self._run(job, parts[0], f"{round}.{at}") for at in rounds]
+            case "limit":
+                return [await self._through("limiter", branches[0])]
+            case "try":
+                try:
+                    return [await self._run(job, parts[0], round)]
+                except Injected:
+                    raise
+                except Exception:
+                    return [await self._run(job, parts[1], round)]
+            case "race" | "any":
+                name, value = part["id"] + round, await self._race(branches, kind == "any")
+                winner = value[0]
+                self.winners[name] = sorted({*self.winners.get(name, []), winner})
+                book = partial(self._ended, f"{name} book", winner)
+                await self._store(job, f"{name} book {winner}", book)
+                return [value]
+        return await self._form.all(branches, kind == "group")
+
+    async def _race(self, branches, ignores_errors):
+        pending = list(map(self._form.spawn, branches))
+        try:
+            while pending:
+                await self._form.wait(pending)
+                pending.remove(first := next(one for one in pending if one.done()))
+                if not ignores_errors or not isinstance(first.exception(), Exception):
+                    return first.result()
+            raise Injected("no branch is left")
+        finally:
+            for loser in pending:
+                loser.cancel()
+
+    async def _simple(self, job, part, name):
+        match part["kind"]:
+            case "send":
+                await self._through(part["detour"], partial(self._send, job, name))
+                return []
+            case "cursor":
+                return [await self._pages(job, part, name)]
+            case "sleep":
+                return [await self._call(job.sleep, name, part["ms"] / 1000)]
+            case "deadline":
+                return [await self._call(job.sleep, name, part["ms"] / 1000 - self._form.time())]
+            case "signal":
+                signals = [name if part["source"] == "step" else part["source"]]
+                timeout = 0.5 if part["source"] == "never" else None
+                signal = await self._call(job.wait_for, name, signals=signals, timeout=timeout)
+                return [signal and signal.value]
+            case "children":
+                children = [_PARTS.child(f"{name} child {at}") for at in range(part["count"])]
+                return [child.result for child in await self._call(job.children, name, children)]
+            case "timeout":
+                step = partial(self._store, job, name, lambda _: self._hang())
+                await self._form.wait(
+                    list(map(self._form.spawn, [step, partial(self._pause, 200)]))
+                )
+                return []
+        try:
+            return [await self._refused_call(job, part["call"])]
+        except Exception:
+            self.reactions.append("caught")
+            return [
+                await self._call(job.step, "refund", lambda _: self.reactions.append("refunded"))
+            ]
+
+    async def _send(self, sender, text):
+        sender.send(TOPIC, text)
+
+    async def _hang(self):
+        await self._form.wait([self._form.future()])
+
+    async def _step(self, job, part, round):
+        name = part["id"] + round
+
+        async def work(step):
+            await self._pause(part["ms"])
+            if part["send"] is not None:
+                await self._send(job if part["send"] == "job" else step, name)
+
+        async def function(step):
+            if part["ending"] == "hangs":
+                # A thread that hangs cannot be cancelled, which the manual lists as a mistake.
+                await (self._hang() if self._form.can_cancel else self._pause(100))
+            if part["hasInnerStep"]:
+                await self._store(job, f"{name} inner", partial(self._ended, f"{name} inner", 1))
+            await self._through(part["detour"], partial(work, step))
+            if part["ending"] == "declines":
+                raise ValueError("declined")
+            value = await self._ended(name, [name, part["send"] is not None])
+            if part["answers"] is not None:
+                self._owner.record.signal(part["answers"] + round)
+            return value
+
+        return await self._store(job, name, function)
+
+    async def _ended(self, name, value, _step=None):
+        """Ends the function of a step."""
+        self.reach("failure", f"in {name}")
+        self.reach("stop", f"in {name}")
+        self.returns[name] += 1
+        return value
+
+    async def _pages(self, job, part, name):
+        for page in range(job.saved(name, 0), part["pages"]):
+            text = f"{name} page {page}"
+            await self._pause(part["ms"])
+            if part["send"] == "job":
+                job.send(TOPIC, text)
+            await self._arrive(job, f"in {text}", part["mayWait"])
+            messages = [trilog.NewMessage(TOPIC, text)] if part["send"] == "save" else []
+            await self._call(job.save, name, page + 1, messages=messages)
+        return job.saved(name)
+
+    async def _refused_call(self, job, call):
+        async def swallow(function, _step):
+            with contextlib.suppress(Exception):
+                await function()
+
+        async def send():
+            await self._pause(1)
+            await self._through("pool", partial(self._send, job, "unclear"))
+
+        first, second = (partial(self._call, job.sleep, name, 0.1) for name in ("first", "second"))
+        match call:
+            case "second_wait":
+                return await self._form.all([first, second], False)
+            case "reused_name":
+                return [await self._call(job.step, "same", lambda _: 1) for _ in range(2)]
+            case "wait_in_step":
+                return await self._store(job, "outer", partial(swallow, first))
+            case "bad_duration":
+                return await self._call(job.sleep, "nap", "long")
+        sender = partial(self._store, job, "sender", partial(swallow, send))
+        other = partial(self._store, job, "other", lambda _: self._pause(10))
+        return await self._form.all([sender, other], False)

@@ -1,0 +1,67 @@
+"""Keeps the record of one job, as tests/queue/steps/generated/memory_record.ts does."""
+
+import json
+
+
+class MemoryRecord:
+    def __init__(self, start):
+        #: The entries keep the order in which they were first written.
+        self.entries = start.get("entries", {})
+        self.messages = start.get("messages", [])
+        self.signals = start.get("signals", [])
+
+    def delivered(self):
+        return [
+            {"name": name, "kind": entry["kind"], "value": entry.get("value")}
+            for name, entry in self.entries.items()
+            if not entry["isOpen"]
+        ]
+
+    def steps(self):
+        return {
+            step["name"]: step["value"] if step["kind"] in ("step", "cursor") else None
+            for step in self.delivered()
+        }
+
+    def signal(self, name):
+        if name not in self.signals:
+            self.signals.append(name)
+
+    def send(self, messages):
+        self.messages += [message["text"] for message in messages]
+
+    def write(self, route, fields, now_ms):
+        """Applies a request, and returns its entry. If that is open, the job is suspended."""
+        name, signals = fields["name"], fields.get("signals", [])
+        wait = "children" if "children" in fields else "signal" if signals else "sleep"
+        kind = {"step": "step", "save": "cursor", "wait": wait}[route]
+        until_ms = now_ms + 1000 * fields["seconds"] if "seconds" in fields else None
+        is_new = name not in self.entries
+        entry = self.entries.setdefault(name, {"kind": kind, "isOpen": True, "untilMs": until_ms})
+        if not entry["isOpen"] and kind != "cursor":
+            return entry
+        if route != "wait":
+            self.send(fields.get("messages", []))
+            entry.update(value=fields.get("value"), isOpen=False)
+        elif kind == "children":
+            results = [json.loads(child["text"]) for child in fields["children"]]
+            self.messages += results
+            outcomes = [{"address": "parts/0/0", "state": "done", "result": one} for one in results]
+            entry.update(value=outcomes, isOpen=bool(results))
+        elif signal := next((one for one in self.signals if one in signals), None):
+            self.signals.remove(signal)
+            entry.update(value={"name": signal, "value": "yes"}, isOpen=False)
+        elif entry["untilMs"] is not None and entry["untilMs"] <= now_ms:
+            entry["isOpen"] = False
+        elif is_new and "late" in signals:
+            self.signals.append("late")
+        return entry
+
+    def wake(self, now_ms):
+        """Returns the time at which a suspended job runs again, or None if nothing wakes it."""
+        wait = [entry for entry in self.entries.values() if entry["isOpen"]][-1]
+        if wait["untilMs"] is not None:
+            return wait["untilMs"]
+        if wait["kind"] == "children":
+            wait["isOpen"] = False
+        return now_ms if wait["kind"] == "children" or self.signals else None

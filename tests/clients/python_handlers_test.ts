@@ -1,0 +1,20 @@
+/** These tests run the handlers of tests/queue/steps/generated with the Python library. */
+
+import { assertEquals } from "@std/assert";
+import { inPython, judgeCases, sampleOfCases, sweep } from "../queue/steps/generated/sweep.ts";
+import { CORES } from "../runner/schedule.ts";
+import { IS_FULL_SWEEP } from "../runner/sweeps.ts";
+import { findModernPython, pythonWithTools } from "./python/tools.ts";
+
+const ignore = findModernPython() === null;
+
+Deno.test("a sample of generated handlers does the same in Python", { ignore }, async () => {
+  const runner = inPython(await pythonWithTools());
+  assertEquals((await judgeCases(runner, sampleOfCases(80))).problems, []);
+});
+
+if (IS_FULL_SWEEP) {
+  Deno.test("5,000 generated handlers do the same in Python", { ignore }, async () => {
+    assertEquals((await sweep(inPython(await pythonWithTools()), 1, 5_000, CORES)).problems, []);
+  });
+}

@@ -1,0 +1,240 @@
+/** This module runs a generated program as a handler. python/tests/generated has its twin. */
+
+import { AsyncLocalStorage } from "node:async_hooks";
+import { type Clock, sleep } from "../../../../lib/base/clock.ts";
+import { INSERTED_WAIT, type Interruption } from "./judge.ts";
+import type { Part, Program } from "./programs.ts";
+
+export const TOPIC = "sent";
+const withoutContext = AsyncLocalStorage.snapshot();
+
+/** A failure that the test has caused, which no `try` of a program catches. */
+class Injected extends Error {}
+
+/** What a handler needs besides its job. */
+export interface Surroundings {
+  readonly clock: Clock;
+  /** Returns a child that has its input as its result. */
+  child(input: string): unknown;
+  signal(job, name: string): unknown;
+  stopWorker(): void;
+}
+
+/** It serves all runs of one job, and records what they do. */
+export class Interpreter {
+  readonly winners: Record<string, string[]> = {};
+  readonly reactions: string[] = [];
+  /** The interruptions that the runs so far could have had, by kind and point. */
+  readonly possible = new Map<string, Interruption>();
+  private readonly returns = new Map<string, number>();
+  private readonly limited: (() => Promise<unknown>)[] = [];
+  private readonly startMs: number;
+  private hasInterrupted = false;
+
+  constructor(
+    private readonly program: Program,
+    private readonly interruption: Interruption | null,
+    private readonly around: Surroundings,
+  ) {
+    this.startMs = around.clock.wallMs();
+  }
+
+  get repeated(): string[] {
+    return [...this.returns].filter(([, count]) => count > 1).map(([name]) => name);
+  }
+
+  handle(job): Promise<unknown> {
+    const { busyMs, body } = this.program;
+    if (busyMs > 0) withoutContext(() => this.limit(() => this.pause(busyMs)));
+    return this.run(job, body, "");
+  }
+
+  /** Returns whether to interrupt the handler in this way at this point. */
+  reach(kind: Interruption["kind"], point: string): boolean {
+    const { interruption } = this;
+    if (interruption === null) this.possible.set(`${kind} ${point}`, { kind, point });
+    if (interruption?.kind !== kind || interruption.point !== point) return false;
+    if (kind === "wait") return true;
+    if (this.hasInterrupted) return false;
+    this.hasInterrupted = true;
+    if (kind === "failure") throw new Injected(point);
+    this.around.stopWorker();
+    return true;
+  }
+
+  private pause(ms: number): Promise<void> | undefined {
+    return ms > 0 ? sleep(this.around.clock, ms) : undefined;
+  }
+
+  /** Runs one task at a time. As in p-queue, a task inherits the context of an earlier one. */
+  private limit(task: () => unknown): Promise<unknown> {
+    const next = () => this.limited[0]?.().finally(() => this.limited.shift() && void next());
+    return new Promise((resolve, reject) => {
+      if (this.limited.push(() => Promise.try(task).then(resolve, reject)) === 1) next();
+    });
+  }
+
+  private through(detour: string | null, task: () => unknown): unknown {
+    if (detour === "limiter") return this.limit(task);
+    return detour === "pool" ? withoutContext(task) : task();
+  }
+
+  /** Passes a wait that the test inserts here, or fails. */
+  private async arrive(job, point: string, mayWait: boolean | undefined): Promise<void> {
+    this.reach("failure", point);
+    if (mayWait && this.reach("wait", point)) await job.sleep(INSERTED_WAIT, 1_000);
+  }
+
+  private async run(job, part: Part, round: string): Promise<unknown> {
+    const name = part.id + round;
+    if (!("parts" in part)) await this.arrive(job, `before ${name}`, part.mayWait);
+    const value = await ("parts" in part ? this.compound : this.simple).call(
+      this,
+      job,
+      part,
+      round,
+    );
+    if (part === this.program.body && part.parts.at(-1).kind !== "timeout") {
+      await this.arrive(job, "the end", true);
+    }
+    return value;
+  }
+
+  /** A step that is a whole branch goes to `Promise.race` itself, as it does in applications. */
+  private branches(job, { parts }, round: string): Promise<unknown>[] {
+    return parts.map((part) =>
+      part.kind === "step" ? this.step(job, part, round) : this.run(job, part, round)
+    );
+  }
+
+  private async compound(job, part, round: string): Promise<unknown> {
+    const [name, [first, second]] = [part.id + round, part.parts];
+    const values: unknown[] = [name];
+    switch (part.kind) {
+      case "sequence":
+        for (const inner of part.parts) values.push(await this.run(job, inner, round));
+        return values;
+      case "loop":
+        for (let at = 0; at < part.times; at += 1) {
+          values.push(await this.run(job, first, `${round}.${at}`));
+        }
+        return values;
+      case "limit":
+        return [name, await this.limit(() => this.step(job, first, round))];
+      case "try":
+        try {
+          return [name, await this.run(job, first, round)];
+        } catch (thrown) {
+          if (thrown instanceof Injected) throw thrown;
+          return [name, await this.run(job, second, round)];
+        }
+      case "race":
+      case "any": {
+        const branches = this.branches(job, part, round);
+        const value =
+          await (part.kind === "race"
+            ? Promise.race(branches)
+            : Promise.any(branches).catch(() => Promise.reject(new Injected("no branch is left"))));
+        const [winner] = value;
+        this.winners[name] = [...new Set(this.winners[name]).add(winner)];
+        await job.step(`${name} book ${winner}`, () => this.ended(`${name} book`, winner));
+        return [name, value];
+      }
+      default:
+        return [name, ...await Promise.all(this.branches(job, part, round))];
+    }
+  }
+
+  private async simple(job, part, round: string): Promise<unknown> {
+    const name = part.id + round;
+    switch (part.kind) {
+      case "step":
+        return await this.step(job, part, round);
+      case "send":
+        await this.through(part.detour, () => job.send(TOPIC, name));
+        return [name];
+      case "cursor":
+        return [name, await this.pages(job, part, name)];
+      case "sleep":
+        return [name, await job.sleep(name, part.ms) ?? null];
+      case "deadline": {
+        const remainingMs = this.startMs + part.ms - this.around.clock.wallMs();
+        return [name, await job.sleep(name, remainingMs) ?? null];
+      }
+      case "signal": {
+        const signals = [part.source === "step" ? name : part.source];
+        const timeoutMs = part.source === "never" ? 500 : undefined;
+        return [name, (await job.waitFor(name, { signals, timeoutMs }))?.value ?? null];
+      }
+      case "children": {
+        const child = (_, at) => this.around.child(`${name} child ${at}`);
+        const outcomes = await job.children(name, Array.from({ length: part.count }, child));
+        return [name, ...outcomes.map(({ result }) => result)];
+      }
+      case "timeout":
+        await Promise.race([job.step(name, () => new Promise(() => {})), this.pause(200)]);
+        return [name];
+      default:
+        return await this.refusedCall(job, part.call).catch(() => {
+          this.reactions.push("caught");
+          return job.step("refund", () => this.reactions.push("refunded"));
+        });
+    }
+  }
+
+  private step(job, part, round: string): Promise<unknown> {
+    const name = part.id + round;
+    return job.step(name, async (step) => {
+      if (part.ending === "hangs") await new Promise(() => {});
+      if (part.hasInnerStep) await job.step(`${name} inner`, () => this.ended(`${name} inner`, 1));
+      await this.through(part.detour, async () => {
+        await this.pause(part.ms);
+        if (part.send !== null) (part.send === "job" ? job : step).send(TOPIC, name);
+      });
+      if (part.ending === "declines") throw new Error("declined");
+      const value = this.ended(name, [name, part.send !== null]);
+      if (part.answers !== null) await this.around.signal(job, part.answers + round);
+      return value;
+    });
+  }
+
+  /** Ends the function of a step. */
+  private ended(name: string, value: unknown): unknown {
+    this.reach("failure", `in ${name}`);
+    this.reach("stop", `in ${name}`);
+    this.returns.set(name, (this.returns.get(name) ?? 0) + 1);
+    return value;
+  }
+
+  private async pages(job, part, name: string): Promise<number> {
+    for (let page = job.saved(name) ?? 0; page < part.pages; page += 1) {
+      const value = `${name} page ${page}`;
+      await this.pause(part.ms);
+      if (part.send === "job") job.send(TOPIC, value);
+      await this.arrive(job, `in ${value}`, part.mayWait);
+      const messages = part.send === "save" ? [{ topic: TOPIC, value }] : [];
+      await job.save(name, page + 1, { messages });
+    }
+    return job.saved(name);
+  }
+
+  private async refusedCall(job, call: string): Promise<unknown> {
+    switch (call) {
+      case "second_wait":
+        return await Promise.all([job.sleep("first", 100), job.sleep("second", 100)]);
+      case "reused_name":
+        return [await job.step("same", () => 1), await job.step("same", () => 2)];
+      case "wait_in_step":
+        return await job.step("outer", () => job.sleep("inner", 100).catch(() => "swallowed"));
+      case "bad_duration":
+        return await job.sleep("nap", "long");
+      default: {
+        const send = () => Promise.try(withoutContext, () => job.send(TOPIC, "unclear"));
+        return await Promise.all([
+          job.step("sender", () => this.pause(1).then(send).catch(() => "swallowed")),
+          job.step("other", () => this.pause(10)),
+        ]);
+      }
+    }
+  }
+}

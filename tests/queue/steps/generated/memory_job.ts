@@ -1,0 +1,148 @@
+/** This module runs one job of a generated program on virtual time, with the library's own classes. */
+
+import { AsyncLocalStorage } from "node:async_hooks";
+import { type Clock, sleep, type Timer } from "../../../../lib/base/clock.ts";
+import { TrilogError } from "../../../../lib/base/errors.ts";
+import { runnerOf } from "../../../../lib/queue/client/queues/queue_worker.ts";
+import { JobSteps } from "../../../../lib/queue/client/steps/job_steps.ts";
+import { Job } from "../../../../lib/queue/client/workers/job.ts";
+import { Interpreter } from "./interpreter.ts";
+import type { Interruption, Outcome } from "./judge.ts";
+import { MemoryRecord } from "./memory_record.ts";
+import type { Program } from "./programs.ts";
+
+/** The classes of this build. A test passes those of a release instead. */
+export const LIBRARY = { Job, JobSteps, runnerOf };
+const RETRIES = 2;
+const MAX_DELIVERIES = 50;
+const LATENCY_MS = 1;
+const FENCED = { status: "fenced", value: null, attempt: 0, error: null };
+const CONTENT = { topic: "q", partition: 0, offset: 0, timestampMs: 0, key: null, value: null };
+const withoutContext = AsyncLocalStorage.snapshot();
+
+/** Each event gets a real turn of the event loop, so that every chain of promises ends before the next. */
+class TurnClock implements Clock {
+  private nowMs = 0;
+  private readonly events: { atMs: number; run: () => void }[] = [];
+
+  monotonicMs = () => this.nowMs;
+  wallMs = () => this.nowMs;
+  nextTurn = (run: () => void) => void this.after(0, run);
+
+  after(delayMs: number, run: () => void): Timer {
+    const event = { atMs: this.nowMs + delayMs, run };
+    this.events.splice(this.events.findLastIndex(({ atMs }) => atMs <= event.atMs) + 1, 0, event);
+    return { cancel: () => void (event.run = () => {}) };
+  }
+
+  /** Runs until no event is left. */
+  run(): Promise<void> {
+    return new Promise((resolve) => {
+      const next = () => {
+        const event = this.events.shift();
+        if (event === undefined) return resolve();
+        this.nowMs = event.atMs;
+        event.run();
+        setImmediate(next);
+      };
+      setImmediate(next);
+    });
+  }
+}
+
+export class MemoryJob {
+  readonly clock = new TurnClock();
+  readonly record = new MemoryRecord();
+  readonly interpreter: Interpreter;
+  private readonly warnings: string[] = [];
+  private ending: Pick<Outcome, "state" | "result" | "error">;
+  private running: Job | null = null;
+  private attempt = 1;
+
+  constructor(program: Program, interruption: Interruption | null) {
+    this.interpreter = new Interpreter(program, interruption, {
+      clock: this.clock,
+      child: (input) => ({
+        source: { queue: "parts", options: {}, encode: () => JSON.stringify(input), create() {} },
+      }),
+      signal: (_, name) => this.record.signals.includes(name) || this.record.signals.push(name),
+      stopWorker: () => {
+        const job = this.running;
+        void job?.release();
+        job?.abort(new TrilogError("cancelled", "Cannot finish the job: its worker was stopped"));
+      },
+    });
+  }
+
+  /** Runs the job until it ends or nothing wakes it, or else until it is first suspended. */
+  async run({ library = LIBRARY, isUntilSuspended = false } = {}): Promise<Outcome> {
+    const delivering = this.deliverAll(library, isUntilSuspended);
+    await Promise.race([this.clock.run(), delivering.then(() => new Promise(() => {}))]);
+    const { record: { steps, messages }, interpreter: { winners, repeated, reactions } } = this;
+    return {
+      ...this.ending,
+      steps,
+      messages,
+      winners,
+      repeated,
+      reactions,
+      warnings: this.warnings,
+    };
+  }
+
+  private async deliverAll(library, isUntilSuspended: boolean): Promise<void> {
+    const { clock, record } = this;
+    for (let count = 0; count < MAX_DELIVERIES; count += 1) {
+      const dueMs = this.ending?.state === "suspended" ? record.wake(clock.wallMs()) : 0;
+      if (dueMs === null) return;
+      await sleep(clock, Math.max(0, dueMs - clock.wallMs()) + 5 * LATENCY_MS);
+      this.ending = { state: "running", result: null, error: null };
+      const { outcome, value, error, job } = await withoutContext(() => this.deliver(library));
+      const ending = { result: JSON.parse(value ?? "null"), error: error?.message ?? null };
+      if (outcome === "done") record.send(job.steps.messages);
+      if (outcome === "retry") this.attempt += 1;
+      const isDead = outcome === "reject" || this.attempt > RETRIES + 1;
+      const state = isDead ? "dead" : { done: "done", suspend: "suspended" }[outcome] ?? "running";
+      this.ending = { state, ...ending };
+      if (isDead || state === "done" || (state === "suspended" && isUntilSuspended)) return;
+    }
+  }
+
+  /** Runs the handler once, and resolves with the worker's report. */
+  private deliver({ Job, JobSteps, runnerOf }) {
+    const { promise, resolve } = Promise.withResolvers();
+    const end = (report) => {
+      this.running = null;
+      return Promise.resolve(resolve({ ...report, job }));
+    };
+    const context = { group: "q", retries: RETRIES, keepsResults: true };
+    const job = new Job({ ...CONTENT, headers: [], attempt: this.attempt }, context, end, () => {});
+    this.running = job;
+    job.steps = new JobSteps({
+      clock: this.clock,
+      job,
+      store: (call) => this.store(job, call, end),
+      warn: (line) => this.warnings.push(line),
+      // Release 0.5.0 reads this function instead of the job.
+      endReason: () => job.endReason,
+    }, this.record.delivered);
+    runnerOf({}, (view) => this.interpreter.handle(view))(job).then(
+      (result) => job.reportMovedOn(result),
+      (error) => job.retry({ error: error.message }),
+    );
+    return promise;
+  }
+
+  private async store(job: Job, call, end): Promise<object> {
+    await sleep(this.clock, LATENCY_MS);
+    if (job !== this.running) return FENCED;
+    const { isOpen, value } = this.record.write(call, this.clock.wallMs());
+    if (call.kind === "step") this.attempt = 1;
+    if (isOpen) end({ outcome: "suspend" });
+    else this.interpreter.reach("stop", `after ${call.name} ${call.sequence}`);
+    await sleep(this.clock, LATENCY_MS);
+    if (isOpen) job.markSuspended();
+    const status = isOpen ? "suspended" : "stored";
+    return { status, value: JSON.stringify(value) ?? null, attempt: this.attempt, error: null };
+  }
+}

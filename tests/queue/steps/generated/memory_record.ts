@@ -1,0 +1,66 @@
+/**
+ * This module keeps the record of one job as a coordinator does (`step_writes.ts`). Its state is
+ * plain data, so that Python can continue a job. A test compares it with a real coordinator.
+ */
+
+import { textOf } from "../../../../lib/base/bytes.ts";
+
+interface Entry {
+  kind: string;
+  value?: unknown;
+  /** A wait is open from its beginning until it has its answer, and no delivery shows it. */
+  isOpen: boolean;
+  untilMs: number | null;
+}
+
+export class MemoryRecord {
+  /** The entries keep the order in which they were first written. */
+  readonly entries: Record<string, Entry> = {};
+  readonly messages: string[] = [];
+  readonly signals: string[] = [];
+
+  get delivered(): string {
+    const ended = Object.entries(this.entries).filter(([, { isOpen }]) => !isOpen);
+    return JSON.stringify(ended.map(([name, { kind, value }]) => ({ name, kind, value })));
+  }
+
+  get steps(): Record<string, unknown> {
+    const valueOf = ({ kind, value }) => kind === "step" || kind === "cursor" ? value : null;
+    return Object.fromEntries(JSON.parse(this.delivered).map((one) => [one.name, valueOf(one)]));
+  }
+
+  send(messages): void {
+    this.messages.push(...messages.map(({ value }) => textOf(value)));
+  }
+
+  /** Applies a call, and returns its entry. If that is open, the job is suspended. */
+  write({ kind, name, value, forMs, untilMs, signals, messages }, nowMs: number): Entry {
+    const isNew = !(name in this.entries);
+    const deadlineMs = forMs === null ? untilMs : nowMs + forMs;
+    const entry = this.entries[name] ??= { kind, isOpen: true, untilMs: deadlineMs };
+    const end = (value?: unknown) => Object.assign(entry, { value, isOpen: false });
+    if (!entry.isOpen && kind !== "cursor") return entry;
+    if (kind === "step" || kind === "cursor") {
+      this.send(messages);
+      return end(value === null ? undefined : JSON.parse(value));
+    }
+    if (kind === "children") {
+      const results = messages.map(({ value }) => JSON.parse(textOf(value)));
+      this.messages.push(...results);
+      entry.value = results.map((result) => ({ address: "parts/0/0", state: "done", result }));
+      return results.length === 0 ? end(entry.value) : entry;
+    }
+    const at = this.signals.findIndex((signal) => signals.includes(signal));
+    if (at >= 0) return end({ name: this.signals.splice(at, 1)[0], value: "yes" });
+    if ((entry.untilMs ?? Infinity) <= nowMs) return end(kind === "signal" ? null : undefined);
+    if (isNew && signals.includes("late")) this.signals.push("late");
+    return entry;
+  }
+
+  /** Returns the time at which a suspended job runs again, or null if nothing wakes it. */
+  wake(nowMs: number): number | null {
+    const wait = Object.values(this.entries).findLast(({ isOpen }) => isOpen)!;
+    if (wait.kind === "children") wait.isOpen = false;
+    return wait.untilMs ?? (wait.kind === "children" || this.signals.length > 0 ? nowMs : null);
+  }
+}

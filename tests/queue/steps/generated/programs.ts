@@ -1,0 +1,277 @@
+/**
+ * This module generates handlers as plain data. `interpreter.ts` and python/tests/generated run
+ * them, and `judge.ts` knows what they must do.
+ */
+
+import { Prng } from "../../../../lib/base/prng.ts";
+
+/** A `limiter` runs a task in the context of an earlier one, and a `pool` without any. */
+type Detour = "limiter" | "pool" | null;
+
+export const REFUSED_CALLS = [
+  "second_wait",
+  "reused_name",
+  "wait_in_step",
+  "bad_duration",
+  "unclear_send",
+] as const;
+
+export interface StepFields {
+  kind: "step";
+  ms: number;
+  /** The object whose `send` the function calls. */
+  send: "step" | "job" | null;
+  detour: Detour;
+  ending: "returns" | "declines" | "hangs";
+  hasInnerStep: boolean;
+  /** The wait whose signal the function sends. */
+  answers: string | null;
+}
+
+type Fields =
+  | StepFields
+  | { kind: "send"; detour: Detour }
+  | { kind: "cursor"; pages: number; ms: number; send: "save" | "job" | null }
+  | { kind: "sleep" | "deadline"; ms: number }
+  /** The signal comes from a step, or after the job is suspended, or never. */
+  | { kind: "signal"; source: "step" | "late" | "never" }
+  | { kind: "children"; count: number }
+  /** A step that hangs, in a race with a timer. It is the last thing that its handler does. */
+  | { kind: "timeout" }
+  /** A call that the library must refuse, inside a `try` whose `catch` would make a refund. */
+  | { kind: "refused"; call: typeof REFUSED_CALLS[number] }
+  | { kind: "loop"; times: number; parts: Part[] }
+  /**
+   * Python runs `group` in a `TaskGroup`. A step that is named after the winner follows a `race` and
+   * an `any`. A `try` has a body and a recovery. `limit` calls its part behind the limiter.
+   */
+  | { kind: "sequence" | "all" | "group" | "race" | "any" | "try" | "limit"; parts: Part[] };
+
+/** The name of a part is its id, followed by the number of the round in each enclosing loop. */
+export type Part = Fields & {
+  id: string;
+  /** Whether a wait before this part would be no mistake. */
+  mayWait?: boolean;
+};
+
+export interface Program {
+  readonly seed: number;
+  readonly body: Part;
+  /** How long another job holds the limiter whenever a run begins. */
+  readonly busyMs: number;
+  /** Whether Python runs it as a blocking handler with threads, instead of with asyncio. */
+  readonly usesThreads: boolean;
+}
+
+const WAITS = ["sleep", "deadline", "signal", "children"];
+/** It is longer than the time for which a run waits for the loser of a race. */
+const LONG_STEP_MS = 8_000;
+/** The probability that the author of a handler overlooks a rule of the manual, where one applies. */
+const CARELESS = 0.04;
+
+export function partsOf(part: Part): Part[] {
+  return "parts" in part ? part.parts : [];
+}
+
+export function flattened(part: Part): Part[] {
+  return [part, ...partsOf(part).flatMap(flattened)];
+}
+
+export function isWait({ kind }: Part): boolean {
+  return WAITS.includes(kind);
+}
+
+export function isRace({ kind }: Part): boolean {
+  return kind === "race" || kind === "any";
+}
+
+export function isParallel(part: Part): boolean {
+  return isRace(part) || part.kind === "all" || part.kind === "group";
+}
+
+interface Place {
+  readonly depth: number;
+  readonly mayWait: boolean;
+  readonly isParallel: boolean;
+  readonly isInRace: boolean;
+}
+
+class Author {
+  private count = 0;
+  private hasRace = false;
+
+  /** With `isReleased`, the program uses only what worked in release 0.5.0. */
+  constructor(private readonly random: Prng, private readonly isReleased: boolean) {}
+
+  program(): Part {
+    const { random } = this;
+    const top = { depth: 0, mayWait: true, isParallel: false, isInRace: false };
+    const parts = this.several(random.pick([1, 2, 2]), top);
+    if (!this.isReleased && random.chance(0.03)) {
+      parts.push(this.part({ kind: "refused", call: random.pick(REFUSED_CALLS) }));
+    } else if (!this.isReleased && random.chance(0.05)) parts.push(this.part({ kind: "timeout" }));
+    else if (random.chance(0.3)) parts.push(this.wait());
+    return this.part({ kind: "sequence", parts });
+  }
+
+  private part(fields: Fields): Part {
+    return { id: `p${this.count += 1}`, ...fields };
+  }
+
+  private several(length: number, place: Place): Part[] {
+    return Array.from({ length }, () => this.any(place));
+  }
+
+  private any(place: Place): Part {
+    const { random } = this;
+    if (random.chance([0.6, 0.2, 0.1][place.depth] ?? 0)) return this.compound(place);
+    if (place.isInRace) return random.chance(CARELESS / 4) ? this.limit(place) : this.step(place);
+    const choice = random.pick(["step", "step", "step", "send", "cursor", "wait", "wait"]);
+    if (choice === "wait" && place.mayWait) return this.wait();
+    if (choice === "send") return this.part({ kind: "send", detour: this.detourOfJobSend(place) });
+    if (choice !== "cursor") return this.step(place);
+    const send = this.isReleased ? null : random.chance(3 * CARELESS) ? "job" : "save";
+    return this.part({
+      kind: "cursor",
+      pages: random.between(1, 2),
+      ms: random.pick([0, 30]),
+      send,
+    });
+  }
+
+  private compound(outer: Place): Part {
+    const { random } = this;
+    const place = { ...outer, depth: outer.depth + 1 };
+    const kind = random.pick(
+      place.isInRace ? ["sequence", "sequence", "all", "race"] as const : [
+        "sequence",
+        "loop",
+        "all",
+        "group",
+        "race",
+        "race",
+        "any",
+        "try",
+        "ask",
+        "batch",
+      ] as const,
+    );
+    switch (kind) {
+      case "sequence":
+        return this.part({ kind, parts: this.several(2, place) });
+      case "loop":
+        // The losers of a race in one round still run in the next.
+        return this.part({ kind, times: 2, parts: [this.any({ ...place, isParallel: true })] });
+      case "all":
+      case "group": {
+        const [length, waiter] = [random.pick([2, 2, 3]), random.below(2)];
+        const placeOf = (at) => ({
+          ...place,
+          isParallel: true,
+          mayWait: place.mayWait && at === waiter,
+        });
+        return this.part({ kind, parts: Array.from({ length }, (_, at) => this.any(placeOf(at))) });
+      }
+      case "race":
+      case "any":
+        return this.race(kind, { ...place, mayWait: false, isParallel: true, isInRace: true });
+      case "try": {
+        const body = [this.any(place), ...random.chance(0.6) ? [this.declined(place)] : []];
+        const parts = [this.part({ kind: "sequence", parts: body }), this.step(place)];
+        return this.part({ kind, parts });
+      }
+      case "ask":
+        return place.mayWait ? this.ask({ ...place, isParallel: true }) : this.step(place);
+      case "batch": {
+        if (outer.isParallel && !random.chance(5 * CARELESS)) return this.step(place);
+        const parts = [1, 2].map(() => this.limit({ ...place, isParallel: true }));
+        return this.part({ kind: "all", parts });
+      }
+    }
+  }
+
+  private race(kind: "race" | "any", place: Place): Part {
+    const { random } = this;
+    this.hasRace = true;
+    const parts = this.several(2, place);
+    const hasOnlySteps = parts.every((part) => part.kind === "step");
+    if (kind === "any" && random.chance(0.5)) parts.push(this.declined(place));
+    if (kind === "race" && hasOnlySteps && !this.isReleased && random.chance(0.4)) {
+      parts[1] = this.step(place, { ending: "hangs", detour: null, send: null });
+    }
+    return this.part({ kind, parts: random.shuffled(parts) });
+  }
+
+  /** A wait for a signal, beside the steps that ask for it. */
+  private ask(place: Place): Part {
+    const wait = this.part({ kind: "signal", source: "step" });
+    const steps = [this.step(place), this.step(place, { answers: wait.id })];
+    const parts = this.random.shuffled([this.part({ kind: "sequence", parts: steps }), wait]);
+    return this.part({ kind: this.random.pick(["all", "group"] as const), parts });
+  }
+
+  private wait(): Part {
+    const { random } = this;
+    const kind = random.pick(["sleep", "deadline", "signal", "children"] as const);
+    if (kind === "signal") return this.part({ kind, source: random.pick(["late", "never"]) });
+    if (kind === "children") return this.part({ kind, count: random.below(3) });
+    return this.part({ kind, ms: random.pick([100, 60_000]) });
+  }
+
+  private limit(place: Place): Part {
+    const step = this.step(place, { detour: null, ms: this.random.pick([0, 10]) });
+    return this.part({ kind: "limit", parts: [step] });
+  }
+
+  private declined(place: Place): Part {
+    return this.step(place, {
+      ending: "declines",
+      hasInnerStep: false,
+      ms: this.random.pick([0, 5]),
+    });
+  }
+
+  private step(place: Place, fixed: Partial<StepFields> = {}): Part {
+    const { random } = this;
+    const send = random.pick([null, "job", this.isReleased ? "job" : "step"] as const);
+    const detour = send === "job" ? this.detourOfJobSend(place) : this.detour();
+    const isLong = detour === null && !place.isInRace && random.chance(0.1);
+    const ms = isLong ? LONG_STEP_MS : random.pick([0, 0, 1, 10, 50]);
+    const hasInnerStep = random.chance(0.05) && fixed.ending === undefined;
+    const fields = { ms, send, detour, hasInnerStep, ending: "returns", answers: null } as const;
+    return this.part({ kind: "step", ...fields, ...fixed });
+  }
+
+  private detour(): Detour {
+    return this.random.pick([null, null, "limiter", "pool"] as const);
+  }
+
+  private detourOfJobSend({ isParallel }: Place): Detour {
+    const isAllowed = !isParallel && !this.hasRace || this.random.chance(CARELESS);
+    return isAllowed && !this.isReleased ? this.detour() : null;
+  }
+}
+
+function markPlacesForWaits(part: Part, mayWait: boolean): void {
+  part.mayWait = mayWait;
+  const excludesWaits = (other: Part) =>
+    flattened(other).some((one) => isWait(one) || one.kind === "limit");
+  for (const inner of partsOf(part)) {
+    const beside = isParallel(part) ? partsOf(part).filter((other) => other !== inner) : [];
+    const isFree = !isRace(part) && part.kind !== "limit" && !beside.some(excludesWaits);
+    markPlacesForWaits(inner, mayWait && isFree);
+  }
+}
+
+export function generateProgram(seed: number, { isReleased = false } = {}): Program {
+  const random = new Prng(seed);
+  const body = new Author(random, isReleased).program();
+  markPlacesForWaits(body, true);
+  const parts = flattened(body);
+  const hasLimiter = parts.some((part) => part.kind === "limit" || part.detour === "limiter");
+  // With threads, each branch is the task of a pool, in which `job.send` outside steps is a mistake.
+  const sendsInBranch = parts.filter(isParallel).flatMap(flattened)
+    .some((part) => part.kind === "send" || part.kind === "cursor" && part.send === "job");
+  const usesThreads = random.chance(0.2) && !sendsInBranch;
+  return { seed, body, busyMs: hasLimiter ? random.pick([0, 20]) : 0, usesThreads };
+}

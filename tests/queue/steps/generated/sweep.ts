@@ -1,0 +1,125 @@
+/** This module runs many generated programs in either language, and judges all their runs. */
+
+import { join } from "@std/path";
+import { checksOf, type Interruption, type Outcome, problemOf } from "./judge.ts";
+import { MemoryJob } from "./memory_job.ts";
+import { type Mistake, mistakesOf } from "./mistakes.ts";
+import { flattened, generateProgram, type Program } from "./programs.ts";
+
+const PACKAGE = join(import.meta.dirname!, "../../../../python");
+
+export interface Case {
+  readonly program: Program;
+  /** Whether to run it with every interruption too. */
+  readonly isInterrupted: boolean;
+  /** The state in which another library has left the job. */
+  readonly start?: object;
+}
+
+/** Runs that have the same kind of interruption and the same outcome may be given once. */
+type Runs = { readonly count: number; readonly outcomes: [Interruption | null, Outcome][] };
+export type Runner = (cases: readonly Case[]) => AsyncIterable<Runs>;
+
+export interface Summary {
+  programs: number;
+  runs: number;
+  /** The mistakes of each program that makes any. */
+  readonly mistakes: Mistake[][];
+  readonly problems: string[];
+}
+
+export const inTypeScript: Runner = async function* (cases) {
+  for (const { program, isInterrupted } of cases) {
+    const first = new MemoryJob(program, null);
+    const uninterrupted = await first.run();
+    const interrupted = await Promise.all(
+      [...isInterrupted ? first.interpreter.possible.values() : []]
+        .map(async (one) => [one, await new MemoryJob(program, one).run()]),
+    );
+    yield { count: 1 + interrupted.length, outcomes: [[null, uninterrupted], ...interrupted] };
+  }
+};
+
+/** Returns a runner that uses the package of this checkout, with a given interpreter. */
+export function inPython(python: string): Runner {
+  return async function* (cases) {
+    const child = new Deno.Command(python, {
+      args: ["-B", "-m", "generated"],
+      cwd: join(PACKAGE, "tests"),
+      env: { PYTHONPATH: join(PACKAGE, "src") },
+      stdin: "piped",
+      stdout: "piped",
+    }).spawn();
+    const written = new Blob([JSON.stringify(cases)]).stream().pipeTo(child.stdin);
+    // The caller may stop early, and the disposal then ends the process.
+    await using _ = child;
+    let rest = "";
+    for await (const text of child.stdout.pipeThrough(new TextDecoderStream())) {
+      const lines = (rest + text).split("\n");
+      rest = lines.pop()!;
+      yield* lines.map((line) => JSON.parse(line));
+    }
+    await written;
+    if (!(await child.status).success) throw new Error("Python's interpreter of programs failed");
+  };
+}
+
+/** Runs cases until one is wrong, and returns the number of runs and that problem. */
+export async function judgeCases(runner: Runner, cases: readonly Case[]) {
+  const verdict = { runs: 0, problems: [] as string[] };
+  let at = 0;
+  for await (const { count, outcomes } of runner(cases)) {
+    const { program } = cases[at++];
+    const mistakes = mistakesOf(program.body);
+    verdict.runs += count;
+    for (const [interruption, outcome] of outcomes) {
+      const problem = problemOf(program, mistakes, interruption, outcome);
+      if (problem === null) continue;
+      const how = interruption && `with a ${interruption.kind} at "${interruption.point}"`;
+      verdict.problems.push(`seed ${program.seed}, ${how ?? "uninterrupted"}: ${problem}`);
+      return verdict;
+    }
+  }
+  if (at !== cases.length) throw new Error(`only ${at} of ${cases.length} programs have run`);
+  return verdict;
+}
+
+function casesOf(programs: readonly Program[]): Case[] {
+  return programs.flatMap((program) => {
+    const checks = checksOf(mistakesOf(program.body));
+    return checks === "none" ? [] : [{ program, isInterrupted: checks === "all" }];
+  });
+}
+
+/** Returns the first program with each rare trait, for threads too, and then the first `count`. */
+export function sampleOfCases(count: number): Case[] {
+  const all = casesOf(Array.from({ length: 2_000 }, (_, at) => generateProgram(at + 1)));
+  const firsts = new Map<string, Case>();
+  for (const one of all) {
+    for (const { kind, call, send, ending, answers } of flattened(one.program.body)) {
+      const trait = call ??
+        (answers ? "asks" : kind === "cursor" ? `${kind} ${send}` : ending ?? kind);
+      firsts.getOrInsert(`${trait} ${one.program.usesThreads}`, one);
+    }
+  }
+  return [...new Set([...firsts.values(), ...all.slice(0, count)])];
+}
+
+/** Runs the programs of consecutive seeds, divided among `parts` calls of the runner. */
+export async function sweep(runner: Runner, first: number, count: number, parts = 1) {
+  const programs = Array.from({ length: count }, (_, at) => generateProgram(first + at));
+  const mistakes = programs.map(({ body }) => mistakesOf(body));
+  const cases = casesOf(programs);
+  const verdicts = await Promise.all(
+    Array.from(
+      { length: parts },
+      (_, part) => judgeCases(runner, cases.filter((_, at) => at % parts === part)),
+    ),
+  );
+  return {
+    programs: count,
+    runs: verdicts.reduce((sum, { runs }) => sum + runs, 0),
+    mistakes: mistakes.filter(({ length }) => length > 0),
+    problems: verdicts.flatMap(({ problems }) => problems),
+  } satisfies Summary;
+}
