@@ -2,6 +2,7 @@
 
 import { asError, PermanentError } from "../../../../../queue/client/workers/job_errors.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
+import { SAVE_MESSAGES_LEVEL } from "../../../../../base/levels.ts";
 import type { JobProcessor } from "../../../../../queue/client/workers/job_processor.ts";
 import type { QueueJob } from "../../../../../queue/client/queues/queue_job.ts";
 import type { Session } from "../../session.ts";
@@ -22,6 +23,12 @@ const MANAGERS_RETURN_MS = 10_000;
 /** One run of a handler. */
 interface Run {
   readonly job: QueueJob<string>;
+  readonly life: JobLife;
+}
+
+/** A run, or one of its steps. */
+interface Sender {
+  readonly job: Pick<QueueJob, "send">;
   readonly life: JobLife;
 }
 
@@ -100,9 +107,7 @@ export class WorkflowWorker {
       }
       case "cursor":
         for (let saves = 0; saves < part.saves; saves += 1) {
-          const value = (job.saved<number>(name) ?? 0) + 1;
-          await job.save(name, value);
-          ledger.recordCursor(life, at, value);
+          await this.save(run, at, part.topic ?? null);
         }
         await this.work(part.workMs);
         return this.world.judge.watch(this.checkCursor(life, name, job.saved<number>(name)!));
@@ -142,12 +147,29 @@ export class WorkflowWorker {
     this.ledger.require(life, Number(stored) >= saved, "A cursor never goes back", evidence);
   }
 
+  private async save({ job, life }: Run, at: number, topic: string | null): Promise<void> {
+    const { ledger, world } = this;
+    const value = (job.saved<number>(`${at}`) ?? 0) + 1;
+    if (topic === null || world.plan.cluster.oldLevel < SAVE_MESSAGES_LEVEL) {
+      await job.save(`${at}`, value);
+    } else {
+      // Each value is stored once, so the audit can treat its save like a step.
+      const [step, { nonce }] = [`${at} at ${value}`, ledger.newValue(life)];
+      const key = `n${nonce}`;
+      const body = this.newMessage(life, step, nonce, topic, key);
+      await job.save(`${at}`, value, { messages: [{ topic, value: body, key }] });
+      ledger.recordAnswer(life, step, nonce, "acknowledged");
+    }
+    ledger.recordCursor(life, at, value);
+  }
+
   private async step(run: Run, name: string, part: Part & { kind: "steps" }): Promise<void> {
     const { ledger, world } = this;
     let called: { nonce: number; atMs: number; isUnfit: boolean } | null = null;
-    const stored = await run.job.step(name, async () => {
+    const stored = await run.job.step(name, async (step) => {
       const value = ledger.newValue(run.life, part.bytes);
-      const isUnfit = part.topic !== null && this.send(run, name, value, part.topic);
+      const sender = { life: run.life, job: value.nonce % 2 === 0 ? step : run.job };
+      const isUnfit = part.topic !== null && this.send(sender, name, value, part.topic);
       called = { nonce: value.nonce, atMs: world.nowMs, isUnfit };
       await this.work();
       return value;
@@ -163,13 +185,31 @@ export class WorkflowWorker {
   }
 
   /** Returns whether the message is one that its topic must refuse. Only steps send those. */
-  private send({ job, life }: Run, step: string | null, { nonce }: Value, topic: string): boolean {
-    const { world, session: { random }, ledger: { settings } } = this;
+  private send(
+    { job, life }: Sender,
+    step: string | null,
+    { nonce }: Value,
+    topic: string,
+  ): boolean {
+    const { session: { random }, ledger: { settings } } = this;
     const { isCompacted } = settings.targets.find(({ name }) => name === topic)!;
     const isKeyless = isCompacted
       ? step !== null && random.chance(settings.shares.keyless ?? KEYLESS.compacted)
       : random.chance(KEYLESS.plain);
     const key = isKeyless ? null : `n${nonce}`;
+    job.send(topic, this.newMessage(life, step, nonce, topic, key), { key });
+    return isKeyless && isCompacted;
+  }
+
+  /** Records a message that is about to be sent, and returns its body. */
+  private newMessage(
+    life: JobLife,
+    step: string | null,
+    nonce: number,
+    topic: string,
+    key: string | null,
+  ) {
+    const { world } = this;
     const call = { startMs: world.nowMs, effectUntilMs: Infinity, outcome: "unknown" } as const;
     const message = world.messages.create(topic, call, { key });
     // Other workloads may read the message before a loss has been recorded.
@@ -179,8 +219,7 @@ export class WorkflowWorker {
       set: (excuse) => assigned = excuse,
     });
     life.sent.push({ step, nonce, message });
-    job.send(topic, message.body, { key });
-    return isKeyless && isCompacted;
+    return message.body;
   }
 
   private judgeFailure(error: Error, job: QueueJob<string | undefined>): void {

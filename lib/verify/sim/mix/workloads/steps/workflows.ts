@@ -8,8 +8,8 @@ import type { PartKind, Settings } from "./settings.ts";
 export type Part =
   /** Parallel steps, each of which sends a message to `topic` unless that is null. */
   | { readonly kind: "steps"; count: number; bytes: number; topic: string | null }
-  /** Saves of a cursor, after which the handler works for a while. */
-  | { readonly kind: "cursor"; saves: number; workMs: number }
+  /** Saves of a cursor, each with a message if there is a `topic`. The handler then works for a while. */
+  | { readonly kind: "cursor"; saves: number; workMs: number; topic?: string | null }
   | { readonly kind: "sleep"; forMs: number }
   | { readonly kind: "signal"; signals: readonly string[]; timeoutMs: number | null }
   | { readonly kind: "children"; children: readonly JobPlan[]; timeoutMs?: number };
@@ -76,8 +76,10 @@ function drawPart(random: Prng, settings: Settings, kind: Exclude<PartKind, "chi
       const count = random.between(1, settings.maxParallelSteps ?? 2);
       return { kind, count, bytes, topic: drawTarget(random, settings) };
     }
-    case "cursor":
-      return { kind, saves: random.between(1, 4), workMs: random.pick([0, 300, 4_000]) };
+    case "cursor": {
+      const [saves, workMs] = [random.between(1, 4), random.pick([0, 300, 4_000])];
+      return { kind, saves, workMs, topic: drawTarget(random, settings) };
+    }
     case "sleep":
       return { kind, forMs: random.pick([1, 100, 1_000, 20_000, HOUR_MS]) };
     case "signal": {
