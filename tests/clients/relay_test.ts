@@ -66,7 +66,17 @@ skippedIf(!npm || !node || !startPostgres).test(
     ]);
     const [{ text }] = partsOf(readPage("docs/jobs/database.md"))
       .filter((part) => part.kind === "block" && "tested by" in part.annotations);
-    Deno.writeTextFileSync(join(project, "page.mts"), text.replace("127.0.0.1:9001", bootstrap));
+    // A restart of the database ends the idle connections of the pool in the same way.
+    const disconnect = `const other = new pg.Client(process.env.DATABASE_URL);
+      await other.connect();
+      const removed = new Promise((resolve) => pool.once("remove", resolve));
+      await other.query("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE state = 'idle'");
+      await Promise.all([removed, other.end()]);\n`;
+    const source = text.replace("127.0.0.1:9001", bootstrap).replace(
+      "const relay",
+      `${disconnect}$&`,
+    );
+    Deno.writeTextFileSync(join(project, "page.mts"), source);
     const program = [node!, "--import", "tsx", "page.mts"];
     await runOk(harness, project, "env", `DATABASE_URL=${database}`, ...program);
     const printed = await harness.runOk(["consume", "mail", "--bootstrap", bootstrap]);

@@ -73,6 +73,8 @@ const roles = {
     await late(INSERT, ["1000", null]);
     await write(400, 600);
     if (dialect === "postgres") {
+      // Another process starts meanwhile. A wait for the open transaction would block all inserts.
+      await query(`SET lock_timeout = '10s'; ${outboxSchema(dialect)}`);
       const careless = client.relay({ queues, dialect, query: late, onError() {} });
       await assert.rejects(careless.flush(), /ran inside a transaction/);
       await careless.stop();

@@ -3,19 +3,31 @@
  * a relay has moved them to their queues. It is unrelated to the outbox of a coordinator.
  */
 
+import { utf8 } from "../../../base/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { OutboxDialect } from "./relay_types.ts";
 
 /** The parts of the SQL in which the databases differ. */
 export interface DialectSql {
   readonly columns: readonly string[];
-  /** The placeholder of a parameter, counted from 1. */
-  parameter(number: number): string;
+  /** Returns the SQL for a text, which it may add to the statement's `parameters`. */
+  text(value: string, parameters: string[]): string;
   /** The age of a row by the database's clock, which need not agree with the relay's. */
   readonly ageMs: string;
   readonly dataBytes: string;
   /** Is 1 if the connection is known to be in a transaction that has written something. */
   readonly isInTransaction: string;
+}
+
+/**
+ * PostgreSQL gets no parameters, because its drivers disagree about their placeholders and their
+ * types. A text with any special character is written in hexadecimal, so nothing needs escaping.
+ */
+function postgresLiteral(value: string): string {
+  if (/^[\w.-]*$/.test(value)) return `'${value}'`;
+  const bytes = utf8(value.replaceAll("\0", "\ufffd"));
+  const hex = Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  return `convert_from(decode('${hex}', 'hex'), 'UTF8')`;
 }
 
 const DIALECTS: Readonly<Record<OutboxDialect, DialectSql>> = {
@@ -29,7 +41,7 @@ const DIALECTS: Readonly<Record<OutboxDialect, DialectSql>> = {
       "options json",
       "error text",
     ],
-    parameter: (number) => `$${number}`,
+    text: postgresLiteral,
     ageMs: "extract(epoch FROM statement_timestamp() - created_at) * 1000",
     dataBytes: "octet_length(CAST(data AS text))",
     isInTransaction: "CAST(pg_current_xact_id_if_assigned() IS NOT NULL AS integer)",
@@ -44,7 +56,10 @@ const DIALECTS: Readonly<Record<OutboxDialect, DialectSql>> = {
       "options text",
       "error text",
     ],
-    parameter: () => "?",
+    text(value, parameters) {
+      parameters.push(value);
+      return "?";
+    },
     ageMs: "(julianday('now') - julianday(created_at)) * 86400000",
     dataBytes: "length(CAST(data AS blob))",
     isInTransaction: "0",
@@ -71,12 +86,17 @@ export function validTableName(table: string): string {
  * the table is `trilog_outbox`.
  */
 export function outboxSchema(dialect: OutboxDialect, table: string = DEFAULT_OUTBOX_TABLE): string {
-  const columns = sqlOfDialect(dialect).columns.join(",\n  ");
+  const { columns } = sqlOfDialect(dialect);
   const name = validTableName(table).split(".").at(-1);
-  // SQLite expects the schema before the name of the index, and PostgreSQL before that of the table.
-  const index = dialect === "sqlite"
-    ? `${table}_pending ON ${name}`
-    : `${name}_pending ON ${table}`;
-  return `CREATE TABLE IF NOT EXISTS ${table} (\n  ${columns}\n);\n` +
-    `CREATE INDEX IF NOT EXISTS ${index} (queue, position) WHERE error IS NULL;`;
+  const create = (parts: readonly string[]) =>
+    `CREATE TABLE IF NOT EXISTS ${table} (\n  ${parts.join(",\n  ")}\n);`;
+  const pending = "WHERE (error IS NULL)";
+  if (dialect === "sqlite") {
+    const index = `CREATE INDEX IF NOT EXISTS ${table}_pending ON ${name} (queue, position)`;
+    return `${create(columns)}\n${index} ${pending};`;
+  }
+  // CREATE INDEX blocks inserts even if the index exists. An exclusion constraint is the only way
+  // to declare a partial index together with its table.
+  const index = `CONSTRAINT ${name}_pending EXCLUDE (queue WITH =, position WITH =) ${pending}`;
+  return create([...columns, index]);
 }

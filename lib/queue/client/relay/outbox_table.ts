@@ -26,6 +26,8 @@ export interface OutboxRow {
 }
 
 type Columns = Readonly<Record<string, unknown>>;
+/** Builds a statement. `text` returns the SQL for a value, and must be called in their order. */
+type Statement = (text: (value: string) => string) => string;
 
 export class OutboxTable {
   readonly name: string;
@@ -43,14 +45,14 @@ export class OutboxTable {
 
   /** Returns the oldest rows of a queue that are not marked as invalid. */
   async read(queue: string, limit: number): Promise<OutboxRow[]> {
-    const { ageMs, dataBytes, isInTransaction, parameter } = this.sql;
+    const { ageMs, dataBytes, isInTransaction } = this.sql;
     const rows = await this.run(
       "read",
-      `SELECT CAST(id AS text) AS id, CAST(options AS text) AS options, ${ageMs} AS age, ` +
+      (text) =>
+        `SELECT CAST(id AS text) AS id, CAST(options AS text) AS options, ${ageMs} AS age, ` +
         `CASE WHEN ${dataBytes} <= ${limits.largeMessageBytes} THEN CAST(data AS text) END AS data, ` +
         `${dataBytes} AS size, ${isInTransaction} AS uncommitted FROM ${this.name} ` +
-        `WHERE queue = ${parameter(1)} AND error IS NULL ORDER BY position LIMIT ${limit}`,
-      [queue],
+        `WHERE queue = ${text(queue)} AND error IS NULL ORDER BY position LIMIT ${limit}`,
     );
     if (rows.some(({ id }) => typeof id !== "string")) {
       throw this.misuse("read", "returned a row without an id. It must return rows as objects");
@@ -68,37 +70,36 @@ export class OutboxTable {
   }
 
   async delete(ids: readonly string[]): Promise<void> {
-    const sql = `DELETE FROM ${this.name} WHERE id IN (${this.placeholders(ids)}) RETURNING id`;
-    await this.run("delete rows of", sql, ids);
+    const sql: Statement = (text) =>
+      `DELETE FROM ${this.name} WHERE id IN (${ids.map(text).join(", ")}) RETURNING id`;
+    await this.run("delete rows of", sql);
   }
 
   /** Returns false if another relay has marked or deleted the row first. */
   async markInvalid(id: string, reason: string): Promise<boolean> {
-    const { parameter } = this.sql;
-    const sql = `UPDATE ${this.name} SET error = ${parameter(1)} ` +
-      `WHERE id = ${parameter(2)} AND error IS NULL RETURNING id`;
-    return (await this.run("mark an invalid row of", sql, [reason, id])).length > 0;
+    const sql: Statement = (text) =>
+      `UPDATE ${this.name} SET error = ${text(reason)} ` +
+      `WHERE id = ${text(id)} AND error IS NULL RETURNING id`;
+    return (await this.run("mark an invalid row of", sql)).length > 0;
   }
 
   /** Returns some names other than `queues` for which rows have been waiting for a while. */
   async strayQueues(queues: readonly string[]): Promise<string[]> {
-    const sql = `SELECT DISTINCT queue FROM ${this.name} WHERE error IS NULL ` +
-      `AND queue NOT IN (${this.placeholders(queues)}) AND ${this.sql.ageMs} > ${STRAY_AGE_MS} ` +
-      `LIMIT ${MAX_STRAY_QUEUES}`;
-    return (await this.run("read", sql, queues)).map(({ queue }) => String(queue));
-  }
-
-  private placeholders(values: readonly string[]): string {
-    return values.map((_, at) => this.sql.parameter(at + 1)).join(", ");
+    const sql: Statement = (text) =>
+      `SELECT DISTINCT queue FROM ${this.name} WHERE error IS NULL ` +
+      `AND queue NOT IN (${queues.map(text).join(", ")}) ` +
+      `AND ${this.sql.ageMs} > ${STRAY_AGE_MS} LIMIT ${MAX_STRAY_QUEUES}`;
+    return (await this.run("read", sql)).map(({ queue }) => String(queue));
   }
 
   private async run(
     action: string,
-    sql: string,
-    parameters: readonly string[],
+    statement: Statement,
   ): Promise<Columns[]> {
+    const parameters: string[] = [];
+    const sql = statement((value) => this.sql.text(value, parameters));
     const prefix = `Cannot ${action} table ${this.name}`;
-    const running = Promise.resolve().then(() => this.query(sql, [...parameters])).catch(
+    const running = Promise.resolve().then(() => this.query(sql, parameters)).catch(
       (cause) => {
         throw new TrilogError("unavailable", `${prefix}: ${reportedErrorOf(cause).message}`, {
           cause,

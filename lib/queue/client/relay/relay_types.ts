@@ -5,7 +5,8 @@ export type OutboxDialect = "postgres" | "sqlite";
 
 /**
  * Runs one SQL statement outside any transaction, and returns its rows as objects: either a list,
- * or an object that has the list in `rows`. It may return a promise.
+ * or an object that has the list in `rows`. It may return a promise. `parameters` holds the values
+ * of the `?` in a statement for SQLite, and is empty for PostgreSQL.
  */
 export type OutboxQuery = (sql: string, parameters: string[]) => unknown;
 

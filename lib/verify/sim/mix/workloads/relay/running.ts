@@ -76,9 +76,9 @@ export class RunningRelays implements RunningWorkload {
   private launch(session: Session, { latencyMs, ...options }: RelayPlan) {
     const { world, table, faults, plan: { settings: { uniqueForMs } } } = this;
     let readMs = 0;
-    const query = async (sql: string, parameters: string[]) => {
+    const query = async (sql: string) => {
       const fault = faults.values().find(({ statements }) => sql.startsWith(statements));
-      const rows = fault?.isApplied === false ? [] : table.run(sql, parameters);
+      const rows = fault?.isApplied === false ? [] : table.run(sql);
       if (sql.includes("ORDER BY")) readMs = world.nowMs;
       await session.sleep(world.isHealed ? 1 : session.random.between(1, latencyMs));
       if (fault !== undefined) throw new Error("the connection was closed");

@@ -37,11 +37,11 @@ export class TableInMemory {
   }
 
   /** Runs one of the statements of `OutboxTable`. */
-  run(sql: string, parameters: readonly string[]): object[] {
-    if (sql.startsWith("DELETE")) return this.delete(parameters);
+  run(sql: string): object[] {
+    if (sql.startsWith("DELETE")) return this.delete(sql.match(/\d{32}/g) ?? []);
     if (sql.startsWith("SELECT DISTINCT")) return [];
     if (sql.startsWith("SELECT")) return this.read(Number(/LIMIT (\d+)/.exec(sql)![1]));
-    this.world.judge.fail("A valid row is not marked as invalid", parameters.join(", "));
+    this.world.judge.fail("A valid row is not marked as invalid", sql);
     return [];
   }
 
