@@ -7,6 +7,7 @@
 import { dirname, join } from "@std/path";
 import { TextLineStream } from "@std/streams";
 import { tmpdir } from "node:os";
+import { awaitedLater } from "../lib/base/deferred.ts";
 
 /** The time limit for each process of a trial, which allows for a slow first start. */
 const TIMEOUT_MS = 300_000;
@@ -66,7 +67,7 @@ export async function withServer(
   const args = ["server", "--json", "--listen", "127.0.0.1:0", "--data", data];
   // The server would create a secret in the user's home directory, which a build may not write to.
   const server = start(binary, args, { XDG_STATE_HOME: dirname(data) });
-  const log = new Response(server.stderr).text();
+  const log = awaitedLater(new Response(server.stderr).text());
   const lines = server.stdout.pipeThrough(new TextDecoderStream()).pipeThrough(new TextLineStream())
     .getReader();
   try {

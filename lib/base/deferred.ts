@@ -1,3 +1,5 @@
+/** This module holds two small tools for promises that settle while other work goes on. */
+
 /**
  * Returns a promise together with its resolve and reject functions. This replaces
  * `Promise.withResolvers`, which Node.js lacks before version 22.
@@ -10,4 +12,13 @@ export function deferred<T>(): PromiseWithResolvers<T> {
     reject = onRejected;
   });
   return { promise, resolve, reject };
+}
+
+/**
+ * Returns a promise that its caller will await only after something else. Until then it has no other
+ * handler, so a rejection would end the process with a stack trace.
+ */
+export function awaitedLater<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {});
+  return promise;
 }

@@ -9,7 +9,7 @@ import { existsSync, walkSync } from "@std/fs";
 import { join, relative } from "@std/path";
 import configuration from "../../deno.json" with { type: "json" };
 import { BENCHMARKS, type Scripts, SUITES } from "../../tools/tasks/scripts.ts";
-import tidy, { MAX_FUNCTION_LINES } from "./function_length.ts";
+import tidy, { MAX_FUNCTION_LINES } from "./lint_plugin.ts";
 import {
   importCycles,
   importDirection,
@@ -388,6 +388,26 @@ Deno.test(`the rule can fail: no function has more than ${MAX_FUNCTION_LINES} li
   const violations = (lines: number) =>
     Deno.lint.runPlugin(tidy, "lib/x.ts", `const a = () => {${"\n".repeat(lines - 1)}};`).length;
   assertEquals([MAX_FUNCTION_LINES, MAX_FUNCTION_LINES + 1].map(violations), [0, 1]);
+});
+
+Deno.test("the rule can fail: no promise waits without a handler for another one", () => {
+  const isReported = (body: string) =>
+    Deno.lint.runPlugin(tidy, "lib/x.ts", `async function f() { ${body} }`).length > 0;
+  const bad = [
+    "const a = g(); await h(); await a;",
+    "const a = g(); return [await h(), (await a).b];",
+    "const a = b ? g() : null; for await (const c of h()) i(c); await Promise.all([a]);",
+    "const all = list.map(g); await h(); await Promise.all(all);",
+    "const a = g().then(i); await h(); return a.finally(i);",
+  ];
+  const good = [
+    "const a = g(); await Promise.all([h(), a]); await a;",
+    "const a = g().catch(i); await h(); await a;",
+    "const a = awaitedLater(g()); await h(); await a;",
+    "const a = g(); const b = async () => await h(); await a;",
+    "const a = g(); await h(); i(a);",
+  ];
+  assertEquals([...bad, ...good].filter(isReported), bad);
 });
 
 function tree(): SourceFile[] {

@@ -47,14 +47,17 @@ import { deadLines, jobCountFields, workLines } from "./work_view.ts";
 export function listGroups({ flags, ...output }: Invocation<QueueFlags>): Promise<number> {
   return withClient(flags, async (client) => {
     const request = { consistency: "linearizable" } as const;
-    const consumerGroups = client.managers.request(listGroupsMethod, request, REQUEST_TIMEOUT_MS);
-    const workGroupRows = (await workGroups(client)).map(({ group: name, workers, ...group }) => ({
+    const [consumerGroups, listedWorkGroups] = await Promise.all([
+      client.managers.request(listGroupsMethod, request, REQUEST_TIMEOUT_MS),
+      workGroups(client),
+    ]);
+    const workGroupRows = listedWorkGroups.map(({ group: name, workers, ...group }) => ({
       name,
       state: "work",
       members: workers,
       ...group,
     }));
-    const groups = [...(await consumerGroups).groups, ...workGroupRows];
+    const groups = [...consumerGroups.groups, ...workGroupRows];
     const objects = groups.map(({ name, ...group }) => ({
       group: displayGroupName(name),
       ...group,

@@ -18,6 +18,7 @@ import {
   type SubmissionException,
   unfinishedScenario,
 } from "./results.ts";
+import { awaitedLater } from "../../base/deferred.ts";
 
 export interface PlayerOptions {
   /** The directory that contains `player.js` and the copy of the submission. */
@@ -111,7 +112,7 @@ async function runPlayer(options: PlayerOptions, files: Files, scenarios: Scenar
     });
   };
   let timer = startWatchdog();
-  const errors = readTail(process.stderr, MAX_STDERR_CHARACTERS);
+  const errors = awaitedLater(readTail(process.stderr, MAX_STDERR_CHARACTERS));
   const writer = process.stdin.getWriter();
   const request: PlayRequest = { token, ...files, scenarios };
   await writer.write(new TextEncoder().encode(JSON.stringify(request))).catch(() => {});

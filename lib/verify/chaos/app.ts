@@ -20,6 +20,7 @@ import { readTail } from "../../terminal/lines.ts";
 import { type AppVerdict, appVerdictOf } from "./app_verdict.ts";
 import { Fleet } from "./fleet.ts";
 import { QueueServers } from "./queue_servers.ts";
+import { awaitedLater } from "../../base/deferred.ts";
 
 export interface AppSettings {
   /** The shell command that starts the program. */
@@ -175,7 +176,7 @@ class AppRun {
       // The program gets its own process group, so that its child processes are killed with it.
       detached: true,
     }).spawn();
-    const errors = readTail(process.stderr, MAX_STDERR_CHARACTERS);
+    const errors = awaitedLater(readTail(process.stderr, MAX_STDERR_CHARACTERS));
     const pollTimer = every(systemClock, POLL_INTERVAL_MS, () => {
       if (this.isOver()) this.kill();
     });

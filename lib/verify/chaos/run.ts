@@ -27,6 +27,7 @@ import { FAULT_NOUNS, type Settings, WORKLOAD_NAMES, type WorkloadName } from ".
 import { startSteps } from "./steps.ts";
 import { startStore } from "./store.ts";
 import type { RunSummary, Workload } from "./workload.ts";
+import { awaitedLater } from "../../base/deferred.ts";
 
 /**
  * The workloads. A run records a history, which lists the clients' requests and responses. Each
@@ -181,7 +182,7 @@ class Run {
         await sleep(systemClock, LEADER_POLL_MS);
       }
     };
-    const watching = watch();
+    const watching = awaitedLater(watch());
     await nemesis.run().finally(() => ended = true);
     await watching;
     this.endMs = systemClock.monotonicMs();

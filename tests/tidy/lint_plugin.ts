@@ -1,12 +1,26 @@
-/** This `deno lint` plugin limits the length of functions, so that each fits on a screen. */
+/**
+ * This `deno lint` plugin limits the length of functions, so that each fits on a screen, and applies
+ * the rule of `late_await.ts`. Tests are exempt from both.
+ */
+
+import { lateAwait } from "./late_await.ts";
 
 export const MAX_FUNCTION_LINES = 70;
 
 const TESTS = import.meta.dirname!.replace(/tidy$/, "");
+/** In these folders, an unhandled rejection is the quickest way to end a run that has failed. */
+const MAY_CRASH = ["tests/", "tools/bench/", "lib/course/scenarios/"]
+  .map((folder) => TESTS.replace(/tests\/$/, folder));
 
 const plugin: Deno.lint.Plugin = {
   name: "tidy",
   rules: {
+    "late-await": {
+      create: (context) =>
+        MAY_CRASH.some((folder) => context.filename.startsWith(folder))
+          ? {}
+          : lateAwait.create(context),
+    },
     "function-length": {
       create(context) {
         if (context.filename.startsWith(TESTS)) return {};
