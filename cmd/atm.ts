@@ -29,7 +29,9 @@ export const command = defineCommand({
     "trilog atm --connect 127.0.0.1:7001 -- deposit alice 100",
   ],
   flags,
-  words: "run this one command instead of reading commands from stdin",
+  words: "run this one command instead of reading commands from stdin; put -- " +
+    "before a word that looks like a flag",
+  needsNoDashes: true,
   interruption: "server",
   async run(context) {
     const { connect } = context.flags;

@@ -19,8 +19,9 @@ export const command = defineCommand({
   summary: "read and write the key-value store, or run a store with its own nodes",
   details: [
     "With --bootstrap, it is a client of the store that `trilog server` and every cluster have.",
+    "A command without any address goes to the default servers of the other commands.",
     "With --connect, it is a client of a store with nodes of its own. A client executes the",
-    "command after --, or reads commands from the terminal or a pipe, one per line. A node reads",
+    "command in WORDS, or reads commands from the terminal or a pipe, one per line. A node reads",
     "commands only with --prompt. `members`, `member`, `status` and `explain` need nodes.",
     "",
     ...AppCommand.helpOf(language),
@@ -35,14 +36,16 @@ export const command = defineCommand({
     ...recordHelpLines("kv", "get, set, delete and cas", "new keys"),
   ].join("\n"),
   examples: [
-    "trilog kv --bootstrap 127.0.0.1:9001 -- set app/mode on",
+    "trilog kv set app/mode on",
     "trilog kv --id k1 --listen 127.0.0.1:6001 --data ./k1" +
     " --peers k1=127.0.0.1:6001,k2=127.0.0.1:6002,k3=127.0.0.1:6003",
-    "trilog kv --connect 127.0.0.1:6001,127.0.0.1:6002 -- set color blue --ttl 1h",
-    "trilog kv --connect 127.0.0.1:6001 -- watch",
+    "trilog kv --connect 127.0.0.1:6001,127.0.0.1:6002 set color blue --ttl 1h",
+    "trilog kv --connect 127.0.0.1:6001 watch",
   ],
   flags,
-  words: "run this one command instead of reading commands from stdin",
+  words: "run this one command instead of reading commands from stdin; put -- " +
+    "before a word that looks like a flag",
+  needsNoDashes: true,
   interruption: "server",
   async run(context) {
     const bootstrap = clusterOf(context);

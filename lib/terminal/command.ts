@@ -98,6 +98,8 @@ export interface CommandSpec<F extends Flags, P extends Positionals> {
   readonly positionals?: P;
   /** The description of the arguments after `--`. If it is absent, such arguments are refused. */
   readonly words?: string;
+  /** Whether `--` may be omitted. The words are then mixed with the flags of the command. */
+  readonly needsNoDashes?: boolean;
   readonly interruption?: Interruption;
   /** The permissions that the command keeps. The others are revoked before it runs. */
   readonly permissions?: readonly Permission[];

@@ -75,7 +75,9 @@ export function commandHelp(command: Command, path: readonly string[]): string {
       positionalName(name),
       choices === undefined ? help : `${help} (${choices.join(", ")})`,
     ]);
-    if (command.words !== undefined) rows.push(["-- WORDS", command.words]);
+    if (command.words !== undefined) {
+      rows.push([command.needsNoDashes ? "WORDS" : "-- WORDS", command.words]);
+    }
     lines.push("", "Arguments:", ...aligned(rows));
   }
   const flags = Object.entries<Flag>({ ...command.flags, ...COMMON_FLAGS });
@@ -94,7 +96,9 @@ export function usageLine(command: Command, path: readonly string[]): string {
     const displayName = positionalName(name);
     words.push(rest ? `[${displayName}...]` : optional ? `[${displayName}]` : displayName);
   }
-  if (command.words !== undefined) words.push("[-- WORDS...]");
+  if (command.words !== undefined) {
+    words.push(command.needsNoDashes ? "[WORDS...]" : "[-- WORDS...]");
+  }
   return words.join(" ");
 }
 

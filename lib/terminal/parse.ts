@@ -89,7 +89,7 @@ export function parseCommand(
 ): Parsed {
   const declared: Record<string, Flag> = { ...command.flags, ...COMMON_FLAGS };
   const byName = new Map(Object.keys(declared).map((name) => [flagName(name), name]));
-  const split = splitWords(words, declared, byName);
+  const split = splitWords(checkFlags(words, declared, byName, command.needsNoDashes), byName);
   const rawFlags: Record<string, string> = {};
   const repeated: Record<string, readonly string[]> = {};
   for (const [typedName, name] of byName) {
@@ -121,14 +121,12 @@ interface SplitWords {
   readonly trailingArgs: readonly string[] | null;
 }
 
-/** Separates flags and their values from the other words. */
+/** Separates the flags in the result of {@link checkFlags} from the other words. */
 function splitWords(
-  words: readonly string[],
-  declared: Readonly<Record<string, Flag>>,
+  checked: string[],
   byName: ReadonlyMap<string, string>,
 ): SplitWords {
   const names = [...byName.values()];
-  const checked = checkFlags(words, declared, byName);
   const parsed = parseArgs(checked, { string: ["_", ...names], collect: names, "--": true });
   return {
     values: new Map([...byName].map(([typedName, name]) => [typedName, parsed[name] as string[]])),
@@ -141,18 +139,21 @@ function splitWords(
  * Returns the words with every flag written as `--name=value` under its declared name, and refuses
  * flags that are not declared or lack a value. `parseArgs` alone would accept any name, including
  * `__proto__`, would not take a value that begins with a dash, and would remove the prefix `no-`.
+ * With `needsNoDashes`, the first argument and all later words except declared flags follow a `--`.
  */
 function checkFlags(
   words: readonly string[],
   declared: Readonly<Record<string, Flag>>,
   byName: ReadonlyMap<string, string>,
+  needsNoDashes = false,
 ): string[] {
   const checked: string[] = [];
+  const trailing: string[] = [];
   for (let index = 0; index < words.length; index += 1) {
     const word = words[index];
-    if (word === "--") return [...checked, ...words.slice(index)];
+    if (word === "--") return [...checked, "--", ...trailing, ...words.slice(index + 1)];
     if (!word.startsWith("-") || word === "-") {
-      checked.push(word);
+      (needsNoDashes ? trailing : checked).push(word);
       continue;
     }
     const equals = word.indexOf("=");
@@ -161,7 +162,11 @@ function checkFlags(
       formerName(declared[declaredName]) === typedName
     );
     const name = word.startsWith("--") ? byName.get(typedName) ?? renamedFlag : undefined;
-    if (name === undefined) throw unknownFlag(word, byName.keys());
+    if (name === undefined) {
+      if (trailing.length === 0) throw unknownFlag(word, byName.keys());
+      trailing.push(word);
+      continue;
+    }
     let value = equals < 0 ? undefined : word.slice(equals + 1);
     if (declared[name].type === "boolean") {
       value = String(readFlag(declared[name], `--${typedName}`, value ?? "true"));
@@ -177,7 +182,7 @@ function checkFlags(
     if (name === renamedFlag) value = declared[name].former?.words?.[value] ?? value;
     checked.push(`--${name}=${value}`);
   }
-  return checked;
+  return trailing.length === 0 ? checked : [...checked, "--", ...trailing];
 }
 
 function formerName({ former: renamedFlag }: Flag): string | undefined {

@@ -230,3 +230,24 @@ Deno.test("a flag's name from an earlier release is accepted, but not shown", ()
   );
   assertEquals(commandHelp(everyFlag, ["every"]).includes("out-of-range"), false);
 });
+
+Deno.test("a command that needs no -- takes its flags from among the words", () => {
+  const store = defineCommand({
+    name: "store",
+    summary: "stores",
+    examples: ["a", "b"],
+    flags: { at: { type: "string", help: "where" } },
+    words: "the request",
+    needsNoDashes: true,
+    run: () => Promise.resolve(0),
+  });
+  const parse = (line: string) => {
+    const { flags, words, json } = parseCommand(store, line.split(" "), () => undefined);
+    return [flags.at, json, words.join(" ")];
+  };
+  assertEquals(parse("--at here set x 1"), ["here", false, "set x 1"]);
+  assertEquals(parse("set x -1 --ttl 1h --at here --json"), ["here", true, "set x -1 --ttl 1h"]);
+  assertEquals(parse("set x -- --at"), [undefined, false, "set x --at"]);
+  assertEquals(parse("-- set x --json"), [undefined, false, "set x --json"]);
+  assertThrows(() => parse("--ta here set x 1"), Error, "there is no such flag");
+});

@@ -3,7 +3,7 @@
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import type { Attempts } from "../../consensus/node/attempts.ts";
+import { Attempts } from "../../consensus/node/attempts.ts";
 import { type Backend, RemoteBackend } from "../../consensus/node/backends.ts";
 import { listAtOneRevision } from "../../queue/client/store/kv_listing.ts";
 import type { StoreQuery } from "../../queue/protocol/store_format.ts";
@@ -43,6 +43,8 @@ export type KvClientOptions = AppClientOptions<KvBackend>;
 type ListRequest = Extract<Request, { op: "list" }>;
 type WatchRequest = Extract<Request, { op: "watch" }>;
 
+const MIN_POLL_MS = 2_000;
+
 export class KvClient extends AppClient<typeof kvApp, KvBackend> {
   constructor(options: KvClientOptions) {
     super(language, options);
@@ -51,17 +53,20 @@ export class KvClient extends AppClient<typeof kvApp, KvBackend> {
   /**
    * Passes changes to `onChange` as they happen, until `onChange` returns false or `signal` aborts.
    * The watch fails if no node responds at the start, or if changes were missed. Once the watch has
-   * started, it waits indefinitely for a node.
+   * started, it waits indefinitely for a node, and calls `onOutage` with the reason when none
+   * responds, and with null when one does again.
    */
   async watch(
     request: WatchRequest,
     onChange: (change: WatchedChange) => Promise<boolean>,
     signal: AbortSignal,
+    onOutage: (reason: string | null) => void = () => {},
   ): Promise<KvOutcome> {
     const done = { ok: true, request, answer: { kind: "done" } } as const;
     let lastRevision = request.after;
+    let isInOutage = false;
     while (!signal.aborted) {
-      const attempts = this.newAttempts();
+      const attempts = lastRevision === null ? this.newAttempts() : this.pollAttempts();
       const response = lastRevision === null
         ? await this.query({ op: "revision" }, attempts)
         : await this.changesAfter(request.prefix, lastRevision, attempts);
@@ -69,7 +74,13 @@ export class KvClient extends AppClient<typeof kvApp, KvBackend> {
         if (lastRevision === null || attempts.error?.retryable === false) {
           return this.failedWithoutEffect(request, attempts);
         }
-      } else if (response.kind === "revision") lastRevision = response.revision;
+        if (!isInOutage) onOutage(attempts.reason);
+        isInOutage = true;
+        continue;
+      }
+      if (isInOutage) onOutage(null);
+      isInOutage = false;
+      if (response.kind === "revision") lastRevision = response.revision;
       else if (response.kind === "changes") {
         lastRevision = response.upTo;
         for (const change of response.changes) {
@@ -78,6 +89,12 @@ export class KvClient extends AppClient<typeof kvApp, KvBackend> {
       } else return this.toOutcome(request, response);
     }
     return done;
+  }
+
+  /** A slow start of the process shortens the client's timeout, which may leave no time for a poll. */
+  private pollAttempts(): Attempts {
+    const { clock } = this.options;
+    return new Attempts(clock, clock.monotonicMs() + Math.max(this.timeoutMs, MIN_POLL_MS));
   }
 
   /** Lists keys as of one revision, however many pages they fill. */
@@ -126,22 +143,31 @@ export interface KvReplOptions {
   readonly base64: boolean;
   /** Prints one change during a watch. */
   readonly show: (change: WatchedChange) => Promise<void> | void;
+  /** Prints a line about an outage during a watch. */
+  readonly warn?: (line: string) => void;
   /** Aborting this signal ends a watch. */
   readonly signal: AbortSignal;
 }
 
 /** Returns the REPL for the store's commands. */
 export function kvRepl(
-  { client, base64, show, signal }: KvReplOptions,
+  { client, base64, show, warn, signal }: KvReplOptions,
 ): AppRepl<typeof kvApp, boolean> {
   return new AppRepl(base64 ? base64Language : language, async (request) => {
     if (request.op !== "watch") return await client.run(request);
     let remaining = request.max ?? Infinity;
     if (remaining === 0) return { ok: true, request, answer: { kind: "done" } };
-    return await client.watch(request, async (change) => {
-      await show(change);
-      remaining -= 1;
-      return remaining > 0;
-    }, signal);
+    const onOutage = (reason: string | null) =>
+      warn?.(reason === null ? "the watch continues" : `${reason}; the watch keeps trying`);
+    return await client.watch(
+      request,
+      async (change) => {
+        await show(change);
+        remaining -= 1;
+        return remaining > 0;
+      },
+      signal,
+      onOutage,
+    );
   });
 }

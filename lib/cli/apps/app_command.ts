@@ -85,7 +85,7 @@ export class AppCommand {
       ...helpLines(language.help()).map((line) => `  ${line}`),
       "",
       "Commands from a pipe print their results and their errors on stdout, in order, and the",
-      "exit status is 1 if any has failed. The error of a command after -- goes to stderr,",
+      "exit status is 1 if any has failed. The error of a single command goes to stderr,",
       "unless --json is given.",
     ];
   }

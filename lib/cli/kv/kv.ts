@@ -22,6 +22,7 @@ import { AppCommand, appFlags, nodeOnlyFlags } from "../apps/app_command.ts";
 import { RecordFile } from "../apps/deno_record_file.ts";
 import { RecordedKvClient } from "../apps/recorded_clients.ts";
 import { TerminalSession, type TerminalSessionOptions } from "../apps/terminal_session.ts";
+import { printError } from "../../terminal/terminal.ts";
 
 /**
  * The maximum length of an input line. It is long enough for a command with the largest key and
@@ -75,13 +76,16 @@ const NODE_FLAGS = [...Object.keys(nodeOnlyFlags), "reads", "lease", "prompt"];
 
 /**
  * Returns the managers of the cluster whose store the command uses, or undefined if it uses none.
- * The environment variable applies only if no flag asks for a node or for a client of nodes.
+ * The environment variable applies only if no flag asks for a node or for a client of nodes. So
+ * does the default address, which also needs a command.
  */
 export function clusterOf(context: KvContext): readonly string[] | undefined {
-  const { flags: { bootstrap }, rawFlags } = context;
+  const { flags: { bootstrap }, rawFlags, words } = context;
   const otherFlags = ["connect", ...NODE_FLAGS];
   if (rawFlags.bootstrap === undefined) {
-    return otherFlags.some((name) => rawFlags[name] !== undefined) ? undefined : bootstrap;
+    if (otherFlags.some((name) => rawFlags[name] !== undefined)) return undefined;
+    return bootstrap ??
+      (words.length > 0 ? bootstrapFlags.bootstrap.default.split(",") : undefined);
   }
   kv.refuseFlags(context, otherFlags, (flag) => {
     return `--bootstrap runs a client of a cluster's store, so ${flag} does not apply; remove it`;
@@ -147,6 +151,7 @@ export function replOf(
     client: history === null ? new KvClient(options) : new RecordedKvClient(options, history),
     base64,
     show: (change) => terminal.print(formatChange(change, json, base64)),
+    warn: (line) => printError(terminal, `trilog: ${line}`),
     signal,
   });
 }

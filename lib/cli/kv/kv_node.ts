@@ -86,7 +86,7 @@ function kvNodeOptions(context: KvContext, prompt: NodePrompt | null) {
   const { flags, terminal, words } = context;
   if (words.length > 0) {
     throw kv.usage(
-      "without --connect it starts a server, which takes no command after --; " +
+      "without --connect it starts a server, which takes no command; " +
         "add --connect HOST:PORT, or --bootstrap HOST:PORT for the store of a cluster",
     );
   }

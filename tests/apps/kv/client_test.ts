@@ -20,7 +20,9 @@ class Terminal {
   readonly seen: string[] = [];
   readonly repl: Repl;
 
-  constructor() {
+  readonly warnings: string[] = [];
+
+  constructor(timeoutMs?: number) {
     // This backend does not wait for changes, so the client polls it.
     const watch: KvBackend["watch"] = (prefix, after, timeoutMs) => {
       this.watches.push(after);
@@ -28,11 +30,12 @@ class Terminal {
       return this.line.query(query, false, timeoutMs);
     };
     const backend = Object.assign(this.line, { watch });
-    const client = new KvClient({ backend, clock: this.clock, unique: () => "u1" });
+    const client = new KvClient({ backend, clock: this.clock, unique: () => "u1", timeoutMs });
     const show = ({ revision, kind, key }: WatchedChange) => {
       this.seen.push(`${revision} ${kind} ${textOf(key)}`);
     };
-    this.repl = kvRepl({ client, base64: false, show, signal: new AbortController().signal });
+    const warn = (line: string) => this.warnings.push(line);
+    this.repl = kvRepl({ client, base64: false, show, warn, signal: new AbortController().signal });
   }
 
   /** Runs a command line and returns its JSON output. */
@@ -132,4 +135,23 @@ Deno.test("a watch fails if its changes are no longer retained", async () => {
   for (let at = 0; at < 20; at += 1) terminal.store.set("a", value);
   assertEquals((await terminal.type("watch --after 1")).code, "changes_forgotten");
   assertEquals(terminal.store.get("a"), value);
+});
+
+Deno.test("a watch polls even if a slow start has used up the timeout", async () => {
+  for (const timeoutMs of [-1_000, 0, 400]) {
+    const terminal = new Terminal(timeoutMs);
+    terminal.store.set("a1", "x");
+    assertEquals(await terminal.type("watch --after 0 --max 1"), null);
+    assertEquals([terminal.seen, terminal.warnings], [["1 set a1"], []]);
+  }
+});
+
+Deno.test("a watch reports an outage once, and its end", async () => {
+  const terminal = new Terminal();
+  terminal.store.set("a1", "x");
+  terminal.line.queryOutcomes = always({ before: "unavailable" }).slice(0, 100);
+  await terminal.clock.settle(terminal.repl.line("watch --after 0 --max 1"));
+  const [outage, ...later] = terminal.warnings;
+  assert(outage.endsWith("; the watch keeps trying"), outage);
+  assertEquals([later, terminal.seen], [["the watch continues"], ["1 set a1"]]);
 });

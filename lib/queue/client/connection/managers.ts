@@ -36,6 +36,8 @@ type Outcome =
 export class Managers {
   readonly loss: ClusterLoss;
   private readonly tracker: LeaderTracker;
+  /** The failures of the request that has failed last, until a manager responds. */
+  private lastFailures: ServerFailures | null = null;
   private readonly names = new Map<string, string>();
 
   /**
@@ -51,6 +53,14 @@ export class Managers {
   ) {
     this.tracker = new LeaderTracker(bootstrap, random, true);
     this.loss = new ClusterLoss(clock, () => this.tracker.candidates);
+  }
+
+  /**
+   * Why no manager has responded lately, or null. It serves a caller that stops waiting for a
+   * request before the request itself fails.
+   */
+  get silence(): string | null {
+    return this.lastFailures?.lastResponse === null ? silenceOf(this.lastFailures) : null;
   }
 
   /** Replaces the list of managers. The leader comes first. */
@@ -97,6 +107,7 @@ export class Managers {
       const last = outcomes[outcomes.length - 1];
       if ("answer" in last) {
         this.tracker.succeeded(last.address);
+        this.lastFailures = null;
         return last.answer;
       }
       let shortestDelayMs = Infinity;
@@ -107,6 +118,7 @@ export class Managers {
         const error = retryableIfNotManager(address, outcome.error);
         if (error !== outcome.error) unusableAddresses.add(address);
         failures.record(address, this.names.get(address), error);
+        this.lastFailures = failures;
         const decision = this.tracker.failed(address, error);
         if (decision.kind === "give_up") throw error;
         shortestDelayMs = Math.min(shortestDelayMs, decision.delayMs);
@@ -210,15 +222,19 @@ function skipServerError(address: string, error: TrilogError, reason: string): T
  * from a manager that has lost contact with the other managers.
  */
 function unreachableError(failures: ServerFailures, last: TrilogError): TrilogError {
-  const { unresponsive, unresponsiveCount, lastResponse, reason } = failures;
+  const { unresponsive, unresponsiveCount, lastResponse } = failures;
   if (unresponsive === null && last.answered) return last;
   const verb = unresponsiveCount === 1 ? "does" : "do";
   const state = lastResponse === null
-    ? `no manager answers at ${unresponsive} (${reason})`
+    ? silenceOf(failures)
     : lastResponse.includes("not heard")
     ? `no manager quorum: ${lastResponse}`
     : unresponsive === null
     ? lastResponse
     : `no manager quorum: ${unresponsive} ${verb} not answer`;
   return new TrilogError(last.code, `Cannot reach the managers: ${state}`, { cause: last });
+}
+
+function silenceOf({ unresponsive, reason }: ServerFailures): string {
+  return `no manager answers at ${unresponsive} (${reason})`;
 }

@@ -27,7 +27,7 @@ import type { Route } from "../connection/routing.ts";
 
 export interface StoreAccess
   extends Pick<PartitionAccess, "clock" | "route" | "askLeader" | "noteFailure"> {
-  readonly managers: Pick<Managers, "request">;
+  readonly managers: Pick<Managers, "request" | "silence">;
 }
 
 /** A batch may fill half of a client frame. */
@@ -95,7 +95,8 @@ export class ClusterStoreBackend implements StoreBackend {
   ): Promise<Result> {
     const { access, access: { clock } } = this;
     this.lookup ??= this.findRoute().finally(() => this.lookup = null);
-    const route = await withTimeout(clock, endMs - clock.monotonicMs(), this.lookup, noRoute);
+    const timedOut = () => noRoute(access.managers.silence);
+    const route = await withTimeout(clock, endMs - clock.monotonicMs(), this.lookup, timedOut);
     try {
       return await access.askLeader(route, method, request, endMs - clock.monotonicMs());
     } catch (thrown) {
@@ -128,7 +129,7 @@ export function isStoreMissing(thrown: unknown): boolean {
   return isCoordinatorTopicMissing(thrown) || toTrilogError(thrown).code === "no_such_partition";
 }
 
-function noRoute(): TrilogError {
-  const reason = "the managers did not report its leader in time";
+function noRoute(silence: string | null = null): TrilogError {
+  const reason = silence ?? "the managers did not report its leader in time";
   return new TrilogError("unavailable", `Cannot use the key-value store: ${reason}`);
 }

@@ -1,0 +1,18 @@
+/** This test checks what the store's client says when no server is running. */
+
+import { assertRejects } from "@std/assert";
+import { openClusterStore } from "../../lib/cli/kv/cluster_store.ts";
+import { eventually } from "../e2e/waiting.ts";
+import { freeAddress } from "../e2e/ports.ts";
+
+Deno.test("a call that stops waiting for the store's leader says that nothing listens", async () => {
+  const address = freeAddress();
+  const store = openClusterStore({}, [address]);
+  try {
+    const query = () => store.query(new Uint8Array(), false, 200);
+    const reason = `no manager answers at ${address}`;
+    await eventually("the reason", () => assertRejects(query, Error, reason));
+  } finally {
+    store.close();
+  }
+});
