@@ -172,6 +172,17 @@ groups:
             The key-value store has reached 90 % of its limit, at which it refuses new keys and
             locks. Delete keys, or give them a time to live.
 
+      - alert: TrilogLogIsCorrupt
+        expr: |
+          max by (job, server, group) (trilog_replica_corrupt) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "Server {{ $labels.server }} has a corrupt log"
+          description: >-
+            The only replica of a log has corrupt entries. A partition stops when a client reads
+            them. Run `trilog explain`, and check the disk.
+
       - alert: TrilogLogLinesWereDropped
         expr: |
           min by (job, server) (trilog_log_since_drop_seconds) < 3600

@@ -138,6 +138,10 @@ const RAFT_METRICS = {
   trilog_commit_seconds: histogram("Time from a write's arrival to its durable commit."),
   trilog_uncommitted_entries: gauge("Log entries that are not committed yet."),
   trilog_unapplied_entries: gauge("Committed log entries that are not applied yet."),
+  trilog_replica_corrupt: gauge(
+    "1 if the background scan has found corrupt entries that no other replica can repair.",
+    "group",
+  ),
   trilog_replica_behind_entries: gauge(
     "Log entries that a follower is known to lack, as reported by its leader. Small lags are omitted.",
     "group",
@@ -289,6 +293,11 @@ const JOB_METRICS = {
     "group",
   ),
   trilog_jobs_since_eviction_seconds: gauge("Time since a result was last deleted early.", "group"),
+  trilog_jobs_eviction_cause: gauge(
+    "1 for what was full at that time, which is table or disk. A failover forgets it.",
+    "group",
+    "cause",
+  ),
   trilog_jobs_records_bytes: gauge("Size of the stored steps and signals of jobs.", "group"),
   trilog_jobs_dead_records_bytes: gauge("The part of that size which dead jobs hold.", "group"),
   trilog_jobs_records_limit_bytes: gauge(

@@ -1,4 +1,4 @@
-/** PURE. This module recognizes the errors with which the runtimes reject a certificate. */
+/** PURE. This module recognizes the errors with which the runtimes refuse a TLS server. */
 
 /** The reason why this process did not accept the certificate of a server. */
 export interface Rejection {
@@ -21,4 +21,9 @@ export function rejectionOf(thrown: unknown): Rejection | null {
   const message = thrown instanceof Error ? thrown.message : "";
   if (!/certificate/i.test(message)) return null;
   return REJECTIONS.find(([text]) => text.test(message))?.[1] ?? { kind: "other", reason: message };
+}
+
+/** Whether a dial failed because the server's response was not TLS. */
+export function isNotTls(thrown: unknown): boolean {
+  return /corrupt message|wrong version number/.test(String(thrown));
 }

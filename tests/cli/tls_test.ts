@@ -14,7 +14,7 @@ import { connectNode, NodeStream } from "../../lib/consensus/net/tcp_node.ts";
 import type { Socket } from "../../lib/consensus/net/socket.ts";
 import { sleep } from "../../lib/base/clock.ts";
 import { GuardedTlsListener } from "../../lib/consensus/net/tls_handshakes.ts";
-import { until } from "../consensus/net/helpers.ts";
+import { newClient, TestNode, until } from "../consensus/net/helpers.ts";
 import { freePort } from "../e2e/ports.ts";
 import { findProgram } from "../support/programs.ts";
 import { systemClock } from "../../lib/base/system_clock.ts";
@@ -358,4 +358,12 @@ Deno.test("attack: connections without a TLS handshake keep others out of the HT
   }
   server.closeNow();
   await server.close();
+});
+
+Deno.test("a client with TLS is told that a server has none", async () => {
+  await using plain = new TestNode();
+  using caller = newClient({ sockets: client });
+  const call = () => caller.call(plain.address, "echo", null, { deadlineMs: 60_000 });
+  const error = await assertRejects(call, TrilogError, "it does not use TLS");
+  assertEquals(error.code, "bad_handshake");
 });

@@ -65,7 +65,7 @@ export const writeBufferMutants: readonly Mutant[] = [
   {
     name: "write-buffer-behind-the-sync-mark",
     file: "lib/consensus/storage/segment_log.ts",
-    find: "      if (!tryWrite(() => segment.file.flushBuffer?.())) return;\n",
+    find: "      if (!tryWrite(() => segment.file.flushBuffer?.())) return false;\n",
     put: "",
     breaks: "`verify` reports missing bytes in a running server, and idle logs keep their buffers.",
     killers: [BUFFERS],

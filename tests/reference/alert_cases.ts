@@ -174,6 +174,11 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     silent: [{ trilog_tls_plaintext_allowed: always(0) }],
   },
   TrilogPlaintextIsAllowed: lasting("trilog_tls_plaintext_allowed", 1, 0, SERVER),
+  TrilogLogIsCorrupt: {
+    fires: { 'trilog_replica_corrupt{group="p/1/0"}': always(1) },
+    labels: `${SERVER},group="p/1/0"`,
+    silent: [{ trilog_groups: always(1) }],
+  },
   TrilogLogLinesWereDropped: threshold("trilog_log_since_drop_seconds", 3_599, 3_600, SERVER),
   TrilogDiskIsLow: lasting("trilog_disk_free_bytes", 2 ** 29, 2 ** 30, SERVER),
   TrilogDiskIsNearlyFull: lasting("trilog_disk_used_ratio", 0.85, 0.84, SERVER),

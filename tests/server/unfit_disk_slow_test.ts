@@ -87,6 +87,11 @@ Deno.test("with all disks full, jobs finish, leaders stay, and explain blames th
   const { findings } = await world.diagnose({ includesJobs: true });
   const evicted = findings.find(({ code }) => code === "results_evicted");
   assertStringIncludes(evicted.text, "the disks of s1, s2 and s3 are full");
+  for (const { disk } of brokers) disk.fill(2 ** 40);
+  await cluster.run(5_000);
+  const later = (await world.diagnose({ includesJobs: true })).findings
+    .find(({ code }) => code === "results_evicted");
+  assertStringIncludes(later.text, "most disks were full then");
 });
 
 Deno.test("work continues while one disk is very slow, and its server leads nothing", async () => {

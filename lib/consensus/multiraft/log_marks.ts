@@ -4,6 +4,7 @@
  * opens and writes a file, which costs as much as a small batch of messages. An idle group marks
  * its log once, when it stops its timers ("quiesces"). A group that can be written without waking
  * requests a mark instead, then and after such writes. It too gets at most one mark per second.
+ * A mark that finds no disk space or no file descriptor is requested again.
  */
 
 import type { Replica } from "./replica.ts";
@@ -82,8 +83,7 @@ export class LogMarks {
       if (allowed < 0.5 && nowMs - sinceMs < MAX_REQUEST_DELAY_MS) return;
       allowed -= 1;
       this.requested.delete(replica);
-      this.recent.set(replica, { atMs: nowMs, isRequestedAgain: false });
-      replica.store.mark();
+      this.recent.set(replica, { atMs: nowMs, isRequestedAgain: !replica.store.mark() });
     }
   }
 }

@@ -19,7 +19,14 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
   const { host, options, rpc, counters } = process;
   const totals = { groups: 0, led: 0, uncommitted: 0, unapplied: 0 };
   const lags: Series<[string, string]>[] = [];
+  const corrupt: Series<[string]>[] = [];
   for (const replica of host.replicas()) {
+    if (
+      replica.corruptIndexes.size > 0 &&
+      Math.max(...replica.corruptIndexes) >= replica.store.firstIndex()
+    ) {
+      corrupt.push([[replica.group], 1]);
+    }
     const { commit, last, applied, progress } = replica.status();
     for (const follower of progress) {
       const value = followerLag(follower, last.index);
@@ -37,6 +44,7 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
     ...freeBytes === null ? [] : [metric("trilog_disk_free_bytes", freeBytes)],
     metric("trilog_clock_offset_seconds", process.time.errorMs / 1_000),
     labelledMetric("trilog_replica_behind_entries", lags),
+    labelledMetric("trilog_replica_corrupt", corrupt),
     ...syncTimes === undefined ? [] : [metric("trilog_disk_sync_seconds", syncTimes)],
     ...process.fitness?.metricFamilies() ?? [],
     metric("trilog_groups", totals.groups),

@@ -84,7 +84,7 @@ export class Scrubber {
   }
 
   /** Reads the next range of one log. Returns false if this pass has finished the log. */
-  private read({ group, store, repair }: Replica): boolean {
+  private read({ group, store, repair, corruptIndexes }: Replica): boolean {
     const newest = store.segmentStarts().at(-1)?.first ?? 0;
     this.endIndex = Math.min(this.endIndex ?? newest, newest);
     const from = Math.max(this.nextIndex, store.firstIndex());
@@ -97,12 +97,16 @@ export class Scrubber {
       if (entries.length === 0) return false;
       this.waitedSteps = 0;
       this.nextIndex = from + entries.length;
+      for (const index of corruptIndexes) {
+        if (index >= from && index < this.nextIndex) corruptIndexes.delete(index);
+      }
     } catch (thrown) {
       const error = toTrilogError(thrown);
       // The code `disk_full` here means that the process has run out of file descriptors. The same
       // range is read again later.
       if (error.code === "disk_full") return true;
       if (error.code !== "corrupt") throw thrown;
+      corruptIndexes.add(from);
       const fields = { group, from, reason: error.message };
       this.context.logger.error(
         "log entries are corrupt, and no other replica can repair them",

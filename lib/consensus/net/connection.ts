@@ -25,7 +25,7 @@ import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { NetCounters } from "./counters.ts";
 import { FrameDecoder, FrameEncoder } from "./frame.ts";
-import { protocolOf } from "./other_protocols.ts";
+import { isTls, protocolOf } from "./other_protocols.ts";
 import type { Socket } from "./socket.ts";
 
 /**
@@ -292,7 +292,10 @@ export class Connection {
       this.socketEnded.resolve();
       return false;
     }
-    this.abort(new TrilogError("bad_handshake", "Cannot admit connection: unknown protocol"));
+    const reason = new TrilogError("bad_handshake", "Cannot admit connection: unknown protocol");
+    // Any response tells a TLS client that this port has no TLS, whereas silence looks like a crash.
+    if (isTls(firstBytes)) this.close(reason);
+    else this.abort(reason);
     return false;
   }
 

@@ -19,6 +19,7 @@ import { DialHandshake } from "./dial_handshake.ts";
 import type { HandshakePolicy, RemoteIdentity } from "./handshake.ts";
 import type { Sockets } from "./socket.ts";
 import { isRefusal, tcpSockets } from "./tcp.ts";
+import { isNotTls } from "../../base/tls_rejection.ts";
 
 export interface LinkOptions {
   readonly policy: HandshakePolicy;
@@ -121,6 +122,7 @@ export abstract class Link<Options extends LinkOptions = LinkOptions> {
       }
     }, (thrown) => {
       if (thrown instanceof TrilogError) return dial.fail(thrown);
+      if (isNotTls(thrown)) return dial.fail(plaintextError(address));
       const reason = isError(thrown) ? thrown.message : String(thrown);
       dial.fail(unavailable(address, reason, thrown), isRefusal(thrown) ? "system" : null);
     });
@@ -177,6 +179,11 @@ export abstract class Link<Options extends LinkOptions = LinkOptions> {
 
 function otherProtocolError(address: string): TrilogError {
   const reason = "it speaks another protocol (TLS needs --tls-ca)";
+  return new TrilogError("bad_handshake", `Cannot connect to ${address}: ${reason}`);
+}
+
+function plaintextError(address: string): TrilogError {
+  const reason = "it does not use TLS (remove --tls-ca)";
   return new TrilogError("bad_handshake", `Cannot connect to ${address}: ${reason}`);
 }
 

@@ -10,11 +10,10 @@ import { SocketStream } from "./socket_stream.ts";
 import { tcpSockets } from "./tcp.ts";
 import { NodeStream } from "./tcp_node.ts";
 import type { Certificate } from "./tls.ts";
+import { isNotTls } from "../../base/tls_rejection.ts";
 
 /** The error names (Deno) and codes (Node.js) of a connection that ended during the handshake. */
 const CLOSED: readonly unknown[] = ["UnexpectedEof", "ConnectionReset", "BrokenPipe", "ECONNRESET"];
-/** The runtime's error texts for a response that is not TLS. */
-const NOT_TLS = /corrupt message|wrong version number/;
 
 export class MixedSockets implements Sockets {
   /** The numbers of accepted connections without TLS. */
@@ -36,8 +35,8 @@ export class MixedSockets implements Sockets {
     try {
       return await this.tls.connect(address, signal, certifiedAs);
     } catch (thrown) {
-      const { name, code, message } = thrown as Error & { code?: unknown };
-      if (!CLOSED.includes(name) && !CLOSED.includes(code) && !NOT_TLS.test(message)) throw thrown;
+      const { name, code } = thrown as Error & { code?: unknown };
+      if (!CLOSED.includes(name) && !CLOSED.includes(code) && !isNotTls(thrown)) throw thrown;
       return await tcpSockets.connect(address, signal);
     }
   }

@@ -250,7 +250,10 @@ function checkOwnership(found: Identity, options: DataDirectoryOptions): void {
   const { name, role = found.role, maxLevel = HIGHEST_LEVEL } = options;
   const refusal = (subject: string, reason: string) =>
     new TrilogError("invalid_argument", `Cannot start ${subject}: its data directory ${reason}`);
-  if (found.name !== name) throw refusal(`node ${name}`, `belongs to node ${found.name}`);
+  if (found.name !== name) {
+    const advice = `Start it with --id ${found.name}, or use another directory`;
+    throw refusal(`node ${name}`, `belongs to node ${found.name}. ${advice}`);
+  }
   if (levelOf(found) > maxLevel) {
     const reason = `is already at feature level ${levelOf(found)}. Start it without that flag`;
     throw refusal(`node ${name} with --max-level ${maxLevel}`, reason);

@@ -528,13 +528,13 @@ class SegmentLog implements LogStore {
     return this.snapshotFiles.retire(index);
   }
 
-  mark(): void {
+  mark(): boolean {
     this.commit.check();
     const { segment, segmentFile, synced } = this.active;
-    this.orPoison(() => {
+    return this.orPoison(() => {
       // A mark beyond the end of the file would look like corruption to `verify`.
-      if (!tryWrite(() => segment.file.flushBuffer?.())) return;
-      this.syncMark.write(segmentFile.number, synced);
+      if (!tryWrite(() => segment.file.flushBuffer?.())) return false;
+      return this.syncMark.write(segmentFile.number, synced);
     });
   }
 

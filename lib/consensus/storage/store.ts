@@ -204,9 +204,10 @@ export interface LogStore {
    * Records the log's synced position in a separate file, so that corruption at the end of the log
    * can be distinguished from bytes that were never synced. It also flushes the log's write buffer.
    * It is cheap and does not sync. Call it when the log becomes idle, and once per second while it
-   * is busy.
+   * is busy. Returns false if disk space or file descriptors have run out, and must then be called
+   * again later.
    */
-  mark(): void;
+  mark(): boolean;
   /**
    * Syncs the log and its sync mark, and closes it. The store must not be used afterwards. If the
    * sync must wait for space, this throws `disk_full`, and the store is closed nevertheless.

@@ -68,15 +68,16 @@ export class SyncMarkFile {
   }
 
   /**
-   * Records that `bytes` of `segment` are synced, which must already be true. Does nothing if a
-   * full disk has no space for a new file. Throws `disk_failed`.
+   * Records that `bytes` of `segment` are synced, which must already be true. Returns false if
+   * disk space or file descriptors have run out. Throws `disk_failed`.
    */
-  write(segment: number, bytes: number): void {
-    if (segment === this.last.segment && bytes === this.last.bytes) return;
+  write(segment: number, bytes: number): boolean {
+    if (segment === this.last.segment && bytes === this.last.bytes) return true;
     const content = encodeChecked(Magic.syncMark, this.seed, packUint64s(segment, bytes));
-    if (!this.tryUpdate((file) => file.writeAt(0, content))) return;
+    if (!this.tryUpdate((file) => file.writeAt(0, content))) return false;
     this.last = { segment, bytes };
     this.unsynced = true;
+    return true;
   }
 
   /** Makes the last mark durable, unless the file cannot be opened. */

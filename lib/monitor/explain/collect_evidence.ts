@@ -14,6 +14,7 @@ import {
   type Method,
   metricsMethod,
 } from "../../queue/protocol/mod.ts";
+import { corruptGroupsIn } from "./corruption_findings.ts";
 import { diskUsageIn } from "./disk_reports.ts";
 import type { Contact, Finding, ReplicaLag } from "./evidence.ts";
 import { fitnessReportsIn } from "./fitness_findings.ts";
@@ -134,6 +135,7 @@ export function reportsIn(
     replicaLags: replicaLagsOf(families),
     store: storeUsageIn(families),
     tls: tlsReportIn(families),
+    corruptGroups: corruptGroupsIn(families),
     droppedLines: droppedLinesIn(families),
     ...timeReportsIn(families),
     ...fitnessReportsIn(families),

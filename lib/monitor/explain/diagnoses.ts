@@ -12,11 +12,13 @@ import { explainLogs } from "./log_findings.ts";
 import { explainGroups } from "./missed_messages.ts";
 import { explainClocks, explainSchedules } from "./time_findings.ts";
 import { explainTls } from "./tls_findings.ts";
+import { explainCorruption } from "./corruption_findings.ts";
 
 /** Each returns findings whose subject is the name of a server. */
 const SERVER_DIAGNOSES: readonly ((evidence: Evidence) => Finding[])[] = [
   explainDisks,
   explainSlowDisks,
+  explainCorruption,
   explainClocks,
   explainTls,
   explainLogs,

@@ -43,6 +43,8 @@ export interface Contact {
   readonly overdueSchedules?: readonly OverdueSchedule[];
   readonly tls?: TlsReport;
   readonly droppedLines?: DroppedLines;
+  /** The Raft groups in whose logs the server has found corruption that cannot be repaired. */
+  readonly corruptGroups?: readonly string[];
 }
 
 export interface TlsReport {

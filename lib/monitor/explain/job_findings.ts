@@ -319,8 +319,21 @@ function recentEvictions(evidence: Evidence, scope: JobScope): EvictionReport[] 
   return [...Map.groupBy(recent, ({ group }) => group).values()].map(([newest]) => newest);
 }
 
+/** The reason and the advice for each cause of an eviction, when no disk is full any more. */
+const EARLIER_EVICTIONS: Readonly<Record<string, readonly [string, string]>> = {
+  table: [
+    "the table of results was full",
+    "Return smaller results, or keep them for a shorter time",
+  ],
+  disk: ["most disks were full then", "The disks have room again. Keep them from filling up"],
+};
+const UNKNOWN_EVICTION = [
+  "the table of results or most disks were full",
+  "Unless the disks were full, return smaller results, or keep them for a shorter time",
+] as const;
+
 function evictedResults(
-  { server, group, evicted, sinceEvictionMs, oldestResultMs }: EvictionReport,
+  { server, group, evicted, sinceEvictionMs, oldestResultMs, cause }: EvictionReport,
   evidence: Evidence,
   command: CommandLine,
 ): Finding {
@@ -331,23 +344,24 @@ function evictedResults(
     evidence.contacts.get(id)!.disk?.isFull
   );
   // A coordinator omits results for lack of space only if a majority of its replicas has none.
-  const lacksSpace = full.length > 1 || full.includes(server);
-  const cause = !lacksSpace
-    ? "the table of results was full"
-    : full.length === 1
-    ? `the disk of ${full[0]} is full`
-    : `the disks of ${listNames(full)} are full`;
+  const lacksSpace = cause !== "table" && (full.length > 1 || full.includes(server));
+  const disks = full.length === 1
+    ? `the disk of ${full[0]} is`
+    : `the disks of ${listNames(full)} are`;
+  const [reason, advice] = lacksSpace
+    ? [`${disks} full`, "Free some disk space"]
+    : EARLIER_EVICTIONS[cause ?? ""] ?? UNKNOWN_EVICTION;
   return {
     ...codeAndLevel("results_evicted"),
     subject: group,
     queue: { group, label: FINDINGS.results_evicted.label },
     text: `Results of group ${group} were evicted early, most recently ` +
-      `${roundedDuration(sinceEvictionMs)} ago: ${cause}`,
+      `${roundedDuration(sinceEvictionMs)} ago: ${reason}`,
     fact: `its coordinator, ${server}, has evicted ${counted(evicted, "result")}, and ${rest}`,
     ageMs: ageOf(server, evidence),
-    advice: lacksSpace
-      ? "Free some disk space"
-      : "Return smaller results, or keep them for a shorter time",
-    command: lacksSpace ? null : command(`group set ${group} --keep-results DURATION`),
+    advice,
+    command: lacksSpace || cause === "disk"
+      ? null
+      : command(`group set ${group} --keep-results DURATION`),
   };
 }

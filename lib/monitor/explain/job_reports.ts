@@ -75,13 +75,15 @@ export interface RetentionReport {
   readonly ratio: number;
 }
 
-/** A group whose results were deleted early, because the table of results was full. */
+/** A group whose results were deleted early. */
 export interface EvictionReport {
   readonly server: string;
   readonly group: string;
   /** The total of the evicted results. */
   readonly evicted: number;
   readonly sinceEvictionMs: number;
+  /** What was full, `table` or `disk`, if the coordinator knows it. */
+  readonly cause?: string;
   /** The age of the oldest result that is left, or null if none is. */
   readonly oldestResultMs: number | null;
 }
@@ -133,9 +135,12 @@ export function jobReportsIn(server: string, families: readonly MetricFamily[]):
     })),
     evictions: samples("_since_eviction_seconds").map(({ labels, value: seconds }) => {
       const oldestSeconds = valueOf("_oldest_result_seconds", labels);
+      const cause = samples("_eviction_cause")
+        .find((sample) => labelOf(sample.labels, "group") === labelOf(labels, "group"));
       return {
         server,
         group: labelOf(labels, "group"),
+        ...cause && { cause: labelOf(cause.labels, "cause") },
         evicted: valueOf("_evicted_results_total", labels) ?? 0,
         sinceEvictionMs: seconds * 1_000,
         oldestResultMs: oldestSeconds === undefined ? null : oldestSeconds * 1_000,

@@ -9,6 +9,7 @@ import type { TrilogError } from "../../base/errors.ts";
 /** Each pair holds advice as a command prints it, and its form for an application. */
 const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/\(TLS needs --tls-ca\)$/, "(TLS needs the option tlsCa)"],
+  [/\(remove --tls-ca\)$/, "(remove the option tlsCa)"],
   [/ \(--(on-behind|session-timeout)\)$/, ""],
   [
     /run trilog topic alter (\S+) --retention-time 0$/,

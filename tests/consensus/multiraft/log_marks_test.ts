@@ -58,3 +58,13 @@ Deno.test("a log that requests many marks gets one per second, and one after its
   }
   assertEquals(markedAtMs, [0, 1_000, 2_000, 3_000]);
 });
+
+Deno.test("a mark that was skipped is retried once per second until it is written", () => {
+  const marks = new LogMarks(new Set(), 10);
+  const attempts: number[] = [];
+  let nowMs = 0;
+  const replica = { store: { mark: () => attempts.push(nowMs) > 2 } } as unknown as Replica;
+  marks.request(replica, nowMs);
+  for (; nowMs < 10_000; nowMs += 10) marks.tick(nowMs);
+  assertEquals(attempts, [0, 1_000, 2_000]);
+});

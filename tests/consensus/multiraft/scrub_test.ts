@@ -13,7 +13,10 @@ Deno.test("a log that grows faster than it is scrubbed does not starve the other
   const replicaOf = (group: string, activeSegment: () => number) => {
     const store = { firstIndex: () => 1, segmentStarts: () => [{ first: activeSegment() }] };
     const read = (index: number) => (reads.push(`${group} ${index}`), [{ index }]);
-    return [group, { group, store, repair: { read } } as unknown as Replica] as const;
+    return [
+      group,
+      { group, store, repair: { read }, corruptIndexes: new Set() } as unknown as Replica,
+    ] as const;
   };
   const groups = new Map([
     replicaOf("busy", () => 3 + 2 * reads.length),

@@ -160,3 +160,14 @@ Deno.test("evicted results are one advance warning for a group, whichever of its
   assertEquals(scopes.map((scope) => explainJobs(known, scope).length), [1, 1, 0, 0]);
   assertEquals(explainSubject("g", known)[0].code, "healthy");
 });
+
+Deno.test("an eviction is blamed on the table only if its coordinator says so", () => {
+  const report = { server: "b1", group: "g", evicted: 1, oldestResultMs: 0, sinceEvictionMs: 5 };
+  const reasonOf = (cause?: string) =>
+    problems({ queues: [HEALTHY], evictions: [{ ...report, cause }] })[0].split("ago: ")[1];
+  assertEquals(["table", "disk", undefined].map(reasonOf), [
+    "the table of results was full",
+    "most disks were full then",
+    "the table of results or most disks were full",
+  ]);
+});

@@ -1,13 +1,15 @@
 /** These tests salvage the corrupt logs of a single broker, on virtual time. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../../lib/queue/protocol/mod.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { jobCountsOf } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { NEXT_EPOCH, start } from "./salvage_world.ts";
+import { readEvidence } from "../../server/virtual_servers.ts";
+import { explainCorruption } from "../../../lib/monitor/explain/corruption_findings.ts";
 
-Deno.test("a corrupt batch before a checkpoint is the only loss, and workers pass the gap", async () => {
+Deno.test("a corrupt batch before a checkpoint is reported, is the only loss, and leaves no ready job", async () => {
   const world = await start();
   const { cluster, client, send, messages } = world;
   await cluster.settle(client.createTopic("t"));
@@ -16,9 +18,15 @@ Deno.test("a corrupt batch before a checkpoint is the only loss, and workers pas
   await cluster.settle(worker.stop());
   const sent = await world.sendMany(40);
   await world.corrupt("m5;");
+  await cluster.run(10_000);
+  const [finding] = explainCorruption(await cluster.settle(readEvidence(cluster)));
+  assertStringIncludes(finding.text, "The log of t/0 on");
   await world.readUntilQuarantined();
   const { lostOffsets, isCut } = await world.salvage();
   assertEquals([lostOffsets, isCut], [[{ from: 5, to: 6 }], false]);
+  await cluster.run(10_000);
+  assertEquals(explainCorruption(await cluster.settle(readEvidence(cluster))), []);
+  assertEquals((await cluster.settle(jobCountsOf(client, "g"))).counts.ready, 39);
   await send("new");
   assertEquals(await messages(), [...sent.toSpliced(5, 1), `${NEXT_EPOCH}:new`]);
   const handled = new Set<number>();

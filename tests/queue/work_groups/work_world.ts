@@ -146,6 +146,7 @@ export class WorkWorld extends VirtualTime {
         offset: ({ partition }, at) =>
           Promise.resolve(at === "latest" ? this.topic[partition].length : this.startOffset),
         read: ({ partition }, offset) => this.read(partition, offset),
+        lostRanges: () => Promise.resolve([]),
         readRanges: ({ partition }, ranges) => this.readRanges(partition, ranges),
         identitiesSince: () => Promise.resolve(new Set()),
         sendDeadLetter: ({ partition }, { group }, { offset }) => {

@@ -60,8 +60,8 @@ function Evictions({ statistics, keepSeconds }) {
   if (ageSeconds >= (keepSeconds ?? 0)) return null;
   const { evicted_results: count, oldest_result_age_seconds: oldestSeconds } = statistics;
   const sentences = [
-    `The table of results was full, so the oldest were evicted early: ${formatInteger(count)} in ` +
-    `total, most recently ${duration(ageSeconds * 1_000)} ago.`,
+    "The table of results or the disks were full, so results were evicted early: " +
+    `${formatInteger(count)} in total, most recently ${duration(ageSeconds * 1_000)} ago.`,
     oldestSeconds !== null && `This list reaches back ${duration(oldestSeconds * 1_000)}.`,
     "Smaller results leave room for more jobs.",
   ];

@@ -111,6 +111,19 @@ export const RESOURCE_FINDINGS = {
     meaning: "The key-value store has no room for a key and a value of the largest size.",
     alert: FULL_STORE_ALERT,
   },
+  log_corrupt: {
+    level: "suspect",
+    meaning: "The background scan has found corrupt entries that no other replica can repair.",
+    alert: {
+      name: "TrilogLogIsCorrupt",
+      expression: ["max by (job, server, group) (trilog_replica_corrupt) == 1"],
+      duration: null,
+      severity: "critical",
+      summary: "Server {{ $labels.server }} has a corrupt log",
+      description: "The only replica of a log has corrupt entries. A partition stops when a " +
+        "client reads them. Run `trilog explain`, and check the disk.",
+    },
+  },
   log_lines_dropped: {
     level: "warning",
     meaning: "A server has dropped log lines within the last hour.",

@@ -53,12 +53,14 @@ interface Committer {
   readonly member: string;
 }
 
+/**
+ * The fraction of the managers' limits at feature level 1 that one coordinator partition may use. It
+ * is more than an equal share, because group names do not hash perfectly evenly.
+ */
+export const COORDINATOR_SHARE = 1 / 4;
+
 export class MembershipState implements GroupsState {
-  /**
-   * The fraction of the cluster-wide limits that one coordinator partition may use. It is more than
-   * an equal share, because group names do not hash perfectly evenly.
-   */
-  readonly groupsShare = 1 / 4;
+  readonly groupsShare = COORDINATOR_SHARE;
   readonly counters = new Map<string, number>([[GENERATIONS, 1]]);
   readonly topics = new Map<string, GroupTopic>();
   readonly groups = new Map<string, ConsumerGroup>();

@@ -25,6 +25,7 @@ export function coordinatorFamilies(
         sinceRequestMs: work.recentRequests.sinceMs(group.name),
         letters: work.deadLetters.lagOf(group.name),
         statistics: work.results.statisticsOf(group.name),
+        evictionCause: work.results.evictionCauseOf(group.name),
         // Without a scan, which requires feature level 3, the counts omit most ready jobs.
         isScanned: coordinatorPartition.replica.level >= JOB_SCAN_LEVEL,
       }))

@@ -15,6 +15,7 @@ import {
   COORDINATOR_TOPIC,
   fetchMethod,
   fetchRangesMethod,
+  lostOffsetsMethod,
   MAX_FETCHED_RANGES,
   type PartitionRef,
 } from "../../protocol/mod.ts";
@@ -26,6 +27,7 @@ import type {
 } from "../work_groups/message_source.ts";
 import type { SharePartition } from "../machine.ts";
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
+import type { LostRange } from "../../protocol/epoch_offsets.ts";
 
 /**
  * The time for which a read waits for messages. After it, the coordinator checks whether any worker
@@ -53,6 +55,12 @@ export class QueueMessages implements MessageSource {
 
   offset({ topic, partition }: PartitionRef, at: "earliest" | "latest"): Promise<number> {
     return this.queue.offset(topic, partition, at);
+  }
+
+  async lostRanges({ topic, partition, raftGroupId }: PartitionRef): Promise<readonly LostRange[]> {
+    const options = { deadlineMs: REQUEST_MS, pin: { raftGroupId } };
+    return (await this.queue.partitionRequest(topic, partition, lostOffsetsMethod, {}, options))
+      .ranges;
   }
 
   async read(

@@ -3,6 +3,7 @@
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import type { OffsetRange } from "../../batch/record_selection.ts";
 import type { PartitionRef } from "../../protocol/coordinators.ts";
+import type { LostRange } from "../../protocol/epoch_offsets.ts";
 import type { SharePartition } from "../machine.ts";
 import type { Death } from "./failures/dead_letter_message.ts";
 
@@ -37,6 +38,8 @@ export interface MessageSource {
     ranges: readonly OffsetRange[],
     maxBytes: number,
   ): Promise<FetchedRanges>;
+  /** Returns the offsets whose messages unclean recoveries and salvages have lost. */
+  lostRanges(topicPartition: PartitionRef): Promise<readonly LostRange[]>;
   /** Sends a copy of a dead job to a partition of the dead-letter topic. It is idempotent. */
   sendDeadLetter(
     topicPartition: PartitionRef,

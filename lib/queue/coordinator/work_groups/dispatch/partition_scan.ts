@@ -7,7 +7,11 @@
 
 import type { Clock } from "../../../../base/clock.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
-import { offsetsWithoutJumps } from "../../../protocol/epoch_offsets.ts";
+import {
+  isNextRange,
+  type LostRange,
+  offsetsWithoutJumps,
+} from "../../../protocol/epoch_offsets.ts";
 import { childHeaderIn } from "../../../protocol/parent_link.ts";
 import type { JobPriority, WorkSettings } from "../../../protocol/work.ts";
 import type { SharePartition } from "../../machine.ts";
@@ -78,6 +82,9 @@ export class PartitionScan {
   /** The number of messages in the last page that had any. */
   pageLength = 1;
   private startOffset = 0;
+  /** The offsets that recoveries have lost, as of the end offset `lostRangesEnd`. */
+  private lostRanges: readonly LostRange[] = [];
+  private lostRangesEnd = 0;
   /** The value that the table's `next` will have once the recorded changes are committed. */
   private admittedTo = 0;
   private page: ScannedPage | null = null;
@@ -107,6 +114,7 @@ export class PartitionScan {
   get hasChanges(): boolean {
     const { table } = this.options.sharePartition;
     if (this.startOffset > this.next || (this.page !== null && !table.isFull)) return true;
+    if (this.lostRanges.some(({ from, to }) => table.find(UNDELIVERED, from, to))) return true;
     return this.startOffset > table.first && table.find(UNDELIVERED, 0, this.startOffset) !== null;
   }
 
@@ -145,20 +153,30 @@ export class PartitionScan {
   }
 
   /**
-   * Records the jobs whose messages retention has deleted. Running jobs may still be completed, and
-   * dead jobs stay listed.
+   * Records the jobs whose messages retention has deleted or a recovery has lost. Running jobs may
+   * still be completed, and dead jobs stay listed.
    */
   recordLosses(round: Round): void {
+    const { table } = this.options.sharePartition;
+    if (this.startOffset > table.first && !this.end("lose", 0, this.startOffset, round)) return;
+    for (const { from, to } of this.lostRanges) {
+      // A worker that comes first passes these jobs too, because it finds no message.
+      if (!this.end("pass", Math.max(from, this.startOffset), to, round)) return;
+    }
+  }
+
+  /** Ends the undelivered jobs in a range. Returns false if the round has no room for more. */
+  private end(kind: "lose" | "pass", from: number, to: number, round: Round): boolean {
     const { group, number, table } = this.options.sharePartition;
-    if (this.startOffset <= table.first) return;
     let room = this.options.resultTable().of(group) ? MAX_LOSSES_WITH_RESULTS : Infinity;
-    let lost = table.find(UNDELIVERED, 0, this.startOffset);
-    for (; lost !== null; lost = table.find(UNDELIVERED, lost.to, this.startOffset)) {
-      round.changes.add(number, "lose", lost.from, Math.min(lost.to, lost.from + room));
+    let lost = from < to ? table.find(UNDELIVERED, from, to) : null;
+    for (; lost !== null; lost = table.find(UNDELIVERED, lost.to, to)) {
+      round.changes.add(number, kind, lost.from, Math.min(lost.to, lost.from + room));
       round.marks?.reach("scanned_job_lost");
       room -= lost.to - lost.from;
-      if (room <= 0 || isFull(round)) return;
+      if (room <= 0 || isFull(round)) return false;
     }
+    return true;
   }
 
   /** Admits the messages that have been read. `onReady` is called for each job that is due. */
@@ -271,6 +289,7 @@ export class PartitionScan {
     const { records, startOffset, endOffset } = fetched;
     this.startOffset = Math.max(this.startOffset, startOffset);
     this.endOffset = Math.max(this.endOffset, endOffset);
+    if (isNextRange(endOffset, this.lostRangesEnd)) await this.readLostRanges(endOffset);
     const isAtEnd = endOf(fetched) >= endOffset;
     if (isAtEnd) this.reachedEndAtMs = startedMs;
     if (endOf(fetched) <= next) return this.pauseIfIdle();
@@ -290,6 +309,15 @@ export class PartitionScan {
     return budget.allowsLongRead && this.reachedEndAtMs > 0 && !this.hasBacklog &&
       this.admittedTo <= table.next && table.count("leased") === 0 &&
       table.find(UNDELIVERED) === null;
+  }
+
+  /** A failure does not stop the scan, and the next read tries again. */
+  private async readLostRanges(endOffset: number): Promise<void> {
+    const { messages, sharePartition } = this.options;
+    const ranges = await messages.lostRanges(sharePartition).catch(() => null);
+    if (ranges === null) return;
+    this.lostRanges = ranges;
+    this.lostRangesEnd = endOffset;
   }
 
   private async readLong(offset: number): Promise<FetchedRecords> {

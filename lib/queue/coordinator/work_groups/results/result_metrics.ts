@@ -9,10 +9,16 @@ import { MAX_QUEUES } from "../job_metrics.ts";
 const PERCENTILES = ["50", "95", "99"] as const;
 
 export function resultFamilies(
-  groups: readonly { readonly group: WorkGroup; readonly statistics: WireJobStatistics }[],
+  groups: readonly {
+    readonly group: WorkGroup;
+    readonly statistics: WireJobStatistics;
+    readonly evictionCause: string | null;
+  }[],
 ): MetricFamily[] {
   const collector = new MetricCollector();
-  for (const { group: { name, settings }, statistics } of groups.slice(0, MAX_QUEUES)) {
+  for (
+    const { group: { name, settings }, statistics, evictionCause } of groups.slice(0, MAX_QUEUES)
+  ) {
     const { waitingMs, runningMs, oldestResultAgeMs, lastEvictionAgeMs } = statistics;
     for (const percentile of PERCENTILES) {
       const [waiting, running] = [waitingMs?.[`p${percentile}`], runningMs?.[`p${percentile}`]];
@@ -31,6 +37,7 @@ export function resultFamilies(
     if (oldestResultAgeMs !== null) {
       collector.add("trilog_jobs_oldest_result_seconds", [name], oldestResultAgeMs / 1_000);
     }
+    if (evictionCause) collector.add("trilog_jobs_eviction_cause", [name, evictionCause], 1);
     if (lastEvictionAgeMs !== null) {
       collector.add("trilog_jobs_since_eviction_seconds", [name], lastEvictionAgeMs / 1_000);
     }

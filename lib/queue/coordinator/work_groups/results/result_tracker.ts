@@ -59,10 +59,17 @@ export class ResultTracker {
   /** The latest batch with completions. Waiters get the values that it has omitted from here. */
   private lastBatch: ResultBatch | null = null;
 
+  /** The log time at which a full disk last made each group omit a result, since `startMs`. */
+  private readonly lastOmissionMs = new Map<string, number>();
+  private readonly startMs: number;
+
   constructor(private readonly options: ResultTrackerOptions) {
+    this.startMs = options.logTimeMs();
     this.waiters = new JobWaiters(options.clock);
     options.machine.onResult = (result, isStored) => {
       if (isStored) return this.waiters.onResult(result);
+      const group = options.machine.sharePartition(result.sharePartition)?.group;
+      if (group !== undefined) this.lastOmissionMs.set(group, result.endedAtMs);
       const value = this.lastBatch?.omittedValueOf(result) ?? null;
       if (value !== null) this.waiters.onResult({ ...result, value });
     };
@@ -190,7 +197,15 @@ export class ResultTracker {
     };
   }
 
+  /** Returns what was full at the last eviction, or null if this leader has seen none. */
+  evictionCauseOf(group: string): "disk" | "table" | null {
+    const timeMs = this.options.machine.results.of(group)?.lastEvictionMs ?? 0;
+    if (this.lastOmissionMs.get(group) === timeMs) return "disk";
+    return timeMs > this.startMs ? "table" : null;
+  }
+
   forget(group: string): void {
+    this.lastOmissionMs.delete(group);
     this.timings.forget(group);
   }
 
