@@ -163,7 +163,8 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
   errors: {
     no_such_topic: [
       "The topic does not exist, or has been deleted.",
-      "Check the name with `trilog topic list`, or create the topic with `trilog topic create`.",
+      "Check the name with `trilog topic list`, or create the topic with `trilog topic create`. " +
+      "For a queue of jobs, add `--until-done`, or it keeps finished jobs for ever.",
     ],
     topic_exists: [
       "A topic with this name already exists.",

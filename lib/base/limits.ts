@@ -162,7 +162,7 @@ export const limits = {
   partitionGroups: 8_192,
   /** The size of the metadata that a Kafka client attaches to a committed offset. */
   offsetMetadataBytes: 4 * KIB,
-  /** The number of consumer groups in a cluster. */
+  /** The number of consumer groups at feature level 1. Later, each coordinator has a share of it. */
   groups: 4_096,
   /** The number of members of one consumer group. */
   groupMembers: 512,

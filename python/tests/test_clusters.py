@@ -80,10 +80,12 @@ def test_tls_and_a_login_with_few_permissions(tmp_path, name, command):
 
         # This user may create no group, so its job has none until the administrator uses the queue.
         web = f"{name}-web"
-        run_trilog("topic", "create", web, "--until-done", *flags)
         for permission in ("produce", "inspect"):
             run_trilog("grant", "shop", permission, web, *flags)
         shop = trilog.Client(address, tls_ca=ca, user="shop", password="a long pässword")
+        with fails_with("no_such_topic", f"trilog topic create {web} --until-done"):
+            shop.queue(web).add(1)
+        run_trilog("topic", "create", web, "--until-done", *flags)
         job = shop.queue(web).add(1, id="a")
         statuses = job.watch(PATIENCE)
         for status in (job.status(), next(statuses)):

@@ -203,3 +203,33 @@ Deno.test("a blocked port stops the worker, and costs no attempt", async () => {
   await world.settle(assertRejects(() => ended, TrilogError, "port 10080"));
   assertEquals(outcomesOf(world), [["release", null, undefined]]);
 });
+
+Deno.test("NO_PROXY=* applies to an endpoint with an IP address", async () => {
+  const listen = (status: number) =>
+    Deno.serve(
+      { hostname: "127.0.0.1", port: 0, onListen() {} },
+      () => new Response(null, { status }),
+    );
+  await using target = listen(200);
+  await using proxy = listen(202);
+  // The runtime reads these variables when the client is created, so no other test sees them.
+  const endpointWith = (exceptions: string) => {
+    const names = ["HTTP_PROXY", "NO_PROXY", "no_proxy"];
+    const saved = names.map((name) => Deno.env.get(name));
+    const assign = (values: (string | undefined)[]) =>
+      names.forEach((name, at) =>
+        values[at] === undefined ? Deno.env.delete(name) : Deno.env.set(name, values[at])
+      );
+    assign([`http://127.0.0.1:${proxy.addr.port}`, exceptions, undefined]);
+    try {
+      return new DenoEndpoint(new URL(`http://127.0.0.1:${target.addr.port}/`), null);
+    } finally {
+      assign(saved);
+    }
+  };
+  for (const [exceptions, status] of [["other", 202], ["*", 200], ["other, *", 200]] as const) {
+    using endpoint = endpointWith(exceptions);
+    const request = { headers: {}, body: new Uint8Array() };
+    assertEquals((await endpoint.post(request, 100, AbortSignal.any([]))).status, status);
+  }
+});

@@ -3,6 +3,7 @@
 import { unreportedMutants } from "./unreported.ts";
 import { addressMutants } from "./addresses.ts";
 import { kafkaAdministrationMutants } from "./kafka_administration.ts";
+import { misleadingReportMutants } from "./misleading_reports.ts";
 import { backupMutants } from "./backups.ts";
 import { deadLetterMutants } from "./dead_letters.ts";
 import { jobFailureMutants } from "./job_failures.ts";
@@ -123,6 +124,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...leakMutants,
   ...pythonMutants,
   ...lockMutants,
+  ...misleadingReportMutants,
   ...stepBackupMutants,
   ...storeBackupMutants,
   ...betweenFeatureMutants,

@@ -54,6 +54,7 @@ import { MAX_TAGS } from "../../lib/queue/sqs/actions/tags.ts";
 import * as sqs from "../../lib/queue/sqs/actions/queue_attributes.ts";
 import { size, time } from "./quantities.ts";
 import { DEFAULT_LIMITS } from "../../lib/base/server_limits.ts";
+import { COORDINATOR_SHARE } from "../../lib/queue/coordinator/consumer_groups/membership_state.ts";
 
 export interface LimitSection {
   readonly title: string;
@@ -161,17 +162,18 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
   title: "Consumer groups",
   introduction:
     `The state of groups is spread over ${COORDINATOR_PARTITIONS} internal partitions by ` +
-    "the hash of their names. Each has an equal share of the limits of the cluster, so a " +
-    "new group can be refused slightly before the total is reached.",
+    "the hash of their names. The first two limits apply to each of them, so a cluster holds " +
+    `nearly ${COORDINATOR_PARTITIONS} times as much. At feature level 1, a whole cluster holds ` +
+    `${count(limits.groups)} groups with ${count(limits.groupsPartitions)} partitions.`,
   rows: [
     [
-      "Consumer groups of a cluster",
-      count(limits.groups),
+      "Consumer groups of one internal partition",
+      count(limits.groups * COORDINATOR_SHARE),
       "The new group is refused with `too_many_groups`.",
     ],
     [
-      "Partitions that all groups consume together",
-      count(limits.groupsPartitions),
+      "Partitions that those groups consume together",
+      count(limits.groupsPartitions * COORDINATOR_SHARE),
       "The member is refused with `too_many_groups`.",
     ],
     [

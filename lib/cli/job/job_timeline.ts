@@ -2,6 +2,7 @@
 
 import { optionalJsonText } from "../../base/json_text.ts";
 import { counted, formatDuration, groupedNumber, roundedDuration } from "../../base/units.ts";
+import { printable } from "../../base/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import { publicTimelineOf } from "../../queue/client/steps/job_signals.ts";
 import type { JobDetails } from "../../queue/client/jobs/job_types.ts";
@@ -84,7 +85,11 @@ export function timelineLines(
     ...table(tableLines(columns, rows, maxWidth - 2)),
     ...steps.flatMap(({ name, children }) =>
       children?.length
-        ? ["", `children of ${cell(name)}:`, ...table(childLines(children, maxWidth - 2))]
+        ? [
+          "",
+          `children of ${printable(cell(name))}:`,
+          ...table(childLines(children, maxWidth - 2)),
+        ]
         : []
     ),
   ];

@@ -9,13 +9,28 @@ import type { WebhookRequest } from "./webhook_request.ts";
 const IDLE_CONNECTION_MS = 2_000;
 const BLOCKED_PORT = /Requests to port \d+ are blocked/;
 
+/** The runtime reads `NO_PROXY` when it creates a client, and matches `*` only with host names. */
+function newHttpClient(options: Deno.CreateHttpClientOptions): Deno.HttpClient {
+  const name = Deno.env.has("NO_PROXY") ? "NO_PROXY" : "no_proxy";
+  const exceptions = Deno.env.get(name) ?? "";
+  if (!exceptions.split(",").some((host) => host.trim() === "*")) {
+    return Deno.createHttpClient(options);
+  }
+  Deno.env.set(name, "*,0.0.0.0/0,::/0");
+  try {
+    return Deno.createHttpClient(options);
+  } finally {
+    Deno.env.set(name, exceptions);
+  }
+}
+
 export class DenoEndpoint implements Endpoint, Disposable {
   private readonly client: Deno.HttpClient;
 
   constructor(private readonly url: URL, certificateAuthority: string | null) {
     const caCerts = certificateAuthority === null ? [] : [certificateAuthority];
     try {
-      this.client = Deno.createHttpClient({ caCerts, poolIdleTimeout: IDLE_CONNECTION_MS });
+      this.client = newHttpClient({ caCerts, poolIdleTimeout: IDLE_CONNECTION_MS });
     } catch (cause) {
       if (certificateAuthority === null) throw cause;
       const reason = "its certificate is damaged or incomplete. Copy the file again";

@@ -74,7 +74,18 @@ class Definition:
                 raise
         self.is_created = False
         yield from self.create()
-        return (yield request)
+        try:
+            return (yield request)
+        except TrilogError as error:
+            if error.code != "no_such_topic" or f"topic create {self.name}" not in str(error):
+                raise
+            if (yield from topic_exists(self.name)):
+                raise
+            # The general advice would create a topic that keeps finished jobs for ever.
+            reason = "it has no topic, and creating one needs the admin permission"
+            advice = f"Run trilog topic create {self.name} --until-done"
+            message = f"Cannot use queue {self.name}: {reason}. {advice}"
+            raise TrilogError(error.code, message, error.response) from error
 
     def create(self) -> Operation[None]:
         """Creates what is missing and what the user may create. It changes no settings."""

@@ -31,7 +31,7 @@ export function Feed(
           `
         )}</ol>
         ${newest.length === 0
-          ? html`<p class="empty">Nothing has happened yet. Press play.</p>`
+          ? html`<p class="empty">Elections, commits and faults will be listed here, but not single messages.</p>`
           : null}
       </section>
     `;

@@ -68,7 +68,7 @@ function table({ nodes, select }: LogsProps, selectedKey: string): VNode {
     </div>
     <p class="marks">${columns.length === 0
       ? "The logs are empty until there is a leader."
-      : "filled: committed · underlined: applied · dashed: not yet on disk"}</p>
+      : "filled: committed · underlined: applied · dashed: not yet on disk · –: no-op entry"}</p>
   `;
 }
 

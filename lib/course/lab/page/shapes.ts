@@ -54,7 +54,7 @@ export function termClass(term: number): string {
  * only difference.
  */
 const MESSAGE_SHAPES: Readonly<
-  Record<MessageCategory, { readonly path: string; readonly name?: string }>
+  Record<MessageCategory, { readonly path: string; readonly name: string }>
 > = {
   vote: { path: "M0,-8 L8,6 L-8,6 Z", name: "vote request" },
   ballot: { path: "M-8,-8 H8 V8 H-8 Z M-4,0 L-1,4 L5,-4", name: "vote granted" },
@@ -63,7 +63,7 @@ const MESSAGE_SHAPES: Readonly<
   answer: { path: "M0,-7 L7,0 L0,7 L-7,0 Z", name: "response" },
   snapshot: { path: "M-9,-6 H9 V6 H-9 Z", name: "snapshot" },
   client: { path: "M-7,-4 L0,-8 L7,-4 L7,4 L0,8 L-7,4 Z", name: "client" },
-  other: { path: "M-6,-2 H6 V2 H-6 Z" },
+  other: { path: "M-6,-2 H6 V2 H-6 Z", name: "other" },
 };
 
 export function outline(topic: MessageCategory): VNode {
@@ -71,8 +71,7 @@ export function outline(topic: MessageCategory): VNode {
 }
 
 export function legend(): VNode {
-  const named = Object.entries(MESSAGE_SHAPES).filter(([, { name }]) => name !== undefined);
-  const items = named.map(([topic, { path, name }]) =>
+  const items = Object.entries(MESSAGE_SHAPES).map(([topic, { path, name }]) =>
     html`<li><svg viewBox="-11 -11 22 22" class=${`message ${topic}`} aria-hidden="true">
       <path d=${path} /></svg>${name}</li>`
   );
