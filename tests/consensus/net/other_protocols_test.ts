@@ -4,7 +4,15 @@ import { assert, assertEquals } from "@std/assert";
 import { concatBytes } from "../../../lib/base/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { OtherConnection, OtherProtocol } from "../../../lib/consensus/net/other_protocols.ts";
-import { HeldClock, newClient, RawSocket, TestNode, until } from "./helpers.ts";
+import {
+  codeIn,
+  decodeFrames,
+  HeldClock,
+  newClient,
+  RawSocket,
+  TestNode,
+  until,
+} from "./helpers.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 
 /** The length 4, followed by the API key and version of a Kafka request. */
@@ -54,7 +62,7 @@ Deno.test("a connection that begins like another protocol goes to its handler", 
 Deno.test("a connection that speaks no protocol of this port is closed at once", async () => {
   await using node = new TestNode();
   const tlsHello = Uint8Array.of(0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0);
-  assertEquals(await exchange(node.address, tlsHello), new Uint8Array(0));
+  assertEquals(codeIn(decodeFrames(await exchange(node.address, tlsHello))[0]), "bad_handshake");
   assertEquals(await exchange(node.address, KAFKA_BYTES), new Uint8Array(0), "without a handler");
 });
 

@@ -68,9 +68,9 @@ Deno.test("a request that does not arrive in time is refused, and its connection
   assertEquals(seen, []);
 });
 
-Deno.test("a TLS connection is closed without a response", async () => {
+Deno.test("a TLS connection is closed with a refusal that is not TLS", async () => {
   await using door = nodeWithHttp();
   const socket = await RawSocket.connect(door.node.address);
   await socket.write(Uint8Array.of(0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0));
-  assertEquals(await socket.bytesUntilClosed(), new Uint8Array(0));
+  assertStringIncludes(displayText(await socket.bytesUntilClosed()), "bad_handshake");
 });
