@@ -153,6 +153,8 @@ export const CHILD_TIMEOUTS_LEVEL = FIFTH_LEVEL;
 export const DEAD_CHILDREN_LEVEL = FIFTH_LEVEL;
 /** A reset reports no child as lost that its group will scan again. */
 export const RESCANNED_CHILDREN_LEVEL = FIFTH_LEVEL;
+/** The managers answer a long poll for the topics. Servers poll earlier managers instead. */
+export const TOPIC_DIRECTORY_LEVEL = FIFTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 5;

@@ -11,6 +11,7 @@ import { LoginAttempts } from "../consensus/net/login_attempts.ts";
 import type { ServerProcess } from "../consensus/multiraft/process.ts";
 import type { Access } from "../queue/access/access.ts";
 import { Client } from "../queue/client/client.ts";
+import { TopicDirectory } from "../queue/client/connection/topic_directory.ts";
 import { Managers } from "../queue/client/connection/managers.ts";
 import { Admission } from "../queue/http/admission.ts";
 import { HttpApi } from "../queue/http/api.ts";
@@ -29,6 +30,8 @@ export interface ClusterApiOptions {
   readonly process: ServerProcess;
   /** The process's view of the users and their permissions. */
   readonly access: Access;
+  /** The copy of the topics that this process's broker has. Without a broker, the API has its own. */
+  readonly topics?: TopicDirectory;
   /** The managers' addresses as known at startup. */
   readonly managers: readonly string[];
   /**
@@ -57,10 +60,11 @@ export class ClusterApi {
    * may call the coordinator's methods for SQS, which do not check a user's permissions.
    */
   private readonly sqsClient: Client;
+  private readonly topics: TopicDirectory;
   private readonly sqs: SqsService;
   private readonly keyTimer: Timer | null;
 
-  constructor(options: ClusterApiOptions) {
+  constructor(private readonly options: ClusterApiOptions) {
     const { process, managers } = options;
     const { calendar: clock, options: { name, token, random, newIdentity } } = process;
     this.client = Client.unconnected({
@@ -81,6 +85,7 @@ export class ClusterApi {
       random,
       newRequestId: newIdentity,
     });
+    this.topics = options.topics ?? new TopicDirectory(clock, this.sqsClient.managers);
     this.keyTimer = copySigningKey(
       process.options,
       options.access,
@@ -90,6 +95,7 @@ export class ClusterApi {
       ...shared,
       actions: ACTIONS,
       client: this.sqsClient,
+      topics: this.topics,
       clock,
       access: options.access,
       peerKey: () => signingKeyOf(process.options),
@@ -111,6 +117,7 @@ export class ClusterApi {
   close(): void {
     this.client.close();
     this.sqsClient.close();
+    if (this.topics !== this.options.topics) this.topics.stop();
     this.keyTimer?.cancel();
   }
 }

@@ -35,7 +35,7 @@ interface ServedDisk {
 
 /** The parts of a server that the HTTP API uses. */
 export type HttpHost = Required<
-  Pick<ClusterApiOptions, "process" | "access" | "managers" | "ready" | "isRegistered">
+  Pick<ClusterApiOptions, "process" | "access" | "topics" | "managers" | "ready" | "isRegistered">
 >;
 
 export interface ServerOptions extends Omit<ProcessOptions, "disk" | "syncTimes"> {
@@ -104,7 +104,14 @@ export function startServer(options: ServerOptions): StartedServer {
   mergeSharedMethods(process.rpc, broker);
   const { ready } = manager;
   const isRegistered = () => broker.registering === null;
-  const http = options.openHttp({ process, access, managers, ready, isRegistered });
+  const http = options.openHttp({
+    process,
+    access,
+    topics: broker.topics,
+    managers,
+    ready,
+    isRegistered,
+  });
   const adviceTimer = adviseToJoin(node, options);
   if (options.maxLevel === 1) options.logger.warn("with --max-level 1 topics need three servers");
   void refuseOtherCluster(node, options);

@@ -52,9 +52,10 @@ export const betweenFeatureMutants: readonly Mutant[] = [
   },
   {
     name: "compaction-unknown-without-quorum",
-    file: `${COORDINATOR}/service/compacted_topics.ts`,
-    find: "if (isLatest) return;",
-    put: "return;",
+    file: "lib/queue/coordinator/service/sent_messages.ts",
+    find: "this.options.topics.including(name, partitions[0].raftGroupId)",
+    put:
+      "this.options.topics.tryLatest().then((isLatest) => isLatest ? this.options.topics.current : { byName: new Map() })",
     breaks:
       "While the managers have no quorum, a job sends a keyless message to a compacted topic.",
     killers: [CHANGES_TEST],

@@ -32,9 +32,9 @@ export const sqsActionMutants: readonly Mutant[] = [
   },
   {
     name: "sqs-cache-never-refreshes",
-    file: "lib/queue/sqs/actions/queue_cache.ts",
-    find: "if (ageMs >= MAX_AGE_MS) this.refreshInBackground();",
-    put: "this.requestedAtMs += ageMs;",
+    file: "lib/queue/client/connection/topic_directory.ts",
+    find: "void this.follow();",
+    put: "",
     breaks: "A busy server ignores attributes that were set through another server.",
     killers: [QUEUES],
   },

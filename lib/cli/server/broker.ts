@@ -78,6 +78,7 @@ export function runBroker(
       ...httpSettings(flags, descriptorShares, options.tls),
       process: broker.process,
       access: broker.access,
+      topics: broker.topics,
       managers,
       isRegistered: () => broker.registering === null,
     });

@@ -16,6 +16,7 @@ import type { MetricFamily } from "../../base/metrics.ts";
 import { every } from "../../base/periodic.ts";
 import type { PartitionRequest } from "../client/connection/access.ts";
 import { Client } from "../client/client.ts";
+import { TopicDirectory } from "../client/connection/topic_directory.ts";
 import {
   advanceMethod,
   appendOutboxMethod,
@@ -137,6 +138,8 @@ export class Broker {
   readonly access: Access;
   private readonly users: UserCache | null;
   private readonly userOffers: UserOffers;
+  /** The copy of the topics that the coordinators and the SQS API of this server share. */
+  readonly topics: TopicDirectory;
   private readonly reconciler: Reconciler;
   private readonly reports: ReplicaReports;
   private readonly managerLink: ManagerLink;
@@ -203,6 +206,7 @@ export class Broker {
     const runtime = { clock: calendar, random, ...newRequestId && { newRequestId } };
     const queue = this.queue = Client.unconnected({ bootstrap, caller, ...runtime });
     const { managers } = queue;
+    this.topics = new TopicDirectory(clock, managers);
     this.coordinators = this.newCoordinators();
     this.coordinatorLink = new CoordinatorLink(queue, () => this.level);
     this.committedOffsets = new CommittedOffsets(this.coordinatorLink);
@@ -251,6 +255,7 @@ export class Broker {
       logger,
       access,
       queue,
+      topics: this.topics,
       limits: this.hosting.limits,
       marks: this.options.marks,
       afterRound: this.options.afterRound,
@@ -849,6 +854,7 @@ export class Broker {
     this.process.fitness!.stop();
     this.users?.stop();
     this.userOffers.stop();
+    this.topics.stop();
     this.reconciler.stop();
     this.coordinators.stop();
     for (const timer of this.timers) timer.cancel();

@@ -98,6 +98,7 @@ export class Manager {
   private readonly extensions: readonly ReturnType<ManagerExtension>[];
   private readonly maintenance: ReplicaMover;
   private readonly users: UserService;
+  private readonly topics: TopicService;
   private readonly defaultRetention: DefaultRetention;
   private readonly checkTimer: Timer;
   private readonly initialiseTimer: Timer;
@@ -138,6 +139,11 @@ export class Manager {
       defaultRetention: this.defaultRetention,
       responseThrottle,
     });
+    this.topics = new TopicService({
+      ...gatedContext,
+      coordinators: coordinatorPartitions,
+      responseThrottle,
+    });
     this.serveAll(gatedContext);
     this.checkTimer = every(clock, this.liveness.checkIntervalMs, () => {
       const { term } = this.leadership;
@@ -161,6 +167,7 @@ export class Manager {
     this.brokers.stop();
     for (const extension of this.extensions) extension.stop();
     this.users.stop();
+    this.topics.stop();
     this.gate.stop();
   }
 
@@ -174,7 +181,7 @@ export class Manager {
 
   private serveAll(context: GatedContext): void {
     const { rpc, machine, leadership, gate } = context;
-    const { brokers, views, options: { levels, homes } } = this;
+    const { brokers, views, options: { levels } } = this;
     serve(rpc, protocol.metadataMethod, (request, call) => views.metadata(request, call));
     serve(rpc, protocol.metadataUpdateMethod, (request, call) => views.update(request, call));
     serve(
@@ -182,7 +189,6 @@ export class Manager {
       protocol.clusterStatusMethod,
       (request, call) => views.status(request.consistency, call),
     );
-    new TopicService({ ...context, coordinators: homes ?? null });
     serve(rpc, protocol.historyMethod, ({ afterMs }) => {
       const { list } = machine.state.history;
       const first = list.findIndex(({ timeMs }) => timeMs > afterMs);

@@ -1,5 +1,7 @@
 /** This module serves the methods that create, change and delete topics, including the internal one. */
 
+import { ChangeNotifier } from "../../base/change_notifier.ts";
+import type { ResponseThrottle } from "../../base/response_throttle.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import {
   COORDINATOR_LEVEL,
@@ -14,6 +16,11 @@ import { configureTopic, createConfiguredTopic, deletedTopics } from "../metadat
 import { alterTopic, createTopic, deleteTopic } from "../metadata/topics.ts";
 import * as protocol from "../protocol/mod.ts";
 import { serve } from "../protocol/calls.ts";
+import {
+  type DirectoryUpdate,
+  topicDirectoryMethod,
+  topicEntryOf,
+} from "../protocol/topic_directory.ts";
 import { CLUSTER } from "../access/access.ts";
 import type { CoordinatorAccess } from "../client/connection/coordinators.ts";
 import { type GatedContext } from "./gate.ts";
@@ -23,20 +30,54 @@ import { TopicDeletionGuard } from "./topic_deletion.ts";
 export interface TopicServiceOptions extends GatedContext {
   /** The client for the coordinator partitions, which may hold dead letters of a topic. */
   readonly coordinators: CoordinatorAccess | null;
+  readonly responseThrottle: ResponseThrottle;
 }
 
 type Named = { readonly name: string };
 type ResizedTopic = Named & { readonly partitions: number | null };
 type NewTopic = protocol.RequestOf<typeof protocol.createTopicMethod>;
 
+/** A response with at most this many topics is not throttled. */
+const MAX_CHEAP_TOPICS = 64;
+
 export class TopicService {
   private readonly deletionGuard: TopicDeletionGuard | null;
+  private readonly changes: ChangeNotifier;
 
   constructor(private readonly options: TopicServiceOptions) {
     const { coordinators, clock, logger, rpc } = options;
     this.deletionGuard = coordinators && new TopicDeletionGuard(coordinators, clock, logger);
+    this.changes = new ChangeNotifier(clock);
+    options.machine.onPlacement(() => this.changes.notify());
     this.serveTopics();
+    serve(rpc, topicDirectoryMethod, (request, call) => this.directory(request, call), "peers");
     serve(rpc, protocol.createStoreMethod, (_, call) => this.createStore(call));
+  }
+
+  /** Releases the servers that are waiting for changes of topics. */
+  stop(): void {
+    this.changes.release();
+  }
+
+  private async directory(
+    { consistency, knownVersion, maxWaitMs }: protocol.RequestOf<typeof topicDirectoryMethod>,
+    call: Call,
+  ): Promise<DirectoryUpdate> {
+    const { machine, leadership, responseThrottle } = this.options;
+    // Every change of a topic is a change of the placement. Most other changes are not.
+    const isNew = () => machine.state.placementVersion > knownVersion;
+    if (!isNew() && maxWaitMs > 0) await this.changes.wait(isNew, maxWaitMs, call.signal);
+    await leadership.barrier(call, consistency);
+    if (isNew() && machine.state.topics.size > MAX_CHEAP_TOPICS) {
+      await responseThrottle.acquire(call);
+    }
+    const { state } = machine;
+    const clusterId = requireClusterId(state, "read topics");
+    const topics = isNew()
+      ? state.sortedTopics().filter(({ name }) => name !== protocol.COORDINATOR_TOPIC)
+        .map((topic) => topicEntryOf(topic, state.topicOptions.get(topic.name)))
+      : null;
+    return { clusterId, version: state.version, topics };
   }
 
   private serveCommand<Fields, Reply>(

@@ -33,7 +33,10 @@ export function isForeignGroupError(thrown: unknown): boolean {
   return code === "invalid_argument" && message.includes(FOREIGN_GROUP);
 }
 
-/** The attributes of a queue that its coordinator needs. */
+/**
+ * The attributes of a queue that its coordinator needs. It takes the retention period and the redrive
+ * policy from its directory of topics. Coordinators of earlier releases take them from the request.
+ */
 const queueSettings = t.record({
   /** The name of the queue and of its topic. */
   name: t.name,

@@ -8,6 +8,7 @@ import type { Permission, Principal } from "../access/access.ts";
 import type { PollSignal } from "../access/poll_signal.ts";
 import type { ManagerRequests } from "../access/delegation.ts";
 import type { Client } from "../client/client.ts";
+import type { TopicDirectory } from "../client/connection/topic_directory.ts";
 import type { ActionName, SHAPES, ValueOf } from "./shapes.ts";
 
 export type { ActionName, AttributeValue, FailedEntry, SqsMessage } from "./shapes.ts";
@@ -34,6 +35,7 @@ export interface ActionContext {
    * it can be the key of caches.
    */
   readonly client: Client;
+  readonly topics: TopicDirectory;
   readonly clock: Clock;
   readonly principal: Principal;
   /** The address of the caller. */

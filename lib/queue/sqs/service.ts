@@ -11,6 +11,7 @@ import { withTimeout } from "../../base/retry.ts";
 import { AuthenticatedLogin } from "../../consensus/net/credentials.ts";
 import { delegated, type ManagerRequests } from "../access/delegation.ts";
 import type { Client } from "../client/client.ts";
+import type { TopicDirectory } from "../client/connection/topic_directory.ts";
 import { checkChange, checkHost } from "../http/browsers.ts";
 import {
   type BodyRules,
@@ -33,6 +34,7 @@ import { ALGORITHM, signatureOf } from "./signature.ts";
 export interface SqsServiceOptions extends AuthenticationOptions {
   readonly actions: Actions;
   readonly client: Client;
+  readonly topics: TopicDirectory;
   /** The connection to the managers, with the permissions of a server. */
   readonly managers: ManagerRequests;
   readonly logger: Logger;
@@ -110,7 +112,7 @@ export class SqsService {
   }
 
   private contextOf(request: HttpRequest, dialect: Dialect, origin: string): ActionContext {
-    const { access, client, clock, managers } = this.options;
+    const { access, client, topics, clock, managers } = this.options;
     const signature = signatureOf(request);
     const principal = this.authentication.principalOf(request, signature);
     const login = new AuthenticatedLogin(access, principal);
@@ -122,6 +124,7 @@ export class SqsService {
     };
     return {
       client,
+      topics,
       clock,
       principal,
       from,

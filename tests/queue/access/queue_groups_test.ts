@@ -4,9 +4,8 @@ import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { clientToken, clusterKeys } from "../../../lib/consensus/net/keys.ts";
 import { secretKeyOf } from "../../../lib/queue/access/secret_keys.ts";
-import { QueueGroupGuard } from "../../../lib/queue/coordinator/sqs_queues/queue_group_guard.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
-import { restoreJobsMethod } from "../../../lib/queue/protocol/mod.ts";
+import { deleteWorkMethod, restoreJobsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { jsonRequest, signed } from "../sqs/requests.ts";
 import { SecuredCluster } from "./secured_cluster.ts";
 
@@ -73,20 +72,14 @@ Deno.test("a restore cannot add another user's topic to the group of a queue", (
     await restore("sqs.news");
   }));
 
-Deno.test("without the managers, an old list of queues serves running workers but permits no change", async () => {
-  let [nowMs, isReachable] = [0, true];
-  const request = () =>
-    isReachable
-      ? Promise.resolve({ topics: [] })
-      : Promise.reject(new TrilogError("unavailable", "Cannot reach the managers: test"));
-  const guard = new QueueGroupGuard({
-    access: { allows: () => false },
-    clock: { monotonicMs: () => nowMs },
-    queue: { managers: { request } },
-  });
-  const user = { kind: "user", name: "reader" };
-  await guard.requireToChange(user, "sqs.mail");
-  [nowMs, isReachable] = [60_000, false];
-  await guard.requireToWork(user, { group: "sqs.mail", topics: ["orders"], sequence: 2 }, false);
-  await assertRejects(() => guard.requireToChange(user, "sqs.mail"), TrilogError, "managers");
-});
+Deno.test("without the managers, a running worker continues in a group that may be a queue's, but no change passes", () =>
+  SecuredCluster.run(async (cluster) => {
+    const reader = await cluster.addUser("reader", "consume orders");
+    await reader.work("sqs.mail", ["orders"], { sequence: 1 });
+    cluster.broker.topics.latest = () =>
+      Promise.reject(new TrilogError("unavailable", "Cannot reach the managers: test"));
+    await reader.work("sqs.mail", ["orders"], { sequence: 2 });
+    const deletion = () =>
+      reader.callCoordinator("sqs.mail", deleteWorkMethod, { group: "sqs.mail" });
+    await assertRejects(deletion, TrilogError, "managers");
+  }));

@@ -172,6 +172,20 @@ sqsTest("without managers, a topic's raised retention still keeps a message", as
   assertEquals(await sqs.bodies(QueueUrl), ["m"]);
 });
 
+sqsTest(
+  "a coordinator that no manager answers keeps a message whose retention was raised",
+  async (sqs) => {
+    const QueueUrl = await withHiddenMessage(sqs, MINUTE, 0);
+    for (const { broker } of sqs.cluster.deployment.brokers) {
+      broker.topics.managers = { request: () => new Promise(() => {}) };
+    }
+    await sqs.sleep(10_000);
+    await alterRetention(sqs, 3_600_000);
+    await sqs.sleep(55_000);
+    assertEquals(await sqs.bodies(QueueUrl), ["m"]);
+  },
+);
+
 sqsTest("a lowered retention period applies at once", async (sqs) => {
   const QueueUrl = await withHiddenMessage(sqs, HOUR, 0);
   await sqs.sleep(70_000);

@@ -9,9 +9,18 @@ sqsTest("a message returns to its queue if its dead-letter queue is gone", async
   const ids = { MessageGroupId: "a", MessageDeduplicationId: "1" };
   await sqs.ok("SendMessage", { QueueUrl, MessageBody: "m", ...ids });
   assertEquals(await sqs.bodies(QueueUrl, { VisibilityTimeout: 0 }), ["m"]);
+  const directories = sqs.cluster.deployment.brokers.map(({ broker }) => broker.topics);
+  for (const topics of directories) {
+    const { current } = topics;
+    Object.defineProperty(topics, "current", { get: () => current, set() {} });
+  }
   await other.ok("DeleteQueue", { QueueUrl: dead });
-  // This server has not learned of the deletion yet, so the receive gives up on the message.
+  // The coordinator has not learned of the deletion yet, so the receive gives up on the message.
   assertEquals(await sqs.bodies(QueueUrl), []);
+  for (const topics of directories) {
+    Object.defineProperty(topics, "current", { value: null, writable: true });
+    await topics.latest();
+  }
   assertEquals((await sqs.attributes(QueueUrl)).ApproximateNumberOfMessages, "1");
   assertEquals(await sqs.bodies(QueueUrl), ["m"]);
 });

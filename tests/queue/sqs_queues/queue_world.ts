@@ -11,6 +11,10 @@ import {
 } from "../../../lib/queue/client/jobs/sqs_queue.ts";
 import { CoordinatorPartition } from "../../../lib/queue/coordinator/service/coordinator_partition.ts";
 import { COORDINATOR_TOPIC, sqsGroupOf } from "../../../lib/queue/protocol/mod.ts";
+import {
+  configureTopicMethod,
+  SQS_OPTION_PREFIX,
+} from "../../../lib/queue/protocol/topic_options.ts";
 import { World } from "../../cli/backup/world.ts";
 
 export const HOUR_MS = 3_600_000;
@@ -41,6 +45,20 @@ export class TestQueue {
   static async create(world: World, name: string, more: Partial<QueueSettings> = {}) {
     await world.settle(world.client.createTopic(name, { partitions: 1, untilDone: true }));
     const queue = new TestQueue(world, name, more);
+    const { retentionMs, redrive } = queue.settings;
+    const policy = redrive && JSON.stringify({
+      deadLetterTargetArn: `arn:aws:sqs:us-east-1:0:${redrive.queue}`,
+      maxReceiveCount: redrive.maxReceiveCount,
+    });
+    const options = [{ name: `${SQS_OPTION_PREFIX}RedrivePolicy`, value: policy }];
+    const request = {
+      requestId: `attributes-${world.client.newRequestId()}`,
+      name,
+      retentionBytes: null,
+      retentionMs,
+      options,
+    };
+    await world.settle(world.client.managers.request(configureTopicMethod, request, 5_000));
     await world.settle(queue.sqs.configure());
     return queue;
   }

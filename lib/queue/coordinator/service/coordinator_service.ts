@@ -28,7 +28,6 @@ import { serveStepBackups } from "./step_backup_service.ts";
 import { serveSteps } from "./step_service.ts";
 import { serveTransactions } from "./transaction_service.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
-import { QueueGroupGuard } from "../sqs_queues/queue_group_guard.ts";
 import { CommittedOffsetService } from "./committed_offset_service.ts";
 import { coordinatorFamilies } from "./coordinator_metrics.ts";
 import { type CoordinatorServiceOptions, Leaderships } from "./leaderships.ts";
@@ -46,7 +45,6 @@ export class CoordinatorService {
   private nextTopicCheckMs = 0;
   private readonly jobMetrics: JobMetrics;
   private readonly sqs: SqsService;
-  private readonly queueGroups: QueueGroupGuard;
   private readonly sentMessages: SentMessages;
 
   constructor(private readonly options: CoordinatorServiceOptions) {
@@ -54,7 +52,6 @@ export class CoordinatorService {
     const handle = this.handle.bind(this);
     this.offsets = new CommittedOffsetService({ ...options, handle, leaderships });
     this.jobMetrics = new JobMetrics(options.clock);
-    this.queueGroups = new QueueGroupGuard(options);
     this.sentMessages = new SentMessages(options);
     this.sqs = new SqsService({
       ...options,
@@ -86,7 +83,6 @@ export class CoordinatorService {
     });
     const jobOptions = {
       ...this.options,
-      queueGroups: this.queueGroups,
       sentMessages: this.sentMessages,
       handle: this.handle.bind(this),
       coordinatorOf: (partition: CoordinatorPartition) => this.leaderships.coordinator(partition),
@@ -162,6 +158,8 @@ export class CoordinatorService {
       this.leaderships.all.keys().flatMap(({ machine }) => machine.list())
     );
     for (const coordinatorPartition of this.options.coordinatorPartitions()) {
+      // A follower may become the leader during an outage of the managers.
+      if (coordinatorPartition.machine.hasWork) this.options.topics.start();
       if (
         !coordinatorPartition.replica.isLeader || this.leaderships.all.has(coordinatorPartition)
       ) {

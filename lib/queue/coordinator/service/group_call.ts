@@ -4,22 +4,25 @@ import type { Clock } from "../../../base/clock.ts";
 import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
+import type { TopicDirectory } from "../../client/connection/topic_directory.ts";
 import { requireLogin } from "../../protocol/calls.ts";
 import {
   type JobPosition,
   type JobQuery,
   type Method,
   noSuchWorkGroup,
+  SQS_GROUP_PREFIX,
+  SQS_OPTION_PREFIX,
+  type WorkRequest,
 } from "../../protocol/mod.ts";
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import type { SharePartition } from "../machine.ts";
 import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
 import { currentSharePartitions, type SearchContext } from "../work_groups/job_search.ts";
-import type { QueueGroupGuard } from "../sqs_queues/queue_group_guard.ts";
 import type { StatusContext } from "../work_groups/results/job_status.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import type { TransactionOptions } from "./transaction_service.ts";
-import { WorkPermissions } from "./work_permissions.ts";
+import { changesSettings, WorkPermissions } from "./work_permissions.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
 import type { PollSignal } from "../../access/poll_signal.ts";
 import type { Authorize } from "../work_groups/group_changes.ts";
@@ -29,9 +32,12 @@ export interface JobServiceOptions extends Pick<TransactionOptions, "access" | "
   readonly limits: ServerLimits;
   /** Returns the cluster's feature level, or null if it is not known yet. */
   readonly clusterLevel: () => number | null;
-  readonly queueGroups: QueueGroupGuard;
+  readonly topics: TopicDirectory;
   readonly coordinatorOf: (partition: CoordinatorPartition) => Promise<WorkGroupCoordinator>;
 }
+
+/** The option that `CreateQueue` gives a topic. */
+const DECLARED_OPTION = `${SQS_OPTION_PREFIX}CreatedTimestamp`;
 
 /** One request about a work group. */
 export class GroupCall {
@@ -53,10 +59,49 @@ export class GroupCall {
    * so that a caller without the permission causes no lookups and learns nothing.
    */
   async authorizeChange(require: (permissions: WorkPermissions) => void): Promise<Authorize> {
-    await this.options.queueGroups.requireToChange(this.call.principal, this.name);
-    const authorize = this.checkOf(require);
+    if (this.foreignQueue !== null) await this.options.topics.latest();
+    const authorize = this.checkOf((permissions) => {
+      this.requireQueueAdministrator();
+      require(permissions);
+    });
     authorize();
     return authorize;
+  }
+
+  /** Like {@link authorizeChange}, for a worker, whose requests seldom change anything. */
+  async authorizeWork(request: WorkRequest): Promise<Authorize> {
+    const { permissions, foreignQueue, options: { topics } } = this;
+    const concernsQueue = foreignQueue !== null &&
+      (changesSettings(request) || request.topics.some((topic) => topic !== foreignQueue));
+    // Running workers continue without the managers.
+    if (concernsQueue && (topics.current === null || permissions.isChangedBy(request))) {
+      await topics.latest();
+    }
+    const authorize = this.checkOf(() => {
+      if (concernsQueue) this.requireQueueAdministrator();
+      permissions.requireToWork(request);
+    });
+    authorize();
+    return authorize;
+  }
+
+  /** The name of the SQS queue that would have this group, unless the caller may administer it. */
+  private get foreignQueue(): string | null {
+    if (!this.name.startsWith(SQS_GROUP_PREFIX)) return null;
+    const queue = this.name.slice(SQS_GROUP_PREFIX.length);
+    return this.options.access.allows(this.call.principal, "admin", queue) ? null : queue;
+  }
+
+  /**
+   * Reserves the group of an SQS queue for the queue's administrators. Deleting or resetting it would
+   * bring deleted messages back, and its settings and topics decide what reaches the dead-letter
+   * queue. Other groups whose names start with `sqs.` are not restricted.
+   */
+  private requireQueueAdministrator(): void {
+    const { access, topics } = this.options;
+    const entry = topics.current?.byName.get(this.foreignQueue ?? "");
+    if (!entry?.options.some(({ name }) => name === DECLARED_OPTION)) return;
+    access.authorize(this.call.principal, "admin", entry.name);
   }
 
   /** Returns a check of the caller's login and of some permissions. */

@@ -7,6 +7,7 @@ import type { Call } from "../../../consensus/net/rpc.ts";
 import type { Access } from "../../access/access.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import type { Client } from "../../client/client.ts";
+import type { TopicDirectory } from "../../client/connection/topic_directory.ts";
 import {
   WorkGroupCoordinator,
   type WorkGroupCoordinatorOptions,
@@ -37,6 +38,7 @@ export interface CoordinatorServiceOptions {
   readonly marks?: Marks | undefined;
   readonly access: Access;
   readonly queue: Client;
+  readonly topics: TopicDirectory;
   readonly rpc: Handlers<Call>;
   readonly limits: ServerLimits;
   readonly afterRound?: WorkGroupCoordinatorOptions["afterRound"];

@@ -8,9 +8,11 @@ import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { errorReason } from "../../../base/failures.ts";
 import type { Access, Principal } from "../../access/access.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
+import type { TopicDirectory } from "../../client/connection/topic_directory.ts";
 import { callCoordinatorOf } from "../../client/connection/coordinators.ts";
 import {
   bytesOfAllSent,
+  compactionOf,
   COORDINATOR_TOPIC,
   describeWorkMethod,
   exceededSendLimit,
@@ -18,13 +20,13 @@ import {
   PARENT_HEADER,
   retentionConflict,
   type SentMessage,
+  type TopicMetadata,
   type WorkDescription,
   type WorkRequest,
   type WorkResponse,
   type WorkResult,
 } from "../../protocol/mod.ts";
 import { timeIn } from "../work_groups/dispatch/job_headers.ts";
-import { CompactedTopics } from "./compacted_topics.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
 
 export interface SentMessagesOptions {
@@ -32,6 +34,7 @@ export interface SentMessagesOptions {
   readonly limits: ServerLimits;
   readonly access: Access;
   readonly queue: Client;
+  readonly topics: TopicDirectory;
 }
 
 /** The settings of a child's group are looked up again after this time. */
@@ -40,11 +43,8 @@ const GROUP_CACHE_MS = 2_000;
 export class SentMessages {
   private groups = new Map<string, Promise<WorkDescription>>();
   private cachedMs = 0;
-  private readonly compactedTopics: CompactedTopics;
 
-  constructor(private readonly options: SentMessagesOptions) {
-    this.compactedTopics = new CompactedTopics(options);
-  }
+  constructor(private readonly options: SentMessagesOptions) {}
 
   /** Returns messages in the form in which they are stored. Throws if any must not be sent. */
   async accepted(
@@ -151,13 +151,16 @@ export class SentMessages {
     const { clock, queue } = this.options;
     if (topic === COORDINATOR_TOPIC) return `topic ${topic} is internal`;
     const metadata = await queue.topic(topic);
-    // Messages with keys fill the cache too, because the managers may be down when one has none.
-    const isCompacted = this.compactedTopics.has(topic);
-    if (messages.some(({ key }) => key === null) && await isCompacted) {
+    if (messages.some(({ key }) => key === null) && await this.isCompacted(metadata)) {
       return `a message has no key, and topic ${topic} is compacted by key. Give the message a key`;
     }
     const dueAtMs = Math.max(...messages.map((message) => timeIn(message, NOT_BEFORE_HEADER)));
     return retentionConflict(metadata, Math.ceil(dueAtMs - clock.wallMs()));
+  }
+
+  private async isCompacted({ name, partitions }: TopicMetadata): Promise<boolean> {
+    const topics = await this.options.topics.including(name, partitions[0].raftGroupId);
+    return compactionOf(topics.byName.get(name)?.options ?? []) !== null;
   }
 
   private describe(group: string): Promise<WorkDescription> {

@@ -226,12 +226,8 @@ export class WorkGroupService {
   /** Serves a worker's request, which may change its group and may wait for jobs. */
   private async work(group: GroupCall, request: WorkRequest): Promise<WorkResponse> {
     const { partition, coordinator, permissions, call } = group;
-    const { queueGroups, sentMessages } = this.options;
-    const authorize = group.checkOf(() => permissions.requireToWork(request));
-    authorize();
-    if (queueGroups.concerns(call.principal, request)) {
-      await queueGroups.requireToWork(call.principal, request, permissions.isChangedBy(request));
-    }
+    const { sentMessages } = this.options;
+    const authorize = await group.authorizeWork(request);
     const checked = request.results.some(({ completion }) => completion?.messages)
       ? await sentMessages.checkedReports(
         call.principal,

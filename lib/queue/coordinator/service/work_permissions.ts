@@ -109,7 +109,7 @@ export class WorkPermissions {
   }
 }
 
-function changesSettings(request: WorkRequest): boolean {
+export function changesSettings(request: WorkRequest): boolean {
   return mayChangeSettings(request) &&
     Object.values(request.settings).some((value) => value !== null);
 }

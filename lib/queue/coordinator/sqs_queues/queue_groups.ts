@@ -8,17 +8,14 @@ import type { Clock } from "../../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { KeyedMutex } from "../../../base/keyed_mutex.ts";
 import type { Client } from "../../client/client.ts";
+import type { TopicDirectory } from "../../client/connection/topic_directory.ts";
 import { UNCHANGED_LIMITS } from "../../protocol/jobs.ts";
 import { foreignGroupError, type QueueSettings, sqsGroupOf } from "../../protocol/sqs.ts";
+import { redriveIn } from "../../protocol/sqs_redrive.ts";
+import type { TopicEntry } from "../../protocol/topic_directory.ts";
 import { UNCHANGED_SETTINGS, type WorkSettings } from "../../protocol/work.ts";
 import type { CoordinatorPartition } from "../service/coordinator_partition.ts";
 import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
-import {
-  cautiousSettings,
-  confirmedSettings,
-  isSameRedrive,
-  withLongerRetention,
-} from "./confirmed_settings.ts";
 import type { Marks } from "../../../base/marks.ts";
 
 /** The leader of one coordinator partition during one term. */
@@ -35,66 +32,72 @@ export interface QueueContext {
  * to workers that consume the group through another protocol.
  */
 const UNLIMITED_RETRIES = 1_000_000_000;
-/** The interval at which a queue in use is checked, because its dead-letter queue may come or go. */
-const CHECK_INTERVAL_MS = 5_000;
 
+/** What a queue's group was last given. */
 interface Check {
-  readonly queue: QueueSettings;
-  /** The settings of the request that caused the check. They differ if they were outdated. */
-  readonly requested: QueueSettings;
+  readonly redrive: QueueSettings["redrive"];
+  /** The version of the directory, which may have gained or lost the dead-letter queue since. */
+  readonly version: number | undefined;
   /** The settings of the group after the check, which a worker or a command may replace. */
   readonly group: WorkSettings | undefined;
-  /** The retention time in this broker's metadata of the topic after the check. */
-  readonly topicRetentionMs: number | undefined;
-  readonly atMs: number;
 }
 
 export class QueueGroups {
   private readonly lastChecks = new Map<string, Check>();
   private readonly lock = new KeyedMutex<string>(Infinity);
 
-  constructor(private readonly context: QueueContext) {}
+  /** Earlier leaders cannot have applied anything newer than the topics at this time. */
+  private readonly startMs: number;
+
+  constructor(private readonly context: QueueContext, private readonly topics: TopicDirectory) {
+    this.startMs = context.clock.monotonicMs();
+  }
 
   /**
-   * Resolves when the queue's group has these settings and partitions. Rejects with `no_such_topic`
-   * or `topic_replaced` if the caller's metadata is out of date. Settings that would change
-   * anything are first checked with the managers.
+   * Resolves when the queue's group has these partitions, and the attributes in this server's
+   * directory. Those in the request may have been replaced long ago. Rejects with `no_such_topic` or
+   * `topic_replaced` if the caller's metadata is out of date.
    */
   async prepare(
     requested: QueueSettings,
     partitionIds: readonly string[],
     source: "cached" | "latest",
   ): Promise<void> {
-    const isCached = source === "cached";
-    if (isCached && this.isPrepared(requested, partitionIds)) return;
-    await this.lock.run(requested.name, async () => {
-      if (isCached && this.isPrepared(requested, partitionIds)) return;
-      const queue = await this.settingsToApply(requested, isCached);
-      const isComplete = this.hasPartitions(queue.name, partitionIds);
+    const { name } = requested;
+    if (source === "latest") await this.topics.latest();
+    else if (this.confirmedEntry(name)?.id !== partitionIds[0]) await this.topics.tryLatest();
+    if (this.isPrepared(requested, partitionIds)) return;
+    await this.lock.run(name, async () => {
+      if (this.isPrepared(requested, partitionIds)) return;
+      const isComplete = this.hasPartitions(name, partitionIds);
       if (!isComplete) {
-        const current = await this.forgetDeleted(queue.name);
+        const current = await this.forgetDeleted(name);
         if (!partitionIds.every((id) => current.includes(id))) {
-          const message = `Cannot use queue ${queue.name}: it was deleted`;
-          throw new TrilogError("topic_replaced", message);
+          throw new TrilogError("topic_replaced", `Cannot use queue ${name}: it was deleted`);
         }
       }
       // A queue that has adopted such a group under an earlier release must stay usable.
-      const topics = this.context.partition.machine.sharePartitionsOf(sqsGroupOf(queue.name));
-      if (!topics.some(({ topic }) => topic === queue.name)) this.refuseForeignGroup(queue.name);
-      await this.configure(queue, isComplete);
-      this.lastChecks.set(queue.name, {
-        queue,
-        requested,
-        group: this.settingsOf(queue),
-        topicRetentionMs: this.topicRetentionOf(queue),
-        atMs: this.context.clock.monotonicMs(),
-      });
+      const topics = this.context.partition.machine.sharePartitionsOf(sqsGroupOf(name));
+      if (!topics.some(({ topic }) => topic === name)) this.refuseForeignGroup(name);
+      const version = this.topics.current?.version;
+      const redrive = this.redriveOf(requested, partitionIds[0]);
+      await this.configure({ ...requested, redrive }, isComplete);
+      this.lastChecks.set(name, { redrive, version, group: this.settingsOf(requested) });
     });
   }
 
-  /** Returns the settings that a queue has now, which may be newer than those of a request. */
+  /**
+   * Returns the settings that a queue has now. Its retention period may have been raised since the
+   * managers last confirmed it, so only the messages expire that had reached its end by then.
+   */
   currentSettings(requested: QueueSettings): QueueSettings {
-    return this.knownSettings(requested) ?? requested;
+    const { name } = requested;
+    const entry = this.topics.current?.byName.get(name);
+    const knownMs = entry !== undefined && this.hasPartitions(name, [entry.id])
+      ? entry.retentionMs
+      : 0;
+    const retentionMs = knownMs + this.topics.overdueMs;
+    return { ...requested, retentionMs: knownMs > 0 && retentionMs < Infinity ? retentionMs : 0 };
   }
 
   /**
@@ -129,40 +132,28 @@ export class QueueGroups {
     if (isConsumerGroup || topics.some((topic) => topic !== name)) throw foreignGroupError(name);
   }
 
-  private async settingsToApply(
-    requested: QueueSettings,
-    isCached: boolean,
-  ): Promise<QueueSettings> {
-    const known = this.knownSettings(requested);
+  /** Returns a topic, unless the directory may be older than that of an earlier leader. */
+  private confirmedEntry(name: string): TopicEntry | undefined {
+    const { confirmedAtMs, current } = this.topics;
+    return confirmedAtMs >= this.startMs ? current?.byName.get(name) : undefined;
+  }
+
+  /** Without a confirmed entry, a group keeps its policy. A new group has none to lose. */
+  private redriveOf(requested: QueueSettings, id: string): QueueSettings["redrive"] {
+    const entry = this.confirmedEntry(requested.name);
+    if (entry?.id === id) return redriveIn(this.topics.current!.byName, entry);
     const group = this.settingsOf(requested);
-    if (known && areSame(known, requested)) return requested;
-    // Even the latest settings may be replaced on their way, but a new group has nothing to undo.
-    if (!isCached && group === undefined) return requested;
-    return await confirmedSettings(this.context.queue, requested, group) ??
-      (isCached ? cautiousSettings(requested, group, this.knownSettings(requested)) : requested);
-  }
-
-  /**
-   * Returns the settings of the last check. Other protocols change a topic's retention time without
-   * a request to this coordinator, so a longer time that the metadata has shown since then applies.
-   */
-  private knownSettings(queue: QueueSettings): QueueSettings | undefined {
-    const last = this.lastChecks.get(queue.name);
-    const retentionMs = this.topicRetentionOf(queue);
-    if (!last || retentionMs === undefined || retentionMs === last.topicRetentionMs) {
-      return last?.queue;
-    }
-    return withLongerRetention(last.queue, retentionMs);
-  }
-
-  private topicRetentionOf({ name }: QueueSettings): number | undefined {
-    return this.context.queue.cachedTopic(name)?.settings.retentionMs;
+    if (group === undefined) return requested.redrive;
+    const { deadLetters, retries } = group;
+    return deadLetters ? { queue: deadLetters, maxReceiveCount: retries + 1 } : null;
   }
 
   private isPrepared(queue: QueueSettings, partitionIds: readonly string[]): boolean {
     const last = this.lastChecks.get(queue.name);
-    return last !== undefined && this.context.clock.monotonicMs() - last.atMs < CHECK_INTERVAL_MS &&
-      (areSame(last.queue, queue) || areSame(last.requested, queue)) &&
+    if (last === undefined || last.version !== this.topics.current?.version) return false;
+    const redrive = this.redriveOf(queue, partitionIds[0]);
+    return redrive?.queue === last.redrive?.queue &&
+      redrive?.maxReceiveCount === last.redrive?.maxReceiveCount &&
       last.group === this.settingsOf(queue) && this.hasPartitions(queue.name, partitionIds);
   }
 
@@ -236,9 +227,4 @@ export class QueueGroups {
     }
     coordinator.wake();
   }
-}
-
-function areSame(one: QueueSettings, other: QueueSettings): boolean {
-  return one.isFifo === other.isFifo && one.retentionMs === other.retentionMs &&
-    isSameRedrive(one.redrive, other.redrive);
 }

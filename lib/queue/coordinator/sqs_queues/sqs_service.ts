@@ -7,6 +7,7 @@ import type { Logger } from "../../../base/logger.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import type { Client } from "../../client/client.ts";
+import type { TopicDirectory } from "../../client/connection/topic_directory.ts";
 import { validDelayMs } from "../../protocol/delays.ts";
 import type { Method, RequestOf } from "../../protocol/method.ts";
 import {
@@ -39,6 +40,7 @@ export interface SqsServiceOptions {
   readonly logger: Logger;
   readonly marks?: Marks | undefined;
   readonly queue: Client;
+  readonly topics: TopicDirectory;
   /** Returns the cluster's feature level, or null if it is not known yet. */
   readonly clusterLevel: () => number | null;
   readonly coordinatorOf: (partition: CoordinatorPartition) => Promise<WorkGroupCoordinator>;
@@ -152,12 +154,12 @@ export class SqsService {
   private queuesOf(partition: CoordinatorPartition, coordinator: WorkGroupCoordinator): Queues {
     let queues = this.queues.get(coordinator);
     if (queues !== undefined) return queues;
-    const { clock, logger, marks, queue } = this.options;
+    const { clock, logger, marks, queue, topics } = this.options;
     const context = { clock, marks, queue, partition, coordinator };
     const attempts = new ReceiveAttempts(context);
     queues = {
       ...context,
-      groups: new QueueGroups(context),
+      groups: new QueueGroups(context, topics),
       attempts,
       mover: new MessageMover(context, attempts, logger),
       receiving: new Map(),

@@ -1,16 +1,10 @@
 /** This module presents the topics of a cluster, at one version of its metadata, as queues. */
 
 import { isValidName } from "../../../base/limits.ts";
-import {
-  type ClusterMetadata,
-  compactionOf,
-  COORDINATOR_TOPIC,
-  type QueueSettings,
-  sqsGroupOf,
-  type TopicMetadata,
-  type TopicOption,
-} from "../../protocol/mod.ts";
-import { redriveOf } from "../../protocol/sqs_redrive.ts";
+import type { Topics } from "../../client/connection/topic_directory.ts";
+import { compactionOf, type QueueSettings, sqsGroupOf } from "../../protocol/mod.ts";
+import { redriveIn } from "../../protocol/sqs_redrive.ts";
+import type { TopicEntry } from "../../protocol/topic_directory.ts";
 import { withDefaults } from "./queue_attributes.ts";
 import { isFifoName } from "./queue_names.ts";
 import { type StoredValues, storedValuesOf } from "./stored_values.ts";
@@ -29,32 +23,19 @@ export interface Queue extends QueueSettings {
 }
 
 export class Catalog {
-  private readonly topics: ReadonlyMap<string, TopicMetadata>;
   private readonly queues = new Map<string, Queue>();
 
-  constructor(
-    private readonly metadata: ClusterMetadata,
-    private readonly options: ReadonlyMap<string, readonly TopicOption[]>,
-  ) {
-    const usable = metadata.topics.filter(({ name }) =>
-      name !== COORDINATOR_TOPIC && isValidName(sqsGroupOf(name))
-    );
-    this.topics = new Map(usable.map((topic) => [topic.name, topic]));
-  }
-
-  get version(): number {
-    return this.metadata.version;
-  }
+  constructor(readonly topics: Topics) {}
 
   find(name: string): Queue | undefined {
-    const topic = this.topics.get(name);
-    if (topic !== undefined && !this.queues.has(name)) this.queues.set(name, this.queueOf(topic));
-    return this.queues.get(name);
+    const entry = this.topics.byName.get(name);
+    if (entry === undefined || !isValidName(sqsGroupOf(name))) return undefined;
+    return this.queues.getOrInsertComputed(name, () => this.queueOf(entry));
   }
 
   /** Returns all queues, sorted by name. */
   all(): Queue[] {
-    return [...this.topics.keys()].sort().map((name) => this.find(name)!);
+    return [...this.topics.byName.keys()].sort().flatMap((name) => this.find(name) ?? []);
   }
 
   /** Returns the queues whose redrive policy names a queue. */
@@ -62,24 +43,21 @@ export class Catalog {
     return this.all().filter(({ redrive }) => redrive?.queue === deadLetterQueue);
   }
 
-  private queueOf({ name, partitions, settings: { retentionMs } }: TopicMetadata): Queue {
-    const options = this.options.get(name) ?? [];
+  private queueOf(entry: TopicEntry): Queue {
+    const { name, id, partitionCount, retentionMs, options } = entry;
     const stored = storedValuesOf(options);
     const isFifo = isFifoName(name);
-    const redrive = redriveOf(stored.RedrivePolicy);
-    // The redrive policy is ignored if its dead-letter queue is missing or is this queue itself.
-    const canRedrive = redrive !== null && redrive.queue !== name && this.topics.has(redrive.queue);
     const MessageRetentionPeriod = String(Math.ceil(retentionMs / 1_000));
     return {
       name,
       isFifo,
       retentionMs,
-      redrive: canRedrive ? redrive : null,
-      clusterId: this.metadata.clusterId,
-      id: partitions[0].raftGroupId,
+      redrive: redriveIn(this.topics.byName, entry),
+      clusterId: this.topics.clusterId,
+      id,
       isDeclared: stored.CreatedTimestamp !== undefined,
       isCompacted: compactionOf(options) !== null,
-      partitionCount: partitions.length,
+      partitionCount,
       stored,
       attributes: withDefaults({ ...stored, MessageRetentionPeriod }, isFifo),
     };

@@ -11,7 +11,7 @@ import type { Catalog, Queue } from "./catalog.ts";
 import { uuidOf } from "./identifiers.ts";
 import { bytesOfToken, checkRange, jsonObjectOf, parameterError } from "./parameters.ts";
 import { authorizedName, messagesOf } from "./queue_access.ts";
-import { queueCacheOf } from "./queue_cache.ts";
+import { queuesOf } from "./server_queues.ts";
 import { arnOf } from "./queue_names.ts";
 
 const MAX_PER_SECOND = 500;
@@ -81,7 +81,7 @@ async function awaitLettersTo(context: ActionContext, catalog: Catalog, { name }
 
 async function sourceOf(context: ActionContext, permission: Permission | "see", arn: string) {
   const name = authorizedName(context, permission, requiredName("SourceArn", arn));
-  const catalog = await queueCacheOf(context).latest();
+  const catalog = await queuesOf(context).latest();
   return { queue: resourceOf(catalog, "SourceArn", name), catalog };
 }
 

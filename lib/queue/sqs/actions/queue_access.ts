@@ -7,7 +7,7 @@ import { configureTopicMethod } from "../../protocol/mod.ts";
 import type { ActionContext } from "../action.ts";
 import { noSuchQueueError } from "../errors.ts";
 import type { Catalog, Queue } from "./catalog.ts";
-import { existingQueue, queueCacheOf, REQUEST_MS } from "./queue_cache.ts";
+import { existingQueue, queuesOf, REQUEST_MS } from "./server_queues.ts";
 import { nameInUrl } from "./queue_names.ts";
 import { optionChangesOf, type StoredChanges } from "./stored_values.ts";
 
@@ -34,17 +34,17 @@ export function authorizedName(
   return name;
 }
 
-/** Returns the cached queue of a URL. */
+/** Returns the queue of a URL as this server knows it. */
 export function recentQueue(
   context: ActionContext,
   permission: Permission,
   url: string,
 ): Promise<Queue> {
-  return queueCacheOf(context).recent(authorizedName(context, permission, nameInUrl(url)));
+  return queuesOf(context).recent(authorizedName(context, permission, nameInUrl(url)));
 }
 
 /**
- * Returns the queue of a URL after refreshing the cache, so that the result includes the changes
+ * Returns the queue of a URL after asking the managers, so that the result includes the changes
  * that were made through other servers.
  */
 export function currentQueue(
@@ -52,7 +52,7 @@ export function currentQueue(
   permission: Permission | "see",
   url: string,
 ): Promise<Queue> {
-  return queueCacheOf(context).current(authorizedName(context, permission, nameInUrl(url)));
+  return queuesOf(context).current(authorizedName(context, permission, nameInUrl(url)));
 }
 
 export function messagesOf({ client }: ActionContext, queue: Queue): SqsQueue {
@@ -71,7 +71,7 @@ export function changeQueue(
   changesOf: (queue: Queue, catalog: Catalog) => StoredChanges,
 ): Promise<Queue> {
   const name = authorizedName(context, "admin", nameInUrl(url));
-  return queueCacheOf(context).change(
+  return queuesOf(context).change(
     name,
     (catalog) => store(context, name, changesOf(existingQueue(catalog, name), catalog)),
   );
@@ -90,5 +90,5 @@ export async function store(
     retentionMs: retention ? Number(retention) * 1_000 : null,
     options: optionChangesOf(changes),
   }, REQUEST_MS);
-  return existingQueue(await queueCacheOf(context).latest(), name);
+  return existingQueue(await queuesOf(context).latest(), name);
 }

@@ -28,7 +28,7 @@ import {
   DEFAULT_RETENTION_SECONDS,
   normalAttributes,
 } from "./queue_attributes.ts";
-import { existingQueue, queueCacheOf, REQUEST_MS } from "./queue_cache.ts";
+import { existingQueue, queuesOf, REQUEST_MS } from "./server_queues.ts";
 import { checkNewName, nameInUrl, urlOf } from "./queue_names.ts";
 import { optionChangesOf, type StoredChanges } from "./stored_values.ts";
 import { storedTags } from "./tags.ts";
@@ -42,7 +42,7 @@ export const createQueue: Action<"CreateQueue"> = async (input, context) => {
   context.authorize("admin", name);
   const attributes = normalAttributes(Attributes, isFifo);
   const Tags = storedTags(name, tags);
-  const cache = queueCacheOf(context);
+  const serverQueues = queuesOf(context);
   let isNewTopic = false;
   const declare = async (catalog: Catalog) => {
     const existing = catalog.find(name);
@@ -57,14 +57,17 @@ export const createQueue: Action<"CreateQueue"> = async (input, context) => {
     if (existing !== undefined) return await store(context, name, values);
     await createTopic(context, name, values);
     isNewTopic = true;
-    return existingQueue(await cache.latest(), name);
+    return existingQueue(await serverQueues.latest(), name);
   };
-  const queue = await cache.change(name, (catalog) =>
-    declare(catalog).catch(async (thrown) => {
-      // Clients that start together may create the same queue through several servers at once.
-      if (toTrilogError(thrown).code !== "topic_exists") throw thrown;
-      return await declare(await cache.latest());
-    }));
+  const queue = await serverQueues.change(
+    name,
+    (catalog) =>
+      declare(catalog).catch(async (thrown) => {
+        // Clients that start together may create the same queue through several servers at once.
+        if (toTrilogError(thrown).code !== "topic_exists") throw thrown;
+        return await declare(await serverQueues.latest());
+      }),
+  );
   await messagesOf(context, queue).configure().catch(async (thrown) => {
     // A foreign group may have taken the name while the topic was being created.
     if (isNewTopic && isForeignGroupError(thrown)) {
@@ -106,8 +109,8 @@ async function createTopic(
 export const deleteQueue: Action<"DeleteQueue"> = async ({ QueueUrl }, context) => {
   const { client, managers } = context;
   const name = authorizedName(context, "admin", nameInUrl(QueueUrl));
-  const cache = queueCacheOf(context);
-  await cache.change(name, async (catalog) => {
+  const serverQueues = queuesOf(context);
+  await serverQueues.change(name, async (catalog) => {
     const queue = existingQueue(catalog, name);
     const messages = messagesOf(context, queue);
     // The managers wait for dead letters too, but they skip a coordinator that does not respond.
@@ -118,7 +121,7 @@ export const deleteQueue: Action<"DeleteQueue"> = async ({ QueueUrl }, context) 
     await managers.request(deleteTopicMethod, request, REQUEST_MS);
     // The queue is deleted even if these calls fail. Any state that remains is removed when a queue
     // with the same name is created.
-    await Promise.allSettled([messages.remove(), cache.latest(), client.latestMetadata()]);
+    await Promise.allSettled([messages.remove(), serverQueues.latest(), client.latestMetadata()]);
   });
 };
 
@@ -136,12 +139,12 @@ export const purgeQueue: Action<"PurgeQueue"> = async ({ QueueUrl }, context) =>
 };
 
 export const getQueueUrl: Action<"GetQueueUrl"> = async ({ QueueName }, context) => {
-  const { name } = await queueCacheOf(context).current(authorizedName(context, "see", QueueName));
+  const { name } = await queuesOf(context).current(authorizedName(context, "see", QueueName));
   return { QueueUrl: urlOf(context, name) };
 };
 
 export const listQueues: Action<"ListQueues"> = async (input, context) => {
-  const queues = (await queueCacheOf(context).latest()).all()
+  const queues = (await queuesOf(context).latest()).all()
     .filter(({ name, isDeclared }) => isDeclared && name.startsWith(input.QueueNamePrefix ?? ""));
   const { urls, NextToken } = pageOf(context, queues, input);
   return { QueueUrls: urls.length === 0 ? undefined : urls, NextToken };
@@ -152,7 +155,7 @@ export const listDeadLetterSourceQueues: Action<"ListDeadLetterSourceQueues"> = 
   context,
 ) => {
   const name = authorizedName(context, "see", nameInUrl(input.QueueUrl));
-  const catalog = await queueCacheOf(context).latest();
+  const catalog = await queuesOf(context).latest();
   existingQueue(catalog, name);
   const { urls, NextToken } = pageOf(context, catalog.sourcesOf(name), input);
   return { queueUrls: urls, NextToken };

@@ -17,7 +17,7 @@ import { longPoll } from "./long_polls.ts";
 import { checkRange, checkToken, valueError } from "./parameters.ts";
 import { messagesOf, recentQueue } from "./queue_access.ts";
 import { MAX_VISIBILITY_SECONDS, MAX_WAIT_SECONDS } from "./queue_attributes.ts";
-import { queueCacheOf } from "./queue_cache.ts";
+import { queuesOf } from "./server_queues.ts";
 import { presenterOf } from "./received_message.ts";
 
 interface Entry {
@@ -38,9 +38,9 @@ export const receiveMessage: Action<"ReceiveMessage"> = async (input, context) =
   const visibilityMs = Number(VisibilityTimeout ?? queue.attributes.VisibilityTimeout) * 1_000;
   const waitMs = Number(WaitTimeSeconds ?? queue.attributes.ReceiveMessageWaitTimeSeconds) * 1_000;
   const options = { maxMessages: MaxNumberOfMessages, visibilityMs, attemptId };
-  // The coordinator adopts the attributes in a request, and they may change while a poll is held.
+  // A coordinator of an earlier release adopts the attributes in a request, and they may change while a poll is held.
   const forward = async (waitMs: number, signal: AbortSignal) =>
-    messagesOf(context, await queueCacheOf(context).recent(queue.name))
+    messagesOf(context, await queuesOf(context).recent(queue.name))
       .receive({ ...options, waitMs, signal });
   // A message that reached the poll of a revoked user would use up one of its receives.
   const poll = context.watch("consume", queue.name);

@@ -16,7 +16,7 @@ import {
   outgoingMessageOf,
 } from "./outgoing_message.ts";
 import { recentQueue } from "./queue_access.ts";
-import { queueCacheOf, REQUEST_MS } from "./queue_cache.ts";
+import { queuesOf, REQUEST_MS } from "./server_queues.ts";
 
 const DEDUPLICATION_MS = 5 * 60_000;
 
@@ -93,7 +93,7 @@ function append(
   queue: Queue,
   messages: readonly OutgoingMessage[],
 ): Promise<(Delivered | Error)[]> {
-  const producer = queueCacheOf(context).producerOf(queue);
+  const producer = queuesOf(context).producerOf(queue);
   if (!producer.canSend) {
     const reason = "too many earlier messages are waiting to be stored. Try again later";
     throw new SqsError("ServiceUnavailable", `Cannot send to queue ${queue.name}: ${reason}`);

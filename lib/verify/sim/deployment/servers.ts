@@ -58,8 +58,10 @@ export class BrokerMachine extends Machine {
       managers,
     });
     this.broker = broker;
-    const { process, access } = broker;
-    const api = this.world.options.hasOtherClients ? openApi({ process, access, managers }) : null;
+    const { process, access, topics } = broker;
+    const api = this.world.options.hasOtherClients
+      ? openApi({ process, access, topics, managers })
+      : null;
     return {
       server: process,
       async stop() {

@@ -80,10 +80,6 @@ export const EXCUSES = {
     page: "jobs/retries.md",
     sentence: "A delivery can end without a report from its worker.",
   },
-  unknown_compaction: {
-    page: "jobs/sending.md",
-    sentence: "While no manager responds, a server may not know that a topic is compacted",
-  },
   lost_lock: {
     page: "store/locks.md",
     sentence: "a holder whose lock the store has lost may overlap with a new one",

@@ -554,6 +554,7 @@ const internalRows: readonly Row[] = [
     "manager.signing_key",
     "manager.sync_kafka_group",
     "manager.taken_groups",
+    "manager.topic_directory",
     "manager.unknown_consumers",
     "node.hello",
     "node.join",

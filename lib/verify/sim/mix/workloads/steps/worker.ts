@@ -17,8 +17,6 @@ const KEYLESS = { plain: 0.5, compacted: 0.25 };
 /** The errors after which no retry can succeed, so that the handler gives up. */
 const HOPELESS = /a message has no key|may be deleted before/;
 const ACCESS_CODES = ["not_authorized", "unauthorized"];
-/** The time for which a server may go on without the managers after they have come back. */
-const MANAGERS_RETURN_MS = 10_000;
 
 /** One run of a handler. */
 interface Run {
@@ -175,12 +173,11 @@ export class WorkflowWorker {
       return value;
     });
     ledger.recordStep(run.life, name, stored, called);
-    const { isUnfit = false, atMs = 0 } = called ?? {};
+    const { isUnfit = false } = called ?? {};
     if (!isUnfit) return;
-    world.judge.requireExcuse(
-      mayLackManagers(world, atMs - MANAGERS_RETURN_MS) ? "unknown_compaction" : null,
+    world.judge.fail(
       "A job cannot send a message without a key to a compacted topic",
-      () => `step ${name} of job ${run.life.name} has sent one to ${part.topic}`,
+      `step ${name} of job ${run.life.name} has sent one to ${part.topic}`,
     );
   }
 
@@ -269,14 +266,4 @@ function asReported(thrown: unknown): Error {
   const error = asError(thrown);
   const reported = HOPELESS.test(error.message) ? new PermanentError(error.message) : error;
   return Object.assign(reported, { stack: undefined });
-}
-
-/** Returns whether a server may have been unable to get a response from any manager. */
-function mayLackManagers({ history, deployment, nowMs }: MixWorld, fromMs: number): boolean {
-  const isServer = (name: string) => deployment.machines.some((machine) => machine.name === name);
-  const faults = history.periodsBetween(null, fromMs, nowMs)
-    .filter(({ kind }) => !kind.endsWith("_program") && kind !== "transfer")
-    .filter(({ kind, subject }) => (kind !== "hold" && kind !== "reset") || isServer(subject));
-  return faults.some(({ kind }) => kind !== "crash" && kind !== "restart") ||
-    deployment.currentManagers.every(({ name }) => faults.some(({ subject }) => subject === name));
 }

@@ -1,0 +1,141 @@
+/**
+ * This module holds a server's copy of the ids, settings and options of all topics. One long poll
+ * follows the managers, and an older version never replaces a newer one. The SQS API and the
+ * coordinators read this copy, so they keep working without the managers.
+ */
+
+import { type Clock, sleep } from "../../../base/clock.ts";
+import { isUnsupportedVersion } from "../../../base/levels.ts";
+import { resolvesWithin } from "../../../base/retry.ts";
+import type { Consistency } from "../../protocol/mod.ts";
+import { topicDirectoryMethod, type TopicEntry } from "../../protocol/topic_directory.ts";
+import type { Managers } from "./managers.ts";
+import { pollTopics } from "./polled_topics.ts";
+
+/** The topics at one version of the metadata. */
+export interface Topics {
+  readonly clusterId: string;
+  readonly version: number;
+  readonly byName: ReadonlyMap<string, TopicEntry>;
+}
+
+const LONG_POLL_MS = 5_000;
+const READ_MS = 4_000;
+/** How long a request waits for the managers before it continues with the copy. */
+const MAX_WAIT_MS = 500;
+/** The interval after a failure, and between polls of managers that have no long poll. */
+const RETRY_DELAY_MS = 1_000;
+/** Every change sends all topics, so a series of changes is fetched at an interval by their number. */
+const PAUSE_MS = { least: 50, perTopic: 0.2 };
+
+export class TopicDirectory {
+  /** The copy, or null until a manager has responded. */
+  current: Topics | null = null;
+  /** The copy includes every change that was acknowledged before this monotonic time. */
+  confirmedAtMs = -Infinity;
+  /** The same time as an estimate, which assumes that a long poll's response was not delayed. */
+  private heardAtMs = -Infinity;
+  private isReachable = true;
+  private state: "idle" | "running" | "stopped" = "idle";
+  private running: Promise<Topics> | null = null;
+  private next: Promise<Topics> | null = null;
+
+  constructor(
+    private readonly clock: Clock,
+    private readonly managers: Pick<Managers, "request">,
+  ) {}
+
+  /** How long the copy has been without the confirmation that a connected server would have had. */
+  get overdueMs(): number {
+    const ageMs = this.clock.monotonicMs() - this.heardAtMs;
+    return Math.max(0, Math.ceil(ageMs - LONG_POLL_MS - RETRY_DELAY_MS));
+  }
+
+  /** Begins to follow the managers. Every lookup does that too. */
+  start(): void {
+    if (this.state !== "idle") return;
+    this.state = "running";
+    void this.follow();
+  }
+
+  stop(): void {
+    this.state = "stopped";
+  }
+
+  /** Returns the topics with every change that was acknowledged before the call. */
+  latest(): Promise<Topics> {
+    this.start();
+    const read = () =>
+      this.running ??= this.read("linearizable", 0).then(() => this.current!)
+        .finally(() => this.running = null);
+    if (this.running === null) return read();
+    // The managers may have answered the running read before this call, so another must follow.
+    return this.next ??= this.running.catch(() => {}).then(() => {
+      this.next = null;
+      return read();
+    });
+  }
+
+  /** Like {@link latest}, but it waits only briefly, and not at all during an outage. */
+  async tryLatest(): Promise<boolean> {
+    let isLatest = false;
+    const latest = this.latest().then(() => isLatest = true, () => {});
+    if (this.isReachable) await resolvesWithin(this.clock, MAX_WAIT_MS, latest);
+    return isLatest;
+  }
+
+  /**
+   * Returns topics that have `name` (with the id `id`, if one is given), or else the latest topics.
+   * Only those prove that a topic does not exist, so it rejects if the managers do not respond.
+   */
+  async including(name: string, id?: string): Promise<Topics> {
+    const isIncluded = () => {
+      const entry = this.current?.byName.get(name);
+      return entry !== undefined && (id ?? entry.id) === entry.id;
+    };
+    if (isIncluded() || await this.tryLatest()) return this.current!;
+    // A manager without a quorum may still know the topic.
+    if (!isIncluded()) await this.read("stale", 0).catch(() => {});
+    return isIncluded() ? this.current! : await this.latest();
+  }
+
+  private async follow(): Promise<void> {
+    while (this.state === "running") {
+      const before = this.current;
+      const startMs = this.clock.monotonicMs();
+      // A long poll would confirm the copy only at its end.
+      const maxWaitMs = this.isReachable && this.overdueMs === 0 ? LONG_POLL_MS : 0;
+      await this.read("linearizable", maxWaitMs).catch(() => {});
+      const pauseMs = this.current === before
+        ? startMs + RETRY_DELAY_MS - this.clock.monotonicMs()
+        : PAUSE_MS.least + PAUSE_MS.perTopic * this.current!.byName.size;
+      if (this.state === "running") await sleep(this.clock, Math.max(0, pauseMs));
+    }
+  }
+
+  private async read(consistency: Consistency, maxWaitMs: number): Promise<void> {
+    const { clock, managers } = this;
+    const startMs = clock.monotonicMs();
+    const knownVersion = this.current?.version ?? 0;
+    const request = { consistency, knownVersion, maxWaitMs };
+    const timeoutMs = maxWaitMs + READ_MS;
+    const update = await managers
+      .request(topicDirectoryMethod, request, timeoutMs, maxWaitMs > 0 ? timeoutMs : undefined)
+      .catch((thrown) => {
+        if (!isUnsupportedVersion(thrown)) throw thrown;
+        return pollTopics(managers, consistency, knownVersion, READ_MS);
+      })
+      .catch((thrown) => {
+        this.isReachable = false;
+        throw thrown;
+      });
+    if (update?.topics && update.version > (this.current?.version ?? -1)) {
+      const byName = new Map(update.topics.map((entry) => [entry.name, entry]));
+      this.current = { clusterId: update.clusterId, version: update.version, byName };
+    }
+    if (consistency === "stale") return;
+    this.isReachable = true;
+    this.confirmedAtMs = Math.max(this.confirmedAtMs, startMs);
+    this.heardAtMs = Math.max(this.heardAtMs, Math.min(clock.monotonicMs(), startMs + maxWaitMs));
+  }
+}

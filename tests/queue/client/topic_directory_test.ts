@@ -1,0 +1,53 @@
+/** These tests check a server's copy of the topics, with current and with earlier managers. */
+
+import { assertEquals } from "@std/assert";
+import { sleep } from "../../../lib/base/clock.ts";
+import { serverTooOldError } from "../../../lib/base/levels.ts";
+import { TopicDirectory } from "../../../lib/queue/client/connection/topic_directory.ts";
+import { topicDirectoryMethod } from "../../../lib/queue/protocol/topic_directory.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
+
+for (const [release, withinMs] of [["current", 200], ["earlier", 1_200]] as const) {
+  Deno.test(`the directory follows ${release} managers without a lookup`, async () => {
+    const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 });
+    const { clock, client } = cluster.program;
+    const { managers } = cluster.deployment.brokers[0].broker!.queue;
+    const directory = new TopicDirectory(clock, {
+      request: (method, ...rest) =>
+        release === "earlier" && method === topicDirectoryMethod
+          ? Promise.reject(serverTooOldError("wait for changes of topics", 5, 4))
+          : managers.request(method, ...rest),
+    });
+    const seenAfter = async (change: Promise<unknown>) => {
+      await change;
+      await sleep(clock, withinMs);
+      return directory.current!.byName.get("t");
+    };
+    await cluster.settle((async () => {
+      assertEquals((await directory.including("t")).byName.size, 0);
+      const first = await seenAfter(client.createTopic("t", { untilDone: true }));
+      assertEquals(first!.options, [{ name: "trilog.until.done", value: "true" }]);
+      const altered = await seenAfter(client.alterTopic("t", { retentionMs: 60_000 }));
+      assertEquals([altered!.id, altered!.retentionMs], [first!.id, 60_000]);
+      assertEquals(await seenAfter(client.deleteTopic("t")), undefined);
+      await sleep(clock, 12_000);
+      assertEquals(directory.overdueMs, 0);
+    })());
+    directory.stop();
+  });
+}
+
+Deno.test("a delayed response does not replace a newer version", async () => {
+  const clock = new VirtualClock();
+  const responses = [[300, 7], [0, 8]];
+  const request = async () => {
+    const [delayMs, version] = responses.shift() ?? [60_000, 0];
+    await sleep(clock, delayMs);
+    return { clusterId: "c", version, topics: [] };
+  };
+  const directory = new TopicDirectory(clock, { request });
+  await clock.settle(directory.latest(), 100);
+  await clock.runTo(500);
+  assertEquals(directory.current!.version, 8);
+});
