@@ -221,6 +221,10 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     );
     this.world.lastingFault = null;
     fault.end();
+    // A start runs in one event, so all its slow syncs were counted before the disk was repaired.
+    const { members, nowMs } = this.world;
+    const blockedMs = Math.max(...members.map(({ process }) => process.nowMs)) - nowMs;
+    if (blockedMs > SETTLE_MS) await this.pass(blockedMs);
   }
 
   private async awaitFinding({ codes, servers }: LastingFault): Promise<void> {
