@@ -51,6 +51,13 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     breaks: "ChangeMessageVisibility is refused, although it has made its message visible.",
   },
   {
+    name: "altered-topic-reported-as-refused",
+    file: "lib/queue/client/topic_admin.ts",
+    find: "if (!isChanged) throw cause;",
+    put: "throw cause;",
+    breaks: "alterTopic reports the refusal of its final read, although the topic was changed.",
+  },
+  {
     name: "delayed-signal-reported-as-missing-job",
     file: "lib/queue/client/steps/job_signals.ts",
     find: "isLost ? refusalAfterLostAttempt(refusal) : refusal",

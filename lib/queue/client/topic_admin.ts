@@ -1,6 +1,7 @@
 /** This module creates, alters, lists and deletes topics for applications. */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { errorReason } from "../../base/failures.ts";
 import { isUnsupportedVersion } from "../../base/levels.ts";
 import {
   alterTopicMethod,
@@ -137,7 +138,8 @@ export class TopicAdmin {
     requireKnownOptions(given, ALTERABLE);
     validate(name, given);
     const { partitions = null, retentionBytes = null, retentionMs = null } = given;
-    if (partitions !== null || retentionBytes !== null || retentionMs !== null) {
+    const hasSettings = partitions !== null || retentionBytes !== null || retentionMs !== null;
+    if (hasSettings) {
       const request = { ...this.about(name), partitions, retentionBytes, retentionMs };
       await this.change(alterTopicMethod, request);
     }
@@ -154,7 +156,14 @@ export class TopicAdmin {
       const unchanged = { retentionBytes: null, retentionMs: null };
       await this.change(configureTopicMethod, { ...this.about(name), ...unchanged, options });
     }
-    const [topic] = await this.list([name]);
+    const isChanged = hasSettings || options.length > 0;
+    const [topic] = await this.list([name]).catch((cause) => {
+      if (!isChanged) throw cause;
+      // The code of the failed read would tell the caller that nothing has changed.
+      const reason = `it was changed, but reading it failed: ${errorReason(toTrilogError(cause))}`;
+      const message = `Cannot return the settings of topic ${name}: ${reason}`;
+      throw new TrilogError("outcome_unknown", message, { cause });
+    });
     if (topic !== undefined) return topic;
     throw new TrilogError("no_such_topic", `Cannot alter topic ${name}: there is no such topic`);
   }
