@@ -71,7 +71,12 @@ export class SqsRun implements RunningWorkload {
     const { world, queues, settings: { queue, deadLetters } } = this;
     const hasForeign = world.messages.sentTo(queue)
       .some((message) => !this.records.sent.some((sent) => sent.message === message));
-    for (const name of hasForeign ? [] : [queue, deadLetters]) {
+    // After an outage, a server that distrusts its clock neither delivers nor discards an old message.
+    const mayBePostponed = world.history.periodsBetween(["outage"], 0, Infinity).length > 0 &&
+      this.records.sent.some(({ message }) =>
+        world.messages.mayHaveExpired(queue, message.call.startMs)
+      );
+    for (const name of hasForeign || mayBePostponed ? [] : [queue, deadLetters]) {
       while ((await queues.counts(this.session, name))?.some((count) => count !== 0) ?? true) {
         await world.sleep(2 * RETRY_DELAY_MS);
       }
