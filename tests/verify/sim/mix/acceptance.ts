@@ -130,13 +130,8 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "80f881b9",
     mutant: "sqs-outdated-settings-return",
     class: "stale",
-    features: [
-      "sqs.tiny_retention",
-      "many.sqs_attributes",
-      "managers_unreachable",
-      "one_workload",
-      "steady",
-    ],
+    // Coordinators ignore the retention period in a request, so the mutant restores only the policy.
+    features: ["sqs.redrive", "many.sqs_attributes", "hold_forwarded", "one_workload"],
   },
   {
     commit: "23e02515",
