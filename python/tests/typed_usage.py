@@ -3,7 +3,7 @@
 import contextlib
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import Any, Literal, TypeVar
 
 from typing_extensions import assert_type
 
@@ -57,6 +57,18 @@ union = trilog.Client().queue("union", input=int | str, output=str | None)
 literal = trilog.AsyncClient().queue("literal", input=Literal["daily", "weekly"])
 assert_type(union, trilog.Queue[int | str, str | None])
 assert_type(literal, trilog.AsyncQueue[Literal["daily", "weekly"], Any])
+assert_type(trilog.Client().queue("none", input=None, output=None), trilog.Queue[Any, Any])
+assert_type(
+    trilog.AsyncClient().queue("in", input=Order, output=None), trilog.AsyncQueue[Order, Any]
+)
+assert_type(
+    trilog.Client().queue("mixed", input=Order, output=int | None), trilog.Queue[Order, int | None]
+)
+T = TypeVar("T")
+
+
+def declare(name: str, kind: type[T] | None = None) -> trilog.Queue[T, Any]:
+    return trilog.Client().queue(name, input=kind)
 
 
 @union.handler(concurrency=4)  # type: ignore[arg-type]

@@ -1,7 +1,7 @@
 """The clients, which hold the connections to a cluster and declare queues."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, overload
 
 from typing_extensions import Self, TypeForm, Unpack
 
@@ -15,9 +15,6 @@ from ._queue import AsyncQueue, Queue
 from ._records import Input, Output
 from ._registrations import AsyncConsumer, AsyncProducer, Consumer, Producer, register
 from ._transport import Transport
-
-#: With `TypeForm[Input] | None`, mypy would not infer a union or a literal.
-_UNDECLARED: Any = None
 
 
 class _BaseClient:
@@ -44,17 +41,42 @@ class Client(_BaseClient):
         super().__init__()
         self._transport = Transport(connection_of(bootstrap, options))
 
+    @overload
     def queue(
         self,
         name: str,
         *,
-        input: TypeForm[Input] = _UNDECLARED,
-        output: TypeForm[Output] = _UNDECLARED,
+        input: type[Input] | None = None,
+        output: type[Output] | None = None,
         invalid_input_grace: Duration = 0,
         partitions: int = 1,
         strict_values: bool = False,
         **settings: Unpack[Settings],
-    ) -> Queue[Input, Output]:
+    ) -> Queue[Input, Output]: ...
+    # With `TypeForm[Input] | None`, mypy would not infer a union or a literal.
+    @overload
+    def queue(
+        self,
+        name: str,
+        *,
+        input: TypeForm[Input] = ...,
+        output: TypeForm[Output] = ...,
+        invalid_input_grace: Duration = 0,
+        partitions: int = 1,
+        strict_values: bool = False,
+        **settings: Unpack[Settings],
+    ) -> Queue[Input, Output]: ...
+    def queue(
+        self,
+        name: str,
+        *,
+        input: Any = None,
+        output: Any = None,
+        invalid_input_grace: Duration = 0,
+        partitions: int = 1,
+        strict_values: bool = False,
+        **settings: Unpack[Settings],
+    ) -> Queue[Any, Any]:
         """Declares a queue. `input` and `output` are the types to check and convert JSON to.
 
         A value that would arrive changed causes a warning, or is refused with `strict_values`.
@@ -105,17 +127,41 @@ class AsyncClient(_BaseClient):
         super().__init__()
         self._transport = AsyncTransport(connection_of(bootstrap, options))
 
+    @overload
     def queue(
         self,
         name: str,
         *,
-        input: TypeForm[Input] = _UNDECLARED,
-        output: TypeForm[Output] = _UNDECLARED,
+        input: type[Input] | None = None,
+        output: type[Output] | None = None,
         invalid_input_grace: Duration = 0,
         partitions: int = 1,
         strict_values: bool = False,
         **settings: Unpack[Settings],
-    ) -> AsyncQueue[Input, Output]:
+    ) -> AsyncQueue[Input, Output]: ...
+    @overload
+    def queue(
+        self,
+        name: str,
+        *,
+        input: TypeForm[Input] = ...,
+        output: TypeForm[Output] = ...,
+        invalid_input_grace: Duration = 0,
+        partitions: int = 1,
+        strict_values: bool = False,
+        **settings: Unpack[Settings],
+    ) -> AsyncQueue[Input, Output]: ...
+    def queue(
+        self,
+        name: str,
+        *,
+        input: Any = None,
+        output: Any = None,
+        invalid_input_grace: Duration = 0,
+        partitions: int = 1,
+        strict_values: bool = False,
+        **settings: Unpack[Settings],
+    ) -> AsyncQueue[Any, Any]:
         """See `Client.queue`."""
         connection, fields = self._transport.connection, fields_of(settings, Settings)
         definition = Definition(connection, name, input, output, partitions, fields)
