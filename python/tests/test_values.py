@@ -6,7 +6,7 @@ import pickle
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from decimal import Decimal
-from typing import Generic, Literal, TypeVar
+from typing import Annotated, Generic, Literal, TypeVar
 
 import pydantic
 import pytest
@@ -170,3 +170,18 @@ def test_a_client_refuses_invalid_options(bootstrap, options, reason):
 def test_an_error_can_pass_between_processes():
     copy = pickle.loads(pickle.dumps(trilog.TrilogError("forgotten", "Cannot")))
     assert (copy.code, str(copy)) == ("forgotten", "Cannot")
+
+
+def test_a_model_in_a_discriminated_union_accepts_what_it_accepts_alone():
+    class Cat(pydantic.BaseModel):
+        kind: Literal["cat"]
+        age: int
+
+    class Dog(pydantic.BaseModel):
+        kind: Literal["dog"]
+
+    pet = Annotated[Cat | Dog, pydantic.Field(discriminator="kind")]
+    value = {"kind": "cat", "age": "3"}
+    assert convert(list[pet], [value], "test") == [convert(Cat, value, "test")]
+    with fails_with("invalid_argument"):
+        convert(Annotated[int, pydantic.Field(gt=0)], "3", "test")

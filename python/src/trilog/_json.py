@@ -241,7 +241,13 @@ def _convert_by_pydantic(kind: Any, value: Any, path: str) -> Any:
         adapter = _adapter_of(kind) if _is_hashable(kind) else _adapter_of.__wrapped__(kind)
     except (TypeError, RuntimeError):
         raise ValueError(f"{path} is declared as {kind}, which JSON cannot represent") from None
-    return adapter.validate_json(json.dumps(with_validation_names(kind, value)), strict=True)
+    # The argument would override the configuration of a model, as in a discriminated union.
+    strict = None if _has_model(kind) else True
+    return adapter.validate_json(json.dumps(with_validation_names(kind, value)), strict=strict)
+
+
+def _has_model(kind: Any) -> bool:
+    return hasattr(kind, "model_validate_json") or any(map(_has_model, get_args(kind)))
 
 
 @functools.cache
