@@ -2,11 +2,12 @@
 
 import { assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import { Client } from "../../../lib/queue/client/mod.ts";
+import { Client, StoreClient } from "../../../lib/queue/client/mod.ts";
 import { conditionsOf } from "../../../lib/queue/client/store/kv_values.ts";
 import { encodeJob } from "../../../lib/queue/client/jobs/enqueue.ts";
 import { readJson, writeJson } from "../../../lib/queue/client/values/json_values.ts";
 import { forgetWarnings } from "../../../lib/queue/client/warnings.ts";
+import { Job } from "../../../lib/queue/client/workers/job.ts";
 import { runJob } from "../../../lib/queue/testing/mod.ts";
 import { comparable, generatedJson } from "../../support/json_values.ts";
 
@@ -104,4 +105,18 @@ Deno.test("an unknown field of an option is named once", async () => {
     signal = null;
   })();
   assertEquals(await warningsOf(() => conditionsOf({ fence: lock })), []);
+});
+
+Deno.test("an outcome, a reference to a job and a store's client warn about unknown fields", async () => {
+  const job = () => new Job({ headers: [] }, {}, () => Promise.resolve(), () => {});
+  const lines = await warningsOf(async (client) => {
+    await Promise.all([job().done({ result: 1 }), job().retry({ in: 1, error: "slow" })]);
+    client.queue("q").job({ id: "a", address: "q/0/0", attempts: 1 });
+    await Promise.all([job().done({ value: 1 }), job().retry({ after: "1s" })]);
+    await job().reject({ reason: "invalid" });
+    client.queue("q").job({ id: "a", state: "dead" });
+    StoreClient.unconnected({ nodes: ["127.0.0.1:1"], tls: true }).close();
+  });
+  const names = lines.map((line) => /The field "?(\w+)/.exec(line)[1]);
+  assertEquals(names, ["value", "after", "reason", "state", "tls"]);
 });

@@ -18,6 +18,7 @@ import {
 } from "../../protocol/mod.ts";
 import type { PartitionRequests } from "../connection/access.ts";
 import { callCoordinatorOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
+import { warnAboutUnknownFields } from "../warnings.ts";
 import { formatJobAddress, parseJobReference } from "./job_address.ts";
 import { validJobId } from "./job_message.ts";
 import type { JobReference } from "./job_types.ts";
@@ -85,6 +86,10 @@ function abortCallbacksOf(signal: AbortSignal): Set<() => void> {
 export function targetOf(reference: JobReference): JobTarget {
   if (typeof reference === "string") {
     return { address: { ...parseJobReference(reference), raftGroupId: null }, id: null };
+  }
+  // A job from a list also names itself, and has other fields by design.
+  if (!Object.hasOwn(reference ?? {}, "address")) {
+    warnAboutUnknownFields("the reference to a job", reference, { id: true });
   }
   return { address: null, id: validJobId(reference?.id) };
 }

@@ -19,6 +19,7 @@ import { withLibraryAdvice } from "../library_advice.ts";
 import type { Lock, LockHolder, LockOptions, WatchLockOptions } from "./lock_types.ts";
 import { Locks } from "./locks.ts";
 import { addressesOption } from "../options.ts";
+import { type FieldNames, warnAboutUnknownFields } from "../warnings.ts";
 
 /** Options for connecting to the nodes of `trilog kv`. Only `nodes` is required. */
 export interface StoreClientOptions {
@@ -53,6 +54,18 @@ export interface StoreClientOptions {
   readonly sockets?: Sockets;
 }
 
+const OPTIONS: FieldNames<StoreClientOptions> = {
+  nodes: true,
+  token: true,
+  tlsCa: true,
+  credential: true,
+  name: true,
+  clock: true,
+  random: true,
+  newRequestId: true,
+  sockets: true,
+};
+
 /** The longest long poll. A short one detects sooner that a node hangs. */
 const MAX_WAIT_MS = 1_400;
 /** The time that a node has to respond after the long poll has ended. */
@@ -82,6 +95,10 @@ export class StoreClient {
 
   private constructor(options: StoreClientOptions) {
     const nodes = addressesOption("nodes", options.nodes);
+    // Commands have a credential, and pass their own options on together with those of the library.
+    if (options.credential === undefined) {
+      warnAboutUnknownFields("the options of StoreClient", options, OPTIONS);
+    }
     const { name = "client", token = "", tlsCa } = options;
     this.clock = options.clock ?? systemClock;
     this.random = options.random ?? systemRandom;

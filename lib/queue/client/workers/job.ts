@@ -13,6 +13,7 @@ import type { ValueOptions } from "../values/value_options.ts";
 import { PermanentError, type ReportedError, reportedErrorOf } from "./job_errors.ts";
 import type { Message } from "../consumer/message.ts";
 import { requireKnownOptions } from "../options.ts";
+import { warnAboutUnknownFields } from "../warnings.ts";
 import { validDelayMs } from "../../protocol/delays.ts";
 
 /** Options that control when a job is delivered again. */
@@ -75,6 +76,8 @@ export interface FailureObserver {
   onDead(error: unknown, job: Job): void;
 }
 
+const DONE_OPTIONS = { result: true };
+const OUTCOME_OPTIONS = { in: true, delayMs: true, error: true };
 const ABANDONED_MESSAGE = "The worker left its loop without reporting an outcome for the job";
 
 /** A job in the form in which its group delivers it. */
@@ -232,6 +235,7 @@ export class Job {
    */
   done(options: DoneOptions = {}): Promise<void> {
     if (this.reported !== null) return this.reported;
+    warnAboutUnknownFields("the options of job.done", options, DONE_OPTIONS);
     let value = null;
     try {
       if (this.needsResult) {
@@ -291,6 +295,9 @@ export class Job {
    * topic.
    */
   reject(options: FailureOptions = {}): Promise<void> {
+    if (!isReason(options)) {
+      warnAboutUnknownFields("the options of job.reject", options, { error: true });
+    }
     return this.end("reject", { error: isReason(options) ? options : options.error });
   }
 
@@ -418,12 +425,13 @@ function isReason(given: unknown): boolean {
 /**
  * Returns the options of a retry or a release. A number under an unknown name is refused, because
  * it is probably a delay, and ignoring it would run the job again at once. Other unknown options
- * must stay harmless, because released versions accept them.
+ * cause only a warning, because released versions accept them.
  */
 function outcomeOptions(given: PauseOptions & FailureOptions): PauseOptions & FailureOptions {
   if (typeof given === "number") return { in: given };
   if (isReason(given)) return { error: given };
   const numbers = Object.entries(given ?? {}).filter(([, value]) => typeof value === "number");
   requireKnownOptions(Object.fromEntries(numbers), ["in", "delayMs", "error"]);
+  warnAboutUnknownFields("the options of job.retry or job.release", given, OUTCOME_OPTIONS);
   return given ?? {};
 }
