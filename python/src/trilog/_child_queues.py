@@ -33,7 +33,8 @@ def warn_about_child_queues(parent: Definition) -> None:
     for name in sorted({queue.name for queue in queues if not queue.settings.get("steps")}):
         log.warning(
             "The handler of queue %s creates children in queue %s, which is declared without "
-            "steps. Pass steps=True to client.queue for the children, or their parents will fail",
+            "steps. Pass steps=True to client.queue for the children. Their parents will fail "
+            "unless some program does",
             parent.name,
             name,
         )

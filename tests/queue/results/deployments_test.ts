@@ -68,6 +68,9 @@ Deno.test("a starting worker is told that the queue of its children is declared 
     const [guessed] = await warningsFor((job) => job.children("all", [other.child(1)]));
     assertMatch(guessed, /no other queue, such as photos, has steps/);
     assertEquals(await warningsFor((job) => job.children("all", [albums.child(1)])), []);
+    const [queue, nestedAlbums] = [albums, albums];
+    const own = (job) => job.children("all", [queue.child(1), nestedAlbums.child(1)]);
+    assertEquals(await warningsFor(own), []);
     assertEquals(await warningsFor(() => log.child()), []);
     const videos = client.queue("videos", { steps: true });
     assertEquals(await warningsFor((job) => job.children("all", [videos.child(1)])), []);

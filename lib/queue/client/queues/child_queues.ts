@@ -8,6 +8,8 @@
 const MAX_QUEUES = 1_000;
 const CHILD_CALL = /([\p{ID_Continue}$]+)\s*\??\.\s*child\s*\(/gu;
 const CHILDREN_CALL = /\.\s*children\s*\(/;
+/** A handler's own queue often has one of these names. */
+const GENERIC_VARIABLES = ["q", "queue", "self"];
 
 /** For each client, whether its queues have been declared with steps, by their names. */
 const declaredQueues = new WeakMap<object, Map<string, boolean>>();
@@ -26,16 +28,21 @@ export function childQueueWarnings(client: object, parent: string, handler: obje
   const variables = new Set(Array.from(source.matchAll(CHILD_CALL), ([, name]) => stemOf(name)));
   const named = queues.filter(([name]) => variables.has(stemOf(name)));
   const start = `The handler of queue ${parent} creates children`;
-  const remedy = "Pass steps: true to client.queue for the children, or their parents will fail";
+  const remedy = "Pass steps: true to client.queue for the children. Their parents will fail " +
+    "unless some program does";
   if (named.length > 0) {
     return named.filter(([, hasSteps]) => !hasSteps).map(([name]) =>
       `${start} in queue ${name}, which is declared without steps. ${remedy}`
     );
   }
+  const mayBeOwn = (name: string) =>
+    GENERIC_VARIABLES.includes(name) || name.includes(stemOf(parent));
+  if (variables.size > 0 && [...variables].every(mayBeOwn)) return [];
   // No variable has the name of its queue, so any of the other queues may be meant.
   const others = queues.filter(([name]) => name !== parent);
   if (others.length === 0 || others.some(([, hasSteps]) => hasSteps)) return [];
-  return [`${start}, but no other queue, such as ${others[0][0]}, has steps. ${remedy}`];
+  const lack = `no other queue, such as ${others[0][0]}, has steps`;
+  return [`${start}, but ${lack}, so they can only be jobs of ${parent} itself. ${remedy}`];
 }
 
 /** Gives `photoQueue`, `PHOTOS` and the queue name `photos` the same form. */
