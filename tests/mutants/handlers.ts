@@ -65,6 +65,19 @@ export const handlerMutants: readonly Mutant[] = [
   ...fault("slow-step-taken-for-a-loser", "A wait leaves a slow step behind, which runs twice.", {
     typescript: ["job_steps.ts", "SUSPECTED_LOSER_PATIENCE_MS : Infinity", "0 : LOSER_PATIENCE_MS"],
   }),
+  ...fault("step-outlasts-its-timeout", "A job keeps running for a step that a timer has beaten.", {
+    typescript: ["job_steps.ts", "race.isRacing || ", ""],
+    python: ["steps.py", "return SUSPECTED_LOSER_PATIENCE\n", "return math.inf\n"],
+  }),
+  {
+    name: "returned-step-taken-for-a-loser",
+    file: `${STEPS}/race_watch.ts`,
+    find: `? "wrapper" : "other"`,
+    put: `? "wrapper" : "wrapper"`,
+    breaks: "A slow step runs twice because another branch has thrown.",
+    killers: ["tests/queue/steps/ordinary_code_test.ts"],
+    filter: "a slow step beside a branch",
+  },
   ...fault("passed-deadline-kills-job", "A wait until a deadline fails when its job wakes.", {
     typescript: ["waits.ts", "Math.max(0, durationMs)", "durationMs"],
     python: ["waits.py", "0 if has_passed else ", ""],

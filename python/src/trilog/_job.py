@@ -126,9 +126,11 @@ class Job(BaseJob[Input]):
     def __init__(self, transport: Transport, attempt: Attempt, data: Input) -> None:
         super().__init__(attempt, data)
         self._run = transport.run
-        if self._own_steps is not None:
-            self._order = ThreadOrder(self._own_steps.names.count)
+        if (steps := self._own_steps) is not None:
+            self._order = ThreadOrder(steps.names.count, steps.warn_about_slow_step)
 
+    @overload
+    def step(self, name: str, run: Callable[[Step], object], *, output: type[Typed]) -> Typed: ...
     @overload
     def step(
         self, name: str, run: Callable[[Step], object], *, output: TypeForm[Typed]
@@ -221,9 +223,13 @@ class AsyncJob(BaseJob[Input]):
     def __init__(self, transport: AsyncTransport, attempt: Attempt, data: Input) -> None:
         super().__init__(attempt, data)
         self._run = transport.run
-        if self._own_steps is not None:
-            self._order = TaskOrder(self._own_steps.names.count)
+        if (steps := self._own_steps) is not None:
+            self._order = TaskOrder(steps.names.count, steps.warn_about_slow_step)
 
+    @overload
+    async def step(
+        self, name: str, run: Callable[[Step], Any], *, output: type[Typed]
+    ) -> Typed: ...
     @overload
     async def step(
         self, name: str, run: Callable[[Step], Any], *, output: TypeForm[Typed]
@@ -297,6 +303,8 @@ class AsyncJob(BaseJob[Input]):
         try:
             with steps.scopes.in_handler():
                 result = await handler(self)
+            # A task that the handler has just created may not have called its step yet.
+            await asyncio.sleep(0)
         except GeneratorExit:
             raise
         except BaseException as raised:

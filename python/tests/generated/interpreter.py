@@ -165,6 +165,10 @@ class Interpreter:
                 await self._form.wait(
                     list(map(self._form.spawn, [step, partial(self._pause, 200)]))
                 )
+                try:
+                    raise TimeoutError
+                except TimeoutError:
+                    self.reach("failure", f"the timeout of {name}")
                 return []
         try:
             return [await self._refused_call(job, part["call"])]

@@ -36,6 +36,50 @@ Deno.test("a step that has lost to a timer does not keep a failed job running", 
     await worker.stop();
   }));
 
+Deno.test("a timeout around steps ends a failed attempt, whatever has happened before it", () =>
+  scenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { steps: true, retries: 0 });
+    const timeout = () => wait(100).then(() => Promise.reject(new Error("too slow")));
+    const handlers = [
+      (job) => Promise.race([job.step("a", hang), job.step("b", hang), timeout()]),
+      async (job) => {
+        await job.step("a", () => Promise.reject(1)).catch(() => job.step("a", () => 1));
+        await Promise.race([job.step("b", hang), timeout()]);
+      },
+      (job) =>
+        new Promise((resolve, reject) => {
+          job.step("a", hang).then(resolve, reject);
+          timeout().catch(reject);
+        }),
+    ];
+    const worker = queue.process((job) => handlers[job.data](job), { concurrency: 3, ...QUIET });
+    const jobs = await queue.addMany(handlers.map((_, data) => ({ data })));
+    for (const job of jobs) {
+      await failure(job.result({ timeoutMs: 40_000 }), "job_failed", "too slow");
+    }
+    await worker.stop();
+  }));
+
+Deno.test("a slow step beside a branch that throws runs once, and the worker says that it waits", () =>
+  scenario(async ({ client, wait, printed }) => {
+    const queue = client.queue("q", { steps: true, backoffMs: 0 });
+    const runs = [];
+    const worker = queue.process((job) => {
+      const slow = (name) => job.step(name, () => runs.push(name) && wait(61_000));
+      const check = !runs.includes(job.data ? "direct" : "returned")
+        ? Promise.reject(new Error("once"))
+        : null;
+      // deno-lint-ignore require-await
+      const returned = async () => slow("returned");
+      return Promise.all([job.data ? slow("direct") : returned(), check]).then(() => {});
+    }, { concurrency: 2, ...QUIET });
+    const jobs = await queue.addMany([{ data: true }, { data: false }]);
+    await Promise.all(jobs.map((job) => job.result({ timeoutMs: 90_000 })));
+    assertEquals(runs.toSorted(), ["direct", "returned"]);
+    assertEquals(printed.filter((line) => line.includes("waited a minute for step")).length, 2);
+    await worker.stop();
+  }));
+
 Deno.test("steps that share a callback of the application are not taken for a race", () =>
   scenario(async ({ client, wait }) => {
     const queue = client.queue("q", { steps: true });
@@ -67,21 +111,18 @@ Deno.test("a worker warns about each message and step that it leaves behind", ()
       'suspended before it called step "late"': (job) =>
         Promise.all([wait(500).then(() => job.step("late", () => 1)), job.sleep("nap", 1_000)])
           .then(() => {}),
+      "A race cannot end a wait": (job) =>
+        Promise.race([job.sleep("nap", 1_000), wait(500).then(() => {})]),
       'although step "ask" had failed': (job) =>
         Promise.allSettled([job.sleep("nap", 1_000), job.step("ask", () => Promise.reject(1))])
           .then(() => {}),
     };
-    const worker = queue.process((job) => handlers[job.data](job), { concurrency: 5, ...QUIET });
+    const worker = queue.process((job) => handlers[job.data](job), { concurrency: 6, ...QUIET });
     const texts = Object.keys(handlers);
     await Promise.all(texts.map(async (text) => (await queue.add(text)).result()));
     await wait(2_000);
-    assertEquals(texts.map((text) => printed.filter((line) => line.includes(text)).length), [
-      1,
-      1,
-      1,
-      1,
-      1,
-    ]);
+    const countOf = (text) => printed.filter((line) => line.includes(text)).length;
+    assertEquals(texts.filter((text) => countOf(text) !== 1), []);
     assertEquals(await messagesIn(client, "rows"), []);
     await worker.stop();
   }));

@@ -3,6 +3,7 @@
  * ends. DESIGN.md in this folder states the rules, which Python's library shares.
  */
 
+import type { Timer } from "../../../base/clock.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { visible } from "../../../base/visible.ts";
 import type { SentMessage } from "../../protocol/job_messages.ts";
@@ -43,6 +44,8 @@ interface Task {
 const LOSER_PATIENCE_MS = 5_000;
 /** The same for a step that a timer seems to have beaten, but which may be needed after all. */
 const SUSPECTED_LOSER_PATIENCE_MS = 30_000;
+/** A run that has waited this long for a step says so, because the step may hang. */
+const SLOW_STEP_WARNING_MS = 60_000;
 const NO_FIELDS = {
   value: null,
   runMs: 0,
@@ -79,6 +82,8 @@ export class JobSteps {
   private readonly failedDuringWait = new Set<string>();
   /** The first mistake of usage. If a step may have made it, no running step can be trusted. */
   private mistake: { readonly error: Error; readonly mayBeInStep: boolean } | null = null;
+  private isSuspended = false;
+  private slowStepTimer: Timer | null = null;
   private endRun: (ending: Ending) => void = () => {};
 
   /** `delivered` is the JSON text of the steps that have ended. */
@@ -86,7 +91,10 @@ export class JobSteps {
     const steps = parsedJson(delivered, host.values) as DeliveredStep[];
     this.names = new StepNames(steps);
     this.order = new StepOrder(host.clock, steps.length);
-    host.job.onInterrupted = () => this.scopes.discard();
+    host.job.onInterrupted = () => {
+      this.slowStepTimer?.cancel();
+      this.scopes.discard();
+    };
   }
 
   /** The messages to send if this attempt completes the job. */
@@ -101,6 +109,12 @@ export class JobSteps {
       this.scopes.runHandler(async () => await handler())
         .then((output) => resolve({ output }), (error) => resolve({ error }));
     });
+    if (this.isSuspended) {
+      this.warn(
+        `is suspended, so the end of its handler during wait ${visible(this.waitName!)} has no ` +
+          "effect. A race cannot end a wait, so give the wait a timeout of its own",
+      );
+    }
     if ("output" in ending && this.waitName !== null) {
       const reason = `its handler returned during wait ${visible(this.waitName)}. Await every ` +
         "wait, and pass none to Promise.race";
@@ -116,13 +130,30 @@ export class JobSteps {
     return ending.output;
   }
 
-  private idle(): Promise<void> {
-    return this.order.idle(({ race }) => {
-      if (this.mistake?.mayBeInStep) return 0;
-      if (race === null) return Infinity;
-      if (this.phase === "returned" || race.hasLost) return LOSER_PATIENCE_MS;
-      const mayHaveLost = this.phase === "failed" && !this.hasStepFailed && race.mayRaceWithTimer;
-      return mayHaveLost ? SUSPECTED_LOSER_PATIENCE_MS : Infinity;
+  private async idle(): Promise<void> {
+    this.slowStepTimer?.cancel();
+    await this.order.idle((task) => this.patienceMsOf(task), () => this.watchSlowSteps());
+    this.slowStepTimer?.cancel();
+  }
+
+  private patienceMsOf({ race }: Task): number {
+    if (this.mistake?.mayBeInStep) return 0;
+    if (race === null) return Infinity;
+    if (this.phase === "returned" || race.hasLost) return LOSER_PATIENCE_MS;
+    const mayHaveTimedOut = this.phase === "failed" && !this.hasStepFailed && race.isWrapped;
+    return race.isRacing || mayHaveTimedOut ? SUSPECTED_LOSER_PATIENCE_MS : Infinity;
+  }
+
+  private watchSlowSteps(): void {
+    this.slowStepTimer?.cancel();
+    if (this.host.job.endReason !== null) return;
+    this.slowStepTimer = this.host.clock.after(SLOW_STEP_WARNING_MS, () => {
+      const [name] = this.scopes.runningStepNames;
+      if (name === undefined) return;
+      this.warn(
+        `has waited a minute for step ${visible(name)}, and cannot be suspended or fail before ` +
+          "that ends. If the step can hang, give its work a timeout",
+      );
     });
   }
 
@@ -324,7 +355,8 @@ export class JobSteps {
       const sent = this.host.store({ ...NO_FIELDS, ...call, messages });
       this.sentWait = sent.then(({ status }) => status === "suspended", () => false);
       const response = await sent;
-      for (const step of response.status === "suspended" ? this.failedDuringWait : []) {
+      this.isSuspended = response.status === "suspended";
+      for (const step of this.isSuspended ? this.failedDuringWait : []) {
         this.warn(
           `was suspended although step ${visible(step)} had failed. It runs after the wait`,
         );

@@ -51,6 +51,10 @@ export class MessageScopes {
     return this.caller !== null && this.caller !== this.attempt;
   }
 
+  get runningStepNames(): string[] {
+    return Array.from(this.openSteps, ({ stepName }) => stepName!);
+  }
+
   runHandler<Value>(handler: () => Value): Value {
     return context.run(this.attempt, handler);
   }

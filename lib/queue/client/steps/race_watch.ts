@@ -2,22 +2,40 @@
  * This module recognises a step that has lost a `Promise.race` or a `Promise.any`, because nothing
  * else tells it from a slow step of a `Promise.all`. By the language's specification, those two
  * functions pass one and the same `resolve` to the `then` of each member, and `Promise.all` does not.
+ * That shows a race that another step has won. Only the call stack shows one with a timer.
  */
 
 type Callback = ((value: never) => unknown) | null | undefined;
-type Reaction = readonly [resolve: Callback, reject: Callback];
+
+/** A `wrapper` is a promise that an application has constructed around a step, as for a timeout. */
+type Consumer = "race" | "wrapper" | "other";
+
+interface Reaction {
+  readonly resolve: Callback;
+  readonly reject: Callback;
+  /** Holds the stack of the call of `then`, which is costly to format and rarely needed. */
+  readonly trace: Error | null;
+}
 
 /** The `resolve` of each race that a step has won. */
 const won = new WeakSet<object>();
 /** The `reject` that a failed step has called, by its `resolve`. Only `Promise.race` shares both. */
 const lastRejections = new WeakMap<object, object>();
-/** The number of steps that have received each callback. */
-const stepCounts = new WeakMap<object, number>();
 
 /** An application may pass one function of its own to many steps, which does not make them race. */
 function isBuiltIn(callback: Callback): callback is NonNullable<Callback> {
   return typeof callback === "function" && callback.name === "" &&
     Function.prototype.toString.call(callback).includes("[native code]");
+}
+
+/**
+ * An async function that returns the step leaves no frame below `then`, and a built-in function
+ * leaves one without a line number.
+ */
+function consumerOf({ trace }: Reaction): Consumer {
+  const [, , caller = ""] = String(trace?.stack).split("\n", 3);
+  if (/\b(race|any) \((<anonymous>|native)/.test(caller)) return "race";
+  return /:\d+\)?$/.test(caller) && !/node:internal|ext:core/.test(caller) ? "wrapper" : "other";
 }
 
 class WatchedPromise<Value> extends Promise<Value> {
@@ -27,11 +45,12 @@ class WatchedPromise<Value> extends Promise<Value> {
     resolve?: ((value: Value) => Fulfilled | PromiseLike<Fulfilled>) | null,
     reject?: ((reason: unknown) => Rejected | PromiseLike<Rejected>) | null,
   ): Promise<Fulfilled | Rejected> {
-    this.reactions.push([resolve, reject]);
+    let trace = null;
     if (isBuiltIn(resolve) && isBuiltIn(reject)) {
-      for (const one of [resolve, reject]) stepCounts.set(one, (stepCounts.get(one) ?? 0) + 1);
+      trace = new Error();
       super.then(() => won.add(resolve), () => lastRejections.set(resolve, reject));
     }
+    this.reactions.push({ resolve, reject, trace });
     return super.then(resolve, reject);
   }
 }
@@ -51,18 +70,22 @@ export class RaceWatch {
 
   /** Whether another step has decided every race in which this one takes part. */
   get hasLost(): boolean {
-    return this.isOnlyUsedBy((resolve, reject) =>
-      won.has(resolve) || lastRejections.get(resolve) === reject
+    return this.isOnlyUsedBy(({ resolve, reject }) =>
+      !!resolve && !!reject && (won.has(resolve) || lastRejections.get(resolve) === reject)
     );
   }
 
-  /** Whether the step may be racing with something that is not a step, such as a timer. */
-  get mayRaceWithTimer(): boolean {
-    return this.isOnlyUsedBy((...callbacks) => callbacks.every((one) => stepCounts.get(one) === 1));
+  /** Whether only races use the step. Something that is not a step may have decided them. */
+  get isRacing(): boolean {
+    return this.isOnlyUsedBy((reaction) => consumerOf(reaction) === "race");
   }
 
-  private isOnlyUsedBy(matches: (resolve: object, reject: object) => boolean): boolean {
-    return this.reactions.length > 0 &&
-      this.reactions.every(([resolve, reject]) => resolve && reject && matches(resolve, reject));
+  /** Whether only wrappers use the step. A limiter looks the same as a timeout. */
+  get isWrapped(): boolean {
+    return this.isOnlyUsedBy((reaction) => consumerOf(reaction) === "wrapper");
+  }
+
+  private isOnlyUsedBy(matches: (reaction: Reaction) => boolean): boolean {
+    return this.reactions.length > 0 && this.reactions.every(matches);
   }
 }

@@ -8,6 +8,7 @@ import type { Clock, Timer } from "../../../base/clock.ts";
 interface IdleWaiter<Task> {
   readonly sinceMs: number;
   readonly patienceMsOf: (task: Task) => number;
+  readonly onUnlimited: () => void;
   readonly resolve: () => void;
 }
 
@@ -50,10 +51,11 @@ export class StepOrder<Task> {
   /**
    * Resolves when the handler has nothing left to start: it has had a turn to react to every result,
    * and each running task has outlasted its patience. A later call takes the place of this one.
+   * `onUnlimited` is called whenever it begins to wait for a task without a limit.
    */
-  idle(patienceMsOf: (task: Task) => number): Promise<void> {
+  idle(patienceMsOf: (task: Task) => number, onUnlimited: () => void): Promise<void> {
     return new Promise((resolve) => {
-      this.waiter = { sinceMs: this.clock.monotonicMs(), patienceMsOf, resolve };
+      this.waiter = { sinceMs: this.clock.monotonicMs(), patienceMsOf, onUnlimited, resolve };
       this.scheduleTurn();
     });
   }
@@ -75,11 +77,11 @@ export class StepOrder<Task> {
     } else if (this.waiter !== null) this.checkIdle(this.waiter);
   }
 
-  private checkIdle({ sinceMs, patienceMsOf, resolve }: IdleWaiter<Task>): void {
+  private checkIdle({ sinceMs, patienceMsOf, onUnlimited, resolve }: IdleWaiter<Task>): void {
     let patienceMs = 0;
     for (const task of this.running) {
       patienceMs = Math.max(patienceMs, patienceMsOf(task));
-      if (patienceMs === Infinity) return;
+      if (patienceMs === Infinity) return onUnlimited();
     }
     const remainingMs = Math.ceil(sinceMs + patienceMs - this.clock.monotonicMs());
     if (remainingMs > 0) this.timer = this.clock.after(remainingMs, () => this.scheduleTurn());

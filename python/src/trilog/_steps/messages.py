@@ -108,7 +108,7 @@ class Scopes:
         """Returns the scope that `job.send` means, unless that is ambiguous."""
         if caller := self.caller:
             return caller
-        steps = self._open_steps()
+        steps = self.open_steps()
         if len(steps) < 2:
             return steps[0] if steps else self.attempt
         reason = (
@@ -132,7 +132,7 @@ class Scopes:
     def note_save(self) -> None:
         self.has_used_cursor = True
         caller = self.caller
-        for scope in [caller] if caller else [self.attempt, *self._open_steps()]:
+        for scope in [caller] if caller else [self.attempt, *self.open_steps()]:
             scope.count_between_saves = scope.count_after_cursor
 
     def discard(self) -> None:
@@ -142,12 +142,12 @@ class Scopes:
     def complete(self) -> None:
         """Is called when the attempt is about to complete its job."""
         self._is_job_done = True
-        for scope in self._open_steps():
+        for scope in self.open_steps():
             if scope.messages:
                 messages = f"{_counted(len(scope.messages))} of step {scope.step_name!r}"
                 self._warn(f"has discarded {messages}, because its handler did not wait for it")
 
-    def _open_steps(self) -> list[Scope]:
+    def open_steps(self) -> list[Scope]:
         # Other threads may change the list meanwhile.
         return [scope for scope in self._unstored.copy() if scope.state == "open"]
 

@@ -4,11 +4,13 @@ The caller supplies the order of the calls, which differs between threads and ta
 """
 
 import asyncio
+import concurrent.futures
 import contextlib
 import functools
 import itertools
 import logging
 import math
+import sys
 import time
 from collections.abc import Iterable, Iterator
 from typing import Any, Literal
@@ -26,6 +28,20 @@ log = logging.getLogger("trilog")
 
 #: How many seconds a run waits for a step whose value its handler no longer needs.
 LOSER_PATIENCE = 5.0
+#: The same for a step that a timeout seems to have beaten, but which may be needed after all.
+SUSPECTED_LOSER_PATIENCE = 30.0
+#: A run that has waited this long for a step says so, because the step may hang.
+SLOW_STEP_SECONDS = 60.0
+#: Before Python 3.11, these are three classes.
+_TIMEOUTS = (TimeoutError, asyncio.TimeoutError, concurrent.futures.TimeoutError)
+
+
+def _types_in_chain(error: BaseException | None) -> set[type[BaseException]]:
+    types: dict[int, type[BaseException]] = {}
+    while error is not None and id(error) not in types:
+        types[id(error)] = type(error)
+        error = error.__cause__ or error.__context__
+    return set(types.values())
 
 
 class Steps:
@@ -40,6 +56,8 @@ class Steps:
         self._phase: Literal["running", "returned", "failed"] = "running"
         #: Whether the run is over, so that it starts and stores nothing more.
         self._is_over = False
+        #: The exceptions themselves would keep the variables of their steps alive.
+        self._step_error_types: set[type[BaseException]] = set()
         #: The first mistake of usage. If a step may have made it, no running step can be trusted.
         self._mistake: TrilogError | None = None
         self._may_mistake_be_in_step = False
@@ -52,11 +70,31 @@ class Steps:
 
     def end_handler(self, error: BaseException | None) -> float:
         """Returns how many seconds the run waits for the steps that are still running."""
+        end_reason = self._attempt.end_reason
+        if error is None and isinstance(end_reason, Suspended):
+            self._warn(
+                "is suspended, so the result of its handler has no effect. Let trilog.Suspended "
+                "pass. A race cannot end a wait, so give the wait a timeout of its own"
+            )
         if error is None and self._wait_name is not None:
             reason = f"its handler returned during wait {self._wait_name!r}. Await every wait"
             self._mistake = self._mistake or invalid("finish the job", reason)
         self._phase = "returned" if error is None and self._mistake is None else "failed"
+        if isinstance(error, asyncio.CancelledError) and end_reason is not None:
+            # No step can be stored any more, and a task that stayed would look like a hung handler.
+            return 0
+        chain = _types_in_chain(error)
+        is_from_step = not chain.isdisjoint(self._step_error_types)
+        if not is_from_step and any(issubclass(one, _TIMEOUTS) for one in chain):
+            return SUSPECTED_LOSER_PATIENCE
         return LOSER_PATIENCE if self._phase == "returned" else math.inf
+
+    def warn_about_slow_step(self) -> None:
+        for scope in self.scopes.open_steps()[:1] if self._attempt.end_reason is None else ():
+            self._warn(
+                f"has waited a minute for step {scope.step_name!r}, and cannot be suspended or "
+                "fail before that ends. If the step can hang, give its work a timeout"
+            )
 
     def end_run(self, error: BaseException | None) -> None:
         """Raises what fails the attempt. The handler must have nothing left to start."""
@@ -69,8 +107,6 @@ class Steps:
                 raise error
             finally:
                 del error  # Its traceback holds this frame.
-        if self._attempt.end_reason is None:
-            self.scopes.complete()
 
     @contextlib.contextmanager
     def _checked(self) -> Iterator[None]:
@@ -104,12 +140,15 @@ class Steps:
                 yield RunningStep(self, name, scope)
         except BaseException as error:
             self.names.release(name)
+            self._step_error_types.add(type(error))
             if self._wait_name is not None and isinstance(error, Exception):
                 self._failed_during_wait.add(name)
             raise
 
     def _require_to_start(self, name: str) -> None:
-        if isinstance(self._attempt.end_reason, Suspended):
+        # A wait also ends `finally` and `with` blocks, whose steps rightly follow it.
+        is_unwinding = not isinstance(sys.exc_info()[1], Exception | None)
+        if isinstance(self._attempt.end_reason, Suspended) and not is_unwinding:
             self._warn(
                 f"was suspended before it called step {name!r}, which now follows the wait. "
                 "In a branch beside a wait, wait for nothing but steps"

@@ -12,14 +12,16 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
 from .._requests import T
+from .steps import SLOW_STEP_SECONDS
 
 #: In this many iterations of the event loop, a result passes through several nested task groups.
 _ITERATIONS_PER_TURN = 32
 
 
 class TaskOrder:
-    def __init__(self, next_position: int) -> None:
+    def __init__(self, next_position: int, on_slow_step: Callable[[], None]) -> None:
         """`next_position` is the number of steps that earlier runs have stored."""
+        self._on_slow_step = on_slow_step
         self._handler_task = asyncio.current_task()
         self._is_parallel = False
         self._positions = itertools.count(next_position)
@@ -103,12 +105,14 @@ class TaskOrder:
 
     async def _await_ending(self, deadline: float) -> None:
         self._ended.clear()
-        timer = None if deadline == math.inf else self._loop.call_at(deadline, self._ended.set)
+        if deadline == math.inf:
+            timer = self._loop.call_at(self._loop.time() + SLOW_STEP_SECONDS, self._on_slow_step)
+        else:
+            timer = self._loop.call_at(deadline, self._ended.set)
         try:
             await self._ended.wait()
         finally:
-            if timer is not None:
-                timer.cancel()
+            timer.cancel()
 
     def _note_caller(self) -> bool:
         # A blocking wrapper runs the handler in a loop of its own, while the worker's task waits.

@@ -13,6 +13,8 @@ from collections.abc import Callable, Iterator
 from threading import Condition, get_ident
 from time import monotonic
 
+from .steps import SLOW_STEP_SECONDS
+
 #: The seconds between two results.
 _TURN = 0.002
 #: The seconds that other threads get to call a step before a later one or a wait overtakes it.
@@ -20,8 +22,9 @@ _LONG_TURN = 0.02
 
 
 class ThreadOrder:
-    def __init__(self, next_position: int) -> None:
+    def __init__(self, next_position: int, on_slow_step: Callable[[], None]) -> None:
         """`next_position` is the number of steps that earlier runs have stored."""
+        self._on_slow_step = on_slow_step
         self._changed = Condition()
         self._changed_at = monotonic()
         self._handler_thread = get_ident()
@@ -80,8 +83,12 @@ class ThreadOrder:
             if self._is_parallel or for_wait:
                 self._note_change()
                 deadline = monotonic() + patience
+                warn_at = monotonic() + SLOW_STEP_SECONDS
                 while (remaining := self._time_until_idle(deadline)) > 0:
-                    self._wait(remaining)
+                    if (now := monotonic()) >= warn_at:
+                        warn_at = math.inf
+                        self._on_slow_step()
+                    self._wait(min(remaining, warn_at - now))
             self._is_held = True
         try:
             yield

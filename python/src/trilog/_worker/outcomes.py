@@ -55,8 +55,11 @@ def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:
             convert(attempt.queue.output, fields.get("result"), action)
         except TrilogError as error:
             raise PermanentError(str(error)) from None
-    if job._own_steps is not None and (messages := job._own_steps.messages):
-        fields["messages"] = messages
+    if (steps := job._own_steps) is not None:
+        # Until now, middleware could still send messages.
+        steps.scopes.complete()
+        if messages := steps.messages:
+            fields["messages"] = messages
     attempt.end("done", fields, ended_error())
 
 

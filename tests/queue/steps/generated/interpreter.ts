@@ -94,9 +94,7 @@ export class Interpreter {
       part,
       round,
     );
-    if (part === this.program.body && part.parts.at(-1).kind !== "timeout") {
-      await this.arrive(job, "the end", true);
-    }
+    if (part === this.program.body) await this.arrive(job, "the end", true);
     return value;
   }
 
