@@ -17,59 +17,82 @@ export interface KnownFault {
   readonly commit: string;
   readonly mutant: string;
   readonly class: keyof typeof FAULT_CLASSES;
+  /** The broken promises that the fault explains. A failure counts if it contains one of them. */
+  readonly promises: readonly string[];
   /** What a seed must draw for the fault to appear, as `trilog sim --with` takes it. */
   readonly features: readonly string[];
   /** The reason why no seed can find it. */
   readonly outside?: string;
 }
 
+const PROGRESS = ["New work progresses", "All work ends"];
+const WITHHELD_JOBS = "withholds jobs only while a job with a record can run";
+const SIGNAL_HAS_ROOM = "A signal that ends a wait is never refused for lack of room";
+const NO_EFFECT = "A refused call has no effect";
+const STORED_ONCE = "A message is stored once";
+const ONLY_COMMITTED = "Readers receive only committed messages";
+const COUNTS = "No count exceeds the number of jobs that were sent";
+const KEEPS_ATTEMPTS = "A job loses no attempt unless its handler was called";
+const ENDS_WITH_CAUSE = "A job ends only through its worker, a cancellation or its expiry";
+const STAYS_HIDDEN = "A received message stays hidden for its visibility timeout";
+/** The reason that "All work ends" gives if SQS has discarded a message. */
+const SQS_MESSAGE_LOST = "is not delivered";
+
 export const KNOWN_FAULTS: readonly KnownFault[] = [
   {
     commit: "4f66f064",
     mutant: "awaited-signal-refused-at-limit",
     class: "limit",
+    promises: [SIGNAL_HAS_ROOM],
     features: ["steps.tiny_records", "signal"],
   },
   {
     commit: "c51a7a6c",
     mutant: "early-signals-withhold-their-jobs",
     class: "limit",
+    promises: [...PROGRESS, WITHHELD_JOBS],
     features: ["steps.tiny_records", "signal", "one_server"],
   },
   {
     commit: "20f7e245",
     mutant: "wake-signal-exceeds-step-limit",
     class: "limit",
+    promises: ["A job dies only if its handler fails or exceeds a limit"],
     features: ["steps.tiny_steps", "wake"],
   },
   {
     commit: "df15f707",
     mutant: "signals-of-finished-jobs-forgotten",
     class: "limit",
+    promises: [NO_EFFECT],
     features: ["signal", "lose_answer|crash_on_answer", "one_server"],
   },
   {
     commit: "ca0a4f7f",
     mutant: "delayed-save-overwrites-cursor",
     class: "limit",
+    promises: ["A cursor never goes back", "A stored step never changes"],
     features: ["steps.cursor", "late_request", "one_server", "one_workload"],
   },
   {
     commit: "6514b3e5",
     mutant: "revived-jobs-wait-for-withheld-ones",
     class: "limit",
+    promises: [...PROGRESS, WITHHELD_JOBS],
     features: ["steps.tiny_records", "steps.ordered", "steps.dead", "one_server"],
   },
   {
     commit: "45c51f3e",
     mutant: "wake-signal-refused-at-limit",
     class: "limit",
+    promises: [SIGNAL_HAS_ROOM],
     features: ["steps.tiny_records", "wake"],
   },
   {
     commit: "1f75e812",
     mutant: "steps-use-up-the-spare-file",
     class: "limit",
+    promises: ["Workers finish their jobs on full disks"],
     features: [
       "steps.values",
       "steps.large_values",
@@ -83,12 +106,14 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "22eb832a",
     mutant: "group-checked-before-its-creation",
     class: "permission",
+    promises: ["A group never joins the topics of users"],
     features: ["tenants"],
   },
   {
     commit: "d4fa2fe6",
     mutant: "worker-adopts-job-of-other-topic",
     class: "permission",
+    promises: [],
     features: [],
     outside:
       "it needs a client that sends false requests, and simulated clients follow the real ones",
@@ -97,12 +122,17 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "a12f478c",
     mutant: "revoked-poll-keeps-waiting",
     class: "permission",
+    promises: [
+      "A revocation ends the requests that wait for messages",
+      "Only a receive that may have succeeded is counted",
+    ],
     features: ["sqs.long_polls", "sqs.consumers", "revoke", "one_server"],
   },
   {
     commit: "3cc1f633",
     mutant: "manager-trusts-ended-login",
     class: "permission",
+    promises: ["No call succeeds with a former password"],
     features: [
       "tenants",
       "via.library",
@@ -116,12 +146,14 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "0ddf32e0",
     mutant: "command-outlasts-account",
     class: "permission",
+    promises: ["no operation of a user follows the loss of its permission"],
     features: ["tenants", "revoke"],
   },
   {
     commit: "7404a05d",
     mutant: "joined-import-skips-name-check",
     class: "permission",
+    promises: [],
     features: [],
     outside:
       "it needs a client that sends false requests, and simulated clients follow the real ones",
@@ -130,6 +162,10 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "80f881b9",
     mutant: "sqs-outdated-settings-return",
     class: "stale",
+    promises: [
+      "Only the current redrive policy makes a message a dead letter",
+      "A message is received at most as often as its redrive policy allows",
+    ],
     // Coordinators ignore the retention period in a request, so the mutant restores only the policy.
     features: ["sqs.redrive", "many.sqs_attributes", "hold_forwarded", "one_workload"],
   },
@@ -137,6 +173,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "23e02515",
     mutant: "sqs-unconfirmed-retention-applies",
     class: "stale",
+    promises: [SQS_MESSAGE_LOST],
     features: [
       "sqs.tiny_retention",
       "many.sqs_attributes",
@@ -149,6 +186,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "8b1a795e",
     mutant: "sqs-retried-receive-revealed",
     class: "stale",
+    promises: [STAYS_HIDDEN],
     features: [
       "sqs.fifo",
       "sqs.impatient",
@@ -161,12 +199,13 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "edea3a32",
     mutant: "compaction-unknown-without-quorum",
     class: "stale",
+    promises: ["A job cannot send a message without a key to a compacted topic"],
     features: [
       "steps.values",
       "steps.compacted",
       "steps.delays",
       "separate_managers",
-      "managers_down",
+      "managers_down|managers_unreachable",
       "one_workload",
     ],
   },
@@ -174,12 +213,14 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "8da8d321",
     mutant: "deleted-child-queue-not-created",
     class: "stale",
+    promises: ["A correct handler does not fail"],
     features: ["steps.child_queue", "delete_workflows", "one_server"],
   },
   {
     commit: "71a5f47a",
     mutant: "python-deleted-child-queue-not-created",
     class: "stale",
+    promises: [],
     features: [],
     outside: "Python is outside the simulation",
   },
@@ -187,6 +228,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "2172dce9",
     mutant: "wait-follows-recreated-address",
     class: "stale",
+    promises: ["A wait returns the result of its own job"],
     features: [
       "steps.long_waits",
       "await_workflow",
@@ -201,6 +243,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "fc7d6e3b",
     mutant: "refusal-hides-a-lost-response",
     class: "retry",
+    promises: [NO_EFFECT],
     features: [
       "jobs",
       "via.library",
@@ -214,6 +257,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "6386e32c",
     mutant: "add-many-hides-an-unknown-outcome",
     class: "retry",
+    promises: [NO_EFFECT],
     features: [
       "jobs.queue",
       "jobs.few_ids",
@@ -228,6 +272,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "7c5cd8b0",
     mutant: "python-lost-wait-raises-fenced",
     class: "retry",
+    promises: [],
     features: [],
     outside: "Python is outside the simulation",
   },
@@ -235,6 +280,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "9267cd2d",
     mutant: "sqs-failover-forgets-a-retried-receive",
     class: "retry",
+    promises: [STAYS_HIDDEN],
     features: [
       "sqs.fifo",
       "sqs.impatient",
@@ -249,12 +295,18 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "3c107f74",
     mutant: "sqs-move-count-used-up-by-arrivals",
     class: "retry",
+    promises: ["A completed move task has moved every message"],
     features: ["sqs_move"],
   },
   {
     commit: "dd3db916",
     mutant: "cancellation-outlasts-its-request",
     class: "retry",
+    promises: [
+      ENDS_WITH_CAUSE,
+      "A job stays until it is done, dead, cancelled or expired",
+      "A job is a duplicate only of a job that has its id",
+    ],
     features: [
       "jobs.early",
       "jobs.delays",
@@ -269,6 +321,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "a8016458",
     mutant: "relay-sends-an-old-read",
     class: "retry",
+    promises: [STORED_ONCE],
     features: [
       "relay.several",
       "relay.slow_database",
@@ -282,30 +335,39 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "fa534972",
     mutant: "reader-fails-before-first-message",
     class: "gap",
+    promises: ["A reader continues behind the gap of an unclean recovery", COUNTS],
     features: ["messages", "salvage", "one_server"],
   },
   {
     commit: "787167ea",
     mutant: "recovery-gap-counted-as-unscanned",
     class: "gap",
+    promises: [COUNTS],
     features: ["jobs", "count_jobs", "salvage", "one_server", "one_workload"],
   },
   {
     commit: "5d04ff34",
     mutant: "open-transaction-read-behind-gap",
     class: "gap",
+    promises: [ONLY_COMMITTED],
     features: ["transactions.kafka_writer", "transactions.reads", "recover", "one_workload"],
   },
   {
     commit: "e245d45b",
     mutant: "salvage-leaves-transactions-open",
     class: "gap",
+    promises: [
+      ONLY_COMMITTED,
+      "has an unfinished transaction",
+      "has not reached the end of output",
+    ],
     features: ["transactions.kafka_writer", "salvage", "one_server", "one_workload", "steady"],
   },
   {
     commit: "a93ca562",
     mutant: "open-batch-compacted-after-deletion",
     class: "gap",
+    promises: [ONLY_COMMITTED, NO_EFFECT],
     features: [
       "transactions.kafka_writer",
       "transactions.compacted",
@@ -323,18 +385,21 @@ export const RELEASED_FAULTS: readonly KnownFault[] = [
     commit: "be2ec5c5",
     mutant: "orphan-loses-an-attempt",
     class: "single",
+    promises: [KEEPS_ATTEMPTS],
     features: ["jobs", "lost_delivery", "one_server", "one_workload"],
   },
   {
     commit: "18814847",
     mutant: "lost-take-keeps-its-jobs",
     class: "single",
+    promises: [KEEPS_ATTEMPTS],
     features: ["jobs.http", "lost_delivery", "one_server", "one_workload"],
   },
   {
     commit: "be2ec5c5",
     mutant: "prefetched-jobs-time-out",
     class: "single",
+    promises: [KEEPS_ATTEMPTS],
     features: [
       "jobs.library",
       "jobs.timeouts",
@@ -348,30 +413,38 @@ export const RELEASED_FAULTS: readonly KnownFault[] = [
     commit: "cd3f78c7",
     mutant: "gap-is-reported-at-once",
     class: "single",
+    promises: [STORED_ONCE],
     features: ["producers.librdkafka", "refuse"],
   },
   {
     commit: "996be52c",
     mutant: "retention-ignores-time-steps",
     class: "single",
+    promises: ["An acknowledged message is durable"],
     features: ["messages.time_limit", "clock_jump", "sleep", "one_workload"],
   },
   {
     commit: "bdc1f5b3",
     mutant: "broken-link-keeps-leaderships",
     class: "single",
+    promises: [
+      "New work progresses under one lasting fault",
+      "All work ends under one lasting fault",
+    ],
     features: ["jobs.partitions", "lasting_link", "one_workload"],
   },
   {
     commit: "bdc1f5b3",
     mutant: "full-disk-keeps-leaderships",
     class: "single",
+    promises: ["A server that cannot do a leader's work gives up its leaderships"],
     features: ["jobs", "lasting_full_disk", "one_workload"],
   },
   {
     commit: "bdc1f5b3",
     mutant: "full-coordinator-ignores-other-disks",
     class: "single",
+    promises: ["A result lasts as long as its group keeps results", ENDS_WITH_CAUSE],
     features: ["jobs.results", "lasting_full_disk", "one_workload"],
   },
 ];

@@ -3,10 +3,13 @@
  * script, it takes the name of a mutant and these flags:
  *
  *     --with A,B|C    runs only the seeds with these features, as `trilog sim --with` does
+ *     --promise TEXT  counts only a failure that contains this text
  *     --seconds N     limits the processor time (default: 60)
  *     --from N        sets the first seed (default: 1)
  *     --system NAME   selects a preset
  *     --save          shrinks the plan, and stores it in plans/ under the mutant's name
+ *
+ * The features and the promises of a mutant of `acceptance.ts` are by default those of its entry.
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -15,6 +18,7 @@ import type { Plan } from "../../../../lib/verify/sim/mix/plan.ts";
 import { describePlan, planJson } from "../../../../lib/verify/sim/mix/plan_text.ts";
 import type { SystemName } from "../../../../lib/verify/sim/options.ts";
 import { simulate } from "../../../../lib/verify/sim/simulate.ts";
+import { KNOWN_FAULTS, RELEASED_FAULTS } from "./acceptance.ts";
 import { mutantNamed, runMutated } from "./mutated_run.ts";
 
 const SHRINKING_RUNS = 25;
@@ -22,6 +26,8 @@ const SHRINKING_RUNS = 25;
 export interface Hunt {
   readonly mutant: string;
   readonly features: readonly string[];
+  /** A failure counts only if it contains one of these texts. By default every failure counts. */
+  readonly promises?: readonly string[] | undefined;
   readonly seconds: number;
   readonly from: number;
   readonly system: SystemName;
@@ -36,11 +42,17 @@ export interface HuntResult {
   readonly failure: string | null;
 }
 
-export async function hunt({ mutant, features, seconds, from, system }: Hunt): Promise<HuntResult> {
+export async function hunt(options: Hunt): Promise<HuntResult> {
+  const { mutant, seconds, from, system } = options;
   let total: HuntResult = { seed: from - 1, runs: 0, seconds: 0, failure: null };
   while (total.seconds < seconds) {
-    const words = [system, `${total.seed + 1}`, `${seconds - total.seconds}`, ...features];
-    const part = await runMutated<HuntResult>(mutantNamed(mutant), "first_failure.ts", words);
+    const rest: Hunt = { ...options, from: total.seed + 1, seconds: seconds - total.seconds };
+    const { skipped, ...part } = await runMutated<HuntResult & { skipped: string[] }>(
+      mutantNamed(mutant),
+      "first_failure.ts",
+      [JSON.stringify(rest)],
+    );
+    for (const line of skipped) console.error(line);
     const sums = { runs: total.runs + part.runs, seconds: total.seconds + part.seconds };
     total = { ...part, ...sums, failure: null };
     if (part.failure === null) break;
@@ -64,13 +76,16 @@ export async function savePlan(mutant: string, system: SystemName, seed: number)
 
 if (import.meta.main) {
   const flags = parseArgs(Deno.args, {
-    string: ["with", "seconds", "from", "system"],
+    string: ["with", "promise", "seconds", "from", "system"],
     boolean: ["save"],
   });
   const [mutant, system] = [String(flags._[0]), (flags.system ?? "mix") as SystemName];
-  const features = (flags.with as string | undefined)?.split(",") ?? [];
+  const known = [...KNOWN_FAULTS, ...RELEASED_FAULTS].find((fault) => fault.mutant === mutant);
+  const features = (flags.with as string | undefined)?.split(",") ?? known?.features ?? [];
+  const promises = flags.promise === undefined ? known?.promises : [String(flags.promise)];
   const limits = { seconds: Number(flags.seconds ?? 60), from: Number(flags.from ?? 1) };
-  const { seed, runs, seconds, failure } = await hunt({ mutant, features, system, ...limits });
+  const options = { mutant, features, promises, system, ...limits };
+  const { seed, runs, seconds, failure } = await hunt(options);
   const effort = `${runs} runs and ${seconds.toFixed(0)} s`;
   if (failure === null) console.log(`No seed up to ${seed} found ${mutant}, in ${effort}.`);
   else console.log(`Seed ${seed} found ${mutant} after ${effort}: ${failure}`);

@@ -1,6 +1,7 @@
 /**
  * This script measures the mix by the faults of `acceptance.ts`. It brings each back with its mutant,
- * and runs the seeds that draw its features until one fails. Arguments select mutants by name.
+ * and runs the seeds that draw its features until one breaks a promise that the fault explains. Other
+ * failures are printed and skipped. Arguments select mutants by name.
  *
  *     --seconds N   limits the processor time for each fault (default: 600)
  *     --restart     forgets the earlier results
@@ -32,12 +33,12 @@ function resultOf({ mutant }: Pick<KnownFault, "mutant">): HuntResult {
 }
 
 const faults = [...KNOWN_FAULTS, ...RELEASED_FAULTS];
-for (const { mutant, features, outside } of faults) {
+for (const { mutant, features, promises, outside } of faults) {
   const earlier = resultOf({ mutant });
   const isChosen = flags._.length === 0 || flags._.includes(mutant);
   if (!isChosen || outside || earlier.failure !== null || earlier.seconds >= limit) continue;
-  const seconds = limit - earlier.seconds;
-  const found = await hunt({ mutant, features, seconds, from: earlier.seed + 1, system: "mix" });
+  const [seconds, from] = [limit - earlier.seconds, earlier.seed + 1];
+  const found = await hunt({ mutant, features, promises, seconds, from, system: "mix" });
   const sums = { runs: earlier.runs + found.runs, seconds: earlier.seconds + found.seconds };
   progress.record(mutant, JSON.stringify({ ...found, ...sums }));
   console.error(`${mutant}: ${found.failure ?? "not found"}`);
