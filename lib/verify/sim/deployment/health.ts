@@ -11,16 +11,38 @@ import { votersOf } from "../../../queue/protocol/voters.ts";
 import type { Deployment } from "./deployment.ts";
 import { METADATA_GROUP } from "./machine.ts";
 
+/** Returns the index that all replicas of a leader's group must have applied. */
+type RequiredIndex = (leader: Replica) => number;
+
+const lastIndexOf: RequiredIndex = (leader) => leader.status().last.index;
+
 /**
  * Returns the problems that keep the deployment from being healthy. The list is empty if it is
  * healthy.
  */
-export function healthProblems(deployment: Deployment): string[] {
+export function healthProblems(deployment: Deployment, requiredIndex = lastIndexOf): string[] {
   return [
-    ...managerProblems(deployment),
+    ...managerProblems(deployment, requiredIndex),
     ...brokerProblems(deployment),
-    ...partitionProblems(deployment),
+    ...partitionProblems(deployment, requiredIndex),
   ];
+}
+
+/**
+ * Returns {@link healthProblems} as a function to poll. A busy group is never idle, so its replicas
+ * need only the entries that their leader had at the previous poll.
+ */
+export function healthPoll(deployment: Deployment): () => string[] {
+  let current = new Map<Replica, number>();
+  return () => {
+    const previous = current;
+    current = new Map();
+    return healthProblems(deployment, (leader) => {
+      const lastIndex = lastIndexOf(leader);
+      current.set(leader, lastIndex);
+      return Math.min(lastIndex, previous.get(leader) ?? Infinity);
+    });
+  };
 }
 
 /** Describes every machine and its replicas, to help diagnose a run that makes no progress. */
@@ -38,7 +60,7 @@ export function describe(deployment: Deployment): string {
   }).join("\n");
 }
 
-function managerProblems(deployment: Deployment): string[] {
+function managerProblems(deployment: Deployment, requiredIndex: RequiredIndex): string[] {
   const leader = deployment.leader(METADATA_GROUP)?.replica;
   if (leader === undefined) return ["the managers have no leader"];
   const managers = deployment.currentManagers;
@@ -56,7 +78,7 @@ function managerProblems(deployment: Deployment): string[] {
     ];
   }
   const replicas = managers.map((manager) => manager.replica(METADATA_GROUP));
-  return lagProblems(leader, replicas);
+  return lagProblems(leader, replicas, requiredIndex(leader));
 }
 
 function brokerProblems(deployment: Deployment): string[] {
@@ -75,7 +97,7 @@ function brokerProblems(deployment: Deployment): string[] {
   });
 }
 
-function partitionProblems(deployment: Deployment): string[] {
+function partitionProblems(deployment: Deployment, requiredIndex: RequiredIndex): string[] {
   const { metadata } = deployment;
   const topics = metadata?.sortedTopics() ?? [];
   const problems = topics.flatMap((topic) =>
@@ -94,7 +116,7 @@ function partitionProblems(deployment: Deployment): string[] {
       const replicas = partition.replicas.map((id) =>
         deployment.brokers.find(({ replicaId }) => replicaId === id)?.host?.replica(group)
       );
-      return lagProblems(leader, replicas);
+      return lagProblems(leader, replicas, requiredIndex(leader));
     })
   );
   const tombstones = metadata?.tombstones.size ?? 0;
@@ -117,10 +139,14 @@ function membershipProblem(
     : `voters are ${voters.join()} and should be ${count} of ${expected.join()}`;
 }
 
-/** Checks that all replicas have applied the leader's whole log. */
-function lagProblems(leader: Replica, replicas: readonly (Replica | undefined)[]): string[] {
-  const end = leader.status().last.index;
-  const laggingCount = replicas.filter((replica) => replica?.appliedIndex !== end).length;
+/** Checks that all replicas have applied the leader's log up to `end`, and nothing beyond that log. */
+function lagProblems(
+  leader: Replica,
+  replicas: readonly (Replica | undefined)[],
+  end: number,
+): string[] {
+  const laggingCount = replicas.map((replica) => replica?.appliedIndex ?? -1)
+    .filter((applied) => applied < end || applied > lastIndexOf(leader)).length;
   return laggingCount === 0
     ? []
     : [`${leader.group}: ${laggingCount} replicas have not applied index ${end}`];

@@ -5,7 +5,7 @@
  */
 
 import { Counts } from "../counts.ts";
-import { describe, healthProblems } from "../deployment/health.ts";
+import { describe, healthPoll } from "../deployment/health.ts";
 import type { Scheduler } from "../scheduler.ts";
 import { NoProgress, PROGRESS_MS, Simulation } from "../simulation.ts";
 import type { Operations } from "../system.ts";
@@ -75,7 +75,7 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     if (world.lastingFault !== null) await this.outlast(world.lastingFault);
     await this.finish("An upgrade completes", completeUpgrade(world));
     await this.pass(SETTLE_MS);
-    await this.poll("The cluster recovers", () => healthProblems(world.deployment));
+    await this.poll("The cluster recovers", healthPoll(world.deployment));
     world.settle();
     await this.finish("A deleted topic can be created again", this.createTopics());
     await this.requireProgress("after the faults have healed", PROGRESS_MS);
