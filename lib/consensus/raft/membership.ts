@@ -203,6 +203,7 @@ function malformed(reason: string): TrilogError {
 /** The memberships in a log, oldest first. Each takes effect from its entry on (Raft paper §6). */
 export class MembershipHistory {
   private base: Membership;
+  private lastCompactedIndex: Index = 0;
   private readonly changes: { readonly index: Index; readonly membership: Membership }[];
 
   constructor(
@@ -228,6 +229,11 @@ export class MembershipHistory {
     return this.changes.length === 0 ? 0 : this.changes[this.changes.length - 1].index;
   }
 
+  /** Like {@link index}, but it remembers an entry that this process has compacted. */
+  get lastKnownIndex(): Index {
+    return this.index || this.lastCompactedIndex;
+  }
+
   /** Returns the newest membership at or before `commit`. The base membership has index 0. */
   committedAt(commit: Index): { readonly index: Index; readonly membership: Membership } {
     const committed = this.changes.findLast(({ index }) => index <= commit);
@@ -249,7 +255,10 @@ export class MembershipHistory {
 
   /** Discards the changes up to `index` and makes `base` the new base membership. */
   compact(index: Index, base: Membership): void {
-    while (this.changes.length > 0 && this.changes[0].index <= index) this.changes.shift();
+    while (this.changes.length > 0 && this.changes[0].index <= index) {
+      const { index: compacted } = this.changes.shift()!;
+      if (index < Infinity) this.lastCompactedIndex = compacted;
+    }
     this.base = base;
   }
 }

@@ -24,6 +24,9 @@ export function statusOf(core: Core): RaftStatus {
     firstIndex: log.firstIndex,
     membership: memberships.current,
     membershipIndex: memberships.index,
+    membershipSince: leadership === null
+      ? 0
+      : Math.max(leadership.noop, memberships.lastKnownIndex),
     idle: isIdle(core),
     readReady: leadership !== null && log.commit >= leadership.noop,
     leaseUntilMs: leaseUntilMs(core),

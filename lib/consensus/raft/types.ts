@@ -532,6 +532,11 @@ export interface RaftStatus {
   /** The index of the entry that set `membership`, or 0 for the base membership. */
   readonly membershipIndex: Index;
   /**
+   * On a leader, the first index of its term from which `membership` has been in effect. Compaction
+   * does not change it. It is 0 on other nodes.
+   */
+  readonly membershipSince: Index;
+  /**
    * Whether the node has nothing to do until the next input. A leader is idle if every member has
    * its log and commit index, and no read, membership change or transfer is pending. A follower is
    * idle if it has a leader and all its entries are committed and applied.

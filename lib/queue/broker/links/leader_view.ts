@@ -60,9 +60,13 @@ export function leaderViewOf(
  * initial membership is not stored in a log entry, and neither is a membership that comes from a
  * snapshot. In these two cases the returned index is the one before the start of the log. It is at
  * least 1, because entry 1 is always the first leader's no-op.
+ *
+ * The managers store each higher index, so it follows the start of the log only up to
+ * `membershipSince`. No earlier leader can have reported a higher index than that.
  */
 export function stableMembershipOf(status: RaftStatus): StableMembership | null {
-  const { membership, membershipIndex, commit, firstIndex } = status;
+  const { membership, membershipIndex, membershipSince, commit, firstIndex } = status;
   if (membershipIndex > commit || membership.outgoing.length > 0) return null;
-  return { index: membershipIndex || Math.max(1, firstIndex - 1), voters: membership.voters };
+  const baseIndex = Math.max(1, Math.min(firstIndex - 1, membershipSince));
+  return { index: membershipIndex || baseIndex, voters: membership.voters };
 }
