@@ -350,6 +350,18 @@ def test_a_refusal_after_a_lost_response_does_not_say_that_nothing_was_stored(pr
         queue.add(2)
 
 
+def test_a_signal_that_a_delayed_attempt_may_still_store_has_an_unknown_outcome(proxy, name):
+    queue = trilog.Client(proxy.address).queue(name, steps=True)
+    job = queue.add(1)
+    assert job.signal("go")
+
+    for handle in (job, queue.job(id="absent")):
+        proxy.rules["POST signal"] = lambda body, forward: proxy.rules.clear()
+        with fails_with("outcome_unknown", "An earlier attempt may still arrive"):
+            handle.signal("go")
+    assert not job.signal("go")
+
+
 def test_a_deletion_whose_response_is_lost_deletes_the_whole_queue(proxy, server, name):
     queue = trilog.Client(proxy.address).queue(name)
     queue.add(1)

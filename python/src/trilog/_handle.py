@@ -170,7 +170,14 @@ class _Handle:
         fields = {**self._reference, "name": name, **request_id()}
         if value is not None:
             fields["value"] = self._queue.values.stored(value, None, "send the signal")
-        request = Request("POST", self._queue.group_path("job", "signal"), fields)
+
+        def is_inconclusive(response: Fields) -> bool:
+            # A wait may consume the other signal, or another job may get the id.
+            is_absent = response.get("code") in ("no_such_job", "job_finished")
+            return response.get("stored") is False or (is_absent and "id" in self._reference)
+
+        path = self._queue.group_path("job", "signal")
+        request = Request("POST", path, fields, is_inconclusive=is_inconclusive)
         return bool((yield from self._send(request))["stored"])
 
     def _timeline(self) -> Operation[dict[str, Any]]:

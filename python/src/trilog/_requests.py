@@ -53,6 +53,8 @@ class Request:
     max_internal_errors: int | None = None
     #: Returns the body of each repetition, for a request that must not be repeated unchanged.
     next_fields: Callable[[], Fields] | None = None
+    #: Recognizes a response that a delayed earlier attempt can still make untrue.
+    is_inconclusive: Callable[[Fields], bool] | None = None
     #: For the long poll of a wait for a job, the monotonic time at which that wait began.
     waiting_since: float | None = None
 
@@ -142,6 +144,10 @@ class Attempts:
             self._cluster.record_foreign(self._url)
             return self.after_failure("another cluster runs there", was_sent=False)
         self._cluster.record_response(cluster)
+        is_inconclusive = self._request.is_inconclusive
+        if self._may_have_effect and is_inconclusive and is_inconclusive(fields):
+            message = fields.get("message", "Cannot complete the request: it has changed nothing")
+            raise self._error("outcome_unknown", f"{message}. An earlier attempt may still arrive")
         if status == 200:
             return fields
         message = fields.get("message", f"the response has status {status}")

@@ -31,18 +31,42 @@ Deno.test("a signal that has finished its job succeeds when it is repeated at th
     await worker.stop();
   }));
 
+/** Fails the next attempt to send a signal, and returns the function that delivers it late. */
+function delayNextSignal(client) {
+  const askLeader = client.askLeader.bind(client);
+  let delayed;
+  client.askLeader = (...request) => {
+    if (request[1].name !== "groups.signal_job" || delayed) return askLeader(...request);
+    delayed = request;
+    return Promise.reject(new TrilogError("connection_closed", "Cannot send: it was reset"));
+  };
+  return () => askLeader(...delayed);
+}
+
+Deno.test("a second signal whose delayed attempt may still be stored has an unknown outcome", () =>
+  scenario(async ({ client }) => {
+    const queue = client.queue("q", { steps: true });
+    const job = await queue.add(0);
+    await job.signal("go", 1);
+    const deliver = delayNextSignal(client);
+    await failure(job.signal("go", 2), "outcome_unknown");
+    assertEquals(await job.signal("go", 3), false);
+    const worker = queue.process(async (job) => [
+      (await job.waitFor("go")).value,
+      (await job.waitFor("again", { signals: ["go"] })).value,
+    ]);
+    await untilState(job, "suspended");
+    await deliver();
+    assertEquals(await job.result(), [1, 2]);
+    await worker.stop();
+  }));
+
 Deno.test("a signal whose delayed attempt may still find its job has an unknown outcome", () =>
   scenario(async ({ client }) => {
     const queue = client.queue("q", { steps: true });
     const worker = queue.process(async (job) => (await job.waitFor("go")).value);
     await (await queue.add(0)).signal("go");
-    const askLeader = client.askLeader.bind(client);
-    let deliver;
-    client.askLeader = (...request) => {
-      if (request[1].name !== "groups.signal_job" || deliver) return askLeader(...request);
-      deliver = () => askLeader(...request);
-      return Promise.reject(new TrilogError("connection_closed", "Cannot send: it was reset"));
-    };
+    const deliver = delayNextSignal(client);
     const early = queue.job({ id: "late" });
     await failure(early.signal("go", 5), "outcome_unknown");
     await failure(early.signal("go", 6), "no_such_job");

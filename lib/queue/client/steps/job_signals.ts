@@ -61,14 +61,21 @@ export async function sendSignal(
     if (toTrilogError(thrown).code !== "no_such_group" || !await createGroup?.()) throw thrown;
     return await send();
   });
-  if (outcome !== "finished") return outcome === "stored";
+  if (outcome === "stored") return true;
+  if (outcome === "duplicate" && !isLost) return false;
   const label = address === null ? visible(id!) : formatJobAddress(address);
   const action = `Cannot send signal ${visible(signal.name)} to job ${label}`;
-  if (job !== null) throw new TrilogError("job_finished", `${action}: it is finished`);
+  // The delayed attempt is stored if it arrives after a wait has consumed the other signal.
+  if (outcome === "duplicate") {
+    const reason = "it has a signal of that name, but a delayed attempt may still be stored";
+    throw new TrilogError("outcome_unknown", `${action}: ${reason}`);
+  }
   const reason = `group ${group} knows no such job. It was never added, or is no longer remembered`;
-  const refusal = new TrilogError("no_such_job", `${action}: ${reason}`);
+  const refusal = job === null
+    ? new TrilogError("no_such_job", `${action}: ${reason}`)
+    : new TrilogError("job_finished", `${action}: it is finished`);
   // A delayed attempt may still reach a job that is added under this id.
-  throw isLost ? refusalAfterLostAttempt(refusal) : refusal;
+  throw isLost && address === null ? refusalAfterLostAttempt(refusal) : refusal;
 }
 
 /** Returns all pages of a job's timeline, with its values as JSON text. */
