@@ -60,11 +60,36 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "delayed-signal-reported-as-missing-job",
     file: "lib/queue/client/steps/job_signals.ts",
-    find: "isLost ? refusalAfterLostAttempt(refusal) : refusal",
+    find: "isLost && address === null ? refusalAfterLostAttempt(refusal) : refusal",
     put: "refusal",
     breaks: "A signal gets no_such_job, although its delayed first attempt then reaches the job.",
     killers: ["tests/queue/steps/changes_test.ts"],
     filter: "delayed attempt may still find its job",
+  },
+  {
+    name: "delayed-signal-reported-as-duplicate",
+    file: "lib/queue/client/steps/job_signals.ts",
+    find: 'outcome === "duplicate" && !isLost',
+    put: 'outcome === "duplicate"',
+    breaks: "A signal resolves with false, although its delayed first attempt then ends a wait.",
+    killers: ["tests/queue/steps/changes_test.ts"],
+    filter: "delayed attempt may still be stored",
+  },
+  {
+    name: "full-managers-hide-their-disks",
+    file: "lib/monitor/explain/cluster.ts",
+    find: "...bySeverity(explainServerMetrics(evidence))]",
+    put: "]",
+    breaks: "If full disks stop the managers, `explain` names no disk.",
+  },
+  {
+    name: "compaction-reported-as-new-membership",
+    file: "lib/queue/broker/links/leader_view.ts",
+    find: "Math.min(firstIndex - 1, membershipSince)",
+    put: "firstIndex - 1",
+    breaks: "Each truncation of a log causes an urgent heartbeat and a write to the metadata.",
+    killers: ["tests/queue/broker/leader_view_test.ts"],
+    filter: "compaction does not raise",
   },
 ];
 

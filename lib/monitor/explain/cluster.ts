@@ -32,13 +32,14 @@ import {
   startManagerCommand,
 } from "./commands.ts";
 import { explainServerMetrics, explainTopicMetrics } from "./diagnoses.ts";
+import { hasFullDisk } from "./disk_findings.ts";
 import { bySeverity, type Evidence, type Finding, orHealthy } from "./evidence.ts";
 import { brokenLinksOf } from "./fitness_findings.ts";
 import { growthOf, isPartOfServer } from "./growth.ts";
 import { absenceOf, hasEnded, type Outage, outageOf, partitionsAtRisk } from "./outage.ts";
 import { mergeServerFindings, remainingManagers } from "./server_findings.ts";
 import { explainStore, STORE_NAME } from "./store_findings.ts";
-import { certificateAdvice, explainTls } from "./tls_findings.ts";
+import { certificateAdvice } from "./tls_findings.ts";
 
 /**
  * The advice for a server that responds to clients but cannot reach the managers. Such a server is
@@ -64,7 +65,10 @@ const MAX_LISTED_NAMES = 4;
 
 /** Returns all findings about a cluster, with the most severe first. The result is never empty. */
 export function explainCluster(evidence: Evidence): Finding[] {
-  if (evidence.stale) return [noMajorityFinding(evidence), ...bySeverity(explainTls(evidence))];
+  if (evidence.stale) {
+    // The servers' own metrics need no majority, and may show why there is none.
+    return [noMajorityFinding(evidence), ...bySeverity(explainServerMetrics(evidence))];
+  }
   const { status } = evidence;
   const outage = outageOf(evidence);
   const atRiskPartitions = partitionsAtRisk(evidence);
@@ -224,7 +228,10 @@ function noMajorityFinding(evidence: Evidence): Finding {
   // Unclean recovery is advised only if too few managers respond to elect a leader. Otherwise the
   // recovery would needlessly discard entries that the other managers have.
   const isMajorityLost = answering < needed;
-  if (!isMajorityLost) {
+  const full = voters.map(({ id }) => id).filter((id) => hasFullDisk(contacts.get(id)));
+  const lacksSpace = !isMajorityLost && answering - full.length < needed;
+  if (lacksSpace) reasons.push(`${listed(full)} cannot store entries for lack of disk space`);
+  else if (!isMajorityLost) {
     reasons.push(
       `${unreachable.length === 0 ? "the" : "the other"} managers respond but have not elected ` +
         "a leader",
@@ -249,6 +256,8 @@ function noMajorityFinding(evidence: Evidence): Finding {
         ? "If a majority is permanently lost, `trilog recover DIR` continues from one " +
           "surviving manager. Otherwise bring back " +
           unreachable.map(({ id }) => id).join(needed - answering === 1 ? " or " : " and ")
+        : lacksSpace
+        ? `Free some disk space on ${listed(full)}`
         : "Check the network between the managers"),
     command: isMajorityLost && certificate === undefined
       ? reviveManagerCommand(unreachable[0], evidence)

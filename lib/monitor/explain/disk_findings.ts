@@ -7,12 +7,18 @@ import { isUserPartition } from "./cluster_state.ts";
 import { clientCommand } from "./commands.ts";
 import type { Contact, Evidence, Finding } from "./evidence.ts";
 
-export function explainDisks({ status, contacts }: Evidence): Finding[] {
+/** A manager that runs without a broker reports only its free space. */
+export function hasFullDisk(contact: Contact | undefined): boolean {
+  return contact?.disk?.isFull || (contact?.freeBytes ?? Infinity) < FINDINGS.disk_full.threshold;
+}
+
+export function explainDisks({ status, contacts, stale }: Evidence): Finding[] {
   return [...contacts].flatMap(([id, contact]): Finding[] => {
     const problem = worstProblemOf(id, contact);
     if (problem === null) return [];
-    // A manager stores no messages, so shorter retention is advised only for a broker.
-    const broker = status.brokers.find((candidate) => candidate.id === id);
+    // A manager stores no messages, so shorter retention is advised only for a broker. It cannot be
+    // changed while the managers have no majority.
+    const broker = stale ? undefined : status.brokers.find((candidate) => candidate.id === id);
     const largest = status.partitions.filter(isUserPartition).filter(({ voters }) =>
       voters.includes(broker?.replicaId ?? "")
     )

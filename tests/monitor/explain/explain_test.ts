@@ -331,6 +331,16 @@ Deno.test("a lost majority of the managers is the only finding", () => {
   assertStringIncludes(fact, reasons);
 });
 
+Deno.test("managers that have no majority because their disks are full are told to free space", () => {
+  const contacts = contactsOf({ m1: { freeBytes: 0 }, m2: { freeBytes: 0 }, b1: { freeBytes: 0 } });
+  const [first, ...disks] = explainCluster(evidence({}, { stale: true, contacts }));
+  assertEquals([first.code, first.advice], ["no_majority", "Free some disk space on m1 and m2"]);
+  assertEquals(
+    disks.map(({ code, subject, command }) => [code, subject, command]),
+    ["m1", "m2", "b1"].map((id) => ["disk_full", id, null]),
+  );
+});
+
 Deno.test("unclean recovery is not advised for managers that can elect a leader", () => {
   const advised = (...ids: string[]) => {
     const [{ fact, command }] = explainCluster(stale(...ids));
