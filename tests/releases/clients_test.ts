@@ -75,6 +75,8 @@ const OPTIONAL_METHODS = [
   present.fetchWithoutZstdMethod.name,
   present.flushDeadLettersMethod.name,
   present.logStartMethod.name,
+  present.offerUsersToBrokerMethod.name,
+  present.offerUsersToManagerMethod.name,
   present.selectJobsWithoutErrorsMethod.name,
   present.signingKeyMethod.name,
 ];
