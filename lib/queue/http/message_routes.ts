@@ -8,6 +8,7 @@ import { principalName } from "../access/access.ts";
 import { type EncodedJob, encodeJob } from "../client/jobs/enqueue.ts";
 import { checkJobSize, enqueueBatch, isLargeJob } from "../client/jobs/enqueue_batch.ts";
 import { formatJobAddress } from "../client/jobs/job_address.ts";
+import { identityOf } from "../client/jobs/job_ids.ts";
 import { TopicAdmin } from "../client/topic_admin.ts";
 import { batchResponse, singleResponse } from "./batches.ts";
 import { callerClient } from "./caller_client.ts";
@@ -22,7 +23,7 @@ type NewMessage = ValueOf<typeof newMessage>;
 export function messageHandlers(queue: Queue): Handlers<typeof MESSAGE_ROUTES> {
   return {
     async "POST /topics/{topic}/messages"(exchange, { topic, messages, request_id, ...single }) {
-      const given = messages ?? [single];
+      const given: readonly NewMessage[] = messages ?? [single];
       const nowMs = queue.clock.wallMs();
       // One invalid message refuses the whole batch before anything is stored.
       const jobs = given.map((message, index) =>
@@ -38,7 +39,8 @@ export function messageHandlers(queue: Queue): Handlers<typeof MESSAGE_ROUTES> {
         ? queue.newRequestId()
         : new RequestHash(caller, request_id, contentOf(given)).id;
       const results = await enqueueBatch(client, topic, jobs, {
-        identityOf: (index) => new RequestHash("send", seed, index).number52,
+        identityOf: (index) =>
+          ownIdentityOf(given[index]) ?? new RequestHash("send", seed, index).number52,
         deadlineMs: exchange.remainingMs(),
       });
       const items = results.map((result) =>
@@ -55,6 +57,14 @@ export function messageHandlers(queue: Queue): Handlers<typeof MESSAGE_ROUTES> {
 /** Returns the body of a message or schedule, in whichever form it was given. */
 export function bodyOf({ json, text, base64 }: NewMessage): string | Uint8Array | undefined {
   return json ?? text ?? base64;
+}
+
+/**
+ * The job's id takes the place of the content, because a relay shortens the delay at each read. The
+ * library's relay derives the same number, so the relays of both languages can share a table.
+ */
+function ownIdentityOf({ request_id, id }: NewMessage): number | undefined {
+  return request_id === undefined ? undefined : identityOf(`${request_id}/${id}`);
 }
 
 function contentOf(messages: readonly NewMessage[]): string {

@@ -50,6 +50,18 @@ Deno.test("a request id does not swallow another program's different message", (
     assertEquals([await offsetOf({ text: "a" }), await offsetOf({ text: "a" })], [2, 3]);
   }));
 
+Deno.test("a job's own request id recognises it in another batch, after its id has expired", () =>
+  RestWorld.run({}, async (world) => {
+    const job = { text: "a", id: "a", unique_for_seconds: 0.001, request_id: "row" };
+    const addressOf = async (...messages: object[]) =>
+      addressesOf(await world.ok(SEND, { messages })).at(-1);
+    const first = await addressOf(job);
+    world.killLeader("mail", 0);
+    assertEquals(await addressOf({ text: "other" }, { ...job, expires_in_seconds: 60 }), first);
+    assert(await addressOf({ ...job, request_id: "another row" }) !== first);
+    assert(await addressOf({ ...job, id: "b" }) !== first);
+  }));
+
 Deno.test("an invalid message refuses its whole batch, and the error names it", () =>
   RestWorld.run({}, async (world) => {
     const refused: [object, string][] = [
@@ -60,6 +72,7 @@ Deno.test("an invalid message refuses its whole batch, and the error names it", 
       [{ text: "a", delay_seconds: -1 }, "messages[1].delay_seconds"],
       [{ text: "a", delay_seconds: 1e10 }, "from 0 to 3155760000"],
       [{ text: "a", unique_for_seconds: 5 }, "no effect without id"],
+      [{ text: "a", request_id: "r" }, "no effect without id"],
       [{ text: "a", id: "é".repeat(300) }, "(in messages[1])"],
       [{ text: "\ud800" }, "not valid Unicode"],
       [{ base64: "QQ" }, "base64 with padding"],

@@ -64,10 +64,15 @@ const messageFields = {
 };
 const needs = { unique_for_seconds: "id" };
 
-export const newMessage = object("NewMessage", messageFields, {
+const ownRequestId = optional(
+  requestId.schema,
+  "A unique id, with which this job can be repeated for a minute, in any batch and with other fields.",
+);
+
+export const newMessage = object("NewMessage", { ...messageFields, request_id: ownRequestId }, {
   needsOneOf: ["json", "text", "base64"],
   excludes: ONE_BODY,
-  needs,
+  needs: { ...needs, request_id: "id" },
 });
 
 /** The fields in which a response carries the body of a message. */
