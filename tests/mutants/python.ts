@@ -4,8 +4,41 @@ import type { Mutant } from "./mutant.ts";
 
 const SOURCE = "python/src/trilog";
 const pytest = { killers: ["tests/clients/python_test.ts"], filter: "passes pytest" };
+const frameworks = { killers: ["tests/clients/python_frameworks_test.ts"] };
 
 export const pythonMutants: readonly Mutant[] = [
+  {
+    name: "django-keeps-broken-connection",
+    file: `${SOURCE}/django/_connections.py`,
+    find: "not connection.is_usable()",
+    put: "False",
+    breaks: "The first task after a restart of the database dies of a persistent connection.",
+    ...frameworks,
+  },
+  {
+    name: "django-enqueues-before-commit",
+    file: `${SOURCE}/django/backend.py`,
+    find: "if connection.in_atomic_block:",
+    put: "if False:",
+    breaks: "Without an outbox, the task of a transaction that is rolled back runs.",
+    ...frameworks,
+  },
+  {
+    name: "python-relay-sends-old-read",
+    file: `${SOURCE}/outbox/_mover.py`,
+    find: "        if is_obsolete():",
+    put: "        if False:",
+    breaks: "Python's relay sends rows that another relay may have sent long ago.",
+    ...frameworks,
+  },
+  {
+    name: "python-relay-forgets-request-id",
+    file: `${SOURCE}/outbox/_rows.py`,
+    find: '        "request_id": f"outbox/{row.id}",\n',
+    put: "",
+    breaks: "A row that is read again becomes a second job if its id has been freed.",
+    ...frameworks,
+  },
   {
     name: "python-job-runs-on-after-its-release",
     file: `${SOURCE}/_supervisor/ledger.py`,

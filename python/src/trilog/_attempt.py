@@ -35,6 +35,10 @@ class Attempt:
         self.number: int = job["attempt"]
         self.is_last: bool = job["last_attempt"]
         self.started_at = 0.0
+        #: The exceptions after which the job is retried. A Django task has its own.
+        self.retry_for = queue.retry_for
+        #: The delay of such a retry, instead of the queue's backoff.
+        self.backoff_seconds: float | None = None
         #: What a call of the handler raises once the attempt has its outcome.
         self.end_reason: BaseException | None = None
         #: The exception with which the attempt has failed. A worker clears it at the report.

@@ -79,10 +79,10 @@ def checked_concurrency(concurrency: int) -> int:
     return concurrency
 
 
-def _checked_exceptions(retry_for: RetryFor) -> tuple[type[BaseException], ...]:
-    classes = tuple(retry_for) if isinstance(retry_for, tuple | list) else (retry_for,)
+def checked_exceptions(option: str, given: RetryFor) -> tuple[type[BaseException], ...]:
+    classes = tuple(given) if isinstance(given, tuple | list) else (given,)
     if not all(isinstance(one, type) and issubclass(one, BaseException) for one in classes):
-        raise invalid("use option retry_for", "give a class of exceptions, or a tuple of them")
+        raise invalid(f"use option {option}", "give a class of exceptions, or a tuple of them")
     return classes
 
 
@@ -117,7 +117,7 @@ class BaseQueue(Generic[Input, Output]):
         timeouts and crashes keep their effects.
         """
         checked_concurrency(concurrency)
-        retried = _checked_exceptions(retry_for)
+        retried = checked_exceptions("retry_for", retry_for)
 
         def declare(handler: Declared, /) -> Declared:
             action = f"declare a handler of queue {self.name}"

@@ -52,7 +52,9 @@ def _verdict_of_one(attempt: Attempt, error: BaseException) -> Verdict:
     if attempt.reporter.is_stopping():
         # The signal may also have ended a program, or the application may have closed a pool.
         return Verdict("release", error, 0)
-    return Verdict("retry" if isinstance(error, attempt.queue.retry_for) else "reject", error)
+    if isinstance(error, attempt.retry_for):
+        return Verdict("retry", error, attempt.backoff_seconds)
+    return Verdict("reject", error)
 
 
 def _severity_of(verdict: Verdict) -> tuple[int, float]:

@@ -15,14 +15,18 @@ export function findModernPython(): string | null {
 }
 
 /** Returns the interpreter of an environment with these packages, which is kept for later runs. */
-export async function environmentWith(name: string, requirements: string): Promise<string> {
+export async function environmentWith(
+  name: string,
+  requirements: string,
+  base?: string,
+): Promise<string> {
   const directory = join(CACHE, name);
   const python = join(directory, "bin", "python3");
   Deno.mkdirSync(CACHE, { recursive: true });
   using lock = Deno.openSync(`${directory}.lock`, { create: true, write: true });
   await lock.lock(true);
   await installOnce(directory, [requirements], async () => {
-    await outputOf([findModernPython()!, "-m", "venv", directory]);
+    await outputOf([base ?? findModernPython()!, "-m", "venv", directory]);
     await outputOf([python, "-m", "pip", "install", "--quiet", ...requirements.trim().split("\n")]);
   });
   return python;
@@ -31,6 +35,15 @@ export async function environmentWith(name: string, requirements: string): Promi
 /** Returns an interpreter that has the package's dependencies and tools, but not the package. */
 export function pythonWithTools(): Promise<string> {
   return environmentWith("trilog-python", Deno.readTextFileSync(REQUIREMENTS));
+}
+
+export function frameworkRequirements(): string {
+  return Deno.readTextFileSync(join(PACKAGE, "requirements-frameworks.txt"));
+}
+
+/** Returns an interpreter that also has Django, FastAPI and the drivers, but not the linters. */
+export function pythonWithFrameworks(): Promise<string> {
+  return environmentWith("trilog-frameworks", frameworkRequirements());
 }
 
 /** Builds the wheel, installs it outside the checkout, and returns the folder for PYTHONPATH. */

@@ -1,0 +1,7 @@
+"""The Django application: a backend for Django's Tasks API, and the commands of its worker."""
+
+from ._connections import clean_connections
+from ._queues import task_queue
+from ._retries import retry
+
+__all__ = ["clean_connections", "retry", "task_queue"]

@@ -1,0 +1,65 @@
+"""The `OPTIONS` of a task backend, and the client and the queues that they declare."""
+
+import threading
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from django.core.exceptions import ImproperlyConfigured
+from django.utils.module_loading import import_string
+
+from .._client import Client
+from .._job import Job
+from .._options import Duration
+from .._queue import Queue
+from ._connections import clean_connections
+
+_NAMES = ("client", "middleware", "outbox", "queues", "unique_for")
+#: A request of a web server waits for `enqueue`.
+_TIMEOUT_SECONDS = 5
+
+
+class Options:
+    """One object serves a whole process, whereas Django creates a backend for each thread."""
+
+    def __init__(self, alias: str, params: Mapping[str, Any]) -> None:
+        self.params = params
+        self._given = params.get("OPTIONS", {})
+        for name in self._given.keys() - _NAMES:
+            reason = f"it is unknown. The options are {', '.join(_NAMES)}"
+            raise ImproperlyConfigured(f"Cannot use option {name} of backend {alias}: {reason}")
+        #: The alias of the database that has the outbox table.
+        self.outbox: str | None = self._given.get("outbox")
+        self.unique_for: Duration = self._given.get("unique_for", 3_600)
+        self.queue_settings: Mapping[str, Mapping[str, Any]] = self._given.get("queues", {})
+        self._lock = threading.RLock()
+        self._client: Client | None = None
+        self._queues: dict[str, Queue[Any, Any]] = {}
+
+    def queue(self, name: str, handler: Callable[[Job[Any]], object]) -> Queue[Any, Any]:
+        with self._lock:
+            if name not in self._queues:
+                queue = self._connect().queue(name, **self.queue_settings.get(name, {}))
+                queue.handler(handler)
+                self._queues[name] = queue
+            return self._queues[name]
+
+    def _connect(self) -> Client:
+        """The client reads its secrets, which a command such as `collectstatic` may not have."""
+        if self._client is None:
+            client = Client(**{"timeout": _TIMEOUT_SECONDS, **self._given.get("client", {})})
+            client.middleware(clean_connections)
+            for path in self._given.get("middleware", ()):
+                client.middleware(import_string(path))
+            self._client = client
+        return self._client
+
+
+_by_alias: dict[str, Options] = {}
+
+
+def options_of(alias: str, params: Mapping[str, Any]) -> Options:
+    """A test may override the settings, which gives the alias other parameters."""
+    options = _by_alias.get(alias)
+    if options is None or options.params is not params:
+        options = _by_alias[alias] = Options(alias, params)
+    return options

@@ -1,0 +1,77 @@
+"""The handler of every task queue, which calls a task and sends Django's signals."""
+
+import contextlib
+import traceback
+from typing import Any
+
+from django.utils import timezone
+
+from .._errors import PermanentError, TrilogError
+from .._job import Job
+from .._json import as_json
+from .._options import Fields
+from .._worker.options import default_name
+from ._api import base, normalize_json, signals
+from ._calls import Call, ResultId, in_django_time, update
+from ._retries import apply_retries
+
+
+def run_task(backend: Any, queue: str, job: Job[Any]) -> Fields | None:
+    if (call := Call.of(job.data)) is None:
+        raise PermanentError('Cannot run the job: its input is not {"task", "args", "kwargs"}')
+    # An unknown task has the queue's retries, because a worker of the next release may know it.
+    task = call.find_task().using(queue_name=queue, backend=backend.alias)
+    result = _running_result(call, task, job)
+    apply_retries(task.func, job._attempt)
+    # A receiver that fails is logged, and must not decide whether the task runs or runs again.
+    signals.task_started.send_robust(type(backend), task_result=result)
+    try:
+        context = [base.TaskContext(task_result=result)] if task.takes_context else []
+        # The task may change these, which are copies of the call's arguments.
+        returned = task.call(*context, *result.args, **result.kwargs)
+        # Another attempt would repeat the work, and return a value with the same defect.
+        job._attempt.retry_for = ()
+        value = normalize_json(returned)
+        stored = _stored(call, value) if job._attempt.terms["keeps_results"] else None
+    except BaseException as error:
+        if job.is_final_failure(error):
+            path = f"{type(error).__module__}.{type(error).__qualname__}"
+            text = "".join(traceback.format_exception(error))
+            result.errors.append(base.TaskError(exception_class_path=path, traceback=text))
+            _finish(backend, result, "FAILED")
+        raise
+    if not job.aborted.is_set():
+        update(result, _return_value=value)
+        _finish(backend, result, "SUCCESSFUL")
+    return stored
+
+
+def _running_result(call: Call, task: Any, job: Job[Any]) -> Any:
+    digits = (job.id or "").removeprefix("outbox-").replace("-", "")
+    # The job of a schedule or of another program has no such id.
+    id = ResultId.parse(f"{task.queue_name}:{digits}")
+    now = timezone.now()
+    return call.result(
+        task,
+        str(id or ResultId(task.queue_name, job.idempotency_key)),
+        "RUNNING",
+        enqueued_at=in_django_time(job.enqueued_at),
+        started_at=now,
+        last_attempted_at=now,
+        # Django counts the attempts by this list.
+        worker_ids=[""] * (job.attempt - 1) + [default_name()],
+    )
+
+
+def _stored(call: Call, value: object) -> Fields:
+    """A finished job loses its input, so its result repeats as much of the call as fits."""
+    action = "store the result of the task"
+    stored = {"task": call.task, "value": value}
+    with contextlib.suppress(TrilogError):
+        return dict(as_json({**stored, "args": call.args, "kwargs": call.kwargs}, action))
+    return dict(as_json(stored, action))
+
+
+def _finish(backend: Any, result: Any, status: str) -> None:
+    update(result, status=base.TaskResultStatus(status), finished_at=timezone.now())
+    signals.task_finished.send_robust(type(backend), task_result=result)

@@ -1,0 +1,60 @@
+"""Chooses the queues of the management commands, and prepares each handler process."""
+
+import argparse
+import atexit
+import functools
+import json
+import os
+from collections.abc import Sequence
+from typing import Any
+
+import django
+from django.db import connections
+from django.utils.module_loading import autodiscover_modules
+
+from .._errors import invalid
+from .._queue import BaseQueue
+from .._worker import targets
+from ..outbox import Relay
+from ._connections import declare_clean_up
+from ._queues import task_queues, trilog_backends
+
+
+def add_queue_arguments(parser: argparse.ArgumentParser) -> None:
+    native = "native queues, as for python -m trilog worker"
+    parser.add_argument("targets", nargs="*", metavar="MODULE[:QUEUE]", help=native)
+    tasks = "a queue of tasks; may be repeated (all of them, unless any queue is named)"
+    parser.add_argument("--queue", action="append", default=[], metavar="NAME", help=tasks)
+
+
+def chosen_queues(names: Sequence[str], modules: Sequence[str]) -> list[BaseQueue[Any, Any]]:
+    queues = [*task_queues(names if names or modules else None), *targets.load(*modules)]
+    if not queues:
+        reason = "setting TASKS has no TrilogBackend, and no module of native queues is named"
+        raise invalid("find a queue", reason)
+    return queues
+
+
+def load(choice: str) -> list[BaseQueue[Any, Any]]:
+    """Is called in each handler process, with the arguments of `chosen_queues` as JSON."""
+    django.setup()
+    # A module that cannot be imported then ends the worker, instead of failing its jobs.
+    autodiscover_modules("tasks")
+    queues = chosen_queues(*json.loads(choice))
+    for queue in queues:
+        declare_clean_up(queue._definition)
+    # This thread runs no job, so nothing else would close what the imports have opened.
+    connections.close_all()
+    if os.environ["TRILOG_WORKER_PROCESS"] == "0":
+        _start_relays(queues)
+    return queues
+
+
+def _start_relays(queues: list[BaseQueue[Any, Any]]) -> None:
+    options = [backend.declared for backend in trilog_backends()]
+    for alias, unique_for in {one.outbox: one.unique_for for one in options}.items():
+        if alias is not None:
+            connect = functools.partial(connections.__getitem__, alias)
+            relay = Relay(connect, queues, unique_for=unique_for)
+            relay.start()
+            atexit.register(relay.stop)

@@ -1,0 +1,126 @@
+"""The backend for Django's Tasks API."""
+
+import functools
+import re
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any
+
+from django.apps import apps
+from django.core import checks
+from django.db import connections
+from django.utils import timezone
+
+from .._options import AddOptions, Fields, message_of
+from .._queue import Queue
+from ..outbox._adding import insert
+from ..outbox._drivers import dialect_named
+from ..outbox._table import Table
+from ._api import BaseTaskBackend, InvalidTask, normalize_json, signals
+from ._calls import QUEUE_NAME, Call, ResultId, remember_task
+from ._options import options_of
+from ._results import missing, result_of_job, result_of_row
+from ._running import run_task
+
+_NAME_RULE = "a name has 1 to 30 letters, digits, dots, dashes or underscores"
+
+
+class TrilogBackend(BaseTaskBackend):
+    """Stores each task as a job in the queue that has its `queue_name`."""
+
+    supports_async_task = True
+    supports_defer = True
+    supports_get_result = True
+    supports_priority = True
+
+    def __init__(self, alias: str, params: Mapping[str, Any]) -> None:
+        super().__init__(alias, params)
+        self.declared = options_of(alias, params)
+
+    @property
+    def listed_queues(self) -> list[str]:
+        """An empty `QUEUES` allows every name, of which the settings know only some."""
+        return sorted(self.queues or {"default", *self.declared.queue_settings})
+
+    def has_queue(self, name: str) -> bool:
+        return name in self.queues if self.queues else bool(re.fullmatch(QUEUE_NAME, name))
+
+    def queue(self, name: str) -> Queue[Any, Any]:
+        return self.declared.queue(name, functools.partial(run_task, self, name))
+
+    def validate_task(self, task: Any) -> None:
+        super().validate_task(task)
+        if not re.fullmatch(QUEUE_NAME, task.queue_name):
+            raise InvalidTask(f"Cannot use queue {task.queue_name!r}: {_NAME_RULE}")
+        remember_task(task.module_path)
+
+    def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
+        self.validate_task(task)
+        call = Call(task.module_path, normalize_json(args), normalize_json(kwargs))
+        id, queue = ResultId.new(task.queue_name, call.task), self.queue(task.queue_name)
+        result = call.result(task, str(id), "READY", enqueued_at=timezone.now())
+        # Arguments that JSON cannot hold must fail now, while the transaction can be rolled back.
+        text = queue._definition.encode(vars(call), f"enqueue task {call.task}")
+
+        def announce() -> None:
+            signals.task_enqueued.send(type(self), task_result=result)
+
+        def add() -> None:
+            queue.add(vars(call), id=id.job_id, **self._options_of(task))
+            announce()
+
+        if self.declared.outbox is None:
+            _after_commit(connections.all(initialized_only=True), add)
+        else:
+            connection = connections[self.declared.outbox]
+            message = message_of(text, self._options_of(task), AddOptions)
+            insert(Table(connection), id.row_id, queue._definition, message)
+            _after_commit([connection], announce)
+        return result
+
+    def get_result(self, result_id: str) -> Any:
+        id = ResultId.parse(result_id)
+        if id is None or not self.has_queue(id.queue):
+            raise missing(repr(result_id), f"it is not an id of backend {self.alias}")
+        # A relay deletes a row only after it has stored the job, so this order misses neither.
+        outbox = self.declared.outbox
+        if outbox is not None and (row := Table(connections[outbox]).find(id.queue, id.row_id)):
+            return result_of_row(self.alias, id, row)
+        return result_of_job(self.alias, id, self.queue(id.queue))
+
+    def check(self, **kwargs: Any) -> list[Any]:
+        return [
+            checks.Error(f"Cannot use task backend {self.alias}: {reason}", id=f"trilog.{code}")
+            for code, reason in self._problems()
+        ]
+
+    def _problems(self) -> Iterator[tuple[str, str]]:
+        if not apps.is_installed("trilog.django"):
+            yield "E001", 'add "trilog.django" to INSTALLED_APPS'
+        for name in self.listed_queues:
+            if not re.fullmatch(QUEUE_NAME, name):
+                yield "E002", f"queue {name!r} is invalid, because {_NAME_RULE}"
+        for name in self.declared.queue_settings.keys() - self.listed_queues:
+            yield "E003", f"option queues has settings for {name!r}, which is not in QUEUES"
+        outbox = self.declared.outbox
+        if outbox is not None and outbox not in list(connections):
+            yield "E004", f"option outbox is {outbox!r}, which is not in DATABASES"
+        elif outbox is not None and dialect_named(connections[outbox].vendor) is None:
+            yield "E005", "option outbox needs PostgreSQL or SQLite"
+
+    def _options_of(self, task: Any) -> Fields:
+        options: Fields = {"unique_for": self.declared.unique_for}
+        if task.priority != 0:
+            options["priority"] = "high" if task.priority > 0 else "low"
+        if task.run_after is not None:
+            options["delay"] = max(0, task.run_after.timestamp() - time.time())
+        return options
+
+
+def _after_commit(candidates: Sequence[Any], function: Callable[[], None]) -> None:
+    """Outside a transaction, `on_commit` would open a connection only to call the function."""
+    for connection in candidates:
+        if connection.in_atomic_block:
+            connection.on_commit(function)
+            return
+    function()

@@ -1,0 +1,79 @@
+"""The relay's own connection to the database, which it replaces after any failure."""
+
+import contextlib
+import queue
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future, wait
+from typing import Any
+
+from .._errors import TrilogError
+from .._requests import T
+from ._table import Table
+
+_TIMEOUT_SECONDS = 30
+#: While a lock blocks the table, each further attempt would occupy another connection.
+_MAX_CONNECTIONS = 3
+
+_Calls = queue.SimpleQueue[tuple[Callable[[Table], Any], Future[Any]] | None]
+
+
+class Database:
+    """Each connection has its own thread, because no blocking driver can be interrupted.
+
+    SQLite and Django also tie a connection to the thread that has opened it.
+    """
+
+    def __init__(self, connect: Callable[[], Any], table: str) -> None:
+        self._connect = connect
+        self.table = table
+        self._permits = threading.Semaphore(_MAX_CONNECTIONS)
+        self._calls: _Calls | None = None
+
+    def run(self, action: str, statement: Callable[[Table], T]) -> T:
+        """Runs a statement in a transaction of its own. One thread at a time may call it."""
+        prefix = f"Cannot {action} table {self.table}"
+        if self._calls is None:
+            if not self._permits.acquire(timeout=1):
+                reason = "the database has still not responded to earlier statements"
+                raise TrilogError("deadline_exceeded", f"{prefix}: {reason}")
+            self._calls = calls = _Calls()
+            name = "trilog-relay-database"
+            threading.Thread(target=self._serve, args=(calls,), name=name, daemon=True).start()
+        outcome: Future[T] = Future()
+        self._calls.put((statement, outcome))
+        if not wait([outcome], _TIMEOUT_SECONDS).done:
+            self.close()
+            reason = f"the database has not responded within {_TIMEOUT_SECONDS} seconds"
+            raise TrilogError("deadline_exceeded", f"{prefix}: {reason}")
+        if (error := outcome.exception()) is None:
+            return outcome.result()
+        self.close()
+        if isinstance(error, TrilogError):
+            raise error
+        reason = str(error).strip().partition("\n")[0] or type(error).__name__
+        raise TrilogError("unavailable", f"{prefix}: {reason}") from error
+
+    def close(self) -> None:
+        if self._calls is not None:
+            self._calls.put(None)
+        self._calls = None
+
+    def _serve(self, calls: _Calls) -> None:
+        connection = None
+        while call := calls.get():
+            statement, outcome = call
+            try:
+                if connection is None:
+                    connection = self._connect()
+                result = statement(Table(connection, self.table))
+                # Even a read must end its transaction, or it could keep an old snapshot or a lock.
+                connection.commit()
+            except Exception as error:
+                outcome.set_exception(error)
+            else:
+                outcome.set_result(result)
+        if connection is not None:
+            with contextlib.suppress(Exception):
+                connection.close()
+        self._permits.release()

@@ -1,0 +1,31 @@
+"""Settings with two backends, of which only the default one has an outbox."""
+
+import os
+
+import django
+
+SECRET_KEY = "test"
+INSTALLED_APPS = ["trilog.django", "shop", *(["django_tasks"] if django.VERSION < (6,) else [])]
+DATABASES = {
+    "default": {
+        "ENGINE": "django.db.backends.postgresql",
+        "HOST": "127.0.0.1",
+        "PORT": os.environ["POSTGRES_PORT"],
+        "NAME": "postgres",
+        "USER": "app",
+        "CONN_MAX_AGE": None,
+    }
+}
+BACKEND = "trilog.django.backend.TrilogBackend"
+TASKS = {
+    "default": {
+        "BACKEND": BACKEND,
+        "QUEUES": ["default", "idle"],
+        "OPTIONS": {
+            "outbox": "default",
+            "queues": {"default": {"retries": 3, "backoff": 0.01}},
+            "middleware": ["shop.tasks.report_final_failures"],
+        },
+    },
+    "direct": {"BACKEND": BACKEND, "QUEUES": ["direct", "unserved"]},
+}

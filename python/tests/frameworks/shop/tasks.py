@@ -1,0 +1,96 @@
+"""Tasks and native queues, which print what a test cannot see in their results."""
+
+import contextlib
+import os
+
+import django
+from asgiref.sync import sync_to_async
+from django.db import connection
+
+import trilog
+from trilog.django import retry
+
+if django.VERSION < (6,):
+    from django_tasks import exceptions, signals, task
+else:
+    from django.tasks import exceptions, signals, task
+
+DoesNotExist = exceptions.TaskResultDoesNotExist
+
+
+class OutOfStock(Exception):
+    pass
+
+
+def query(number):
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT %s + 1", [number])
+        return cursor.fetchone()[0]
+
+
+@task
+def increment(number, **ignored):
+    return query(number)
+
+
+@task
+async def increment_async(number):
+    return await sync_to_async(query)(number)
+
+
+@task
+def fail():
+    raise OutOfStock("no rice\nat all")
+
+
+@task(takes_context=True)
+@retry(times=2, on=ConnectionError, backoff=0.01)
+def flaky(context, failures, is_retried=True):
+    if context.attempt <= failures:
+        raise ConnectionError if is_retried else KeyError("key")
+    return context.task_result.id
+
+
+@task
+@retry(times=3)
+def repeat(text, count):
+    return text * count
+
+
+@task(takes_context=True)
+def crash_once(context):
+    if context.attempt == 1:
+        os._exit(1)
+
+
+client = trilog.Client()
+blocking, asynchronous = (client.queue(name, retries=0) for name in ("blocking", "asynchronous"))
+blocking.handler(lambda job: query(job.data))
+
+
+@blocking.on_dead
+def report_death(error, job):
+    print("hook", query(len(job.data)), flush=True)
+
+
+@asynchronous.handler
+async def handle(job):
+    return await sync_to_async(query)(job.data)
+
+
+@contextlib.contextmanager
+def report_final_failures(job):
+    try:
+        yield
+    except Exception as error:
+        if job.is_final_failure(error):
+            print("final", type(error).__name__, flush=True)
+        raise
+
+
+def report(task_result, **ignored):
+    print("signal", task_result.id, task_result.status, flush=True)
+
+
+for signal in (signals.task_enqueued, signals.task_started, signals.task_finished):
+    signal.connect(report)

@@ -1,0 +1,227 @@
+"""The Django backend, with a real worker command and a real PostgreSQL."""
+
+import io
+import os
+import re
+import signal
+import socket
+import sys
+from datetime import timedelta
+from pathlib import Path
+from unittest import mock
+
+import django
+import pytest
+from django.core.exceptions import ImproperlyConfigured
+from django.core.management import CommandError, call_command
+from django.db import connection, transaction
+from django.test import TestCase, override_settings
+from django.utils import timezone
+from processes import Process, eventually, fails_with
+
+import trilog
+from trilog import outbox
+from trilog.django import retry, task_queue
+from trilog.outbox._table import Table
+from trilog.testing import run_job
+
+BACKEND = "trilog.django.backend.TrilogBackend"
+
+
+@pytest.fixture(scope="module")
+def tasks(server, postgres):
+    paths = os.pathsep.join([str(Path(trilog.__file__).parents[1]), str(Path(__file__).parent)])
+    os.environ.update(
+        DJANGO_SETTINGS_MODULE="shop.settings", TRILOG_BOOTSTRAP=server.address, PYTHONPATH=paths
+    )
+    django.setup()
+    call_command("migrate", verbosity=0)
+    from shop import tasks
+
+    return tasks
+
+
+@pytest.fixture(scope="module")
+def worker(tasks, tmp_path_factory):
+    queues = ["shop.tasks", "--queue", "default", "--queue", "direct"]
+    words = [sys.executable, "-m", "django", "trilog_worker", *queues]
+    with Process(tmp_path_factory.mktemp("worker"), words) as worker:
+        worker.await_output("is ready")
+        yield worker
+        worker.signal_all(signal.SIGTERM)
+        assert worker.status() == 0
+
+
+@pytest.fixture
+def refusing_address():
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{unused.getsockname()[1]}"
+
+
+def finished(result):
+    eventually(lambda: result.refresh() or result.is_finished)
+    return result.task.get_result(result.id)
+
+
+def statuses_of(result, output):
+    return re.findall(f"signal {result.id} (\\w+)", output)
+
+
+def backend_with(**options):
+    return override_settings(TASKS={"default": {"BACKEND": BACKEND, "OPTIONS": options}})
+
+
+def test_setup_creates_the_queues_with_their_settings(tasks):
+    output = io.StringIO()
+    call_command("trilog_setup", "shop.tasks:blocking", queue=["default"], stdout=output)
+    assert output.getvalue() == "Created queue default\nCreated queue blocking\n"
+    task_queue().configure(retries=9)
+    call_command("trilog_setup", stdout=output)
+    assert "Updated queue default\nCreated queue idle\nCreated queue direct" in output.getvalue()
+    assert task_queue().describe()["settings"]["retries"] == 3
+    with pytest.raises(CommandError, match="Cannot find queue mail"):
+        call_command("trilog_setup", queue=["mail"])
+
+
+@pytest.mark.parametrize("backend", ["default", "direct"])
+def test_a_task_runs_only_if_its_transaction_commits(tasks, worker, backend, capsys):
+    task = tasks.increment.using(backend=backend, queue_name=backend)
+    with transaction.atomic():
+        with transaction.atomic():
+            discarded = task.enqueue(1)
+            transaction.set_rollback(True)
+        result = task.enqueue(2, note="100% é ?")
+        assert capsys.readouterr().out == ""
+    assert capsys.readouterr().out == f"signal {result.id} READY\n"
+    done = finished(result)
+    assert (done.return_value, done.args, done.kwargs) == (3, [2], {"note": "100% é ?"})
+    assert (done.attempts, done.errors, done.backend) == (1, [], backend)
+    assert done.enqueued_at and done.started_at <= done.finished_at
+    assert statuses_of(result, worker.output) == ["RUNNING", "SUCCESSFUL"]
+    with pytest.raises(tasks.DoesNotExist):
+        discarded.refresh()
+    with pytest.raises(tasks.exceptions.TaskResultMismatch):
+        tasks.fail.using(backend=backend, queue_name=backend).get_result(result.id)
+
+
+def test_only_declared_exceptions_are_retried(tasks, worker):
+    added = [
+        tasks.fail.enqueue(),
+        tasks.flaky.enqueue(2),
+        tasks.flaky.enqueue(3),
+        tasks.flaky.enqueue(1, is_retried=False),
+    ]
+    failed, recovered, exhausted, other = map(finished, added)
+    assert (failed.status, failed.attempts) == ("FAILED", 1)
+    assert failed.errors[0].exception_class is tasks.OutOfStock
+    assert "raise OutOfStock" in failed.errors[0].traceback
+    assert (recovered.return_value, recovered.attempts) == (recovered.id, 3)
+    assert [error.exception_class for error in exhausted.errors] == [ConnectionError] * 3
+    assert statuses_of(exhausted, worker.output) == ["RUNNING"] * 3 + ["FAILED"]
+    assert ([error.exception_class for error in other.errors], other.args) == ([KeyError], [1])
+    finals = sorted(re.findall(r"final (\w+)", worker.output))
+    assert finals == ["ConnectionError", "KeyError", "OutOfStock"]
+
+
+def test_a_job_can_call_nothing_but_a_task(tasks, worker):
+    calls = [{"task": "shop.tasks.query", "args": [1]}, {"task": "shop.tasks.later"}, "text"]
+    statuses = [list(job.watch(120))[-1] for job in task_queue().add_many(calls)]
+    assert [(one.state, one.attempts) for one in statuses] == [("dead", 4)] * 2 + [("dead", 1)]
+    assert "not declared with @task" in statuses[0].error.message
+    job = task_queue().add({"task": "shop.tasks.increment", "args": [1]})
+    assert job.result()["value"] == 2
+
+
+def test_large_values(tasks, worker):
+    added = [tasks.repeat.enqueue("x" * 70_000, 0), tasks.repeat.enqueue("x", 70_000)]
+    refused = tasks.repeat.enqueue("x" * 1_100_000, 0)
+    large_argument, large_value = map(finished, added)
+    assert (large_argument.return_value, large_argument.args) == ("", [])
+    assert (large_value.status, large_value.attempts) == ("FAILED", 1)
+    assert statuses_of(large_value, worker.output) == ["RUNNING", "FAILED"]
+    assert finished(refused).errors[0].exception_class is trilog.TrilogError
+    with fails_with("invalid_argument"):
+        tasks.increment.enqueue(float("nan"))
+
+
+def test_waiting_tasks_have_their_options_and_results(tasks):
+    in_outbox = tasks.increment.using(queue_name="idle", priority=-1).enqueue(5)
+    assert tasks.increment.get_result(in_outbox.id).args == [5]
+    relay = outbox.Relay(lambda: django.db.connections["default"], [task_queue("idle")])
+    relay.flush()
+    relay.stop()
+    assert eventually(task_queue("idle").list)[0]["priority"] == "low"
+
+    later = timezone.now() + timedelta(hours=1)
+    task = tasks.increment.using(backend="direct", queue_name="unserved", run_after=later)
+    result, queue = task.using(priority=7).enqueue(1), task_queue("unserved", backend="direct")
+    (job,) = eventually(lambda: queue.list(state="delayed"))
+    assert (job["priority"], task.get_result(result.id).status) == ("high", "READY")
+    # The cluster returns no input for a job that is deep in a backlog.
+    with mock.patch.object(queue, "get", return_value=None):
+        assert (task.get_result(result.id).status, task.get_result(result.id).args) == ("READY", [])
+    queue.cancel(address=job["address"])
+    for id in (result.id, "unserved:" + "0" * 32, "other:" + "0" * 32, "", "a/b"):
+        with pytest.raises(tasks.DoesNotExist):
+            task.get_result(id)
+
+
+def test_jobs_continue_after_a_restart_of_postgresql(tasks, worker, postgres):
+    def run_jobs(number, hook_input):
+        with transaction.atomic():
+            results = [tasks.increment.enqueue(number) for _ in range(4)]
+            results.append(tasks.increment_async.enqueue(number))
+            queues = tasks.blocking, tasks.asynchronous
+            ids = [outbox.add(connection, queue, number) for queue in queues]
+        assert [finished(result).return_value for result in results] == [number + 1] * 5
+        for queue, id in zip(queues, ids, strict=True):
+            eventually(lambda queue=queue: not Table(connection).oldest(queue.name, 1))
+            assert queue.job(id=id).result() == number + 1
+        tasks.blocking.add(hook_input)
+        worker.await_output(f"hook {len(hook_input) + 1}")
+
+    run_jobs(1, "a")
+    connection.close()
+    postgres.stop()
+    postgres.start()
+    run_jobs(2, "ab")
+    assert "The relay has failed" in worker.output
+
+
+def test_a_crash_is_retried_and_the_next_process_relays(tasks, worker):
+    assert finished(tasks.crash_once.enqueue()).attempts == 2
+    assert finished(tasks.increment.enqueue(1)).return_value == 2
+
+
+def test_only_the_outbox_outlasts_an_outage_of_the_cluster(tasks, refusing_address):
+    client = {"bootstrap": refusing_address, "timeout": 0}
+    with backend_with(client=client, outbox="default"), transaction.atomic():
+        assert tasks.increment.get_result(tasks.increment.enqueue(1).id).status == "READY"
+        transaction.set_rollback(True)
+    with backend_with(client=client), fails_with("unavailable"), transaction.atomic():
+        with TestCase.captureOnCommitCallbacks() as callbacks:
+            tasks.increment.enqueue(1)
+        assert len(callbacks) == 1
+
+
+def test_a_job_in_a_test_keeps_the_transaction_of_that_test(tasks):
+    with transaction.atomic():
+        run = run_job(task_queue(), {"task": "shop.tasks.increment", "args": [1]})
+        assert (run.result["value"], tasks.query(2)) == (2, 3)
+
+
+def test_mistakes_are_named(tasks):
+    with backend_with(outbx="default"), pytest.raises(ImproperlyConfigured, match="outbx"):
+        task_queue()
+    with backend_with(outbox="main", queues={"mail": {}}):
+        assert [one.id for one in tasks.fail.get_backend().check()] == [
+            "trilog.E003",
+            "trilog.E004",
+        ]
+    with override_settings(TASKS={"default": {"BACKEND": BACKEND, "QUEUES": []}}):
+        assert tasks.fail.using(queue_name="q" * 30)
+        with pytest.raises(tasks.exceptions.TaskException, match="1 to 30"):
+            tasks.fail.using(queue_name="q" * 31)
+    with fails_with("invalid_argument", "beneath @task"):
+        retry(1)(tasks.fail)

@@ -1,0 +1,30 @@
+/** This module runs the tests of `trilog.django` and `trilog.outbox`, which need PostgreSQL. */
+
+import { assert } from "@std/assert";
+import { dirname } from "@std/path";
+import { outboxSchema } from "../../../lib/queue/client/mod.ts";
+import { freePort, type Harness } from "../../e2e/harness.ts";
+import { execute, findProgram } from "../../support/programs.ts";
+import { installedWheel, PACKAGE } from "./tools.ts";
+
+/** Runs the files of python/tests/frameworks side by side, and returns pytest's summaries. */
+export async function testFrameworks(harness: Harness, python: string): Promise<string> {
+  const shared = {
+    PYTHONPATH: await installedWheel(),
+    TRILOG_BINARY: harness.binary,
+    POSTGRES_PROGRAMS: dirname(Deno.realPathSync(findProgram("PostgreSQL", ["initdb"])!)),
+    TYPESCRIPT_SCHEMAS: JSON.stringify({
+      postgres: outboxSchema("postgres"),
+      sqlite: outboxSchema("sqlite"),
+    }),
+  };
+  const results = await Promise.all(["test_django.py", "test_outbox.py"].map((file) => {
+    const flags = ["-q", "-o", "pythonpath=tests", "--basetemp", harness.temporaryPath("pytest")];
+    const env = { ...shared, POSTGRES_PORT: String(freePort()) };
+    const words = [python, "-m", "pytest", ...flags, `tests/frameworks/${file}`];
+    return execute(words, { cwd: PACKAGE, env });
+  }));
+  const printed = results.map((result) => result.printed).join("");
+  assert(results.every(({ success }) => success), printed);
+  return printed;
+}
