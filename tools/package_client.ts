@@ -11,6 +11,7 @@
  */
 
 import { copySync, existsSync } from "@std/fs";
+import { makeCommand } from "./package/command.ts";
 import { type Configuration, joinDeclarations, makeTypes } from "./package/declarations.ts";
 import {
   ENTRY_POINTS,
@@ -60,17 +61,6 @@ async function makeLibrary(
     Deno.writeTextFileSync(`${folder}/${entryPoint.name}.${format.types}`, declarations);
   }
   Deno.copyFileSync(`${ROOT}/LICENSE`, `${folder}/LICENSE`);
-}
-
-/** Builds the `trilog` command, which runs the program's modules with the npm package `deno`. */
-async function makeCommand(built: string): Promise<void> {
-  await run(ROOT, "sh", "compile.sh", "--modules", `${built}/program`);
-  const scripts = `${ROOT}/lib/terminal`;
-  const options = Deno.readTextFileSync(`${scripts}/deno_options.txt`).trim().split("\n");
-  const text = ["save_environment.sh", "npm_command.sh", "start_deno.sh"]
-    .map((name) => Deno.readTextFileSync(`${scripts}/${name}`)).join("")
-    .replace("@OPTIONS@", options.map((option) => `'${option}'`).join(" "));
-  Deno.writeTextFileSync(`${built}/trilog`, text, { mode: 0o755 });
 }
 
 /** Derives both manifests from the repository's package.json, which npm uses for a git URL. */
@@ -144,7 +134,7 @@ async function main(): Promise<void> {
     for (const folder of [fullFolder, clientFolder]) Deno.mkdirSync(folder, { recursive: true });
     await Promise.all([
       makeLibrary(workDirectory, clientFolder, configuration),
-      makeCommand(fullFolder),
+      makeCommand(`${fullFolder}/program`, `${fullFolder}/trilog`, "npm_command.sh"),
     ]);
     copySync(clientFolder, fullFolder, { overwrite: true });
     Deno.writeTextFileSync(`${fullFolder}/LICENSES-OF-CONTAINED.txt`, await licences());

@@ -3,9 +3,9 @@
  * run by hand. It uses the folder dist/release.
  *
  *     build [--tag TAG] [--form FORM] [TARGET...]
- *         builds a binary for each target (default: all), both npm packages and their checksums.
- *         The tag must name the version. All binaries have the form of the first, or the build
- *         fails.
+ *         builds a binary for each target (default: all), both npm packages, both wheels and their
+ *         checksums. The tag must name the version. All binaries have the form of the first, or the
+ *         build fails. The wheels need Python with pip.
  *     try
  *         checks the binary for this machine, and sends a message with it
  */
@@ -109,6 +109,8 @@ export async function build(
   console.log(`All binaries have the ${await buildBinaries(folder, targets, form)} form.`);
   await run(Deno.execPath(), "run", "--quiet", "-A", "--no-check", "tools/package_client.ts");
   copyPackages(join(ROOT, "dist"), folder);
+  const projects = ["./python", "./python/server"];
+  await run("python3", "-m", "pip", "wheel", "-q", "--no-deps", "--wheel-dir", folder, ...projects);
   writeChecksums(folder);
 }
 

@@ -1,11 +1,14 @@
-# This workflow builds the binaries, both npm packages and their checksums, and tries each binary on
-# its own platform. For a tag such as v1.2.3 it also drafts a release with all these files, which a
-# maintainer publishes. tools/release.ts does the work.
+# This workflow builds the binaries, both npm packages, both wheels and their checksums, and tries
+# each binary on its own platform. For a tag such as v1.2.3 it also drafts a release with all these
+# files. When a maintainer publishes that draft, it uploads them to each registry whose secret is
+# set. tools/release.ts and tools/publish.sh do the work.
 name: release
 
 on:
   push:
     tags: ["v*"]
+  release:
+    types: [published]
   workflow_dispatch:
 
 permissions:
@@ -13,9 +16,11 @@ permissions:
 
 jobs:
   test:
+    if: github.event_name != 'release'
     uses: ./.github/workflows/test.yml
 
   build:
+    if: github.event_name != 'release'
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
@@ -72,3 +77,29 @@ jobs:
             --notes "Read the [upgrade notes]($notes) before you upgrade."
         env:
           GH_TOKEN: ${{ github.token }}
+
+  # Each target is a job of its own, so that one can be repeated without the others.
+  publish:
+    if: github.event_name == 'release'
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { target: wheels, secret: PYPI_TOKEN }
+          - { target: npm, secret: NPM_TOKEN }
+          - { target: image, secret: CONTAINER_PASSWORD }
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: gh release download "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --dir release
+        env:
+          GH_TOKEN: ${{ github.token }}
+      - run: sh tools/publish.sh "$TARGET" release "${GITHUB_REF_NAME#v}"
+        env:
+          TARGET: ${{ matrix.target }}
+          SECRET: ${{ secrets[matrix.secret] }}
+          CONTAINER_IMAGE: ${{ vars.CONTAINER_IMAGE }}
+          CONTAINER_USER: ${{ vars.CONTAINER_USER }}

@@ -23,10 +23,17 @@ async function runTool(words: string[], env: Record<string, string> = {}): Promi
   assert(success, printed);
 }
 
-Deno.test("the Python package has the version of the project", () => {
+Deno.test("both Python distributions have the version of the project", () => {
   const { version } = JSON.parse(Deno.readTextFileSync(join(ROOT, "deno.json")));
-  const manifest = Deno.readTextFileSync(join(PACKAGE, "pyproject.toml"));
-  assertStringIncludes(manifest, `\nversion = "${version}"\n`);
+  const [library, server] = [".", "server"].map((folder) =>
+    Deno.readTextFileSync(join(PACKAGE, folder, "pyproject.toml"))
+  );
+  for (const manifest of [library, server]) {
+    assertStringIncludes(manifest, `\nversion = "${version}"\n`);
+  }
+  const { optionalDependencies } = JSON.parse(Deno.readTextFileSync(join(ROOT, "package.json")));
+  const runtime = `deno==${optionalDependencies.deno}`;
+  assertEquals(server.match(/deno==[\d.]+/g), [runtime, runtime]);
 });
 
 Deno.test("the Python package passes ruff and mypy", { ignore }, async () => {

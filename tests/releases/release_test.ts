@@ -14,7 +14,8 @@ import {
   writeChecksums,
 } from "../../tools/release.ts";
 import { partsOf, readPage } from "../clients/docs/page.ts";
-import { type Harness, onLinux, processes } from "../e2e/harness.ts";
+import { type Harness, onLinux, processes, ROOT } from "../e2e/harness.ts";
+import { execute } from "../support/programs.ts";
 
 const NAME = binaryName(Deno.build.target);
 
@@ -70,4 +71,32 @@ processes.test("all binaries of a release get the form of this machine's, or the
   assertEquals(asked, [undefined, ...Array(3).fill("self-extracting")]);
   const all = () => buildBinaries(folder, TARGETS, undefined, compile);
   await assertRejects(all, Error, "all binaries must have the self-extracting form");
+});
+
+onLinux.test("a registry gets the released files only if its secret is set", async (harness) => {
+  const [folder, programs] = [harness.temporaryDirectory(), harness.temporaryDirectory()];
+  const fake = `#!/bin/sh\n[ "$1" = view ] || echo "\${0##*/} $*"\n[ "$1" != login ] || cat`;
+  for (const name of ["pipx", "npm", "docker"]) {
+    Deno.writeTextFileSync(join(programs, name), fake, { mode: 0o755 });
+  }
+  const binary = join(folder, "trilog-1.2.3-x86_64-unknown-linux-gnu");
+  Deno.writeTextFileSync(binary, "a binary");
+  writeChecksums(folder);
+  const variables = { CONTAINER_IMAGE: "registry.invalid/a/trilog", CONTAINER_USER: "ann" };
+  const publish = (target: string, SECRET: string) =>
+    execute(["sh", join(ROOT, "tools/publish.sh"), target, folder, "1.2.3"], {
+      env: { PATH: `${programs}:/usr/bin:/bin`, SECRET, ...variables },
+    });
+  const uploads = {
+    wheels: "trilog-1.2.3-py3-none-any.whl trilog_server-1.2.3-py3-none-any.whl",
+    npm: " ./trilog-1.2.3.tgz",
+    image: "registry.invalid\nsecretdocker push registry.invalid/a/trilog:1.2.3",
+  };
+  for (const [target, upload] of Object.entries(uploads)) {
+    const skipped = `The target ${target} is not published, because its secret is not set\n`;
+    assertEquals((await publish(target, "")).printed, skipped);
+    assertStringIncludes((await publish(target, "secret")).stdout, upload);
+  }
+  Deno.writeTextFileSync(binary, "another binary");
+  assertEquals((await publish("image", "secret")).success, false);
 });

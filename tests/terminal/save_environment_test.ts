@@ -11,7 +11,9 @@ function script(name: string): string {
 const UNAFFECTED = ["LC_ALL", "TRILOG_ROUTES", "found", "package", "table"];
 
 Deno.test("a launcher saves every variable that it assigns before it starts trilog work", () => {
-  const launchers = ["self_extracting.sh", "npm_command.sh", "start_deno.sh"].map(script).join("");
+  const launchers = ["self_extracting.sh", "npm_command.sh", "pip_command.sh", "start_deno.sh"].map(
+    script,
+  ).join("");
   const assigned = [...launchers.matchAll(/(?<![\w$-])(\w+)=|\bfor (\w+) in\b/g)]
     .map(([, name, loopName]) => name ?? loopName).filter((name) => !UNAFFECTED.includes(name));
   const saved = /for trilog_name in ([^;]*);/.exec(script("save_environment.sh"))![1].match(

@@ -153,8 +153,13 @@ export const SUITES: Scripts = {
   },
   "python-install": {
     script: "tests/clients/python/install.ts",
-    description: "install the Python package from a wheel and from the git URL of this " +
-      "repository, and run a job with each",
+    description: "install both Python distributions from wheels and from the git URL of this " +
+      "repository, and follow docs/jobs/python-production.md with them",
+  },
+  "django": {
+    script: "tests/clients/python/django.ts",
+    description: "test the Django backend with Django 6; needs PostgreSQL, and Python 3.12 or " +
+      "micromamba",
   },
   "peers": {
     script: "tests/clients/docs/peers.ts",

@@ -3,7 +3,9 @@
 import contextlib
 import json
 import os
+import shutil
 import subprocess
+import sysconfig
 import tempfile
 import threading
 from collections.abc import Iterator, Sequence
@@ -17,7 +19,7 @@ _START_SECONDS = 60
 @contextlib.contextmanager
 def server_process(command: str | os.PathLike[str] | None, flags: Sequence[str]) -> Iterator[str]:
     """Gives the address of a server that is ready, and kills and deletes the server afterwards."""
-    program = os.fspath(command or os.environ.get("TRILOG_BINARY") or "trilog")
+    program = os.fspath(command or os.environ.get("TRILOG_BINARY") or _installed_command())
     # The developer's token and certificates are for another cluster.
     variables = {name: text for name, text in os.environ.items() if not name.startswith("TRILOG_")}
     with tempfile.TemporaryDirectory(prefix="trilog-test-") as folder:
@@ -41,6 +43,11 @@ def server_process(command: str | os.PathLike[str] | None, flags: Sequence[str])
                 yield _address_of(process, log)
             finally:
                 process.kill()
+
+
+def _installed_command() -> str:
+    """An editor may run pytest without putting its virtual environment on the PATH."""
+    return shutil.which("trilog", path=sysconfig.get_path("scripts")) or "trilog"
 
 
 def _address_of(process: subprocess.Popen[bytes], log: Path) -> str:

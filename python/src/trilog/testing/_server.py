@@ -30,7 +30,8 @@ class Server:
 
     Meanwhile every client in this process uses it, whatever address and login it was given, and
     `TRILOG_BOOTSTRAP` names it. `command` is the path of `trilog`, which defaults to
-    `TRILOG_BINARY` and then to the PATH. `flags` are further flags for `trilog server`.
+    `TRILOG_BINARY`, then to this environment's `trilog-server`, and then to the PATH. `flags` are
+    further flags for `trilog server`.
     """
 
     #: The address of the server, as `HOST:PORT`.
