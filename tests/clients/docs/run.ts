@@ -14,7 +14,12 @@ import { execute, findProgram, findPython, outputOf } from "../../support/progra
 import { WORKSPACE_VARIABLE } from "../../runner/processes.ts";
 import { sharedFolder } from "../../runner/shared_folders.ts";
 import { currentWorkspace } from "../../runner/workspace.ts";
-import { findModernPython, installedWheel, pythonWithTools } from "../python/tools.ts";
+import {
+  findModernPython,
+  installedWheel,
+  pythonWithFrameworks,
+  pythonWithTools,
+} from "../python/tools.ts";
 import { readPage, ROOT } from "./page.ts";
 import { scriptOf } from "./script.ts";
 
@@ -26,6 +31,7 @@ const NAMESPACES = ["-rn", "--pid", "--fork", "--kill-child", "--mount-proc"];
 const PAGE_TIMEOUT_MS = 300_000;
 const TSX = "node --import tsx";
 const PYTHON_PACKAGE = /python3 -m (trilog|pytest)/;
+const PYTHON_FRAMEWORKS = /python3 manage\.py/;
 
 /** The optional programs that pages use, each with the arguments that test it. */
 const OPTIONAL_PROGRAMS = {
@@ -112,7 +118,8 @@ async function prepare(folder: string, script: string): Promise<Record<string, s
   const inherited = Deno.env.toObject();
   const pythons = pythonsFor(script).map((python) => dirname(python!));
   const usesPackage = PYTHON_PACKAGE.test(script);
-  if (usesPackage) pythons.unshift(dirname(await pythonWithTools()));
+  const environment = PYTHON_FRAMEWORKS.test(script) ? pythonWithFrameworks : pythonWithTools;
+  if (usesPackage) pythons.unshift(dirname(await environment()));
   return {
     ...usesPackage && { PYTHONPATH: await installedWheel() },
     PATH: [bin, ...pythons, inherited.PATH].join(":"),

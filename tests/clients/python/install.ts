@@ -1,45 +1,73 @@
 /**
- * This script (`deno task suite python-install`) installs the Python package as docs/jobs/python.md says,
- * from a wheel and from the git URL of this repository's last commit. Each goes into a new
- * environment without Pydantic, which then runs a job. It also installs what docs/example/README.md needs.
+ * This script (`deno task suite python-install`) installs both Python distributions into new
+ * environments without Node.js and Deno: from wheels, as docs/jobs/python.md says, and from the git
+ * URL of this repository's last commit, with the commands of docs/jobs/python-production.md. It then
+ * follows the rest of that page. It also installs what docs/example/README.md needs.
  */
 
-import { assertEquals } from "@std/assert";
-import { join } from "@std/path";
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { dirname, join } from "@std/path";
 import { ROOT, withHarness } from "../../e2e/harness.ts";
 import { outputOf } from "../../support/programs.ts";
-import { startServer } from "../bridges/project.ts";
-import { findModernPython, PACKAGE } from "./tools.ts";
+import { partsOf, readPage } from "../docs/page.ts";
+import { runScript } from "../docs/run.ts";
+import { scriptOf } from "../docs/script.ts";
+import { findModernPython } from "./tools.ts";
 
-const PROGRAM = `
-import asyncio, importlib.util, trilog
-assert importlib.util.find_spec("pydantic") is None
-queue = trilog.AsyncClient().queue("doubles")
+const PRODUCTION = "docs/jobs/python-production.md";
+const TEST = `
+import importlib.util, trilog
+queue = trilog.Client().queue("doubles")
 queue.handler(lambda job: 2 * job.data)
-async def main():
-    working = asyncio.create_task(trilog.Worker(queue).run_async())
-    print(await (await queue.add(21)).result())
-asyncio.run(main())
+def test_a_job(trilog_server):
+    assert importlib.util.find_spec("pydantic") is None
+    trilog_server.work(queue)
+    assert queue.add(21).result() == 42
 `;
 
-await withHarness(async (harness) => {
-  const cwd = harness.temporaryDirectory();
-  const options = { cwd, env: { TRILOG_BOOTSTRAP: await startServer(harness) } };
-  for (const source of ["wheel", "git"]) {
-    const python = join(cwd, source, "bin", "python3");
-    const pip = (...words: string[]) => outputOf([python, "-m", "pip", ...words], options);
-    await outputOf([findModernPython() ?? "python3", "-m", "venv", source], options);
-    if (source === "wheel") {
-      await pip("wheel", "--no-deps", "--wheel-dir", "wheels", PACKAGE);
-      const [wheel] = Deno.readDirSync(join(cwd, "wheels"));
-      await pip("install", join("wheels", wheel.name));
-    } else await pip("install", `git+file://${ROOT}#subdirectory=python`);
-    assertEquals(await outputOf([python, "-c", PROGRAM], options), "42\n");
-    console.log(`${source}: installed, and has run a job`);
+/** Fills a folder with links to the programs on the PATH, except those of JavaScript and trilog. */
+function linkOtherPrograms(folder: string): void {
+  const names = new Set(["deno", "node", "nodejs", "npm", "npx", "trilog"]);
+  for (const directory of [dirname(findModernPython()!), "/usr/bin", "/bin"]) {
+    for (const { name } of Deno.readDirSync(directory)) {
+      if (!names.has(name)) Deno.symlinkSync(join(directory, name), join(folder, name));
+      names.add(name);
+    }
   }
-  const python = join(cwd, "git", "bin", "python3");
-  const packages = [`${PACKAGE}[opentelemetry]`, "opentelemetry-sdk"];
-  await outputOf([python, "-m", "pip", "install", ...packages], options);
-  await outputOf([python, "-B", join(ROOT, "docs", "example", "reporter.py")], options);
+}
+
+/** Returns the blocks of a page that are left to this script. */
+function commandsOf(page: string): string[] {
+  return partsOf(readPage(page))
+    .filter((part) =>
+      part.kind === "block" && part.annotations["tested by"]?.endsWith("install.ts")
+    )
+    .map(({ text }) => text);
+}
+
+await withHarness(async (harness) => {
+  const [programs, wheels, git] = [1, 2, 3].map(() => harness.temporaryDirectory());
+  linkOtherPrograms(programs);
+  const env = { PATH: programs, REPOSITORY: ROOT, TRILOG_BINARY: "", PYTHONPATH: "" };
+  const run = (cwd: string, ...lines: string[]) =>
+    outputOf(["bash", "-ec", lines.join("\n")], { cwd, env });
+
+  const fromWheels = commandsOf("docs/jobs/python.md").at(-1)!;
+  await run(wheels, "python3 -m venv .venv", ". .venv/bin/activate", fromWheels);
+  Deno.writeTextFileSync(join(wheels, "test_job.py"), TEST);
+  const summary = await run(wheels, ".venv/bin/pip install -q pytest", ".venv/bin/pytest -q");
+  assertStringIncludes(summary, "1 passed");
+  console.log("wheels: installed, and the fixture's server has run a job");
+
+  await run(git, ...commandsOf(PRODUCTION));
+  const activation = `unset PYTHONPATH; PATH='${programs}'; . '${git}/.venv/bin/activate'`;
+  assertEquals(await runScript(`${activation}\n${scriptOf(readPage(PRODUCTION))}`), null);
+  console.log(`git: installed, and has followed ${PRODUCTION}`);
+
+  await run(
+    wheels,
+    '.venv/bin/pip install -q "$REPOSITORY/python[opentelemetry]" opentelemetry-sdk',
+    '.venv/bin/python3 -B "$REPOSITORY/docs/example/reporter.py"',
+  );
   console.log("example: installed, and has loaded its worker");
 });
