@@ -84,8 +84,8 @@ export const leaderFitnessMutants: readonly Mutant[] = [
   {
     name: "full-disk-keeps-leaderships",
     file: FITNESS,
-    find: "isInFullMinority ? PENALTY.fullDisk : 0",
-    put: "0",
+    find: "isInFullMinority = this.space.isFull &&",
+    put: "isInFullMinority = false &&",
     breaks: "A server with a full disk keeps leading coordinators, the store and the managers.",
     killers: diskKillers,
     filter: "with a spare file",
