@@ -356,11 +356,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "e245d45b",
     mutant: "salvage-leaves-transactions-open",
     class: "gap",
-    promises: [
-      ONLY_COMMITTED,
-      "has an unfinished transaction",
-      "has not reached the end of output",
-    ],
+    promises: [ONLY_COMMITTED, "A transaction that a salvage has cut blocks no reader"],
     features: ["transactions.kafka_writer", "salvage", "one_server", "one_workload", "steady"],
   },
   {

@@ -5,6 +5,7 @@
 
 import type { Prng } from "../../../../base/prng.ts";
 import type { Machine } from "../../deployment/machine.ts";
+import { busiestCoordinator } from "../operator/placement.ts";
 import { machineNamesOf, type Setting } from "../plan.ts";
 import { type Action, sharedAction } from "../workload.ts";
 import type { LastingFault, MixWorld } from "../world.ts";
@@ -12,6 +13,11 @@ import { fullDisks, mayStoreBacklog, storeBacklog } from "./full_disks.ts";
 import { CLOCK_ERRORS_MS, clockErrorText, hasThreeMachines, mayBeWrong } from "./time.ts";
 
 const SLOW_SYNC_MS = 2_000;
+
+interface Aim {
+  /** Whether the leader of the busiest internal partition replaces the first of the drawn servers. */
+  readonly prefersCoordinator: boolean;
+}
 
 /** Returns the brokers in a random order. The failure of a single manager stops more than its work. */
 function drawBrokers(random: Prng, { cluster }: Setting): string[] {
@@ -24,27 +30,37 @@ function lasting<Fields extends { readonly servers: readonly string[] }>(
   create: (machines: Machine[], fields: Fields, world: MixWorld) =>
     | Omit<LastingFault, "servers">
     | null,
-): Action<Fields> {
-  return sharedAction<Fields>({
+): Action<Fields & Aim> {
+  return sharedAction<Fields & Aim>({
     ...declaration,
     role: "fault",
     appliesTo: hasThreeMachines,
+    draw: (random, setting) => ({
+      ...declaration.draw(random, setting, undefined),
+      prefersCoordinator: random.chance(0.6),
+    }),
+    describe(fields, setting) {
+      const first = fields.prefersCoordinator ? "a busy coordinator" : fields.servers[0];
+      return declaration.describe({ ...fields, servers: fields.servers.with(0, first) }, setting);
+    },
     run(fields, world) {
-      const machines = world.members.filter(({ name }) => fields.servers.includes(name));
-      const fault = machines.length < fields.servers.length
-        ? null
-        : create(machines, fields, world);
+      const coordinator = fields.prefersCoordinator ? busiestCoordinator(world) : null;
+      const servers = coordinator === null || fields.servers.includes(coordinator.name)
+        ? fields.servers
+        : fields.servers.with(0, coordinator.name);
+      const machines = world.members.filter(({ name }) => servers.includes(name));
+      const fault = machines.length < servers.length ? null : create(machines, fields, world);
       if (fault === null) return false;
-      const subject = fields.servers.join();
+      const subject = servers.join();
       const period = { kind: "lasting", subject, fromMs: world.nowMs, toMs: Infinity };
       world.history.periods.push(period);
       const end = () => {
         period.toMs = world.nowMs;
         fault.end();
       };
-      world.lastingFault = { ...fault, end, servers: fields.servers };
+      world.lastingFault = { ...fault, end, servers };
       fault.apply();
-      return true;
+      return servers.join(" and ");
     },
   });
 }
@@ -67,7 +83,7 @@ export const LASTING_FAULTS = {
     summary: "one disk stays full",
     draw: (random, setting) => ({
       ...oneBroker(random, setting),
-      hasBacklog: random.chance(0.5) && mayStoreBacklog(setting),
+      hasBacklog: random.chance(0.7) && mayStoreBacklog(setting),
     }),
     setUp: ({ hasBacklog }, world) => hasBacklog ? storeBacklog(world) : undefined,
     describe: ({ servers }) => `the disk of ${servers[0]} becomes full, and stays full`,

@@ -247,6 +247,26 @@ function narrowSalvage(intact: IntactPartition, hasTransactions: boolean) {
   };
 }
 
+/** The outcome of such a transaction may be lost, so nothing else would ever end it correctly. */
+function requireCutTransactionsToEnd(
+  { deployment, judge }: MixWorld,
+  { topic, partition }: ChosenPartition,
+  announced: readonly Assessment[],
+): void {
+  if (announced.length === 0 || !announced.every((one) => one.salvaged?.salvage.isCut)) return;
+  const nextOffset = Math.min(...announced.map((one) => one.nextOffset));
+  for (const { running, broker } of deployment.brokers) {
+    const served = running ? broker?.servedReplica(topic, partition) : null;
+    if (!(served instanceof ServedPartition) || !served.replica.isLeader) continue;
+    const [{ firstOffset } = { firstOffset: Infinity }] = served.machine.transactions.open;
+    judge.require(
+      firstOffset >= nextOffset,
+      "A transaction that a salvage has cut blocks no reader",
+      () => `${topic}/${partition} still has an open transaction at offset ${firstOffset}`,
+    );
+  }
+}
+
 const salvage = sharedAction({
   role: "fault",
   summary: "the only usable replica of a partition is corrupt, and is salvaged",
@@ -273,7 +293,10 @@ const salvage = sharedAction({
     const served = machine.broker!.servedReplica(topic, partition);
     const hasTransactions = served instanceof ServedPartition &&
       !served.machine.transactions.isUnused;
-    const narrow = narrowSalvage(intact, hasTransactions);
+    const narrow = (loss: OpenLoss, announced: readonly Assessment[]) => {
+      narrowSalvage(intact, hasTransactions)(loss, announced);
+      requireCutTransactionsToEnd(world, intact, announced);
+    };
     const directory = directoryOf(machine, group)!;
     destroy(world, voters.filter((voter) => voter !== machine), group, forMs);
     killFor(world, machine, group, forMs);

@@ -1,8 +1,7 @@
 /** This module declares the faults in which all servers stop at once, or the managers are away. */
 
 import { formatDuration } from "../../../../base/units.ts";
-import { COORDINATOR_TOPIC } from "../../../../queue/protocol/mod.ts";
-import { choosePartition } from "../operator/placement.ts";
+import { busiestCoordinator } from "../operator/placement.ts";
 import { useShortTopic } from "../operator/topics.ts";
 import { sharedAction } from "../workload.ts";
 import type { MixWorld } from "../world.ts";
@@ -122,9 +121,8 @@ const managersUnreachable = sharedAction({
   describe: ({ forMs }) => `a broker cannot reach the managers for ${formatDuration(forMs)}`,
   run({ number, prefersCoordinator, forMs }, world) {
     const { deployment, memberBrokers: brokers } = world;
-    const busiest = choosePartition(world, { topic: COORDINATOR_TOPIC, number: 0 });
-    const coordinator = prefersCoordinator && busiest ? deployment.leader(busiest.group) : null;
-    const { name } = coordinator?.machine ?? brokers[number % brokers.length];
+    const coordinator = prefersCoordinator ? busiestCoordinator(world) : null;
+    const { name } = coordinator ?? brokers[number % brokers.length];
     const managers = deployment.currentManagers.map(({ name }) => name);
     world.during("partition", name, forMs, deployment.links.isolate(name, managers));
     return name;

@@ -11,6 +11,7 @@ import {
   movePartitionMethod,
   rebalanceMethod,
 } from "../../../../queue/protocol/mod.ts";
+import type { Machine } from "../../deployment/machine.ts";
 import type { BrokerMachine } from "../../deployment/servers.ts";
 import type { Call } from "../history.ts";
 import type { Setting, TopicPlan } from "../plan.ts";
@@ -56,6 +57,12 @@ export function choosePartition(
     deployment.leader(group)?.replica.appliedIndex ?? 0;
   if (topic === COORDINATOR_TOPIC) all.sort((left, right) => lengthOf(right) - lengthOf(left));
   return all[number % all.length] ?? null;
+}
+
+/** Returns the leader of the busiest internal partition, or null if it has none. */
+export function busiestCoordinator(world: MixWorld): Machine | null {
+  const busiest = choosePartition(world, { topic: COORDINATOR_TOPIC, number: 0 });
+  return (busiest && world.deployment.leader(busiest.group)?.machine) ?? null;
 }
 
 export function movePartition(

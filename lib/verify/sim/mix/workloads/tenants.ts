@@ -5,8 +5,10 @@
 
 import { REPEATED_CHECKS_LEVEL } from "../../../../base/levels.ts";
 import type { Prng } from "../../../../base/prng.ts";
+import { counted } from "../../../../base/units.ts";
 import { auditMethod } from "../../../../queue/protocol/mod.ts";
 import type { Call } from "../history.ts";
+import type { Session } from "../session.ts";
 import { actionsOf, type RunningWorkload, type Workload } from "../workload.ts";
 import type { MixWorld } from "../world.ts";
 
@@ -14,6 +16,8 @@ const TENANTS = ["carol", "dave"];
 const GROUPS = 8;
 /** The name that the tenants give to a group changes at this interval, so that many are new. */
 const NAME_MS = 500;
+/** The interval between the commands of a script. */
+const COMMAND_MS = 250;
 const REQUEST_TIMEOUT_MS = 5_000;
 /** Each change of a topic adds another number of seconds to this, so that its effect can be seen. */
 const RETENTION_SECONDS = 1_000 * 86_400;
@@ -113,10 +117,25 @@ class Tenants implements RunningWorkload {
     );
   }
 
-  /** Changes a topic of the tenant or of the other one, or creates and deletes a new topic. */
-  async administer({ tenant, via }: Request, owner: string, isNew: boolean): Promise<Call> {
+  /** Changes a topic several times. As with `trilog`, each command logs in to any one server. */
+  async runScript(request: Request, commands: number): Promise<Call> {
     const { world } = this;
-    const session = world.session(tenant);
+    for (let left = commands;; await world.sleep(COMMAND_MS)) {
+      const session = world.newSession(request.tenant, `${request.tenant}-script`);
+      const call = await this.administer(request, request.tenant, false, session);
+      session.process.kill();
+      if (--left === 0 || world.isHealed || !world.isApplicationRunning) return call;
+    }
+  }
+
+  /** Changes a topic of the tenant or of the other one, or creates and deletes a new topic. */
+  async administer(
+    { tenant, via }: Request,
+    owner: string,
+    isNew: boolean,
+    session: Session = this.world.session(tenant),
+  ): Promise<Call> {
+    const { world } = this;
     const { client } = session;
     const number = this.changes.length + 1;
     const name = isNew ? `${owner}-${number}` : `${owner}-jobs`;
@@ -189,7 +208,7 @@ export const tenants: Workload<Settings, Tenants> = {
   summary: "two users with different permissions administer topics, and share names of groups",
   minLevel: REPEATED_CHECKS_LEVEL,
   weight: 0.6,
-  favours: ["new_password"],
+  favours: ["new_password", "pause"],
   plan(_, draft) {
     for (const name of TENANTS) {
       draft.users.push({ name, grants: [{ right: "admin", topics: `${name}*` }] });
@@ -229,6 +248,18 @@ export const tenants: Workload<Settings, Tenants> = {
       describe: ({ tenant, owner, isNew }) =>
         `${tenant} ${isNew ? "creates" : "changes"} a topic of ${owner}`,
       run: ({ owner, isNew, ...request }, running) => running.administer(request, owner, isNew),
+    }),
+    tenant_script: action({
+      role: "client",
+      summary: "a script of a tenant changes a topic, with a new login for each command",
+      atMost: 6,
+      draw: (random, _, settings) => ({
+        ...drawRequest(random, settings),
+        commands: random.pick([3, 10]),
+      }),
+      describe: ({ tenant, commands }) =>
+        `a script of ${tenant} changes its topic in ${counted(commands, "command")}`,
+      run: ({ commands, ...request }, running) => running.runScript(request, commands),
     }),
   },
 };

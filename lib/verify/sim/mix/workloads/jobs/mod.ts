@@ -225,12 +225,17 @@ const lostDelivery = action({
   weight: 2,
   precedesEvent: true,
   atMost: 3,
-  draw: (random) => ({ kills: random.chance(0.6), forMs: drawDuration(random) }),
-  describe: ({ kills, forMs }) =>
-    "the next response with jobs is lost" +
+  draw(random) {
+    const [kills, forMs] = [random.chance(0.5), drawDuration(random)];
+    return { kills, forMs, count: kills ? 1 : random.pick([1, 3, 6]) };
+  },
+  describe: ({ kills, forMs, count = 1 }) =>
+    `the next ${count > 1 ? `${count} responses with jobs are` : "response with jobs is"} lost` +
     (kills ? `, because the coordinator is killed for ${formatDuration(forMs)}` : ""),
-  run({ kills, forMs }, { ledger, early, world }) {
-    ledger.onDelivery = () => {
+  run({ kills, forMs, count = 1 }, { ledger, early, world }) {
+    let left = count;
+    ledger.onDelivery = function lose() {
+      if (--left > 0) ledger.onDelivery = lose;
       const machine = kills ? early.leader()?.machine : undefined;
       if (machine === undefined) return void world.during("reset", "", 0);
       world.during("crash", machine.name, forMs);
