@@ -18,7 +18,7 @@ import type { AnyAction, AnyWorkload } from "./workload.ts";
 import { jobs } from "./workloads/jobs/mod.ts";
 import { locks } from "./workloads/locks/mod.ts";
 import { relay } from "./workloads/relay/mod.ts";
-import { tenants } from "./workloads/tenants.ts";
+import { tenants } from "./workloads/tenants/mod.ts";
 import { schedules } from "./workloads/schedules/mod.ts";
 import { sqs } from "./workloads/sqs/mod.ts";
 import { steps } from "./workloads/steps/mod.ts";

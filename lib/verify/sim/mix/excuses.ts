@@ -76,6 +76,11 @@ export const EXCUSES = {
     page: "operations/troubleshooting.md",
     sentence: "A single server, or a majority, decides the time alone",
   },
+  postponed_expiry: {
+    page: "operations/troubleshooting.md",
+    sentence: "If the difference is more than an hour, it deletes no messages or groups by age " +
+      "for an hour, and neither runs nor discards the older jobs that seem to have expired.",
+  },
   unreported_attempt: {
     page: "jobs/retries.md",
     sentence: "A delivery can end without a report from its worker.",

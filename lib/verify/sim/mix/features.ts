@@ -10,6 +10,8 @@ const CLUSTER_FEATURES: Readonly<Record<string, (setting: Setting) => boolean>> 
   users: ({ users }) => users.length > 0,
   limits: ({ cluster }) => Object.keys(cluster.limits ?? {}).length > 0,
   upgrade: ({ cluster }) => cluster.isUpgraded,
+  slow_syncs: ({ cluster }) => cluster.syncMs[1] >= 20,
+  long_run: ({ loadMs }) => loadMs >= 30_000,
   one_workload: ({ workloads }) => workloads.length === 1,
   one_server: ({ cluster }) => cluster.brokers === 1,
   three_servers: ({ cluster }) => cluster.growth !== null && cluster.brokers > 1,

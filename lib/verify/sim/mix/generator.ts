@@ -239,6 +239,12 @@ function drawTime(
   burst: Burst | null,
 ): Pick<PlannedEvent, "atMs" | "isEarly"> {
   if (action.mayBeEarly && random.chance(0.05)) return { atMs: random.below(2_000), isEarly: true };
+  if (action.precedesCommand && random.chance(0.7)) {
+    const commands = events.filter(({ kind, isEarly }) =>
+      !isEarly && ACTIONS.get(kind)!.action.role === "operator"
+    );
+    if (commands.length > 0) return { atMs: Math.max(0, random.pick(commands).atMs - 1) };
+  }
   const other = events.length === 0 ? null : random.pick(events);
   if (other === null || other.isEarly || (!action.precedesEvent && random.chance(0.55))) {
     const { fromMs = 0, forMs = loadMs } = burst && random.chance(burst.share) ? burst : {};

@@ -37,6 +37,8 @@ export interface Action<Fields = never, Target = MixWorld, Settings = undefined>
   readonly mayBeEarly?: boolean;
   /** Whether it aims at the requests of another event, and is therefore planned just before one. */
   readonly precedesEvent?: boolean;
+  /** Whether it hides changes from a process, and is therefore often planned just before a command. */
+  readonly precedesCommand?: boolean;
   /** Whether it ends even if all client processes are killed, so that the run always waits for it. */
   readonly outlivesSessions?: boolean;
   /** Whether it can occur in this plan. By default it always can. */

@@ -113,10 +113,14 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "d4fa2fe6",
     mutant: "worker-adopts-job-of-other-topic",
     class: "permission",
-    promises: [],
-    features: [],
-    outside:
-      "it needs a client that sends false requests, and simulated clients follow the real ones",
+    promises: ["Only a user that may consume a job can end its attempt"],
+    features: [
+      "tenants.raw_clients",
+      "many.tenant_job",
+      "many.tenant_report",
+      "crash|power|restart",
+      "one_server",
+    ],
   },
   {
     commit: "a12f478c",
@@ -153,10 +157,8 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "7404a05d",
     mutant: "joined-import-skips-name-check",
     class: "permission",
-    promises: [],
-    features: [],
-    outside:
-      "it needs a client that sends false requests, and simulated clients follow the real ones",
+    promises: ["Only a user that may consume a topic can use its committed offsets"],
+    features: ["tenants.raw_clients", "many.tenant_offsets", "one_server", "one_workload"],
   },
   {
     commit: "80f881b9",
@@ -167,7 +169,15 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
       "A message is received at most as often as its redrive policy allows",
     ],
     // Coordinators ignore the retention period in a request, so the mutant restores only the policy.
-    features: ["sqs.redrive", "many.sqs_attributes", "hold_forwarded", "one_workload"],
+    features: [
+      "sqs.failing",
+      "sqs.short_visibility",
+      "sqs_attributes",
+      "managers_unreachable",
+      "separate_managers",
+      "one_workload",
+      "steady",
+    ],
   },
   {
     commit: "23e02515",
@@ -176,10 +186,12 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     promises: [SQS_MESSAGE_LOST],
     features: [
       "sqs.tiny_retention",
-      "many.sqs_attributes",
+      "sqs_attributes",
       "managers_unreachable",
+      "separate_managers",
+      "long_run",
+      "many_calls",
       "one_workload",
-      "steady",
     ],
   },
   {
@@ -231,12 +243,12 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     promises: ["A wait returns the result of its own job"],
     features: [
       "steps.long_waits",
-      "await_workflow",
+      "many.await_workflow",
       "waiter_offline",
       "delete_workflows|recreate",
-      "many_calls",
       "one_server",
       "one_workload",
+      "steady",
     ],
   },
   {
@@ -312,8 +324,8 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
       "jobs.delays",
       "via.library",
       "many.cancel_job",
-      "crash",
-      "one_server",
+      "crash|power",
+      "slow_syncs",
       "one_workload",
     ],
   },

@@ -112,11 +112,12 @@ const managersUnreachable = sharedAction({
   summary: "a broker is cut off from the managers, but not from other brokers and clients",
   weight: 3,
   atMost: 2,
+  precedesCommand: true,
   appliesTo: ({ cluster }) => cluster.growth === null,
   draw: (random) => ({
     number: random.below(12),
     prefersCoordinator: random.chance(0.6),
-    forMs: random.pick([2_000, 8_000, 20_000]),
+    forMs: random.pick([2_000, 8_000, 30_000, 30_000]),
   }),
   describe: ({ forMs }) => `a broker cannot reach the managers for ${formatDuration(forMs)}`,
   run({ number, prefersCoordinator, forMs }, world) {

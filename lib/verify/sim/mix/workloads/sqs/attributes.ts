@@ -1,11 +1,11 @@
 /** This module works out which values an attribute of a queue may have had at a given time. */
 
-import type { Call, History, Period } from "../../history.ts";
+import type { Call, History } from "../../history.ts";
 import type { Attributes } from "./records.ts";
 
 /**
- * The time within which every server follows a change. The manual says about two seconds, and a few
- * seconds for a change through another protocol.
+ * The time within which every server follows a change, which the manual calls "within moments". A
+ * coordinator that is cut off from the managers needs six seconds to notice that.
  */
 const PROPAGATION_MS = { set_queue_attributes: 3_000, set_retention: 8_000 } as const;
 const WRITERS = ["create_queue", "set_queue_attributes", "set_retention"];
@@ -23,20 +23,13 @@ export interface AttributeValue {
 
 /** Returns whether a fault may have delayed the traffic between servers between two times. */
 export function mayBeCutOff(history: History, fromMs: number, toMs: number): boolean {
-  return faultsBetween(history, fromMs, toMs).length > 0;
-}
-
-function faultsBetween(history: History, fromMs: number, toMs: number): Period[] {
   return history.periodsBetween(null, fromMs - RECOVERY_MS, toMs)
-    .filter(({ kind }) => !HARMLESS.test(kind));
+    .some(({ kind }) => !HARMLESS.test(kind));
 }
 
-/** A change through another protocol reaches the coordinator only through the managers. */
 function appliedMs(history: History, { kind, endMs }: Call): number {
   const delayMs = PROPAGATION_MS[kind as keyof typeof PROPAGATION_MS] ?? Infinity;
-  const dueMs = history.afterRunning(endMs, delayMs);
-  const faults = kind === "set_retention" ? faultsBetween(history, endMs, dueMs) : [];
-  return Math.max(dueMs, ...faults.map(({ toMs }) => history.afterRunning(toMs, RECOVERY_MS)));
+  return history.afterRunning(endMs, delayMs);
 }
 
 export function valuesOf(

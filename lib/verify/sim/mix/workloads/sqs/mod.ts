@@ -113,9 +113,18 @@ const OPERATOR_ACTIONS = {
     role: "operator",
     summary: "the retention period or the redrive policy of an SQS queue is changed",
     weight: 2,
-    draw: (random, _, settings) => ({ attributes: drawAttributes(random, settings) }),
-    describe: ({ attributes }) => `the operator gives the SQS queue ${attributesText(attributes)}`,
-    run: ({ attributes }, { queues, session }) => queues.setAttributes(session, attributes),
+    draw(random, _, settings) {
+      const attributes = drawAttributes(random, settings);
+      return {
+        attributes,
+        altersTopic: attributes.retentionMs !== undefined && random.chance(0.6),
+      };
+    },
+    describe: ({ attributes, altersTopic }) =>
+      `the operator gives the ${altersTopic ? "topic of the " : ""}SQS queue ` +
+      attributesText(attributes),
+    run: ({ attributes, altersTopic }, { queues, session }) =>
+      queues.setAttributes(session, attributes, altersTopic),
   }),
   sqs_purge: action({
     role: "operator",
@@ -215,10 +224,12 @@ export const sqs: Workload<Settings, SqsRun> = {
     ...attributes.retentionMs === RETENTIONS_MS[0] ? ["short_retention"] : [],
     ...attributes.retentionMs === TINY_RETENTION_MS ? ["tiny_retention"] : [],
     ...consumers.length > 0 ? ["consumers"] : [],
+    ...consumers.some(({ failing }) => failing > 0.5) ? ["failing"] : [],
     // A stored plan may have no habits.
     ...habits?.patiencesMs.every((patienceMs) => patienceMs <= IMPATIENT_MS) ? ["impatient"] : [],
     ...habits?.waitsSeconds.every((seconds) => seconds > 1) ? ["long_polls"] : [],
     ...habits?.visibilitiesSeconds.every((seconds) => seconds > 2) ? ["long_visibility"] : [],
+    ...habits?.visibilitiesSeconds.every((seconds) => seconds <= 2) ? ["short_visibility"] : [],
   ],
   start: (world, plan) => new SqsRun(world, plan),
   actions: { ...CLIENT_ACTIONS, ...OPERATOR_ACTIONS },

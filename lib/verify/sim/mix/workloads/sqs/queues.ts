@@ -53,10 +53,12 @@ export class Queues {
     return callSqs(session, "CreateQueue", options, () => ({ QueueName: queue, Attributes }));
   }
 
-  setAttributes(session: Session, attributes: Attributes): Promise<Call> {
+  setAttributes(session: Session, attributes: Attributes, altersTopic = false): Promise<Call> {
     const { queue } = this.settings;
     const { retentionMs = Infinity } = attributes;
-    if (retentionMs < MIN_RETENTION_MS) return setRetention(this.world, queue, { retentionMs });
+    if (altersTopic || retentionMs < MIN_RETENTION_MS) {
+      return setRetention(this.world, queue, { retentionMs });
+    }
     const input = { QueueUrl: urlOf(queue), Attributes: this.wireAttributes(queue, attributes) };
     const options = optionsOf("set_queue_attributes", queue, "admin", { ...attributes });
     return callSqs(session, "SetQueueAttributes", options, () => input);

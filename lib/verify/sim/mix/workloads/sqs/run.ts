@@ -1,7 +1,7 @@
 /** This module runs the workload `sqs`: its consumers, its probe and its audit. */
 
 import { raftGroupName } from "../../../../../queue/broker/replicas/replica_manifest.ts";
-import type { Call } from "../../history.ts";
+import type { Call, Period } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Session } from "../../session.ts";
@@ -12,6 +12,8 @@ import { Queues } from "./queues.ts";
 import { MIN_RETENTION_MS, type Receive, Records, type Settings } from "./records.ts";
 
 const RETRY_DELAY_MS = 500;
+/** After a longer outage, a server distrusts its clock. */
+const LONG_OUTAGE_MS = 3_600_000;
 /** The receives that empty both queues after healing. */
 const DRAINING = { max: 10, waitSeconds: 5, visibilitySeconds: 10, patienceMs: 4_000, failing: 0 };
 
@@ -71,11 +73,12 @@ export class SqsRun implements RunningWorkload {
     const { world, queues, settings: { queue, deadLetters } } = this;
     const hasForeign = world.messages.sentTo(queue)
       .some((message) => !this.records.sent.some((sent) => sent.message === message));
-    // After an outage, a server that distrusts its clock neither delivers nor discards an old message.
-    const mayBePostponed = world.history.periodsBetween(["outage"], 0, Infinity).length > 0 &&
+    const isLong = ({ fromMs, toMs }: Period) => toMs - fromMs >= LONG_OUTAGE_MS;
+    const mayBePostponed = world.history.periodsBetween(["outage"], 0, Infinity).some(isLong) &&
       this.records.sent.some(({ message }) =>
         world.messages.mayHaveExpired(queue, message.call.startMs)
       );
+    if (mayBePostponed) world.judge.excuse("postponed_expiry");
     for (const name of hasForeign || mayBePostponed ? [] : [queue, deadLetters]) {
       while ((await queues.counts(this.session, name))?.some((count) => count !== 0) ?? true) {
         await world.sleep(2 * RETRY_DELAY_MS);

@@ -242,6 +242,7 @@ const waiterOffline = action({
   summary: "a program that waits for results loses its connections for a while",
   weight: 3,
   atMost: 2,
+  precedesCommand: true,
   appliesTo: (_, { hasLongWaits }) => hasLongWaits === true,
   draw: (random) => ({ forMs: random.pick([500, 4_000, 12_000]) }),
   describe: ({ forMs }) => `the waiter loses its connections for ${formatDuration(forMs)}`,

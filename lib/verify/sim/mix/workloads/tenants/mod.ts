@@ -3,14 +3,15 @@
  * but choose the same names for their groups. Neither may ever reach the topics of the other.
  */
 
-import { REPEATED_CHECKS_LEVEL } from "../../../../base/levels.ts";
-import type { Prng } from "../../../../base/prng.ts";
-import { counted } from "../../../../base/units.ts";
-import { auditMethod } from "../../../../queue/protocol/mod.ts";
-import type { Call } from "../history.ts";
-import type { Session } from "../session.ts";
-import { actionsOf, type RunningWorkload, type Workload } from "../workload.ts";
-import type { MixWorld } from "../world.ts";
+import { REPEATED_CHECKS_LEVEL } from "../../../../../base/levels.ts";
+import type { Prng } from "../../../../../base/prng.ts";
+import { counted, formatDuration } from "../../../../../base/units.ts";
+import { auditMethod } from "../../../../../queue/protocol/mod.ts";
+import type { Call } from "../../history.ts";
+import type { Session } from "../../session.ts";
+import { actionsOf, type RunningWorkload, type Workload } from "../../workload.ts";
+import type { MixWorld } from "../../world.ts";
+import { RawClients } from "./raw_clients.ts";
 
 const TENANTS = ["carol", "dave"];
 const GROUPS = 8;
@@ -24,6 +25,10 @@ const RETENTION_SECONDS = 1_000 * 86_400;
 
 interface Settings {
   readonly frontEnds: readonly ("library" | "http")[];
+  /** Whether the tenants also have clients of the raw protocol, some of whose ids are wrong. */
+  readonly hasRawClients?: boolean;
+  /** The tenant that has a faulty worker among those clients. */
+  readonly faultyTenant?: string;
 }
 
 interface Request {
@@ -35,10 +40,15 @@ class Tenants implements RunningWorkload {
   /** The calls that create or change a topic, each with the retention time that it sets. */
   private readonly changes: { readonly call: Call; readonly retentionMs: number }[] = [];
 
-  constructor(private readonly world: MixWorld) {}
+  readonly raw: RawClients;
+
+  constructor(private readonly world: MixWorld, private readonly settings: Settings) {
+    this.raw = new RawClients(world, TENANTS);
+  }
 
   async setUp(): Promise<void> {
     await this.probe();
+    if (this.settings.hasRawClients) await this.raw.setUp();
   }
 
   async probe(): Promise<void> {
@@ -203,22 +213,78 @@ function drawRequest(random: Prng, { frontEnds }: Settings): Request {
   return { tenant: random.pick(TENANTS), via: random.pick(frontEnds) };
 }
 
+const topicsOf = (tenant: string) => [`${tenant}-jobs`, `${tenant}-dead`];
+
+const RAW_ACTIONS = {
+  tenant_job: action({
+    role: "client",
+    summary: "a tenant runs a job in a work group that it shares with the other",
+    weight: 2,
+    appliesTo: (_, { hasRawClients }) => hasRawClients === true,
+    draw: (random) => ({
+      tenant: random.pick(TENANTS),
+      forMs: random.below(random.pick([1_000, 12_000, 12_000])),
+    }),
+    describe: ({ tenant, forMs }) => `${tenant} runs a job for ${formatDuration(forMs)}`,
+    run: ({ tenant, forMs }, { raw }) => raw.runJob(tenant, forMs),
+  }),
+  tenant_report: action({
+    role: "client",
+    summary: "a tenant's faulty worker reports the jobs of any user",
+    weight: 2,
+    appliesTo: (_, { hasRawClients }) => hasRawClients === true,
+    draw(random, _, { faultyTenant }) {
+      const numbers = (counts: readonly number[]) =>
+        Array.from({ length: random.pick(counts) }, () => random.below(12));
+      const report = () => ({ running: numbers([0, 1, 2]), done: numbers([0, 0, 0, 1]) });
+      const reports = Array.from({ length: random.between(1, 3) }, report);
+      return { tenant: faultyTenant!, reports };
+    },
+    describe: ({ tenant }) => `a worker of ${tenant} reports jobs that it has not received`,
+    run: ({ tenant, reports }, { raw }) => raw.report(tenant, reports),
+  }),
+  tenant_offsets: action({
+    role: "client",
+    summary: "a tenant commits or reads offsets, at times with the partition id of any topic",
+    weight: 2,
+    appliesTo: (_, { hasRawClients }) => hasRawClients === true,
+    draw(random) {
+      const tenant = random.pick(TENANTS);
+      const partitions = topicsOf(tenant).map((topic) => (
+        { topic, idOf: random.chance(0.5) ? topic : random.pick(TENANTS.flatMap(topicsOf)) }
+      ));
+      return { tenant, partitions, commits: random.chance(0.5) };
+    },
+    describe: ({ tenant, partitions, commits }) =>
+      `${tenant} ${commits ? "commits" : "reads"} offsets in ` +
+      partitions.map(({ topic, idOf }) =>
+        idOf === topic ? topic : `${topic} with the id of ${idOf}`
+      )
+        .join(" and "),
+    run: ({ tenant, partitions, commits }, { raw, currentGroup }) =>
+      raw.useOffsets(tenant, `${currentGroup}-readers`, partitions, commits),
+  }),
+};
+
 export const tenants: Workload<Settings, Tenants> = {
   name: "tenants",
   summary: "two users with different permissions administer topics, and share names of groups",
   minLevel: REPEATED_CHECKS_LEVEL,
   weight: 0.6,
   favours: ["new_password", "pause"],
-  plan(_, draft) {
+  plan(random, draft) {
     for (const name of TENANTS) {
       draft.users.push({ name, grants: [{ right: "admin", topics: `${name}*` }] });
-      for (const use of ["jobs", "dead"]) draft.topic({ name: `${name}-${use}`, partitions: 1 });
+      for (const topic of topicsOf(name)) draft.topic({ name: topic, partitions: 1 });
     }
-    return { frontEnds: draft.frontEndsAmong(["library", "http"]) };
+    const frontEnds = draft.frontEndsAmong(["library", "http"]);
+    return { frontEnds, hasRawClients: random.chance(0.35), faultyTenant: random.pick(TENANTS) };
   },
   describe: () => `${TENANTS.join(" and ")} may each administer only their own topics`,
-  start: (world) => new Tenants(world),
+  traits: ({ hasRawClients }) => hasRawClients ? ["raw_clients"] : [],
+  start: (world, { settings }) => new Tenants(world, settings),
   actions: {
+    ...RAW_ACTIONS,
     tenant_group: action({
       role: "client",
       summary: "a tenant creates, changes or deletes a work group",
