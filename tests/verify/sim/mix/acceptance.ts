@@ -453,6 +453,12 @@ export const RELEASED_FAULTS: readonly KnownFault[] = [
     mutant: "full-coordinator-ignores-other-disks",
     class: "single",
     promises: ["A result lasts as long as its group keeps results", ENDS_WITH_CAUSE],
-    features: ["jobs.results", "lasting_full_disk", "one_workload"],
+    features: [
+      "jobs.results",
+      "jobs.slow|jobs.hang",
+      "jobs.library|jobs.http",
+      "lasting_full_disk",
+      "one_workload",
+    ],
   },
 ];

@@ -83,7 +83,8 @@ export const LASTING_FAULTS = {
     summary: "one disk stays full",
     draw: (random, setting) => ({
       ...oneBroker(random, setting),
-      hasBacklog: random.chance(0.7) && mayStoreBacklog(setting),
+      // A backlog gives the broker a spare file, without which even small writes fail at once.
+      hasBacklog: random.chance(0.4) && mayStoreBacklog(setting),
     }),
     setUp: ({ hasBacklog }, world) => hasBacklog ? storeBacklog(world) : undefined,
     describe: ({ servers }) => `the disk of ${servers[0]} becomes full, and stays full`,
