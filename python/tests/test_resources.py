@@ -16,6 +16,7 @@ from processes import PATIENCE, eventually, fails_with
 import trilog
 from trilog import _async_transport, _permits
 from trilog._requests import Request
+from trilog._worker import runners
 
 
 def descriptors():
@@ -80,6 +81,16 @@ def test_the_threads_of_handlers_that_have_ignored_their_timeouts_end(client, na
     eventually(lambda: count() == 4)
     end.set()
     eventually(lambda: count() == 2)
+
+
+def test_idle_threads_end_and_later_jobs_get_new_ones(client, name, work, monkeypatch):
+    monkeypatch.setattr(runners, "_IDLE_SECONDS", 0.001)
+    queue = client.queue(name)
+    queue.handler(concurrency=3)(lambda job: threading.current_thread().name)
+    work(queue)
+    for _ in range(3):
+        names = {job.result(PATIENCE) for job in queue.add_many(range(10))}
+        eventually(lambda names=names: names.isdisjoint(t.name for t in threading.enumerate()))
 
 
 def test_workers_leave_the_executor_to_the_application(client, name):

@@ -52,7 +52,8 @@ skippedIf(ignore).test("the Python package passes pytest against real servers", 
     TRILOG_TEST_ADDRESSES: [1, 2, 3].map(() => freeAddress()).join(","),
   };
   // The tests of the command mostly wait for leases and timeouts, so they run beside the others.
-  const parts = ["test_command", "test_pool", "not test_command and not test_pool"];
+  const parts = ["test_command", "test_pool", "test_applications"];
+  parts.push(`not (${parts.join(" or ")})`);
   const results = await Promise.allSettled(parts.map((part) => {
     const flags = ["-o", "pythonpath=tests", "--basetemp", harness.temporaryPath("pytest")];
     return runTool(["pytest", "-q", "-k", part, ...flags], env);

@@ -13,7 +13,8 @@ _NO_JOB: Fields = dict.fromkeys(("job_queue", "job_address", "job_attempt"))
 
 def log_fields_of(attempt: Attempt) -> Fields:
     return {
-        "job_queue": attempt.queue.name,
+        # For the member of an enum, the supervisor would have to import the application.
+        "job_queue": str.__str__(attempt.queue.name),
         "job_address": attempt.job["address"],
         "job_attempt": attempt.number,
     }
@@ -39,5 +40,7 @@ def enable_worker_log() -> None:
 
 def log_to_stderr() -> None:
     """This adds no handler if the application has configured logging."""
-    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
+    handlers = logging.getLogger("trilog").handlers
+    if all(isinstance(handler, logging.NullHandler) for handler in handlers):
+        logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     enable_worker_log()

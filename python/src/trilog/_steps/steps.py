@@ -11,11 +11,11 @@ import itertools
 import logging
 import math
 import sys
-import time
 from collections.abc import Iterable, Iterator
 from typing import Any, Literal
 
 from .._attempt import Attempt
+from .._clock import monotonic
 from .._errors import PermanentError, Suspended, TrilogError, invalid
 from .._options import Fields, SendOptions
 from .._records import NewMessage, Step
@@ -301,7 +301,7 @@ class Steps:
                 # The lost attempt has probably suspended the job, which has since finished.
                 attempt.end(None, {}, Suspended())
             elif error.code == "fenced":
-                attempt.abort(None, {}, error, time.monotonic())
+                attempt.abort(None, {}, error, monotonic())
             elif error.code == "value_too_large":
                 # The job has exceeded a limit of its steps, and is dead already.
                 attempt.end("reject", {"error": str(error)}, PermanentError(str(error)))
@@ -320,7 +320,7 @@ class RunningStep:
     def __init__(self, steps: Steps, name: str, scope: Scope) -> None:
         self._steps = steps
         self._scope = scope
-        self._started_at = time.monotonic()
+        self._started_at = monotonic()
         key = step_key(steps._attempt.job["idempotency_key"], name)
         #: What the function receives.
         self.argument = Step(name, key, functools.partial(steps.send, scope=scope))
@@ -331,7 +331,7 @@ class RunningStep:
         self._scope.state = "returned"
         fields = {
             **steps._storable(value, f"store the value of step {name!r}", kind),
-            "run_seconds": round(time.monotonic() - self._started_at, 3),
+            "run_seconds": round(monotonic() - self._started_at, 3),
             "messages": steps._traced(self._scope.messages),
         }
         return steps._store("step", name, fields)

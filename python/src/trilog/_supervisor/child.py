@@ -25,23 +25,25 @@ _CODE = "from trilog._worker.process import main\nmain(setup)"
 
 class Child:
     def __init__(
-        self, supervisor: Supervisor, setup: Fields, index: int, on_retired: Callable[[], None]
+        self, supervisor: Supervisor, setup: Fields, index: int, on_change: Callable[[], None]
     ) -> None:
         """`index` counts from 0, and a replacement has that of the process that it replaces."""
         self._supervisor = supervisor
-        self._on_retired = on_retired
+        self._on_change = on_change
         self._loop = asyncio.get_running_loop()
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self._hard_limits: dict[str, asyncio.TimerHandle] = {}
-        self._is_exiting = False
+        self.is_exiting = False
         self.index = index
         #: The time at which it had imported the application.
         self.loaded_at: float | None = None
+        #: The signals for which the application has installed handlers.
+        self.handled_signals: list[int] = []
         #: The reason for which it could not load its queues.
         self.refusal: TrilogError | None = None
         lifeline, self._lifeline = os.pipe()
         try:
-            self._popen, incoming, outgoing = start_interpreter(
+            self._popen, connection = start_interpreter(
                 f"Handler process {index} of a trilog worker.",
                 _CODE,
                 setup,
@@ -57,13 +59,13 @@ class Child:
         finally:
             os.close(lifeline)
         self.pid = self._popen.pid
-        self.process = supervisor.connect(incoming, outgoing, self._on_message)
+        self.process = supervisor.connect(connection, self._on_message)
 
     def stop(self, grace_seconds: float) -> None:
         """Gives the process no more jobs, and ends it when its jobs or the grace period end."""
         self.process.is_retired = True
         if self.loaded_at is None:
-            self._is_exiting = True
+            self.is_exiting = True
             return self._kill()
         if grace_seconds > 0:
             self.process.link.send("stop", math.inf)
@@ -82,7 +84,7 @@ class Child:
         os.close(self._lifeline)
         for timer in (*self._timers.values(), *self._hard_limits.values()):
             timer.cancel()
-        death = None if self._is_exiting else _cause_of(status)
+        death = None if self.is_exiting else _cause_of(status)
         self._supervisor.detach(
             self.process, death and f"The process of the worker has died {death}"
         )
@@ -99,6 +101,9 @@ class Child:
                 self._hard_limits.pop(name).cancel()
             case "hello", _:
                 self.loaded_at = time.monotonic()
+            case "signals", numbers:
+                self.handled_signals = numbers
+                self._on_change()
             case "refused", code, text:
                 self.refusal = TrilogError(code, text)
             case "retire", reason:
@@ -108,7 +113,7 @@ class Child:
 
     def _at_hard_limit(self, number: int, name: str, limit: HardLimit) -> None:
         self.process.link.read()
-        if self._hard_limits.pop(name, None) is None or self._is_exiting:
+        if self._hard_limits.pop(name, None) is None or self.is_exiting:
             return
         message = timeout_message(limit.timeout_seconds)
         self._supervisor.fail_job(self.process, number, name, message)
@@ -129,11 +134,11 @@ class Child:
         self.process.link.send("retire")
         text = f"Handler process {self.pid} is replaced, because {reason}"
         self._supervisor.log.write(level, text, fields)
-        self._on_retired()
+        self._on_change()
 
     def _await_exit(self) -> None:
-        if not self._is_exiting:
-            self._is_exiting = True
+        if not self.is_exiting:
+            self.is_exiting = True
             self._set_timer("exit", _EXIT_SECONDS, self._kill)
 
     def _set_timer(self, name: str, seconds: float, callback: Callable[[], None]) -> None:

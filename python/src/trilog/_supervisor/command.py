@@ -12,11 +12,16 @@ from typing import Any
 from .._errors import TrilogError
 from .._logs import log_to_stderr
 from .._options import Fields
-from .._worker.interpreter import require_posix
+from .._requests import is_outage
 from .._worker.options import WorkerOptions
+from .._worker.single_process import load_worker
+from .._worker.worker import Worker
 from .changes import require_watchfiles, watching
+from .untraced import untraced
 
 log = logging.getLogger("trilog")
+
+_HAS_PROCESS_GROUPS = sys.platform != "win32"
 
 
 def add_worker_flags(parser: argparse.ArgumentParser) -> None:
@@ -46,21 +51,40 @@ def supervise(loader: str, arguments: Sequence[str], flags: Mapping[str, Any]) -
 
     `flags` has the parsed flags of `add_worker_flags`. Missing ones get their defaults, and other
     keys are ignored. The call needs the main thread, and reaps every child of this process.
+    On Windows, this process calls the loader and runs the handlers itself.
     """
     names = [field.name for field in dataclasses.fields(WorkerOptions)]
     try:
-        require_posix()
         options = WorkerOptions(**{name: flags[name] for name in names if name in flags})
+        worker = None if _HAS_PROCESS_GROUPS else load_worker(loader, arguments, options)
         if options.reload:
             require_watchfiles()
     except TrilogError as error:
-        return _exit_with(error, 2)
+        return _exit_with(error, 1 if is_outage(error) else 2)
+    if worker is not None:
+        return _run_worker(worker)
     log_to_stderr()
-    setup = {"loader": loader, "arguments": list(arguments), "argv": sys.argv}
-    return asyncio.run(_run(options, {**setup, "options": dataclasses.asdict(options)}))
+    setup = {
+        "loader": loader,
+        "arguments": list(arguments),
+        "argv": sys.argv,
+        "options": dataclasses.asdict(options),
+        "sitecustomize": getattr(sys.modules.get("sitecustomize"), "__file__", None),
+    }
+    with untraced():
+        return asyncio.run(_run_pool(options, setup))
 
 
-async def _run(options: WorkerOptions, setup: Fields) -> int:
+def _run_worker(worker: Worker) -> int:
+    try:
+        worker.run()
+    except TrilogError as error:
+        return _exit_with(error, 1)
+    log.info("The worker has stopped")
+    return 0
+
+
+async def _run_pool(options: WorkerOptions, setup: Fields) -> int:
     # Windows cannot import this module.
     from .pool import LoadError, Pool
 
@@ -68,7 +92,9 @@ async def _run(options: WorkerOptions, setup: Fields) -> int:
     with watching(pool.reload, pool.fail) if options.reload else contextlib.nullcontext():
         failure = await pool.run()
     if failure is not None:
-        return _exit_with(failure, 2 if isinstance(failure, LoadError) else 1)
+        # The systemd unit does not restart after status 2, and an import may need the cluster.
+        is_mistake = isinstance(failure, LoadError) and not is_outage(failure)
+        return _exit_with(failure, 2 if is_mistake else 1)
     log.info("The worker has stopped")
     return 0
 

@@ -2,6 +2,8 @@
 
 import asyncio
 import os
+import socket
+import sys
 import time
 
 from .._errors import TrilogError
@@ -10,6 +12,7 @@ from .._worker.options import WorkerOptions
 from .._worker.protocol import Message
 from .._worker.stop import LAST_POLL_SECONDS
 from .supervisor import Supervisor
+from .untraced import untraced
 from .wakeup import Wakeup
 
 _PARENT_CHECK_SECONDS = 1
@@ -18,21 +21,24 @@ _CRASH = "The process of the worker has died"
 
 
 def main(text: str) -> None:
-    setup, incoming, outgoing = read_setup(text)
-    asyncio.run(_serve(WorkerOptions(**setup["options"]), setup["parent"], incoming, outgoing))
-
-
-async def _serve(options: WorkerOptions, parent: int, incoming: int, outgoing: int) -> None:
-    await _Embedded(options, parent, incoming, outgoing).run()
-    # The worker waits for this exit, and `asyncio.run` would wait for any lookup of a name.
+    setup, descriptor = read_setup(text)
+    options, connection = WorkerOptions(**setup["options"]), socket.socket(fileno=descriptor)
+    with untraced():
+        # The default event loop of Windows has no `add_reader`.
+        asyncio.SelectorEventLoop().run_until_complete(_serve(options, setup["parent"], connection))
+    # The worker waits for this exit, and an ordinary one would wait for any lookup of a name.
     os._exit(0)
 
 
+async def _serve(options: WorkerOptions, parent: int, connection: socket.socket) -> None:
+    await _Embedded(options, parent, connection).run()
+
+
 class _Embedded:
-    def __init__(self, options: WorkerOptions, parent: int, incoming: int, outgoing: int) -> None:
+    def __init__(self, options: WorkerOptions, parent: int, connection: socket.socket) -> None:
         self._parent = parent
         self._supervisor = Supervisor(options, self._on_failure)
-        self._process = self._supervisor.connect(incoming, outgoing, self._on_message)
+        self._process = self._supervisor.connect(connection, self._on_message)
         self._has_finished = False
         self._is_closed = False
         self._wakeup = Wakeup()
@@ -42,15 +48,21 @@ class _Embedded:
             self._wakeup.set_within(_PARENT_CHECK_SECONDS)
             await self._wakeup.wait()
         self._process.link.read()
+        # An application may exit without waiting for the worker that it has stopped.
+        has_crashed = not self._has_finished and not self._process.is_retired
         self._stop(time.monotonic() + LAST_POLL_SECONDS)
-        self._supervisor.detach(self._process, None if self._has_finished else _CRASH)
+        self._supervisor.detach(self._process, _CRASH if has_crashed else None)
         await self._supervisor.finish()
         while self._process.link.has_unsent and self._is_parent_alive():  # noqa: ASYNC110
             await asyncio.sleep(_WRITE_SECONDS)
+        self._process.link.close()
 
     def _is_parent_alive(self) -> bool:
-        """A process that C code in a handler has forked keeps the pipe open after a crash."""
-        return not self._is_closed and os.getppid() == self._parent
+        """A process that C code in a handler has forked keeps the socket open after a crash.
+
+        Windows cannot fork, and its virtual environments put a launcher between the processes.
+        """
+        return not self._is_closed and (sys.platform == "win32" or os.getppid() == self._parent)
 
     def _on_message(self, message: Message) -> None:
         match message:

@@ -1,5 +1,6 @@
 """What a supervisor knows about one handler process, and about the jobs that it has given to it."""
 
+import socket
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
@@ -9,9 +10,9 @@ from .link import Link
 
 class HandlerProcess:
     def __init__(
-        self, incoming: int, outgoing: int, on_message: Callable[["HandlerProcess", Message], None]
+        self, connection: socket.socket, on_message: Callable[["HandlerProcess", Message], None]
     ) -> None:
-        self.link = Link(incoming, outgoing, lambda message: on_message(self, message))
+        self.link = Link(connection, lambda message: on_message(self, message))
         self.is_retired = False
         #: It is False from a ping until its answer.
         self.is_responsive = True

@@ -19,7 +19,7 @@ from .turns import Turns
 #: The worker takes no jobs while this many outcomes are waiting to be reported.
 _MAX_UNREPORTED = 1_000
 #: A timer of asyncio may fire as early as the resolution of its clock.
-_CLOCK_SECONDS = 0.001
+_CLOCK_SECONDS = 0.001 + time.get_clock_info("monotonic").resolution
 
 
 class Ledger:
@@ -71,8 +71,8 @@ class Ledger:
     ) -> None:
         """Returns the jobs that miss their deadline, which a blocked process cannot do itself.
 
-        A process announces a start before it checks the deadline. A job whose announcement is not
-        in the pipe at its deadline therefore never starts.
+        A process announces a start before it checks the deadline. A job whose announcement has not
+        arrived at its deadline therefore never starts.
         """
         assignment.process.link.read()
         if not (overdue := [name for name in names if name in assignment.unstarted]):

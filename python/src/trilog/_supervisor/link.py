@@ -1,7 +1,7 @@
-"""A supervisor's end of the pipes to one handler process. It never blocks."""
+"""A supervisor's end of the connection to one handler process. It never blocks."""
 
 import asyncio
-import os
+import socket
 from collections.abc import Callable
 
 from .._worker.protocol import READ_BYTES, Decoder, Message, encode
@@ -10,18 +10,16 @@ from .._worker.protocol import READ_BYTES, Decoder, Message, encode
 class Link:
     """When the other end has closed, it passes on the message `closed`."""
 
-    def __init__(self, incoming: int, outgoing: int, on_message: Callable[[Message], None]) -> None:
-        self._incoming = incoming
-        self._outgoing = outgoing
+    def __init__(self, connection: socket.socket, on_message: Callable[[Message], None]) -> None:
+        self._connection = connection
         self._on_message = on_message
         self._decoder = Decoder()
         self._unsent = bytearray()
         self._is_reading = True
         self._is_open = True
         self._loop = asyncio.get_running_loop()
-        os.set_blocking(incoming, False)
-        os.set_blocking(outgoing, False)
-        self._loop.add_reader(incoming, self.read)
+        connection.setblocking(False)
+        self._loop.add_reader(connection, self.read)
 
     @property
     def has_unsent(self) -> bool:
@@ -31,9 +29,11 @@ class Link:
         """Passes on every message that the process has written by now."""
         while self._is_reading:
             try:
-                data = os.read(self._incoming, READ_BYTES)
+                data = self._connection.recv(READ_BYTES)
             except BlockingIOError:
                 return
+            except ConnectionError:  # The process has ended without reading all messages.
+                data = b""
             if not data:
                 self._stop_reading()
                 return self._on_message(("closed",))
@@ -50,29 +50,28 @@ class Link:
         if not is_waiting:
             self._write()
             if self.has_unsent:
-                self._loop.add_writer(self._outgoing, self._write_rest)
+                self._loop.add_writer(self._connection, self._write_rest)
 
     def close(self) -> None:
         self._stop_reading()
-        self._loop.remove_writer(self._outgoing)
+        self._loop.remove_writer(self._connection)
         self._is_open = False
         self._unsent.clear()
-        os.close(self._incoming)
-        os.close(self._outgoing)
+        self._connection.close()
 
     def _stop_reading(self) -> None:
         self._is_reading = False
-        self._loop.remove_reader(self._incoming)
+        self._loop.remove_reader(self._connection)
 
     def _write(self) -> None:
         try:
-            del self._unsent[: os.write(self._outgoing, self._unsent)]
+            del self._unsent[: self._connection.send(self._unsent)]
         except BlockingIOError:
             pass
-        except BrokenPipeError:
+        except ConnectionError:
             self._unsent.clear()
 
     def _write_rest(self) -> None:
         self._write()
         if not self.has_unsent:
-            self._loop.remove_writer(self._outgoing)
+            self._loop.remove_writer(self._connection)

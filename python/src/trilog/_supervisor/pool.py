@@ -41,6 +41,7 @@ class Pool:
         self._deaths = 0
         self._may_start_at = 0.0
         self._awaits_change = False
+        self._forwarded: set[int] = set()
 
     async def run(self) -> TrilogError | None:
         """Returns after a stop, with the error that has caused it."""
@@ -51,6 +52,7 @@ class Pool:
         while True:
             self._reap()
             self._start_missing()
+            self._forward_signals()
             if self._stop.is_requested and not self._children:
                 break
             await self._wakeup.wait()
@@ -73,6 +75,18 @@ class Pool:
     def _on_signal(self) -> None:
         self._stop_within(0 if self._stop.is_requested else grace_seconds_of(self._options.grace))
 
+    def _forward_signals(self) -> None:
+        """A signal such as SIGHUP keeps its default effect unless the application handles it."""
+        handled = {number for one in self._children.values() for number in one.handled_signals}
+        for number in handled - self._forwarded:
+            asyncio.get_running_loop().add_signal_handler(number, self._forward, number)
+        self._forwarded |= handled
+
+    def _forward(self, number: int) -> None:
+        for child in self._children.values():
+            if number in child.handled_signals:
+                os.kill(child.pid, number)
+
     def _stop_within(self, grace_seconds: float) -> None:
         self._stop.request(grace_seconds)
         # The record must reach a process before the request that lets it exit.
@@ -86,6 +100,9 @@ class Pool:
             return
         if (delay := self._may_start_at - time.monotonic()) > 0:
             return self._wakeup.set_within(delay)
+        # An import that fails for a port that an old process holds would wait for another change.
+        if self._options.reload and any(one.is_exiting for one in self._children.values()):
+            return
         count = self._options.processes
         serving = {one.index for one in self._children.values() if not one.process.is_retired}
         missing = [index for index in range(count) if index not in serving]

@@ -3,6 +3,7 @@
 import asyncio
 import functools
 import logging
+import socket
 import time
 import traceback
 from collections import Counter
@@ -40,7 +41,7 @@ class Supervisor:
         asyncio.get_running_loop().set_exception_handler(self._on_loop_error)
 
     def connect(
-        self, incoming: int, outgoing: int, on_message: Callable[[Message], None]
+        self, connection: socket.socket, on_message: Callable[[Message], None]
     ) -> HandlerProcess:
         """The owner gets every message too, after the supervisor has handled it."""
 
@@ -48,7 +49,7 @@ class Supervisor:
             self._handle(process, message)
             on_message(message)
 
-        return HandlerProcess(incoming, outgoing, handle)
+        return HandlerProcess(connection, handle)
 
     def _handle(self, process: HandlerProcess, message: Message) -> None:
         assignments = self._assignments.get(process)

@@ -3,8 +3,13 @@
 import contextlib
 import math
 import queue
+import sys
 import threading
-import time
+
+from .._clock import monotonic
+
+#: On Windows, a thread that waits for a lock does not call signal handlers.
+_LONGEST_WAIT_SECONDS = 0.1 if sys.platform == "win32" else threading.TIMEOUT_MAX / 2
 
 
 class Alarm:
@@ -20,9 +25,9 @@ class Alarm:
             self._requests.put(at)
 
     def wait(self) -> None:
-        while (remaining := self._at - time.monotonic()) > 0:
+        while (remaining := self._at - monotonic()) > 0:
             with contextlib.suppress(queue.Empty):
-                requested = self._requests.get(timeout=min(remaining, threading.TIMEOUT_MAX / 2))
+                requested = self._requests.get(timeout=min(remaining, _LONGEST_WAIT_SECONDS))
                 self._at = min(self._at, requested)
         # The caller is about to look at everything that these requests were made for.
         while not self._requests.empty():

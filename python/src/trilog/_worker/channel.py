@@ -1,8 +1,9 @@
-"""A handler process's end of the pipes to its supervisor."""
+"""A handler process's end of the connection to its supervisor."""
 
 import contextlib
 import logging
 import os
+import socket
 import threading
 from collections.abc import Iterator
 
@@ -14,9 +15,10 @@ _open_channels: "set[Channel]" = set()
 
 
 class Channel:
-    def __init__(self, incoming: int, outgoing: int) -> None:
-        self._incoming = incoming
-        self._outgoing = outgoing
+    def __init__(self, connection: socket.socket) -> None:
+        # The application may have called `socket.setdefaulttimeout`.
+        connection.settimeout(None)
+        self._connection = connection
         self._lock = threading.Lock()
         self._owner = os.getpid()
         self._has_warned = False
@@ -31,33 +33,25 @@ class Channel:
             return
         data = encode(message)
         with self._lock, contextlib.suppress(OSError):
-            while data and self in _open_channels:
-                data = data[os.write(self._outgoing, data) :]
+            self._connection.sendall(data)
 
     def receive(self) -> Iterator[Message]:
         """Yields the messages until the supervisor ends."""
         decoder = Decoder()
-        while data := os.read(self._incoming, READ_BYTES):
-            yield from decoder.feed(data)
+        with contextlib.suppress(ConnectionError):
+            while data := self._connection.recv(READ_BYTES):
+                yield from decoder.feed(data)
 
     def close(self) -> None:
         """`receive` must have ended. A handler that is still running may still call `send`."""
         with self._lock:
             _open_channels.discard(self)
-            os.close(self._outgoing)
-        os.close(self._incoming)
-
-    def disconnect(self) -> None:
-        """The descriptors stay in use, so that no later file can get their numbers."""
-        nothing = os.open(os.devnull, os.O_RDWR)
-        for pipe in (self._incoming, self._outgoing):
-            os.dup2(nothing, pipe, inheritable=False)
-        os.close(nothing)
+            self._connection.close()
 
 
 def _disconnect_after_fork() -> None:
     for channel in _open_channels:
-        channel.disconnect()
+        channel._connection.close()
     _open_channels.clear()
 
 

@@ -3,13 +3,13 @@
 import logging
 import math
 import threading
-import time
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any
 
 from .._attempt import Attempt
+from .._clock import monotonic
 from .._definition import Definition
 from .._errors import Suspended, TrilogError
 from .._logs import log_fields_of
@@ -53,7 +53,7 @@ class Dispatcher:
         return self._lifetime.stop.is_requested
 
     def report(self, attempt: Attempt, route: str | None, fields: Fields) -> None:
-        now = time.monotonic()
+        now = monotonic()
         self.hooks.before_report(attempt, route, fields)
         # Both refer back to the attempt, so the handler's variables would await a full collection.
         attempt.failure = attempt.view = None
@@ -91,10 +91,10 @@ class Dispatcher:
         read again after the announcement.
         """
         deadline, timeout = attempt.terms["start_deadline"], attempt.terms["timeout_seconds"]
-        may_start = time.monotonic() <= deadline and self._lifetime.admit_job()
+        may_start = monotonic() <= deadline and self._lifetime.admit_job()
         if may_start:
             self._tell("start", attempt.name, self._hard_limit_of(attempt))
-        if (now := time.monotonic()) > deadline or not may_start:
+        if (now := monotonic()) > deadline or not may_start:
             attempt.end("release", AT_ONCE, ended_error())
         if attempt.end_reason is not None:
             return False
@@ -150,12 +150,12 @@ class Dispatcher:
                 attempt.end(None, {}, Suspended())
                 continue
             error = TrilogError("fenced", f"Cannot continue the job: {reason}")
-            if attempt.abort(None, {}, error, time.monotonic()) and attempt.started_at:
+            if attempt.abort(None, {}, error, monotonic()) and attempt.started_at:
                 _log_interruption(attempt, reason)
 
     def supervise(self) -> None:
         """Applies the limits on time, and sets the alarm for the next."""
-        now, unstarted = time.monotonic(), []
+        now, unstarted = monotonic(), []
         with self._lock:
             while self._waiting and self._lifetime.is_over:
                 unstarted.append(self._waiting.popleft())

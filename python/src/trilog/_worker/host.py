@@ -4,12 +4,12 @@ import asyncio
 import logging
 import math
 import threading
-import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
 from .._async_transport import AsyncTransport
 from .._child_queues import warn_about_child_queues
+from .._clock import monotonic
 from .._definition import Definition
 from .._errors import TrilogError, invalid
 from .._logs import enable_worker_log
@@ -59,6 +59,11 @@ class Host:
             one for queue in self._queues for one in (queue.handler, *queue.hooks.values())
         )
         return any(function is not None and is_async(function) for function in functions)
+
+    @property
+    def abort_at(self) -> float:
+        """The end of the grace period, which is infinite before a stop."""
+        return self._lifetime.stop.abort_at
 
     def plans(self) -> list[Plan]:
         concurrency = self._options.concurrency
@@ -113,10 +118,10 @@ class Host:
 
     def await_hooks(self) -> None:
         """`on_dead` needs the cluster's response to the outcome, so this waits for that too."""
-        began, all_hooks = time.monotonic(), [one.hooks for one in self._dispatchers]
+        began, all_hooks = monotonic(), [one.hooks for one in self._dispatchers]
 
         def is_done() -> bool:
-            now, limit = time.monotonic(), min(self._lifetime.stop.abort_at, grace_end)
+            now, limit = monotonic(), min(self._lifetime.stop.abort_at, grace_end)
             limit = max(limit, began + _LAST_HOOK_SECONDS)
             may_be_confirmed = not self._is_disconnected and now < began + FLUSH_SECONDS
             self._lifetime.alarm.set(
@@ -150,7 +155,7 @@ class Host:
             if stop.abandon_polls_at < self._announced_stop:
                 self._announced_stop = stop.abandon_polls_at
                 self._channel.send("stop", self._announced_stop)
-            if time.monotonic() < stop.abort_at:
+            if monotonic() < stop.abort_at:
                 alarm.set(stop.abort_at)
             for dispatcher, runner in zip(self._dispatchers, self._runners, strict=True):
                 if not dispatcher.is_idle:

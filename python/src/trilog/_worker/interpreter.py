@@ -1,16 +1,18 @@
-"""Starts a new interpreter that is connected to this one by a pair of pipes.
+"""Starts a new interpreter that is connected to this one by a pair of sockets.
 
-A fork would be faster, but the application may have threads.
+A fork would be faster, but the application may have threads. Pipes would block all of gevent's
+threads, and on Windows no event loop could read them without a thread.
 """
 
 import json
 import os
+import socket
 import subprocess
 import sys
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from .._errors import TrilogError, invalid
+from .._errors import TrilogError
 from .._options import Fields
 
 #: The first line is what `ps` shows.
@@ -19,50 +21,69 @@ import sys
 setup, sys.path[:] = sys.argv[1], sys.argv[2:]
 {code}
 """
+#: The default of macOS is 8 KiB, which is less than one batch of small jobs.
+_BUFFER_BYTES = 262_144
 
 
 class Interpreter(NamedTuple):
     process: "subprocess.Popen[bytes]"
-    incoming: int
-    outgoing: int
-
-
-def require_posix() -> None:
-    if os.name != "posix":
-        raise invalid("start a worker", "it needs Linux or macOS. On Windows, use WSL")
+    connection: socket.socket
 
 
 def start_interpreter(
     title: str, code: str, setup: Fields, *, inherited: Sequence[int] = (), **options: Any
 ) -> Interpreter:
     """`code` passes its variable `setup` to `read_setup`. `options` are those of `Popen`."""
-    require_posix()
-    pipes: list[int] = []
     try:
-        pipes += os.pipe()
-        pipes += os.pipe()
-        incoming, other_outgoing, other_incoming, outgoing = pipes
-        passed = [other_incoming, other_outgoing, *inherited]
-        text = json.dumps({**setup, "descriptors": passed})
-        program = _PROGRAM.format(title=title, code=code)
-        words = [sys.executable, *_flags(), "-c", program, text, *map(str, sys.path)]
-        process = subprocess.Popen(words, pass_fds=passed, **options)
-        pipes = [other_incoming, other_outgoing]
-        return Interpreter(process, incoming, outgoing)
+        own, other = socket.socketpair()
+        try:
+            for end in (own, other):
+                _avoid_delays(end)
+            passed = [other.fileno(), *inherited]
+            text = json.dumps({**setup, "descriptors": passed})
+            program = _PROGRAM.format(title=title, code=code)
+            words = [sys.executable, *_flags(), "-c", program, text, *map(str, sys.path)]
+            return Interpreter(subprocess.Popen(words, **_passing(passed), **options), own)
+        except BaseException:
+            own.close()
+            raise
+        finally:
+            other.close()
     except OSError as error:
         raise TrilogError("unavailable", f"Cannot start a process: {error}") from error
-    finally:
-        for pipe in pipes:
-            os.close(pipe)
 
 
-def read_setup(text: str) -> tuple[Fields, int, int]:
-    """Returns the setup of this interpreter, and its incoming and outgoing pipes."""
+def read_setup(text: str) -> tuple[Fields, int]:
+    """Returns the setup of this interpreter, and the descriptor of its socket."""
     setup = json.loads(text)
     descriptors = setup.pop("descriptors")
     for descriptor in descriptors:
-        os.set_inheritable(descriptor, False)
-    return setup, descriptors[0], descriptors[1]
+        _set_inheritable(descriptor, False)
+    return setup, descriptors[0]
+
+
+def _avoid_delays(end: socket.socket) -> None:
+    for buffer in (socket.SO_SNDBUF, socket.SO_RCVBUF):
+        end.setsockopt(socket.SOL_SOCKET, buffer, _BUFFER_BYTES)
+    # On Windows, the pair is a TCP connection.
+    if end.family in (socket.AF_INET, socket.AF_INET6):
+        end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+
+
+if sys.platform == "win32":
+    _set_inheritable = os.set_handle_inheritable
+
+    def _passing(handles: list[int]) -> dict[str, Any]:
+        """`socket.share` would need the interpreter's id, which a virtual environment hides."""
+        for handle in handles:
+            _set_inheritable(handle, True)
+        return {"startupinfo": subprocess.STARTUPINFO(lpAttributeList={"handle_list": handles})}
+
+else:
+    _set_inheritable = os.set_inheritable
+
+    def _passing(handles: list[int]) -> dict[str, Any]:
+        return {"pass_fds": handles}
 
 
 def _flags() -> list[str]:

@@ -12,7 +12,7 @@ from .._queue import checked_concurrency
 _GRACE_SECONDS = 30
 #: Kubernetes kills a container 30 seconds after SIGTERM, and the jobs must be released before that.
 _KUBERNETES_GRACE_SECONDS = 25
-#: The supervisor has three descriptors for each process, and twice as many processes at a reload.
+#: The supervisor has two descriptors for each process, and twice as many processes at a reload.
 MAX_PROCESSES = 128
 
 

@@ -3,12 +3,12 @@
 import asyncio
 import json
 import logging
-import time
 import traceback
 from types import TracebackType
 from typing import Any
 
 from .._attempt import Attempt
+from .._clock import monotonic
 from .._errors import PermanentError, Release, Retry, TrilogError
 from .._job import BaseJob
 from .._json import convert
@@ -46,7 +46,7 @@ def input_of(attempt: Attempt) -> Any:
 def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:
     if attempt.end_reason is not None:
         return
-    fields: Fields = {"run_seconds": round(time.monotonic() - attempt.started_at, 3)}
+    fields: Fields = {"run_seconds": round(monotonic() - attempt.started_at, 3)}
     if attempt.terms["keeps_results"]:
         action = "store the result of the job"
         try:

@@ -1,12 +1,18 @@
 """The program of a handler process that the worker command has started."""
 
 import asyncio
+import atexit
 import contextlib
+import importlib
 import os
 import pkgutil
 import signal
+import socket
 import sys
+import threading
+import time
 
+from .._clock import monotonic
 from .._errors import TrilogError
 from .._logs import log_to_stderr
 from .channel import Channel
@@ -16,24 +22,40 @@ from .options import WorkerOptions
 from .protocol import Plan
 from .threads import HandlerExecutor, in_thread
 
+#: The supervisor kills a process two seconds after its last job or after the grace period. The
+#: application's threads get this part of that time, and the `atexit` functions get the rest.
+_THREADS_SECONDS = 1.2
+
 
 def main(text: str) -> None:
-    setup, incoming, outgoing = read_setup(text)
-    channel = Channel(incoming, outgoing)
+    setup, descriptor = read_setup(text)
     sys.argv[:] = setup["argv"]
+    _customize_like_supervisor(setup["sitecustomize"])
     try:
         queues = pkgutil.resolve_name(setup["loader"])(*setup["arguments"])
         log_to_stderr()
         host = Host([queue._definition for queue in queues], WorkerOptions(**setup["options"]))
         plans = host.plans()
     except TrilogError as error:
-        channel.send("refused", error.code, str(error))
+        Channel(socket.socket(fileno=descriptor)).send("refused", error.code, str(error))
         sys.exit(2)
+    # The application may have replaced sockets and locks with those of gevent.
+    channel = Channel(socket.socket(fileno=descriptor))
+    own_signals = signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2
+    channel.send("signals", [int(one) for one in own_signals if callable(signal.getsignal(one))])
     _leave_signals_to_supervisor()
     if host.needs_event_loop:
         asyncio.run(_serve_beside_loop(host, channel, plans))
     else:
         _serve(host, channel, plans, None)
+
+
+def _customize_like_supervisor(file: str | None) -> None:
+    """Many releases of `opentelemetry-instrument` remove their folder from PYTHONPATH."""
+    if file is not None and getattr(sys.modules.get("sitecustomize"), "__file__", None) != file:
+        sys.modules.pop("sitecustomize", None)
+        with contextlib.suppress(ImportError):
+            importlib.import_module("sitecustomize")
 
 
 def _leave_signals_to_supervisor() -> None:
@@ -65,6 +87,30 @@ def _serve(
     host.await_hooks()
     host.finish()
     host.close()
+    _exit_despite_threads(min(monotonic(), host.abort_at) + _THREADS_SECONDS)
+
+
+def _exit_despite_threads(at: float) -> None:
+    """Python calls the `atexit` functions only once all threads but daemons have ended."""
+    # The thread that gets this lock calls the functions, and the other must not.
+    exiting = threading.Lock()
+
+    def claim_exit() -> None:
+        if threading.current_thread() is threading.main_thread():
+            exiting.acquire()
+
+    def exit_later() -> None:
+        time.sleep(max(0, at - monotonic()))
+        if exiting.acquire(blocking=False):
+            atexit._run_exitfuncs()
+            for stream in (sys.stdout, sys.stderr):
+                with contextlib.suppress(Exception):
+                    stream.flush()
+            os._exit(0)
+
+    # The last function to be registered is called first.
+    atexit.register(claim_exit)
+    in_thread("trilog-exit", exit_later)
 
 
 def _kill_own_group() -> None:

@@ -3,6 +3,7 @@
 A message is a tuple that begins with its kind. `number` is the position of a queue's plan.
 
 A handler process sends:
+    signals(numbers), for those that the application handles
     hello(plans), or refused(code, message) if it cannot load its queues
     start(number, name, hard_limit), progress(number, name, value)
     end(number, name, route, fields, run_seconds)

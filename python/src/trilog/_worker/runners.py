@@ -24,6 +24,8 @@ from .wrappers import Handler, awaitable_handler
 
 #: A signal to all processes may end a handler's program this long before the worker stops.
 _SIGNAL_SECONDS = 0.1
+#: A thread ends after this time without a job. It may hold a connection to a database.
+_IDLE_SECONDS = 10
 
 
 def _middleware_of(attempt: Attempt) -> list[Middleware]:
@@ -61,7 +63,7 @@ class ThreadRunner:
         self._transport.close()
 
     def _serve(self) -> None:
-        while attempt := self._assigned.get():
+        while attempt := self._await_attempt():
             while attempt is not None:
                 if self._dispatcher.begin(attempt):
                     # A job must not see the context variables of the previous one.
@@ -73,6 +75,16 @@ class ThreadRunner:
                 if self._is_closed or self._idle_threads >= self._dispatcher.concurrency:
                     return
                 self._idle_threads += 1
+
+    def _await_attempt(self) -> Attempt | None:
+        while True:
+            with contextlib.suppress(queue.Empty):
+                return self._assigned.get(timeout=_IDLE_SECONDS)
+            with self._lock:
+                # Otherwise `start_jobs` has just counted on this thread.
+                if self._idle_threads > 0:
+                    self._idle_threads -= 1
+                    return None
 
     def _run(self, attempt: Attempt) -> None:
         running_attempt.set(attempt)

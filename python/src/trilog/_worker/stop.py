@@ -1,7 +1,8 @@
 """The deadlines of a worker's stop."""
 
 import math
-import time
+
+from .._clock import monotonic
 
 #: A stop waits this long for the end of its polls, whose responses may have jobs to release.
 LAST_POLL_SECONDS = 3.0
@@ -18,7 +19,7 @@ class Stop:
         self.abandon_polls_at = math.inf
 
     def request(self, grace_seconds: float) -> None:
-        now = time.monotonic()
+        now = monotonic()
         is_urgent = grace_seconds == 0 and self.is_requested
         poll_seconds = _ROUND_TRIP_SECONDS if is_urgent else LAST_POLL_SECONDS
         self.abandon_polls_at = min(self.abandon_polls_at, now + poll_seconds)

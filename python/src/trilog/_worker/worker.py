@@ -2,6 +2,7 @@
 
 import asyncio
 import dataclasses
+import math
 import os
 import subprocess
 from typing import Any
@@ -57,11 +58,12 @@ class Worker:
         """Like `run`, with `async` handlers in this event loop. Cancelling it stops the worker."""
         loop = asyncio.get_running_loop()
         running = asyncio.wrap_future(in_thread("trilog-worker", lambda: self._run(loop)))
+        self._loop_guard = loop.create_task(self._keep_loop_during_stop(running))
         try:
             await asyncio.shield(running)
         except asyncio.CancelledError:
             self.stop()
-            await running
+            await asyncio.shield(running)
             raise
 
     def stop(self, grace: Duration | None = None) -> None:
@@ -70,6 +72,15 @@ class Worker:
         Jobs that are still running after `grace` return to their queue, and lose no attempt.
         """
         self._host.stop(self._host.grace_seconds if grace is None else seconds_of("grace", grace))
+
+    async def _keep_loop_during_stop(self, running: "asyncio.Future[None]") -> None:
+        """`asyncio.run` ends by cancelling all tasks, and waits for them but not for threads."""
+        while not running.done():
+            try:
+                await asyncio.wait([running])
+            except asyncio.CancelledError:
+                if self._host.abort_at == math.inf:
+                    raise
 
     async def _run_in_own_loop(self) -> None:
         asyncio.get_running_loop().set_default_executor(HandlerExecutor())
@@ -88,7 +99,7 @@ class Worker:
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
         )
-        channel = Channel(supervisor.incoming, supervisor.outgoing)
+        channel = Channel(supervisor.connection)
         host.connect(channel, plans, loop)
         try:
             host.run_jobs()

@@ -13,6 +13,7 @@ from datetime import datetime, timezone
 from typing import Any
 
 from .._attempt import Attempt
+from .._clock import monotonic
 from .._definition import Definition
 from .._errors import PermanentError, TrilogError, invalid
 from .._json import convert, dumps
@@ -49,7 +50,7 @@ class Delivery(Attempt):
         super().__init__(owner, owner.queue, job, terms)
         self._owner = owner
         self.handler = owner.handler
-        self.started_at = time.monotonic()
+        self.started_at = monotonic()
         self.child_queues: dict[str, Definition] = {}
         self.wait: Fields = {}
         #: The route of the outcome, which is None after a wait, with its fields and its exception.

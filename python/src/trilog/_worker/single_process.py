@@ -1,0 +1,32 @@
+"""The worker command on Windows, which has no process groups and runs the handlers itself."""
+
+import pkgutil
+import signal
+from collections.abc import Sequence
+
+from .._errors import invalid
+from .._logs import log_to_stderr
+from .options import WorkerOptions
+from .worker import Worker
+
+
+def load_worker(loader: str, arguments: Sequence[str], options: WorkerOptions) -> Worker:
+    """Returns a worker that stops at SIGTERM or Ctrl-C."""
+    defaults = WorkerOptions()
+    for name in ("processes", "hard_timeout", "max_jobs", "max_memory", "reload"):
+        if getattr(options, name) != getattr(defaults, name):
+            reason = "it needs Linux or macOS. On Windows, use WSL"
+            raise invalid(f"use option {name.replace('_', '-')}", reason)
+    queues = pkgutil.resolve_name(loader)(*arguments)
+    log_to_stderr()
+    worker = Worker(
+        *queues,
+        concurrency=options.concurrency,
+        prefetch=options.prefetch,
+        grace=options.grace,
+        name=options.name,
+    )
+    graces = iter([options.grace])
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: worker.stop(next(graces, 0)))
+    return worker
