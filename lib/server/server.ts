@@ -47,7 +47,7 @@ export interface ServerOptions extends Omit<ProcessOptions, "disk" | "syncTimes"
   readonly join: readonly string[];
   readonly manager: ManagerSettings;
   /** Overrides the default sizes of the manager's log. */
-  readonly managerSizes?: Pick<NodeOptions, "segmentBytes">;
+  readonly managerSizes?: Pick<NodeOptions, "segmentBytes" | "spareBytes">;
   readonly broker:
     & Pick<BrokerOptions, "rack" | "segmentBytes" | "journalBytes" | "retentionEveryMs">
     & Pick<BrokerOptions, "publicAddress" | "limits" | "marks" | "afterRound">

@@ -39,6 +39,8 @@ export interface DeploymentOptions extends Omit<WorldOptions, "faultsMs" | "faul
   readonly maintenance: ReplicaMoveSettings;
   readonly links: LinkQuality;
   readonly managerSegmentBytes: number;
+  /** The space that each manager reserves for a full disk. By default it is used up already. */
+  readonly managerSpareBytes?: number;
   readonly retentionEveryMs: number;
   /** The time after which a consumer group without members is deleted. By default it never is. */
   readonly groupRetentionMs?: number;

@@ -8,7 +8,7 @@ import { Prng } from "../../../base/prng.ts";
 import { Access } from "../../../queue/access/access.ts";
 import type { Broker } from "../../../queue/broker/broker.ts";
 import { MetadataMachine } from "../../../queue/metadata/machine.ts";
-import type { Node } from "../../../consensus/node/node.ts";
+import type { Node, NodeOptions } from "../../../consensus/node/node.ts";
 import type { ProcessOptions } from "../../../consensus/multiraft/process.ts";
 import { SyncTimes, TimedDisk } from "../../../consensus/storage/timed_disk.ts";
 import { startBroker } from "../../../server/broker.ts";
@@ -26,12 +26,11 @@ export class ManagerMachine extends Machine {
   metadata = new MetadataMachine();
 
   protected override launch(options: ProcessOptions): Program {
-    const { peers, options: { managerSegmentBytes: segmentBytes } } = this.world;
+    const { peers } = this.world;
+    const sizes = managerSizes(this.world);
     const settings = managerSettings(this.world);
     const access = new Access(true);
-    const started = startManager({ ...options, ...timed(options), peers }, settings, access, {
-      segmentBytes,
-    });
+    const started = startManager({ ...options, ...timed(options), peers }, settings, access, sizes);
     this.node = started.node;
     this.metadata = started.machine;
     return { server: started.node.process, stop: started.stop };
@@ -110,7 +109,7 @@ export class ServerMachine extends BrokerMachine {
       disks: { manager, broker },
       join: this.joinAddresses(),
       manager: { ...managerSettings(this.world), recordsHistory: true },
-      managerSizes: { segmentBytes: this.world.options.managerSegmentBytes },
+      managerSizes: managerSizes(this.world),
       broker: this.brokerSettings(),
       openHttp: (host) => {
         const api = this.api = openApi(host);
@@ -152,4 +151,10 @@ function openApi(host: Omit<ClusterApiOptions, "hostNames" | "operations">): Clu
   const api = new ClusterApi({ ...host, hostNames: [], operations: false });
   host.process.mux.register(new SimHttpAdapter(api.handle.bind(api)));
   return api;
+}
+
+function managerSizes(
+  { options }: DeploymentContext,
+): Pick<NodeOptions, "segmentBytes" | "spareBytes"> {
+  return { segmentBytes: options.managerSegmentBytes, spareBytes: options.managerSpareBytes };
 }

@@ -59,6 +59,8 @@ const SHARES = { operator: [0, 0.15, 0.3, 0.6], fault: [0, 0.08, 0.15, 0.15, 0.3
 const OWN_SHARES = [0.2, 0.5, 0.8];
 const LASTING_FAULT_PROBABILITY = 0.15;
 const BURST_PROBABILITY = 0.5;
+/** Real managers always reserve space. Writing it takes time, so only plans that need it do. */
+const MANAGER_SPARE_BYTES = 256 * 1024;
 
 function generatorOf(seed: number): Prng {
   return new Prng(seed ^ 0x6d1c5);
@@ -90,7 +92,12 @@ export function drawPlan(seed: number, selection: Selection = {}): Plan {
   const choices = chooseActions(random.fork(), drawing, selection);
   const events = drawEvents(random.fork(), drawing, choices, selection);
   const damages = events.some(({ kind }) => ACTIONS.get(kind)!.action.damages);
-  const cluster = damages ? { ...setting.cluster, hasOracles: true } : setting.cluster;
+  const staysFull = events.some(({ kind }) => kind.startsWith("lasting_full_disk"));
+  const cluster = {
+    ...setting.cluster,
+    ...damages && { hasOracles: true },
+    ...staysFull && { managerSpareBytes: MANAGER_SPARE_BYTES },
+  };
   return { ...setting, cluster, events };
 }
 
