@@ -91,6 +91,20 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     killers: ["tests/queue/broker/leader_view_test.ts"],
     filter: "compaction does not raise",
   },
+  {
+    name: "lost-outcome-blocks-readers",
+    file: "lib/queue/broker/produce/transaction_participant.ts",
+    find: "Math.max(STALE_TRANSACTION_MS,",
+    put: "Math.max(MAX_TRANSACTION_MS,",
+    breaks: "After an unclean recovery, an ended transaction holds up readers for 15 minutes.",
+  },
+  {
+    name: "lost-outcome-blocks-group",
+    file: "lib/queue/coordinator/transactions/coordinator.ts",
+    find: "sinceMs > STALE_TRANSACTION_MS",
+    put: "sinceMs > 45 * STALE_TRANSACTION_MS",
+    breaks: "After a salvage, pending offsets keep a group from consuming for 15 minutes.",
+  },
 ];
 
 export const foundByMixMutants: readonly Mutant[] = FAULTS.map((fault) => (

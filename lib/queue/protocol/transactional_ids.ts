@@ -80,6 +80,11 @@ function ticketResponse<Response extends object>(fields: t.Fields<Response>) {
 
 /** The maximum time for which a transaction may be open. */
 export const MAX_TRANSACTION_MS = 15 * 60_000;
+/**
+ * The time after which a participant asks for the outcome of a transaction, because an unclean
+ * recovery may have lost it. Consumers wait for it meanwhile, and asking early does no harm.
+ */
+export const STALE_TRANSACTION_MS = 20_000;
 
 /**
  * Initializes a producer for a transactional id. The previous producer is fenced and its open

@@ -196,6 +196,20 @@ Deno.test("a transaction whose outcome was lost is eventually closed as its coor
   assertEquals([cluster.asked, (await cluster.committed(0)).endOffset], [[P], 1]);
 });
 
+Deno.test("a long transaction is queried each time that its age has doubled", async () => {
+  const cluster = new Cluster(P);
+  cluster.applier.timeMs = 1_000;
+  await cluster.send("a", P);
+  const queriedAtSeconds = [];
+  for (let seconds = 5; seconds <= 200; seconds += 5) {
+    cluster.applier.timeMs += 5_000;
+    cluster.asked.length = 0;
+    await cluster.partition.participant.resolveStale();
+    if (cluster.asked.length > 0) queriedAtSeconds.push(seconds);
+  }
+  assertEquals(queriedAtSeconds, [25, 55, 115]);
+});
+
 Deno.test("a response about an old transaction does not end the next one", async () => {
   const cluster = new Cluster(P);
   cluster.applier.timeMs = 1_000;

@@ -383,9 +383,9 @@ Deno.test("pending offsets whose outcome a recovery has lost follow the coordina
       await loseOutcome(world);
       if (isForgotten) coordinatorPartition.machine = new GroupMachine();
       coordinatorPartition.elect();
-      await world.clock.run(14 * 60_000);
+      await world.clock.run(15_000);
       assertEquals(world.coordinatorPartitions[1].offsetState, [null, true]);
-      await world.clock.run(4 * 60_000);
+      await world.clock.run(10_000);
       assertEquals(world.coordinatorPartitions[1].offsetState, [isForgotten ? null : 7, false]);
     });
   }

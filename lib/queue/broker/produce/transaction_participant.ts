@@ -21,16 +21,11 @@ import {
   MAX_ENDED_PER_COMMAND,
 } from "../../partition/commands.ts";
 import type { PartitionMachine } from "../../partition/machine.ts";
-import { requireCurrentEpoch } from "../../partition/transactions.ts";
+import { type OpenTransaction, requireCurrentEpoch } from "../../partition/transactions.ts";
 import type { PartitionRef } from "../../protocol/mod.ts";
+import { MAX_TRANSACTION_MS, STALE_TRANSACTION_MS } from "../../protocol/transactional_ids.ts";
 import type { StatusQuery, StatusResponse } from "../../coordinator/service/transaction_status.ts";
 import { requireLevel } from "../feature_level.ts";
-
-/**
- * If a transaction has been open for this long, its coordinator may have lost the transaction, or
- * this partition may have lost the outcome.
- */
-const STALE_TRANSACTION_MS = 15 * 60_000;
 
 /** The operations of the transaction coordinators that a partition leader uses. */
 export interface Coordinators {
@@ -82,6 +77,8 @@ export class TransactionParticipant {
   private outcomes: EndedTransaction[] = [];
   private pendingWrite: Promise<void> | null = null;
   private isChecking = false;
+  /** The age at which each transaction was last confirmed to be open. */
+  private readonly confirmedAgesMs = new WeakMap<OpenTransaction, number>();
 
   constructor(private readonly partition: Participant, private readonly clock: Clock) {}
 
@@ -132,19 +129,26 @@ export class TransactionParticipant {
 
   /**
    * Asks the coordinators about transactions that have been open for a long time, because an
-   * unclean recovery may have lost their outcomes. A failed query is repeated by the next call.
+   * unclean recovery may have lost their outcomes. A failed query is repeated by the next call. A
+   * transaction that is still open is queried again at twice its age, so long ones cost little.
    */
   async resolveStale(): Promise<void> {
     const { machine, replica } = this.partition;
     if (this.isChecking || !replica.isLeader) return;
-    const beforeMs = replica.logTimeMs() - STALE_TRANSACTION_MS;
-    const stale = [...machine.transactions.open].filter(({ timeMs }) => timeMs < beforeMs);
+    const nowMs = replica.logTimeMs();
+    const stale = [...machine.transactions.open].filter((one) =>
+      nowMs - one.timeMs > Math.max(STALE_TRANSACTION_MS, 2 * (this.confirmedAgesMs.get(one) ?? 0))
+    );
     if (stale.length === 0) return;
     this.isChecking = true;
     try {
-      for (const { producerId, producerEpoch, firstOffset } of stale) {
+      for (const transaction of stale) {
+        const { producerId, producerEpoch, firstOffset, timeMs } = transaction;
         const { ended } = await this.queryCoordinator(producerId, producerEpoch);
-        if (ended === null) continue;
+        if (ended === null) {
+          this.confirmedAgesMs.set(transaction, Math.min(nowMs - timeMs, MAX_TRANSACTION_MS / 2));
+          continue;
+        }
         this.invalidate(producerId);
         // The offset restricts the command to this transaction. The transaction's outcome may have
         // arrived meanwhile, and the producer may have begun another transaction.

@@ -17,8 +17,8 @@ import { FIRST_KAFKA_PRODUCER_ID } from "../../batch/batch_header.ts";
 import { encodeCommand as encodeClaim, groupResponse } from "../../partition/commands.ts";
 import type { PartitionRef } from "../../protocol/coordinators.ts";
 import {
-  MAX_TRANSACTION_MS,
   type ProducerIdentity,
+  STALE_TRANSACTION_MS,
   type TicketRequest,
   type TransactionalOffset,
   type TransactionOffsetsRequest,
@@ -68,7 +68,7 @@ export class TransactionCoordinator {
   private readonly markers: Markers;
   /**
    * For each producer with pending offsets, the time since which this leader has received no new
-   * offset from that producer.
+   * offset from that producer, and no confirmation that its transaction is open.
    */
   private idleSince = new Map<number, number>();
   /**
@@ -91,7 +91,9 @@ export class TransactionCoordinator {
     this.commits = new CommitBarrier(options, (id, index) => this.closed.get(id) === index);
     this.changes = new ChangeNotifier(clock);
     this.leaderSinceMs = logTimeMs();
-    const isBusy = () => this.closed.size > 0 || machine.transactions.unfinished.length > 0;
+    const isBusy = () =>
+      this.closed.size > 0 || machine.transactions.unfinished.length > 0 ||
+      machine.pendingOffsets.producers.length > 0;
     this.checkTimer = every(clock, whileNeeded(CHECK_INTERVAL_MS, isBusy), () => this.check());
     for (const transaction of machine.transactions.unfinished) this.sendOutcome(transaction);
   }
@@ -189,6 +191,7 @@ export class TransactionCoordinator {
       ticket,
       memberId,
     });
+    this.checkTimer.reschedule();
     return holdOffsetsResponse.decode(response).map(refusalOf);
   }
 
@@ -265,7 +268,7 @@ export class TransactionCoordinator {
       const sinceMs = previousIdleSince.get(producer.producerId) ?? nowMs;
       this.idleSince.set(producer.producerId, sinceMs);
       // A failed query is retried at the next check.
-      if (nowMs - sinceMs > MAX_TRANSACTION_MS) {
+      if (nowMs - sinceMs > STALE_TRANSACTION_MS) {
         this.queryOutcome(producer, sinceMs).catch(() => {});
       }
     }
@@ -275,7 +278,9 @@ export class TransactionCoordinator {
     const ended = await this.options.outcomeOf(producer);
     // There must be no await between this check and the proposal.
     const isStillIdle = this.idleSince.get(producer.producerId) === sinceMs;
-    if (ended !== null && isStillIdle) await this.close([ended]);
+    if (!isStillIdle) return;
+    if (ended === null) this.idleSince.delete(producer.producerId);
+    else await this.close([ended]);
   }
 
   private async recordClosed(): Promise<void> {
