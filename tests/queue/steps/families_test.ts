@@ -48,9 +48,11 @@ for (const [ordered, others, failsOver] of [[false, 0], [false, 60], [true, 60, 
       await woken.signal("go");
       await queue.resume();
       await parent.result();
-      const children = started.filter((data) => data !== "other");
-      assert(children.indexOf("woken") <= 8, `${started}`);
-      assert(children.lastIndexOf(0) - children.indexOf(0) <= 8, `${started}`);
+      // Each coordinator promotes two children during the pause, and up to four follow it.
+      const childrenBefore = (at) => started.slice(0, at).filter(Number.isInteger).length;
+      assert(childrenBefore(started.indexOf("woken")) <= 8, `${started}`);
+      const [failed, retried] = [started.indexOf(0), started.lastIndexOf(0)].map(childrenBefore);
+      assert(retried - failed <= 8, `${started}`);
       assert(started.indexOf(10) < 40, `the children overtake the other jobs in ${started}`);
       await stopAll(workers);
     }));
