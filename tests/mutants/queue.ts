@@ -437,10 +437,19 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "abandoned-hedge-counts-as-unsent",
     file: "lib/queue/client/connection/managers.ts",
-    find: "retry.recordFailure(abandonedOutcome(next, method.name).error);",
+    find: "retry.recordFailure(abandoned(next).error);",
     put: "",
     breaks: "A command is reported as failed, and its copy for a second manager then takes effect.",
     killers: ["tests/queue/client/managers_test.ts"],
+  },
+  {
+    name: "unsent-hedge-counts-as-lost",
+    file: "lib/queue/client/connection/managers.ts",
+    find: "!unsent.has(address)",
+    put: "true",
+    breaks: "While one manager cannot be reached, commands report refusals as unknown outcomes.",
+    killers: ["tests/queue/client/topic_admin_test.ts"],
+    filter: "a new client gets a refusal",
   },
   {
     name: "late-retry-takes-a-job-back",

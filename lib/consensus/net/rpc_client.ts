@@ -27,6 +27,8 @@ export interface CallOptions {
   readonly deadlineMs: number;
   /** Cancels the call, which then fails with `cancelled`. */
   readonly signal?: AbortSignal | undefined;
+  /** Called while the signal aborts, if the request has not been sent and now never will be. */
+  readonly onCancelledUnsent?: (() => void) | undefined;
   /**
    * Called with the server's feature level before the request is sent. If it throws, nothing is
    * sent.
@@ -174,7 +176,10 @@ class RpcLink extends Link {
     return new Promise((resolve, reject) => {
       const { reword } = this.options;
       const id = ++this.lastId;
-      const cancel = () => this.abandon(id, this.cancelled(method));
+      const cancel = () => {
+        if (this.pending.get(id)?.position === -1) options.onCancelledUnsent?.();
+        this.abandon(id, this.cancelled(method));
+      };
       signal?.addEventListener("abort", cancel, { once: true });
       const removeAbortListener = () => signal?.removeEventListener("abort", cancel);
       const deadlineAt = now + options.deadlineMs;

@@ -2,6 +2,9 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { Prng } from "../../../lib/base/prng.ts";
+import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
+import { removeUserMethod } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const DEFAULTS = {
@@ -45,4 +48,22 @@ Deno.test("a program creates, alters, lists and deletes topics, and sees each ch
       await refuses("invalid_argument", client.createTopic("other", wrong as object));
     }
   })());
+});
+
+Deno.test("a new client gets a refusal as it is while one manager cannot be reached", async () => {
+  const cluster = await VirtualCluster.start(1, { brokers: 1 });
+  const { deployment } = cluster;
+  const codes = [];
+  // The clients try the managers in the same order, so one of them begins with the unreachable one.
+  for (const { name } of deployment.managers) {
+    const { client } = new ClientProcess(deployment, `without-${name}`, new Prng(1));
+    deployment.links.isolate(`without-${name}`, [name]);
+    const removal = client.managers.request(
+      removeUserMethod,
+      { requestId: name, user: "u" },
+      9_000,
+    );
+    codes.push(await cluster.settle(removal.catch(({ code }) => code)));
+  }
+  assertEquals(codes, ["no_such_user", "no_such_user", "no_such_user"]);
 });

@@ -150,9 +150,14 @@ export class Managers {
     retry: Retry,
   ): Promise<Outcome[]> {
     const aborted = new AbortController();
+    const unsent = new Set<string>();
     const calls: Calls = {
       call: (address, name, params, options) =>
-        this.caller.call(address, name, params, { ...options, signal: aborted.signal }),
+        this.caller.call(address, name, params, {
+          ...options,
+          signal: aborted.signal,
+          onCancelledUnsent: () => unsent.add(address),
+        }),
     };
     const callManager = async (address: string, deadlineMs: number): Promise<Outcome> => {
       try {
@@ -177,24 +182,31 @@ export class Managers {
     }
     const isDecisive = "answer" in firstOutcome || isRefusal ||
       (firstOutcome.error.leader !== undefined && firstOutcome.error.leader !== current);
-    // The second request may still take effect, although its manager has had no time to respond.
-    if (isDecisive && firstOutcome.address === current) {
-      retry.recordFailure(abandonedOutcome(next, method.name).error);
-    }
-    const outcomes = isDecisive && firstOutcome.address === next
-      ? [abandonedOutcome(current, method.name), firstOutcome]
-      : isDecisive
-      ? [firstOutcome]
-      : [firstOutcome, await other];
+    if (!isDecisive) return [firstOutcome, await other];
     aborted.abort();
-    return outcomes;
+    const abandoned = (address: string) =>
+      abandonedOutcome(address, method.name, !unsent.has(address));
+    if (firstOutcome.address === next) return [abandoned(current), firstOutcome];
+    // The second request may still take effect, although its manager has had no time to respond.
+    retry.recordFailure(abandoned(next).error);
+    return [firstOutcome];
   }
 }
 
-/** Returns the outcome for a call that was abandoned because another manager responded first. */
-function abandonedOutcome(address: string, name: string): Outcome & { error: TrilogError } {
+/**
+ * Returns the outcome for a call that was abandoned because another manager responded first. A call
+ * that was still waiting for its connection cannot take effect.
+ */
+function abandonedOutcome(
+  address: string,
+  name: string,
+  wasSent: boolean,
+): Outcome & { error: TrilogError } {
   const message = `Cannot call ${name} at ${address}: no answer`;
-  return { address, error: new TrilogError("deadline_exceeded", message) };
+  return {
+    address,
+    error: new TrilogError(wasSent ? "deadline_exceeded" : "unavailable", message),
+  };
 }
 
 /**
