@@ -5,13 +5,14 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
-import { toTrilogError } from "../../../lib/base/errors.ts";
+import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
 import { clientToken } from "../../../lib/consensus/net/keys.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { delegated } from "../../../lib/queue/access/delegation.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
+import { callMethod } from "../../../lib/queue/protocol/calls.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { ClusterApi } from "../../../lib/server/cluster_api.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
@@ -91,6 +92,51 @@ Deno.test("a broker that is cut off from the managers gets a new password from a
     assertEquals(await logIn("old"), kafkaError.saslAuthenticationFailed);
   })());
 });
+
+Deno.test("a manager that restarts while it is cut off gets a new password again", async () => {
+  const cluster = await VirtualCluster.start(1, { managers: 3, brokers: 1 });
+  const { deployment } = cluster;
+  const { queue: { managers }, access } = deployment.brokers[0].broker!;
+  const change = (method: protocol.Method<unknown, unknown>, password: string) => {
+    const verifiers = verifiersOf(password, () => new Uint8Array(16), MIN_ITERATIONS);
+    const grants = [{ right: "admin", topics: "*" }];
+    const request = { requestId: password, user: "root", verifiers, grants };
+    return cluster.settle(managers.request(method, request, DEADLINE_MS));
+  };
+  await change(protocol.addUserMethod, "old");
+  await cluster.run(2_000);
+  const [cutOff, ...others] = deployment.managers;
+  deployment.links.isolate(cutOff.name, others.map(({ name }) => name));
+  await cluster.run(2_000);
+  await change(protocol.setPasswordMethod, "new");
+  await cluster.run(15_000);
+  const versionAtManager = async () => {
+    const { caller } = deployment.brokers[0].broker!.process;
+    const question = { version: 0, users: null };
+    const method = protocol.offerUsersToManagerMethod;
+    return (await cluster.settle(callMethod(caller, cutOff.address, method, question, 2_000)))
+      .version;
+  };
+  assertEquals(await versionAtManager(), access.version);
+  cutOff.stop("kill");
+  cutOff.start();
+  await cluster.run(9_000);
+  assertEquals(await versionAtManager(), access.version);
+});
+
+Deno.test("a user who may only produce adds a job although an attempt to create its queue is lost", () =>
+  SecuredCluster.run(async (cluster) => {
+    const { client } = await cluster.addUser("shop", "produce orders");
+    const { caller } = client.managers;
+    const call = caller.call.bind(caller);
+    let losses = 0;
+    caller.call = (address, method, ...rest) =>
+      method === protocol.configureWorkMethod.name && losses++ === 0
+        ? Promise.reject(new TrilogError("connection_closed", "Cannot call it: it has crashed"))
+        : call(address, method, ...rest);
+    await client.queue("orders").add({});
+    assertEquals([losses, await cluster.root.client.offset("orders", 0, "latest")], [2, 1]);
+  }));
 
 Deno.test("a Kafka administrator changes its own password and those of others in one request", () =>
   SecuredCluster.run(async (cluster) => {

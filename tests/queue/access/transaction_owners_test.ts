@@ -118,6 +118,22 @@ Deno.test("a user cannot produce under the producer id of another user", () =>
     assertEquals((await natively(shop, sentBy(7, 1))).duplicate, false);
   }));
 
+Deno.test("an idempotent producer continues as another user once its first user may not produce", () =>
+  SecuredCluster.run(async (cluster) => {
+    const users = [];
+    for (const name of ["a", "b", "c"]) users.push(await cluster.addUser(name, "produce orders"));
+    const send = (user: UserSession, sequence: number) => {
+      const request = { ...cluster.partition(), batch: sentBy(7, sequence), acks: "quorum" };
+      return user.ask(protocol.produceMethod, request);
+    };
+    await send(users[0], 0);
+    await cluster.removeUser(users[0]);
+    assertEquals((await send(users[1], 1)).baseOffset, 1);
+    await rejectsWith("not_authorized", () => send(users[2], 2));
+    await cluster.setGrant(users[1], "produce orders", false);
+    assertEquals((await send(users[2], 2)).baseOffset, 2);
+  }));
+
 Deno.test("only the owner of a transactional id adds offsets to its transaction", () =>
   SecuredCluster.run(async (cluster) => {
     const shop = await cluster.addUser("shop", "produce orders", "consume orders");

@@ -27,12 +27,27 @@ const CHECK_INTERVAL_MS = 200;
 const REQUEST_MS = 2_000;
 /** The delay before an offer is repeated. A server of an earlier release may be upgraded meanwhile. */
 const RETRY_MS = { unreachable: 1_000, unsupported: 30_000 };
+/**
+ * The interval at which a server that was sent the users is asked for its version again. A manager
+ * keeps them only in memory, so a restart takes it back to the users in its log.
+ */
+const RECHECK_MS = 5_000;
 /** The version of a cluster that has never had a user. */
 const FIRST_VERSION = 1;
 
+interface Receiver {
+  /** The version that the server has reported. */
+  version: number;
+  /** The version that this broker has last sent to it. */
+  sentVersion: number;
+  /** The monotonic time until which `version` is trusted. */
+  trustedUntilMs: number;
+  /** The earliest time of the next offer. */
+  nextMs: number;
+}
+
 export class UserOffers {
-  /** For each server, the version that it has, and the earliest time of the next offer. */
-  private readonly receivers = new Map<string, { version: number; nextMs: number }>();
+  private readonly receivers = new Map<string, Receiver>();
   private timer: PeriodicTask | null = null;
 
   constructor(private readonly options: UserOffersOptions) {}
@@ -56,12 +71,17 @@ export class UserOffers {
     const { access, clock } = this.options;
     const receiver = this.receivers.getOrInsert(`${method.name} ${address}`, {
       version: 0,
+      sentVersion: 0,
+      trustedUntilMs: Infinity,
       nextMs: 0,
     });
-    if (receiver.version >= access.version || clock.monotonicMs() < receiver.nextMs) return;
+    const nowMs = clock.monotonicMs();
+    const isCurrent = receiver.version >= access.version && nowMs < receiver.trustedUntilMs;
+    if (isCurrent || nowMs < receiver.nextMs) return;
     receiver.nextMs = Infinity;
-    this.offer(method, address).then((version) => {
-      Object.assign(receiver, { version, nextMs: 0 });
+    this.offer(method, address, receiver).then((version) => {
+      const trustedUntilMs = version === receiver.sentVersion ? nowMs + RECHECK_MS : Infinity;
+      Object.assign(receiver, { version, trustedUntilMs, nextMs: 0 });
     }, (thrown) => {
       const reason = toTrilogError(thrown).retryable ? "unreachable" : "unsupported";
       receiver.nextMs = clock.monotonicMs() + RETRY_MS[reason];
@@ -69,13 +89,15 @@ export class UserOffers {
   }
 
   /** Returns the receiver's version. Most have heard from the managers, and are sent no users. */
-  private async offer(method: OfferMethod, address: string): Promise<number> {
+  private async offer(method: OfferMethod, address: string, receiver: Receiver): Promise<number> {
     const { access, caller } = this.options;
     const send = (hasUsers: boolean) => {
       const request = { version: access.version, users: hasUsers ? access.list() : null };
       return callMethod(caller, address, method, request, REQUEST_MS);
     };
     const { version } = await send(false);
-    return version >= access.version ? version : (await send(true)).version;
+    if (version >= access.version) return version;
+    receiver.sentVersion = access.version;
+    return (await send(true)).version;
   }
 }

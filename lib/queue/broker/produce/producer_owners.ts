@@ -5,6 +5,8 @@
  *
  * A transactional producer belongs to the owner of its transactional id. An idempotent producer is
  * registered nowhere, so its id belongs to the first user from whom this replica has accepted it.
+ * That ends when the user may no longer produce to the topic, because a Kafka producer keeps its id
+ * when its application switches to another user.
  */
 
 import { TrilogError } from "../../../base/errors.ts";
@@ -24,7 +26,7 @@ export class ProducerOwners {
   access: Access | null = null;
   private readonly users = new RecentMap<number, string>(MAX_REMEMBERED);
 
-  constructor(private readonly partition: { readonly label: string }) {}
+  constructor(private readonly partition: { readonly label: string; readonly topic: string }) {}
 
   /**
    * Throws `not_authorized` if a batch's producer belongs to another user. `owner` is the stored
@@ -36,11 +38,17 @@ export class ProducerOwners {
     // The id of a single batch is derived from a request id, which several users may share.
     if (producerId === NO_PRODUCER || producerId >= FIRST_SINGLE_BATCH_PRODUCER_ID) return;
     const isOwn = owner === null
-      ? (this.users.get(producerId) ?? sender.name) === sender.name
+      ? this.isFreeFor(access, sender.name, producerId)
       : mayActAs(access, sender, owner);
     if (isOwn) return this.users.set(producerId, sender.name);
     if (access.allows(sender, "admin", CLUSTER)) return;
     const reason = `producer ${producerId} belongs to another user`;
     throw new TrilogError("not_authorized", `Cannot produce to ${this.partition.label}: ${reason}`);
+  }
+
+  private isFreeFor(access: Access, sender: string, producerId: number): boolean {
+    const name = this.users.get(producerId) ?? sender;
+    return name === sender ||
+      !access.allows({ kind: "user", name }, "produce", this.partition.topic);
   }
 }

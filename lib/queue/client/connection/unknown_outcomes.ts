@@ -5,7 +5,7 @@
  * tell the caller that nothing has happened.
  */
 
-import type { TrilogError } from "../../../base/errors.ts";
+import { TrilogError } from "../../../base/errors.ts";
 import { retriesExhaustedError, type RetryResult } from "../../../base/retry.ts";
 import type { Method } from "../../protocol/method.ts";
 
@@ -24,6 +24,13 @@ export function failureOf(
 /** Returns the error to report for a refusal of a request whose earlier attempt was lost. */
 export function refusalAfterLostAttempt(error: TrilogError, method: Declaration = {}): TrilogError {
   return isConclusive(error, method) ? error : retriesExhaustedError(error, true);
+}
+
+/** Returns the refusal that {@link refusalAfterLostAttempt} has replaced, or else the error itself. */
+export function underlyingRefusal(error: TrilogError): TrilogError {
+  const { code, cause } = error;
+  const isReplaced = code === "outcome_unknown" && cause instanceof TrilogError && !cause.retryable;
+  return isReplaced ? cause : error;
 }
 
 export function isConclusive(error: TrilogError, { isRead, conclusive }: Declaration): boolean {

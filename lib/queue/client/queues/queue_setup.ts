@@ -11,6 +11,7 @@ import {
   coordinatorPartitionOf,
   isCoordinatorTopicMissing,
 } from "../connection/coordinators.ts";
+import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
 import { limitsForEarlierServers, settingsRequestOf } from "../jobs/job_group_options.ts";
 import type { QueueSettings } from "./queue_types.ts";
 
@@ -95,11 +96,11 @@ export class QueueSetup {
       await this.createOutputTopics();
       await this.configure(true);
     } catch (thrown) {
-      const { code, message } = toTrilogError(thrown);
-      if (code === "not_authorized" || isUnsupportedVersion(thrown)) return;
-      if (code !== "outcome_unknown") throw thrown;
+      const error = toTrilogError(thrown);
+      if (underlyingRefusal(error).code === "not_authorized" || isUnsupportedVersion(error)) return;
+      if (error.code !== "outcome_unknown") throw thrown;
       // The caller's own request has not been sent, so the caller may safely repeat it.
-      const text = `Cannot create queue ${this.name}: ${message}`;
+      const text = `Cannot create queue ${this.name}: ${error.message}`;
       throw new TrilogError("unavailable", text, { cause: thrown });
     }
   }
