@@ -2,30 +2,27 @@
 
 import { assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
-import { serverTooOldError } from "../../../lib/base/levels.ts";
+import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import { TopicDirectory } from "../../../lib/queue/client/connection/topic_directory.ts";
-import { topicDirectoryMethod } from "../../../lib/queue/protocol/topic_directory.ts";
+import { createCoordinatorTopicMethod } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 
 for (const [release, withinMs] of [["current", 200], ["earlier", 1_200]] as const) {
   Deno.test(`the directory follows ${release} managers without a lookup`, async () => {
-    const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 });
+    const maxLevel = release === "earlier" ? FOURTH_LEVEL : undefined;
+    const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 }, maxLevel);
     const { clock, client } = cluster.program;
-    const { managers } = cluster.deployment.brokers[0].broker!.queue;
-    const directory = new TopicDirectory(clock, {
-      request: (method, ...rest) =>
-        release === "earlier" && method === topicDirectoryMethod
-          ? Promise.reject(serverTooOldError("wait for changes of topics", 5, 4))
-          : managers.request(method, ...rest),
-    });
+    const directory = cluster.deployment.brokers[0].broker!.topics;
     const seenAfter = async (change: Promise<unknown>) => {
       await change;
       await sleep(clock, withinMs);
       return directory.current!.byName.get("t");
     };
     await cluster.settle((async () => {
-      assertEquals((await directory.including("t")).byName.size, 0);
+      // The SQS API would present the internal topic as a queue.
+      await client.managers.request(createCoordinatorTopicMethod, { topics: [] }, 10_000);
+      assertEquals([...(await directory.including("t")).byName.keys()], []);
       const first = await seenAfter(client.createTopic("t", { untilDone: true }));
       assertEquals(first!.options, [{ name: "trilog.until.done", value: "true" }]);
       const altered = await seenAfter(client.alterTopic("t", { retentionMs: 60_000 }));
@@ -34,7 +31,6 @@ for (const [release, withinMs] of [["current", 200], ["earlier", 1_200]] as cons
       await sleep(clock, 12_000);
       assertEquals(directory.overdueMs, 0);
     })());
-    directory.stop();
   });
 }
 
