@@ -400,7 +400,8 @@ export const RELEASED_FAULTS: readonly KnownFault[] = [
     commit: "18814847",
     mutant: "lost-take-keeps-its-jobs",
     class: "single",
-    promises: [KEEPS_ATTEMPTS],
+    // Each request renews all leases of its worker, so "All work ends" reports jobs that stay leased.
+    promises: [KEEPS_ATTEMPTS, "leased jobs"],
     features: ["jobs.http", "lost_delivery", "one_server", "one_workload"],
   },
   {
@@ -457,6 +458,7 @@ export const RELEASED_FAULTS: readonly KnownFault[] = [
       "jobs.results",
       "jobs.slow|jobs.hang",
       "jobs.library|jobs.http",
+      "many_calls",
       "lasting_full_disk",
       "one_workload",
     ],
