@@ -18,9 +18,17 @@ export const pythonMutants: readonly Mutant[] = [
   {
     name: "django-enqueues-before-commit",
     file: `${SOURCE}/django/backend.py`,
-    find: "if connection.in_atomic_block:",
-    put: "if False:",
+    find: "if connection.in_atomic_block]",
+    put: "if False]",
     breaks: "Without an outbox, the task of a transaction that is rolled back runs.",
+    ...frameworks,
+  },
+  {
+    name: "django-waits-for-one-database",
+    file: `${SOURCE}/django/backend.py`,
+    find: "if next(commits) == len(pending):",
+    put: "if next(commits) == 1:",
+    breaks: "A task runs although the transaction of a second database is rolled back.",
     ...frameworks,
   },
   {

@@ -1,6 +1,7 @@
 """Connects log records with the job whose handler or hook has written them."""
 
 import logging
+import sys
 from contextvars import ContextVar
 
 from ._attempt import Attempt
@@ -42,5 +43,20 @@ def log_to_stderr() -> None:
     """This adds no handler if the application has configured logging."""
     handlers = logging.getLogger("trilog").handlers
     if all(isinstance(handler, logging.NullHandler) for handler in handlers):
-        logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
+        stderr = logging.StreamHandler()
+        stderr.addFilter(_is_not_on_stderr)
+        form = "%(asctime)s %(levelname)s %(message)s"
+        logging.basicConfig(level=logging.INFO, format=form, handlers=[stderr])
     enable_worker_log()
+
+
+def _is_not_on_stderr(record: logging.LogRecord) -> bool:
+    """A logger below the root may have written the record already, as Django's does with DEBUG."""
+    logger = logging.getLogger(record.name)
+    while logger.parent is not None:
+        for handler in logger.handlers:
+            is_stderr = getattr(handler, "stream", None) is sys.stderr
+            if is_stderr and record.levelno >= handler.level and handler.filter(record):
+                return False
+        logger = logger.parent
+    return True

@@ -1,6 +1,7 @@
 """The Django backend, with a real worker command and a real PostgreSQL."""
 
 import io
+import json
 import os
 import re
 import signal
@@ -103,6 +104,34 @@ def test_a_task_runs_only_if_its_transaction_commits(tasks, worker, backend, cap
         discarded.refresh()
     with pytest.raises(tasks.exceptions.TaskResultMismatch):
         tasks.fail.using(backend=backend, queue_name=backend).get_result(result.id)
+
+
+@pytest.mark.parametrize("aliases", [("default", "other"), ("other", "default")])
+@pytest.mark.parametrize("rolled_back", ["default", "other", None])
+def test_a_task_waits_for_the_transactions_of_all_databases(tasks, aliases, rolled_back):
+    (outer, inner), queue = aliases, task_queue("direct", backend="direct")
+    with mock.patch.object(queue, "add") as add, transaction.atomic(outer):
+        with transaction.atomic(inner):
+            tasks.increment.using(backend="direct", queue_name="direct").enqueue(1)
+            transaction.set_rollback(inner == rolled_back, inner)
+        assert add.call_count == 0
+        transaction.set_rollback(outer == rolled_back, outer)
+    assert add.call_count == (rolled_back is None)
+
+
+def test_a_database_without_migrations_has_the_outbox(tasks):
+    with override_settings(MIGRATION_MODULES={"trilog": None}):
+        call_command("migrate", database="other", run_syncdb=True, verbosity=0)
+    with backend_with(outbox="other"):
+        assert tasks.increment.get_result(tasks.increment.enqueue(1).id).status == "READY"
+    (row,) = Table(django.db.connections["other"]).oldest("default", 2)
+    assert json.loads(row.options) == {"uniqueForMs": 600_000}
+    call_command("makemigrations", "trilog", check=True, dry_run=True, verbosity=0)
+
+
+def test_the_worker_prints_each_log_record_once(tasks, worker):
+    finished(tasks.write_log.enqueue())
+    assert [worker.output.count(text) for text in ("of the console", "on the console")] == [1, 1]
 
 
 def test_only_declared_exceptions_are_retried(tasks, worker):
@@ -214,10 +243,11 @@ def test_a_job_in_a_test_keeps_the_transaction_of_that_test(tasks):
 def test_mistakes_are_named(tasks):
     with backend_with(outbx="default"), pytest.raises(ImproperlyConfigured, match="outbx"):
         task_queue()
-    with backend_with(outbox="main", queues={"mail": {}}):
+    with backend_with(outbox="main", queues={"mail": {}}, unique_for=59):
         assert [one.id for one in tasks.fail.get_backend().check()] == [
             "trilog.E003",
             "trilog.E004",
+            "trilog.E006",
         ]
     with override_settings(TASKS={"default": {"BACKEND": BACKEND, "QUEUES": []}}):
         assert tasks.fail.using(queue_name="q" * 30)

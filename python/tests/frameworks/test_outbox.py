@@ -12,7 +12,7 @@ import psycopg
 import pytest
 import sqlalchemy
 from processes import eventually, fails_with
-from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session, create_async_engine
 from sqlalchemy.orm import sessionmaker
 
 from trilog import TrilogError, outbox
@@ -120,10 +120,12 @@ def test_an_async_session_adds_rows(url, queue):
             with fails_with("invalid_argument", "add_async"):
                 outbox.add(session, queue, 0)
             await outbox.add_async(session, queue, 1)
+            scoped = async_scoped_session(lambda: session, asyncio.current_task)
+            await outbox.add_async(scoped, queue, 2)
 
     asyncio.run(add())
     with outbox.Relay(engine_of(url).connect, [queue]):
-        assert inputs_of(queue, 1) == [1]
+        assert inputs_of(queue, 2) == [1, 2]
 
 
 def test_two_relays_keep_the_order_through_a_restart_of_postgresql(url, postgres, queue, caplog):

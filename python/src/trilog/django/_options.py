@@ -16,6 +16,8 @@ from ._connections import clean_connections
 _NAMES = ("client", "middleware", "outbox", "queues", "unique_for")
 #: A request of a web server waits for `enqueue`.
 _TIMEOUT_SECONDS = 5
+#: A partition remembers only 500,000 ids, and its group still finds a task by an expired one.
+_UNIQUE_FOR_SECONDS = 600
 
 
 class Options:
@@ -29,7 +31,7 @@ class Options:
             raise ImproperlyConfigured(f"Cannot use option {name} of backend {alias}: {reason}")
         #: The alias of the database that has the outbox table.
         self.outbox: str | None = self._given.get("outbox")
-        self.unique_for: Duration = self._given.get("unique_for", 3_600)
+        self.unique_for: Duration = self._given.get("unique_for", _UNIQUE_FOR_SECONDS)
         self.queue_settings: Mapping[str, Mapping[str, Any]] = self._given.get("queues", {})
         self._lock = threading.RLock()
         self._client: Client | None = None

@@ -51,10 +51,9 @@ def load(choice: str) -> list[BaseQueue[Any, Any]]:
 
 
 def _start_relays(queues: list[BaseQueue[Any, Any]]) -> None:
-    options = [backend.declared for backend in trilog_backends()]
-    for alias, unique_for in {one.outbox: one.unique_for for one in options}.items():
+    """The row of a task has its backend's `unique_for`, which must not apply to native queues."""
+    for alias in {backend.declared.outbox for backend in trilog_backends()}:
         if alias is not None:
-            connect = functools.partial(connections.__getitem__, alias)
-            relay = Relay(connect, queues, unique_for=unique_for)
+            relay = Relay(functools.partial(connections.__getitem__, alias), queues)
             relay.start()
             atexit.register(relay.stop)

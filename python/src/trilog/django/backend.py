@@ -1,6 +1,7 @@
 """The backend for Django's Tasks API."""
 
 import functools
+import itertools
 import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -11,10 +12,11 @@ from django.core import checks
 from django.db import connections
 from django.utils import timezone
 
-from .._options import AddOptions, Fields, message_of
+from .._options import AddOptions, Fields, message_of, seconds_of
 from .._queue import Queue
 from ..outbox._adding import insert
 from ..outbox._drivers import dialect_named
+from ..outbox._relay import MIN_UNIQUE_FOR_SECONDS
 from ..outbox._table import Table
 from ._api import BaseTaskBackend, InvalidTask, normalize_json, signals
 from ._calls import QUEUE_NAME, Call, ResultId, remember_task
@@ -107,6 +109,9 @@ class TrilogBackend(BaseTaskBackend):
             yield "E004", f"option outbox is {outbox!r}, which is not in DATABASES"
         elif outbox is not None and dialect_named(connections[outbox].vendor) is None:
             yield "E005", "option outbox needs PostgreSQL or SQLite"
+        least = MIN_UNIQUE_FOR_SECONDS
+        if outbox is not None and seconds_of("unique_for", self.declared.unique_for) < least:
+            yield "E006", f"with option outbox, unique_for must be at least {least} seconds"
 
     def _options_of(self, task: Any) -> Fields:
         options: Fields = {"unique_for": self.declared.unique_for}
@@ -118,9 +123,16 @@ class TrilogBackend(BaseTaskBackend):
 
 
 def _after_commit(candidates: Sequence[Any], function: Callable[[], None]) -> None:
-    """Outside a transaction, `on_commit` would open a connection only to call the function."""
-    for connection in candidates:
-        if connection.in_atomic_block:
-            connection.on_commit(function)
-            return
-    function()
+    """Calls the function once all open transactions have committed, since it may depend on each."""
+    # Outside a transaction, `on_commit` would open a connection only to call the function.
+    pending = [connection for connection in candidates if connection.in_atomic_block]
+    if not pending:
+        function()
+    commits = itertools.count(1)
+
+    def count_commit() -> None:
+        if next(commits) == len(pending):
+            function()
+
+    for connection in pending:
+        connection.on_commit(count_commit)

@@ -50,6 +50,9 @@ async def add_async(
     **options: Unpack[AddOptions],
 ) -> str:
     """Like `add`, for an `AsyncSession` or an `AsyncConnection` of SQLAlchemy."""
+    # An `async_scoped_session` passes on the other methods of its session, but not `run_sync`.
+    if callable(session) and hasattr(session, "registry"):
+        session = session()
     if not hasattr(session, "run_sync"):
         reason = "it is neither an AsyncSession nor an AsyncConnection of SQLAlchemy"
         raise invalid("use the connection for the outbox", reason)

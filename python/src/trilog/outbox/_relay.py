@@ -24,7 +24,7 @@ _LONGEST_BACKOFF_SECONDS = 15
 #: A row for another queue is reported at this age, by which a deployment has probably ended.
 _STRAY_SECONDS = 60
 #: An id must outlast the oldest read that may be sent, and the request that sends it.
-_MIN_UNIQUE_FOR_SECONDS = 2 * MAX_READ_AGE_SECONDS
+MIN_UNIQUE_FOR_SECONDS = 2 * MAX_READ_AGE_SECONDS
 
 
 @dataclass
@@ -62,8 +62,8 @@ class Relay:
             raise invalid("start a relay", "pass a list of queues that client.queue has returned")
         if (interval := seconds_of("poll", poll)) == 0:
             raise invalid("use option poll", "it is 0")
-        if (unique_for := seconds_of("unique_for", unique_for)) < _MIN_UNIQUE_FOR_SECONDS:
-            reason = f"it is less than {_MIN_UNIQUE_FOR_SECONDS} seconds"
+        if (unique_for := seconds_of("unique_for", unique_for)) < MIN_UNIQUE_FOR_SECONDS:
+            reason = f"it is less than {MIN_UNIQUE_FOR_SECONDS} seconds"
             raise invalid("use option unique_for", reason)
         self._database = Database(connect, checked_table(table))
         self._movers = {

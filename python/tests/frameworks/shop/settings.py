@@ -16,6 +16,13 @@ DATABASES = {
         "CONN_MAX_AGE": None,
     }
 }
+DATABASES["other"] = {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}
+LOGGING = {
+    "version": 1,
+    "disable_existing_loggers": False,
+    "handlers": {"console": {"class": "logging.StreamHandler", "level": "WARNING"}},
+    "loggers": {"shop": {"handlers": ["console"]}},
+}
 BACKEND = "trilog.django.backend.TrilogBackend"
 TASKS = {
     "default": {

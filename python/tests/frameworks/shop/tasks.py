@@ -1,6 +1,7 @@
 """Tasks and native queues, which print what a test cannot see in their results."""
 
 import contextlib
+import logging
 import os
 
 import django
@@ -36,6 +37,12 @@ def increment(number, **ignored):
 @task
 async def increment_async(number):
     return await sync_to_async(query)(number)
+
+
+@task
+def write_log():
+    logging.getLogger(__name__).info("below the level of the console")
+    logging.getLogger(__name__).warning("on the console")
 
 
 @task

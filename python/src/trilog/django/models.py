@@ -1,0 +1,1 @@
+"""The application has no models, but Django sends `post_migrate` only if this module exists."""
