@@ -105,6 +105,14 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     put: "sinceMs > 45 * STALE_TRANSACTION_MS",
     breaks: "After a salvage, pending offsets keep a group from consuming for 15 minutes.",
   },
+  {
+    name: "cancelled-parent-blames-retention",
+    file: "lib/queue/coordinator/service/step_service.ts",
+    find: "!isUnfinished(owner, offset)",
+    put: "false",
+    breaks:
+      "The children of a cancelled job fail with an error about retention, instead of `fenced`.",
+  },
 ];
 
 export const foundByMixMutants: readonly Mutant[] = FAULTS.map((fault) => (

@@ -30,7 +30,7 @@ import type { GroupMachine, SharePartition } from "../machine.ts";
 import { problemOfJson } from "../work_groups/results/result_batch.ts";
 import { bytesOfEnding, stepNamed } from "../work_groups/steps/job_record.ts";
 import type { ChildOrigin } from "../work_groups/steps/step_batch.ts";
-import { ownerOf } from "../work_groups/steps/step_context.ts";
+import { isUnfinished, ownerOf } from "../work_groups/steps/step_context.ts";
 import { actionOf, FENCED, refused } from "../work_groups/steps/step_tracker.ts";
 import { timelinePage } from "../work_groups/steps/step_views.ts";
 import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
@@ -141,6 +141,8 @@ async function checkedStep(
     return { request: { ...request, messages }, origin };
   } catch (thrown) {
     const error = toTrilogError(thrown);
+    // The message of a job that was cancelled while it ran may have been deleted already.
+    if (error.code === "offset_out_of_range" && !isUnfinished(owner, offset)) return FENCED;
     const code = error.retryable ? "unavailable" : error.code;
     return refused(code, messageWith(action, error));
   }
