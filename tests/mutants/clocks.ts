@@ -125,7 +125,7 @@ export const clockMutants: readonly Mutant[] = [
   {
     name: "peers-hide-time-steps",
     file: TIME,
-    find: "this.settledSteps.adopt(reading.steps.settled);",
+    find: "this.settledSteps.adopt(reading.steps.settled, reading.server);",
     put: "",
     breaks: "A server that was down for the hour after a jump deletes that hour's messages early.",
     killers: [JUMPS_TEST],
@@ -141,7 +141,7 @@ export const clockMutants: readonly Mutant[] = [
   {
     name: "lone-sleeper-reports-a-step",
     file: "lib/consensus/multiraft/time_steps.ts",
-    find: "hasLasted && ",
+    find: "isOfCluster && ",
     put: "",
     breaks:
       "After one server has slept, the others keep messages longer by the length of its sleep.",

@@ -113,6 +113,21 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     breaks:
       "The children of a cancelled job fail with an error about retention, instead of `fenced`.",
   },
+  {
+    name: "brief-lag-ages-results",
+    file: "lib/consensus/multiraft/time_steps.ts",
+    find: "options.isMajority(this.laggingServers)",
+    put: "false",
+    breaks: "If most servers restart just after a sleep, what was written in between expires.",
+  },
+  {
+    name: "expiry-reaches-backdated-results",
+    file: "lib/queue/coordinator/work_groups/results/result_tracker.ts",
+    find: "const keepMs = machine.keepResultsMs(name);",
+    put: "const keepMs = this.keepMsOf(name);",
+    breaks: "After a time step, the results of the first five seconds after the jump are deleted.",
+    filter: "brief-lag-ages-results",
+  },
 ];
 
 export const foundByMixMutants: readonly Mutant[] = FAULTS.map((fault) => (

@@ -79,6 +79,7 @@ export class ClusterTime implements ClockExchange, Dates {
         ownWallMs: () => clock.wallMs(),
         wallMs: () => this.peers.lowerMedian("wallMs", clock.wallMs()),
         storedMs: () => this.storedMs,
+        isMajority: (others) => this.peers.isMajority(others),
         onChanged: () =>
           steps.store({ cluster: this.clusterSteps.record, settled: this.settledSteps.record }),
       }, steps.stored?.[kind] ?? null);
@@ -215,8 +216,8 @@ export class ClusterTime implements ClockExchange, Dates {
     this.logSourceMs(true);
     this.logSourceMs(false);
     if (reading.steps === undefined) return;
-    this.clusterSteps.adopt(reading.steps.cluster);
-    this.settledSteps.adopt(reading.steps.settled);
+    this.clusterSteps.adopt(reading.steps.cluster, reading.server);
+    this.settledSteps.adopt(reading.steps.settled, reading.server);
   }
 
   forget(peer: ReplicaId): void {

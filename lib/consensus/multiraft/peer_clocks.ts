@@ -46,6 +46,12 @@ export class PeerClocks {
     return length > 0 && 1 + length > serverCount / 2;
   }
 
+  /** Returns whether some servers and the own one are at least two, and most of all servers. */
+  isMajority(servers: ReadonlySet<string>): boolean {
+    const otherCount = servers.size - Number(servers.has(this.server));
+    return otherCount > 0 && 1 + otherCount > this.ranking.serverCount / 2;
+  }
+
   /**
    * Returns the latest time that most servers have reached. A server that has sent no reading has
    * not reached any time, or two wrong clocks of five would be a majority of the first three. If the

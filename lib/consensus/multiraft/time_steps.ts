@@ -28,11 +28,15 @@ export interface TimeStepsOptions {
   readonly wallMs: () => number;
   /** Returns the latest timestamp that a log had when this process opened it. */
   readonly storedMs: () => number;
+  /** Returns whether these servers and the own one are most of all servers. */
+  readonly isMajority: (others: ReadonlySet<string>) => boolean;
   readonly onChanged: () => void;
 }
 
 export class TimeSteps {
   private lag: Lag | null = null;
+  /** The servers that have reported a lag of their own during the present one. */
+  private readonly laggingServers = new Set<string>();
   private steps: readonly TimeStep[] = [];
   private isFileOutdated = false;
   private last: { readonly timeMs: number; readonly monotonicMs: number } | null = null;
@@ -117,8 +121,9 @@ export class TimeSteps {
     if (last !== null && lag !== null) {
       const steadyMs = last.timeMs + monotonicMs - last.monotonicMs;
       // A server that has slept alone lags only until it hears its peers, whose logs never did.
-      const hasLasted = steadyMs - lag.fromMs > 2 * MAX_STEP_MS;
-      if (hasLasted && timeMs - steadyMs > JITTER_MS) {
+      const isOfCluster = steadyMs - lag.fromMs > 2 * MAX_STEP_MS ||
+        options.isMajority(this.laggingServers);
+      if (isOfCluster && timeMs - steadyMs > JITTER_MS) {
         this.add({ fromMs: lag.fromMs, toMs: timeMs, stepMs: Math.ceil(timeMs - steadyMs) });
       }
     }
@@ -126,14 +131,16 @@ export class TimeSteps {
     const undone = this.steps.findIndex((step) => correctedFor(timeMs, step) !== timeMs);
     if (undone >= 0) this.steps = this.steps.slice(0, undone);
     this.lag = this.lagAt(timeMs);
+    if (this.lag === null) this.laggingServers.clear();
     if (this.lag === lag && this.steps === steps && !this.isFileOutdated) return;
     this.isFileOutdated = false;
     options.onChanged();
   }
 
   /** Learns from a peer what happened while this process did not run. */
-  adopt({ lagsSinceMs, latest }: StepReport): void {
+  adopt({ lagsSinceMs, latest }: StepReport, server: string): void {
     const { lag, last } = this;
+    if (lag !== null && lagsSinceMs !== null) this.laggingServers.add(server);
     if (lag !== null && lagsSinceMs !== null && lagsSinceMs < lag.fromMs - MAX_STEP_MS) {
       this.lag = { ...lag, fromMs: lagsSinceMs };
       this.options.onChanged();

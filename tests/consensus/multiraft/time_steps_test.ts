@@ -75,6 +75,29 @@ Deno.test("time steps: a server that has slept alone records none", () => {
   assertEquals(server.time.settledSteps.record, { lag: null, steps: [] });
 });
 
+Deno.test("time steps: a brief lag ends in a step only if most servers have shared it", () => {
+  for (const [peers, stepCount] of [["ab", 1], ["abcd", 0]] as const) {
+    const server = new Server();
+    const { time } = server;
+    for (const peer of peers) server.hear(peer);
+    server.jumpedMs = 8 * HOUR_MS;
+    const oldMs = server.write();
+    const report = { lagsSinceMs: oldMs, latest: null };
+    for (const peer of [...peers, "a"]) {
+      server.write();
+      const { wallMs, nowMs, settledMs } = time.reading();
+      const steps = peer === "a" ? { cluster: report, settled: report } : undefined;
+      time.record(peer, { server: peer, wallMs, nowMs, settledMs, steps });
+    }
+    for (const peer of peers) server.hear(peer);
+    server.write();
+    assertEquals([time.settledSteps.record.lag, time.settledSteps.record.steps.length], [
+      null,
+      stepCount,
+    ]);
+  }
+});
+
 const STEP_MS = 48 * HOUR_MS;
 
 Deno.test("time steps: a partition remembers the producers, requests and pins from after the jump", () => {

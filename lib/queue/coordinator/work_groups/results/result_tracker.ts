@@ -224,7 +224,7 @@ export class ResultTracker {
     // The state machine knows of no time step, so it gets a time at which no backdated result expires.
     const unchangedMs = time.trustedMs() as number;
     const trustedMs = machine.list().reduce((earliestMs, { name }) => {
-      const keepMs = this.keepMsOf(name);
+      const keepMs = machine.keepResultsMs(name);
       return Math.min(earliestMs, time.settledSteps.cutoffMs(unchangedMs, keepMs) + keepMs);
     }, unchangedMs);
     const now = { logMs, trustedMs: Math.max(0, Math.floor(trustedMs)) };
