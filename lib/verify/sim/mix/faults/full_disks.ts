@@ -5,6 +5,7 @@
 
 import { FOURTH_LEVEL } from "../../../../base/levels.ts";
 import { coordinatorPartitionOf } from "../../../../queue/client/connection/coordinators.ts";
+import { STORE_PARTITION } from "../../../../queue/protocol/store.ts";
 import { COORDINATOR_TOPIC } from "../../../../queue/protocol/work.ts";
 import { missingServers } from "../operator/members.ts";
 import { choosePartition } from "../operator/placement.ts";
@@ -34,7 +35,9 @@ export async function storeBacklog(world: MixWorld): Promise<void> {
 /** Runs the backlog in a group that shares the busiest coordinator partition with the workloads. */
 async function finishBacklog(world: MixWorld): Promise<void> {
   const { topic, jobs } = BACKLOG;
-  const partition = choosePartition(world, { topic: COORDINATOR_TOPIC, number: 0 })?.partition ?? 0;
+  const busiest = choosePartition(world, { topic: COORDINATOR_TOPIC, number: 0 })?.partition ?? 0;
+  // The store's partition belongs to the same topic, but no group maps to it.
+  const partition = busiest === STORE_PARTITION ? 0 : busiest;
   let group = topic;
   for (let at = 0; coordinatorPartitionOf(group) !== partition; at += 1) group = `${topic}${at}`;
   const session = world.newSession(world.users.administrator, "archive-worker");
