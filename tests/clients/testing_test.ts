@@ -58,8 +58,8 @@ const { runJob, startServer } = require("trilog/testing");
 const { readdirSync } = require("node:fs");
 (async () => {
   const queue = Client.unconnected({ bootstrap: ["127.0.0.1:1"] }).queue("q", { steps: true });
-  const { errors } = await runJob(queue, async (job) => {
-    const error = await job.step("", () => 1).catch((error) => error);
+  const [error] = (await runJob(queue, (job) => job.step("", () => 1))).errors;
+  const { errors } = await runJob(queue, () => {
     throw new PermanentError(String(error instanceof TrilogError));
   });
   await (await startServer()).stop();
