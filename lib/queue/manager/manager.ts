@@ -123,7 +123,7 @@ export class Manager {
     this.brokers = new BrokerService({ ...context, liveness: this.liveness });
     const coordinatorPartitions = options.homes ?? null;
     this.extensions = options.extensions.map((start) =>
-      start({ ...gatedContext, groupRetentionMs, homes: coordinatorPartitions, responseThrottle })
+      start({ ...gatedContext, groupRetentionMs, coordinatorPartitions, responseThrottle })
     );
     this.maintenance = new ReplicaMover({
       ...context,

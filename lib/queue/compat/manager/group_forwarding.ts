@@ -179,7 +179,7 @@ export class GroupForwarder {
     request: Request,
     call: Call,
   ): Promise<Reply> {
-    const { homes: coordinatorPartitions, gate } = this.options;
+    const { coordinatorPartitions, gate } = this.options;
     if (coordinatorPartitions === null) {
       const reason = "this manager has no connection to the group's coordinator";
       throw new TrilogError("unavailable", `Cannot forward group request: ${reason}`);
