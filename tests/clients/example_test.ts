@@ -237,12 +237,14 @@ test("a browser gets each job's result or failure while servers and workers are 
   for (const server of servers) await server.crash(() => waitForProgress(page));
 
   await killWorker(application);
-  await page.getByText(/^Counting, attempt (?!1$)/).waitFor();
   const path = Deno.env.get("EXAMPLE_SCREENSHOT");
   if (path !== undefined) {
+    await page.getByText(/^Counting, attempt (?!1$)/).waitFor();
     await page.waitForFunction("document.querySelector('progress:not([hidden])').value > 30");
     await page.screenshot({ path });
   }
+  // Only the new worker is fast enough to finish the novel. The number of its attempt is not checked,
+  // because the job loses none if the kill coincides with a change of the coordinator.
   await waitForEnd(page, "novel.txt");
 
   await Promise.all(servers.map((server) => server.crash()));
