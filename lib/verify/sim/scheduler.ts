@@ -15,6 +15,8 @@ import { TraceHash } from "./trace.ts";
 
 /** The default length of the longest chain of awaits that completes within one event. */
 const MICROTASK_TURNS = 16;
+/** More events at one instant mean an endless loop, which no deadline in virtual time would end. */
+const MAX_STEPS_PER_INSTANT = 1_000_000;
 
 interface SimEvent extends Timer {
   readonly atMs: number;
@@ -38,6 +40,8 @@ export class Scheduler {
   private currentMs = 0;
   private nextOrder = 0;
   private stepCount = 0;
+  /** The number of events that had run when an event last advanced the time. */
+  private stepsBeforeInstant = 0;
 
   /**
    * `microtaskTurns` is the length of the longest chain of awaits that completes within one event.
@@ -114,8 +118,14 @@ export class Scheduler {
       if (event === undefined || event.atMs > untilMs) break;
       this.heap.pop();
       if (event.run === null) continue;
-      this.currentMs = Math.max(this.currentMs, event.atMs);
+      if (event.atMs > this.currentMs) {
+        this.currentMs = event.atMs;
+        this.stepsBeforeInstant = this.stepCount;
+      }
       this.stepCount += 1;
+      if (this.stepCount - this.stepsBeforeInstant > MAX_STEPS_PER_INSTANT) {
+        throw new Error(`time stands still, because the event "${event.label}" repeats for ever`);
+      }
       this.trace.number(this.currentMs);
       this.trace.text(event.label);
       this.onEvent?.(this.currentMs, textOf(event));

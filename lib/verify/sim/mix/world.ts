@@ -19,6 +19,9 @@ import { Program, type ProgramDefinition, type ProgramRole } from "./programs.ts
 import { type Login, Session } from "./session.ts";
 import { Users } from "./users.ts";
 
+/** The resolution of virtual time. */
+const MICROSECOND_MS = 0.001;
+
 /** A fault that does not heal with the others. */
 export interface LastingFault {
   /** Applies the fault. It is called again after the other faults have healed. */
@@ -220,7 +223,9 @@ export class MixWorld {
 
   /** Resolves after a virtual time. Unlike the sleep of a session, it outlasts every process. */
   sleep(forMs: number): Promise<void> {
-    return new Promise((resolve) => this.scheduler.after(forMs, "wait", resolve));
+    // A loop that sleeps until a deadline can be left with a rounding error, which must also pass.
+    const delayMs = forMs > 0 ? Math.max(forMs, MICROSECOND_MS) : 0;
+    return new Promise((resolve) => this.scheduler.after(delayMs, "wait", resolve));
   }
 
   /** Resolves after a virtual time, or when the faults heal if that is sooner. */

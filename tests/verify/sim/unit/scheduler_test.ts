@@ -151,3 +151,10 @@ Deno.test("an exception in a process is passed to its handler", async () => {
   await scheduler.runUntil(5);
   assertEquals(thrown.map(String), ["Error: a bug"]);
 });
+
+Deno.test("an endless loop of events at one instant ends the run", async () => {
+  const scheduler = new Scheduler(0);
+  const repeat = () => scheduler.after(0, "again", repeat);
+  repeat();
+  await assertRejects(() => scheduler.runUntil(1), Error, '"again" repeats for ever');
+});
