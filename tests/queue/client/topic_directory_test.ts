@@ -47,3 +47,33 @@ Deno.test("a delayed response does not replace a newer version", async () => {
   await clock.runTo(500);
   assertEquals(directory.current!.version, 8);
 });
+
+Deno.test("a delayed change does not confirm the copy for the time of its delay", async () => {
+  const clock = new VirtualClock();
+  const responses = [[0, 7], [4_900, 8]];
+  const request = async () => {
+    const [delayMs, version] = responses.shift() ?? [60_000, 0];
+    await sleep(clock, delayMs);
+    return { clusterId: "c", version, topics: [] };
+  };
+  const directory = new TopicDirectory(clock, { request });
+  directory.start();
+  await clock.runTo(10_050);
+  assertEquals([directory.current!.version, directory.overdueMs], [8, 4_000]);
+});
+
+Deno.test("a connected directory is never overdue, whenever the topics change", async () => {
+  const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 });
+  const { clock, client } = cluster.program;
+  const directory = cluster.deployment.brokers[0].broker!.topics;
+  await cluster.settle((async () => {
+    await directory.latest();
+    for (const tenths of [45, 70, 12, 30, 48, 70]) {
+      await client.createTopic(`t${clock.monotonicMs() >> 0}`);
+      for (let tenth = 0; tenth < tenths; tenth += 1) {
+        await sleep(clock, 100);
+        assertEquals(directory.overdueMs, 0);
+      }
+    }
+  })());
+});

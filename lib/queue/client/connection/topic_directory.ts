@@ -33,7 +33,7 @@ export class TopicDirectory {
   current: Topics | null = null;
   /** The copy includes every change that was acknowledged before this monotonic time. */
   confirmedAtMs = -Infinity;
-  /** The same time as an estimate, which assumes that a long poll's response was not delayed. */
+  /** Like {@link confirmedAtMs}, but it counts the time for which an unchanged long poll was held. */
   private heardAtMs = -Infinity;
   private isReachable = true;
   private state: "idle" | "running" | "stopped" = "idle";
@@ -103,8 +103,9 @@ export class TopicDirectory {
     while (this.state === "running") {
       const before = this.current;
       const startMs = this.clock.monotonicMs();
-      // A long poll would confirm the copy only at its end.
-      const maxWaitMs = this.isReachable && this.overdueMs === 0 ? LONG_POLL_MS : 0;
+      // A long poll confirms the copy only at its end, which must come before the copy is overdue.
+      const leftMs = Math.max(RETRY_DELAY_MS, Math.ceil(this.heardAtMs + LONG_POLL_MS - startMs));
+      const maxWaitMs = this.isReachable && this.overdueMs === 0 ? leftMs : 0;
       await this.read("linearizable", maxWaitMs).catch(() => {});
       const pauseMs = this.current === before
         ? startMs + RETRY_DELAY_MS - this.clock.monotonicMs()
@@ -136,6 +137,8 @@ export class TopicDirectory {
     if (consistency === "stale") return;
     this.isReachable = true;
     this.confirmedAtMs = Math.max(this.confirmedAtMs, startMs);
-    this.heardAtMs = Math.max(this.heardAtMs, Math.min(clock.monotonicMs(), startMs + maxWaitMs));
+    // A response with changes may have been sent at once, and then been delayed.
+    const heldMs = update?.topics === null ? maxWaitMs : 0;
+    this.heardAtMs = Math.max(this.heardAtMs, Math.min(clock.monotonicMs(), startMs + heldMs));
   }
 }
