@@ -1,6 +1,6 @@
 /**
  * This module presents a server's directory of topics as queues, and keeps what the requests for one
- * queue share. Sending, receiving and deleting need only the directory, and not the managers.
+ * queue share. Sending, receiving and deleting need the managers only for a queue's first routes.
  */
 
 import type { Client } from "../../client/client.ts";
