@@ -128,6 +128,24 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     breaks: "After a time step, the results of the first five seconds after the jump are deleted.",
     filter: "brief-lag-ages-results",
   },
+  {
+    name: "unconfirmed-retention-time-deletes",
+    file: "lib/queue/broker/retention/retention.ts",
+    find: "isConfirmed || partition.space.isFull()",
+    put: "true",
+    breaks: "A broker without managers deletes messages by a retention time that was raised.",
+    killers: ["tests/queue/broker/unconfirmed_retention_test.ts"],
+    filter: "deletes by age only after it has reconnected",
+  },
+  {
+    name: "delayed-change-confirms-directory",
+    file: "lib/queue/client/connection/topic_directory.ts",
+    find: "update?.topics === null ? maxWaitMs : 0",
+    put: "maxWaitMs",
+    breaks: "After a delayed response, an old retention period applies for five seconds too long.",
+    killers: ["tests/queue/client/topic_directory_test.ts"],
+    filter: "a delayed change",
+  },
 ];
 
 export const foundByMixMutants: readonly Mutant[] = FAULTS.map((fault) => (

@@ -839,7 +839,7 @@ export class Broker {
       this.logStarts.maintain(partition);
       const assigned = this.assignments.replica(partition.raftGroupId);
       if (assigned === undefined || assigned.isRestoring) continue;
-      this.retention.maintain(partition, assigned.settings);
+      this.retention.maintain(partition, assigned.settings, this.managerLink.hasRecentAssignments);
       if (assigned.untilDone) this.finishedMessages.maintain(partition);
       this.jobIds.maintain(partition);
       void partition.participant.resolveStale();

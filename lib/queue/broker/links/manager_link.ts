@@ -77,12 +77,19 @@ export class ManagerLink {
   private hasPendingReport = false;
   private managersRefreshedMs = -Infinity;
   private lastFailure = "";
+  /** The time at which the latest heartbeat was sent whose response confirmed the assignments. */
+  private confirmedAtMs = -Infinity;
   /** The cluster's feature level, as last reported by the managers. */
   private level = FIRST_LEVEL;
   private readonly lists: HeartbeatLists;
 
   constructor(private readonly options: ManagerLinkOptions) {
     this.lists = new HeartbeatLists(options.clock.wallMs());
+  }
+
+  /** Whether the managers have confirmed the assignments within the last two long polls. */
+  get hasRecentAssignments(): boolean {
+    return this.options.clock.monotonicMs() - this.confirmedAtMs <= 2 * this.intervalMs + GRACE_MS;
   }
 
   /** Runs until {@link stop} is called. It never rejects. */
@@ -177,6 +184,7 @@ export class ManagerLink {
     // A manager holds a long poll for at most half of the request's timeout, so the timeout is
     // twice the wait.
     const attemptMs = maxWaitMs * 2 + GRACE_MS;
+    const startMs = this.options.clock.monotonicMs();
     const response = await managers.request(heartbeatBrokerMethod, request, attemptMs, attemptMs);
     if (this.stopped) return;
     this.intervalMs = response.intervalMs;
@@ -184,6 +192,7 @@ export class ManagerLink {
     this.options.onLevel(response.level);
     if (response.resend) this.lists.resendAll();
     if (response.assignments !== null) onAssignments(response.assignments);
+    if (!response.resend) this.confirmedAtMs = Math.max(this.confirmedAtMs, startMs);
   }
 
   /**

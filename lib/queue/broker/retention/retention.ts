@@ -70,8 +70,12 @@ export class Retention {
     return this.configuredPartitions.has(partition);
   }
 
-  /** Applies retention and compaction to one partition. Call it every few seconds. */
-  maintain(partition: ServedPartition, settings: TopicSettings): void {
+  /**
+   * Applies retention and compaction to one partition. Call it every few seconds. Unless the managers
+   * have recently confirmed the settings, the operator may have raised the retention time, so it
+   * applies only if the partition is out of space.
+   */
+  maintain(partition: ServedPartition, settings: TopicSettings, isConfirmed = true): void {
     const { replica, machine } = partition;
     this.configuredPartitions.add(partition);
     configureSegments(partition, settings);
@@ -96,8 +100,11 @@ export class Retention {
     if (replica.diskFull) return this.freeDiskSpace(partition, settings, nowMs);
     this.compaction.enqueueIfDue(partition, settings.retentionMs, nowMs);
     if (this.proposals.isBusy(partition)) return;
-    if (machine.compactedBatches.isEmpty) this.trim(partition, settings, nowMs);
-    else this.trimCompacted(partition, settings, nowMs);
+    const limits = isConfirmed || partition.space.isFull()
+      ? settings
+      : { ...settings, retentionMs: 0 };
+    if (machine.compactedBatches.isEmpty) this.trim(partition, limits, nowMs);
+    else this.trimCompacted(partition, limits, nowMs);
     // The roll comes second, because it may fail for as long as nothing is deleted.
     if (this.proposals.isBusy(partition)) return;
     if (needsEarlyRoll(partition)) this.propose(partition, { kind: "stamp" });

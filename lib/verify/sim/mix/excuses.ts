@@ -26,7 +26,8 @@ export const EXCUSES = {
   revocation_delay: { page: "security.md", sentence: "take effect within moments" },
   stale_retention: {
     page: "streams/retention.md",
-    sentence: "A broker that is cut off from the managers applies the limits that it last received",
+    sentence: "It still applies the size limit that it last received, and on a full disk also " +
+      "the time limit.",
   },
   stalled_server: {
     page: "operations/troubleshooting.md",
