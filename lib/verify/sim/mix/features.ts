@@ -22,11 +22,13 @@ const CLUSTER_FEATURES: Readonly<Record<string, (setting: Setting) => boolean>> 
 const MANY_EVENTS = 4;
 
 const isCall = ({ kind }: PlannedEvent) => ACTIONS.get(kind)!.action.role === "client";
+const isCommand = ({ kind }: PlannedEvent) => ACTIONS.get(kind)!.action.role === "operator";
 
 /** The features that its events have or lack as a whole. */
 const EVENT_FEATURES: Readonly<Record<string, (plan: Plan) => boolean>> = {
   no_faults: ({ events }) => events.every(isCall),
   many_calls: ({ events }) => events.filter(isCall).length >= 30,
+  few_commands: ({ events }) => events.filter(isCommand).length <= 3,
   // The middle half of the events takes at least three seconds.
   steady: ({ events }) =>
     events.length > 0 &&

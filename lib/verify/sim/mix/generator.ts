@@ -250,7 +250,11 @@ function drawTime(
     const commands = events.filter(({ kind, isEarly }) =>
       !isEarly && ACTIONS.get(kind)!.action.role === "operator"
     );
-    if (commands.length > 0) return { atMs: Math.max(0, random.pick(commands).atMs - 1) };
+    const times = commands.map(({ atMs }) => Math.max(0, atMs - 1));
+    if (times.length > 0) {
+      const isFirst = action.spansCommands && random.chance(0.8);
+      return { atMs: isFirst ? Math.min(...times) : random.pick(times) };
+    }
   }
   const other = events.length === 0 ? null : random.pick(events);
   if (other === null || other.isEarly || (!action.precedesEvent && random.chance(0.55))) {

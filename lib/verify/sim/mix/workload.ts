@@ -39,6 +39,8 @@ export interface Action<Fields = never, Target = MixWorld, Settings = undefined>
   readonly precedesEvent?: boolean;
   /** Whether it hides changes from a process, and is therefore often planned just before a command. */
   readonly precedesCommand?: boolean;
+  /** Whether it may last for the rest of the run, and therefore often precedes the first command. */
+  readonly spansCommands?: boolean;
   /** Whether it ends even if all client processes are killed, so that the run always waits for it. */
   readonly outlivesSessions?: boolean;
   /** Whether it can occur in this plan. By default it always can. */

@@ -113,11 +113,12 @@ const managersUnreachable = sharedAction({
   weight: 3,
   atMost: 2,
   precedesCommand: true,
+  spansCommands: true,
   appliesTo: ({ cluster }) => cluster.growth === null,
   draw: (random) => ({
     number: random.below(12),
-    prefersCoordinator: random.chance(0.6),
-    forMs: random.pick([2_000, 8_000, 30_000, 30_000]),
+    prefersCoordinator: random.chance(0.8),
+    forMs: random.pick([2_000, 8_000, 30_000, 30_000, 30_000, 30_000]),
   }),
   describe: ({ forMs }) => `a broker cannot reach the managers for ${formatDuration(forMs)}`,
   run({ number, prefersCoordinator, forMs }, world) {

@@ -32,19 +32,37 @@ function appliedMs(history: History, { kind, endMs }: Call): number {
   return history.afterRunning(endMs, delayMs);
 }
 
+/** Returns the calls that may have set an attribute, in the order of their starts. */
+export function writesOf(history: History, queue: string, attribute: keyof Attributes): Call[] {
+  return history.possibleCalls(WRITERS, queue)
+    .filter(({ details }) => details?.[attribute] !== undefined);
+}
+
+/**
+ * `storedMs` has the time at which the managers were first seen with a value. Such a value replaces
+ * the earlier ones even if its call has failed, as it does when the coordinator is cut off.
+ */
 export function valuesOf(
   history: History,
   queue: string,
   attribute: keyof Attributes,
+  storedMs: ReadonlyMap<number, number> = new Map(),
 ): AttributeValue[] {
-  const writes = history.possibleCalls(WRITERS, queue)
-    .filter(({ details }) => details?.[attribute] !== undefined);
+  const writes = writesOf(history, queue, attribute);
+  const changes = writes.filter(({ outcome }) => outcome === "done")
+    .map((change) => ({ startMs: change.startMs, appliedMs: appliedMs(history, change) }));
+  for (const [value, seenMs] of storedMs) {
+    const { startMs = Infinity } = writes.find(({ details }) => details![attribute] === value) ??
+      {};
+    if (startMs > seenMs) continue;
+    const appliedMs = history.afterRunning(seenMs, PROPAGATION_MS.set_retention);
+    changes.push({ startMs, appliedMs });
+  }
   // A restore or a recovery may bring back any earlier value.
   const isRewound = history.losses.some(({ excuse }) => excuse !== "deleted_topic");
   return writes.map((write) => {
-    const endsMs = writes
-      .filter(({ outcome, startMs }) => outcome === "done" && startMs > write.effectUntilMs)
-      .map((change) => appliedMs(history, change));
+    const endsMs = changes.filter(({ startMs }) => startMs > write.effectUntilMs)
+      .map(({ appliedMs }) => appliedMs);
     const toMs = isRewound ? Infinity : Math.min(...endsMs);
     return { value: write.details![attribute] as number, fromMs: write.startMs, toMs };
   });

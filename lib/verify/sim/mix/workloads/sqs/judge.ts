@@ -219,7 +219,8 @@ export class SqsJudge {
       const loss = history.lossOf(name, null, [call.startMs, isMoved ? atMs : call.effectUntilMs]);
       if (loss !== null) return loss.excuse;
       if (history.possibleCalls(["purge"], name, call.startMs, atMs).length > 0) return "sqs_purge";
-      const hasExpired = valuesOf(history, name, "retentionMs").some(({ value, toMs }) =>
+      const stored = name === queue ? this.records.storedRetentions : undefined;
+      const hasExpired = valuesOf(history, name, "retentionMs", stored).some(({ value, toMs }) =>
         value > 0 && Math.min(toMs, atMs) - call.startMs > value - TOLERANCE_MS
       );
       const hasSizeLimit = history.possibleCalls(["set_retention"], name)

@@ -41,8 +41,12 @@ function drawReceive(random: Prng, habits: Habits, minWaitSeconds = 0): Receive 
 }
 
 function drawAttributes(random: Prng, { attributes }: Settings): Attributes {
-  if (random.chance(attributes.retentionMs === TINY_RETENTION_MS ? 0.7 : 0.3)) {
-    return { retentionMs: random.pick([attributes.retentionMs, ...RETENTIONS_MS]) };
+  const isTiny = attributes.retentionMs === TINY_RETENTION_MS;
+  if (random.chance(isTiny ? 0.7 : 0.3)) {
+    // A return to the tiny period is rare, because it excuses the loss of every earlier message.
+    const mayReturn = !isTiny || random.chance(0.25);
+    const periodsMs = mayReturn ? [attributes.retentionMs, ...RETENTIONS_MS] : RETENTIONS_MS;
+    return { retentionMs: random.pick(periodsMs) };
   }
   return { maxReceiveCount: random.pick([0, 0, 1, 2, 50]) };
 }
@@ -223,7 +227,7 @@ export const sqs: Workload<Settings, SqsRun> = {
     ...attributes.maxReceiveCount > 0 ? ["redrive"] : [],
     ...attributes.retentionMs === RETENTIONS_MS[0] ? ["short_retention"] : [],
     ...attributes.retentionMs === TINY_RETENTION_MS ? ["tiny_retention"] : [],
-    ...consumers.length > 0 ? ["consumers"] : [],
+    consumers.length > 0 ? "consumers" : "no_consumers",
     ...consumers.some(({ failing }) => failing > 0.5) ? ["failing"] : [],
     // A stored plan may have no habits.
     ...habits?.patiencesMs.every((patienceMs) => patienceMs <= IMPATIENT_MS) ? ["impatient"] : [],

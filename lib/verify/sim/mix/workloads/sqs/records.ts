@@ -68,8 +68,10 @@ export class Records {
   readonly deliveries: Delivery[] = [];
   /** For each move task that was seen as completed, the times of its start and of that sighting. */
   readonly completedMoves: { readonly startMs: number; readonly seenMs: number }[] = [];
-  /** The outdated retention periods that leaders have had, each with the time of its sighting. */
+  /** The outdated retention periods of leaders without space, each with the time of its sighting. */
   readonly staleRetentions: { readonly retentionMs: number; readonly atMs: number }[] = [];
+  /** For each retention period of the queue, the time at which the managers first had it. */
+  readonly storedRetentions = new Map<number, number>();
 
   of(message: Message): Delivery[] {
     return this.deliveries.filter((delivery) => delivery.message === message);

@@ -8,6 +8,7 @@ import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
 import { SqsJudge, WATCH_MS } from "./judge.ts";
+import { PolicyWatch } from "./policy_watch.ts";
 import { Queues } from "./queues.ts";
 import { MIN_RETENTION_MS, type Receive, Records, type Settings } from "./records.ts";
 
@@ -44,7 +45,7 @@ export class SqsRun implements RunningWorkload {
     if (retentionMs < MIN_RETENTION_MS) {
       await this.queues.setAttributes(this.session, { retentionMs });
     }
-    this.world.judge.watch(this.watchRetention());
+    this.world.judge.watch(this.watchLeaders());
     for (const [at, consumer] of consumers.entries()) this.consume(`sqs${at + 1}`, queue, consumer);
   }
 
@@ -104,19 +105,28 @@ export class SqsRun implements RunningWorkload {
     return counts;
   }
 
-  /** No client can see which retention period the leader of a partition applies. */
-  private async watchRetention(): Promise<void> {
-    const { world, records, settings: { queue } } = this;
-    const { deployment } = world;
-    for (;; await world.sleep(WATCH_MS)) {
-      const topic = deployment.metadata?.topics.get(queue);
-      for (const partition of topic?.partitions ?? []) {
-        const leader = deployment.leader(raftGroupName(partition))?.machine;
-        const retentionMs = deployment.brokers.find((machine) => machine === leader)
-          ?.broker?.assignments.replica(partition.raftGroupId)?.settings.retentionMs;
-        if (!retentionMs || retentionMs === topic!.settings.retentionMs) continue;
-        records.staleRetentions.push({ retentionMs, atMs: world.nowMs });
-      }
+  /** No client can see which attributes the leaders apply. */
+  private async watchLeaders(): Promise<void> {
+    const policy = new PolicyWatch(this.world, this.settings.queue);
+    for (;; await this.world.sleep(WATCH_MS)) {
+      this.sampleRetention();
+      policy.check();
+    }
+  }
+
+  private sampleRetention(): void {
+    const { world: { deployment, nowMs }, records, settings: { queue } } = this;
+    const topic = deployment.metadata?.topics.get(queue);
+    if (topic === undefined) return;
+    records.storedRetentions.getOrInsert(topic.settings.retentionMs, nowMs);
+    for (const [at, partition] of topic.partitions.entries()) {
+      const leader = deployment.leader(raftGroupName(partition))?.machine;
+      const broker = deployment.brokers.find((machine) => machine === leader)?.broker;
+      const retentionMs = broker?.assignments.replica(partition.raftGroupId)?.settings.retentionMs;
+      if (!retentionMs || retentionMs === topic.settings.retentionMs) continue;
+      const served = broker!.servedReplica(queue, at);
+      if (!served?.space.isFull() && !served?.replica.diskFull) continue;
+      records.staleRetentions.push({ retentionMs, atMs: nowMs });
     }
   }
 

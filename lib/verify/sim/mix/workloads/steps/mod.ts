@@ -298,6 +298,7 @@ export const steps: Workload<Settings, RunningSteps> = {
     ...new Set(kinds.map((kind) => kind === "steps" ? "values" : kind)),
     ...queues.some(({ isOrdered }) => isOrdered) ? ["ordered"] : [],
     ...targets.some(({ isCompacted }) => isCompacted) && shares.send > 0 ? ["compacted"] : [],
+    ...shares.send > 0.5 && (shares.keyless ?? 0) > 0.5 ? ["keyless"] : [],
     ...shares.reject > 0 ? ["dead"] : [],
     ...limits.jobRecordsBytes <= TINY_RECORDS_BYTES ? ["tiny_records"] : [],
     ...limits.stepsPerJob <= TINY_STEPS ? ["tiny_steps"] : [],

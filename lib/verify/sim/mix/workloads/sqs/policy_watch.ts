@@ -1,0 +1,53 @@
+/**
+ * This module checks that a queue's coordinator applies redrive policies in the order in which they
+ * were set. Clients notice a replaced policy only if a message is at its limit just then.
+ */
+
+import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
+import { GroupMachine } from "../../../../../queue/coordinator/machine.ts";
+import { COORDINATOR_TOPIC, sqsGroupOf } from "../../../../../queue/protocol/mod.ts";
+import type { MixWorld } from "../../world.ts";
+import { writesOf } from "./attributes.ts";
+
+interface Sample {
+  readonly appliedIndex: number;
+  /** The policy's `maxReceiveCount`, 0 without a policy, or null without a group. */
+  readonly limit: number | null;
+}
+
+export class PolicyWatch {
+  private last: Sample = { appliedIndex: 0, limit: null };
+
+  constructor(private readonly world: MixWorld, private readonly queue: string) {}
+
+  check(): void {
+    const { world: { history, judge, nowMs }, queue, last: { limit: before } } = this;
+    const { limit } = this.last = this.newerSample() ?? this.last;
+    // A deleted dead-letter queue suspends the policy, and other losses may restore any earlier one.
+    if (before === null || limit === null || limit === before || history.losses.length > 0) return;
+    const writes = writesOf(history, queue, "maxReceiveCount");
+    const setting = (value: number) =>
+      writes.filter(({ details }) => details!.maxReceiveCount === value);
+    const replacedMs = setting(before)[0]?.startMs ?? 0;
+    judge.require(
+      setting(limit).some(({ effectUntilMs }) => effectUntilMs >= replacedMs),
+      "A replaced redrive policy never returns",
+      () => `the limit of ${queue} went back from ${before} to ${limit} at ${nowMs} ms (0 is none)`,
+    );
+  }
+
+  private newerSample(): Sample | null {
+    const group = sqsGroupOf(this.queue);
+    for (const { running, broker } of this.world.deployment.brokers) {
+      if (!running) continue;
+      const served = broker?.servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf(group));
+      if (!served?.replica.isLeader || !("machine" in served)) continue;
+      const { machine, replica: { appliedIndex } } = served;
+      if (!(machine instanceof GroupMachine) || appliedIndex <= this.last.appliedIndex) continue;
+      const settings = machine.group(group)?.settings;
+      if (settings === undefined) return { appliedIndex, limit: null };
+      return { appliedIndex, limit: settings.deadLetters ? settings.retries + 1 : 0 };
+    }
+    return null;
+  }
+}
