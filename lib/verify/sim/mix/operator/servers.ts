@@ -31,9 +31,12 @@ async function restart(world: MixWorld, machine: Machine, level: number): Promis
   const killed = new Promise<void>((resolve) => process.onKill(resolve));
   await Promise.race([machine.stopGracefully(), killed, world.sleep(GRACE_MS)]);
   if (machine.process === process && process.alive) machine.stop("kill");
-  // Healing has given every server the new build.
-  machine.maxLevel = world.isHealed ? world.plan.cluster.newLevel : level;
-  machine.start();
+  // An overlapping restart may have started the server, and a running process keeps its build.
+  if (!machine.process.alive) {
+    // Healing has given every server the new build.
+    machine.maxLevel = world.isHealed ? world.plan.cluster.newLevel : level;
+    machine.start();
+  }
   world.endPeriod(period);
 }
 
