@@ -32,6 +32,8 @@ export interface ChosenPartition {
   readonly record: Partition;
   /** The name of its Raft group in its current epoch. */
   readonly group: string;
+  /** The version of the metadata that had the record. A restarted manager may still be behind it. */
+  readonly version: number;
 }
 
 export function drawPartition(random: Prng, { topics }: Setting): PartitionChoice {
@@ -51,8 +53,12 @@ export function choosePartition(
   { deployment }: MixWorld,
   { topic, number }: PartitionChoice,
 ): ChosenPartition | null {
-  const all = (deployment.metadata?.topics.get(topic)?.partitions ?? [])
-    .map((record, partition) => ({ topic, partition, record, group: raftGroupName(record) }));
+  const { metadata } = deployment;
+  if (metadata === null) return null;
+  const { version } = metadata;
+  const all = (metadata.topics.get(topic)?.partitions ?? []).map((record, partition) => (
+    { topic, partition, record, group: raftGroupName(record), version }
+  ));
   const lengthOf = ({ group }: ChosenPartition) =>
     deployment.leader(group)?.replica.appliedIndex ?? 0;
   if (topic === COORDINATOR_TOPIC) all.sort((left, right) => lengthOf(right) - lengthOf(left));

@@ -34,12 +34,11 @@ export interface Recovery {
 
 /** Repeats the command until the partition has a leader again, and returns what has happened. */
 export async function recoverPartition(world: MixWorld, recovery: Recovery): Promise<string> {
-  const { stopped: { topic, partition, record }, excuse, fromMs } = recovery;
+  const { stopped: { topic, partition, record, version }, excuse, fromMs } = recovery;
   const { deployment, history } = world;
   const cause = { startMs: world.nowMs, effectUntilMs: Infinity, outcome: "unknown" as const };
   const loss: OpenLoss = { excuse, topic, partition, fromMs, cause };
   history.losses.push(loss);
-  const versionAtLoss = deployment.metadata?.version ?? 0;
   const label = `${topic}/${partition}`;
   const end = (outcome: "done" | "refused", text: string) => {
     loss.cause = { ...cause, effectUntilMs: world.nowMs, outcome };
@@ -49,7 +48,7 @@ export async function recoverPartition(world: MixWorld, recovery: Recovery): Pro
     const announced: Assessment[] = [];
     for (;; await world.sleep(RETRY_DELAY_MS)) {
       const { metadata } = deployment;
-      if (metadata === null || metadata.version < versionAtLoss) continue;
+      if (metadata === null || metadata.version < version) continue;
       const current = metadata.topics.get(topic)?.partitions[partition];
       if (current?.raftGroupId !== record.raftGroupId) return end("done", "is deleted");
       if (current.epoch > record.epoch) {
