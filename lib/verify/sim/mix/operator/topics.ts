@@ -27,8 +27,28 @@ export async function createTopic({ operator }: MixWorld, topic: TopicPlan): Pro
   );
 }
 
-/** Records that a call may delete all messages of a topic. */
-export function recordDeletion({ history }: MixWorld, topic: string, cause: Call): void {
+/**
+ * Records that a call may delete all messages of a topic. A broker may accept further ones until it
+ * learns of the deletion, but none may be lost once the topic has been created again.
+ */
+export function recordDeletion(world: MixWorld, topic: string, call: Call): void {
+  const { history, deployment, scheduler } = world;
+  let absentUntilMs = 0;
+  let isReplaced = false;
+  scheduler.afterEachStep(() => {
+    if (isReplaced || call.outcome !== "done") return;
+    isReplaced = deployment.metadata?.topics.has(topic) ?? false;
+    if (!isReplaced) absentUntilMs = world.nowMs;
+  });
+  const cause = {
+    startMs: call.startMs,
+    get outcome() {
+      return call.outcome;
+    },
+    get effectUntilMs() {
+      return Math.max(call.effectUntilMs, absentUntilMs);
+    },
+  };
   history.losses.push({ excuse: "deleted_topic", topic, partition: null, fromMs: 0, cause });
 }
 
@@ -115,6 +135,8 @@ export async function useShortTopic(
     ),
   );
   await world.sleepUnlessHealed(forMs);
+  // An operator deletes no topic in the middle of its restore.
+  if (!world.isApplicationRunning) return;
   // No topic may disappear while the audits read the cluster.
   for (;;) {
     const { outcome, error } = await command(world, "delete_topic", name, deleteTopicMethod, {
