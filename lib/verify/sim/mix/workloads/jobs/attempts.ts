@@ -22,12 +22,24 @@ export class Attempts {
   private readonly leaseMs: number;
   private readonly timeoutMs: number;
   private readonly doubtfulPolls: readonly Poll[];
+  private readonly pollsByResolution: ReadonlyMap<number, readonly Poll[]>;
 
   constructor(private readonly ledger: JobLedger) {
     this.leaseMs = Math.min(...ledger.valuesOf("leaseMs")) / CLOCK_RATE;
     const timeouts = ledger.valuesOf("timeoutMs").map((timeoutMs) => timeoutMs || Infinity);
     this.timeoutMs = (Math.min(...timeouts) + TIMEOUT_GRACE_MS) / CLOCK_RATE;
     this.doubtfulPolls = ledger.polls.filter((poll) => this.unseenDeliveriesOf(poll, 0) > 0);
+    this.pollsByResolution = Map.groupBy(ledger.polls, ({ resolvedMs }) => resolvedMs);
+  }
+
+  /**
+   * Returns the time at which a worker first requested a delivery. The repetition of a request
+   * whose response was lost gets that response, and so the jobs that were leased then.
+   */
+  requestedMs({ poll, receivedMs }: Delivery): number {
+    const lost = this.pollsByResolution.get(receivedMs) ?? [];
+    const own = lost.filter(({ session }) => session === poll.session);
+    return Math.min(poll.sentMs, ...own.map(({ sentMs }) => sentMs));
   }
 
   /** Returns the time until which a worker certainly held its job, unless it had reported. */

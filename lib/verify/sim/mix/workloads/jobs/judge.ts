@@ -97,11 +97,13 @@ export class DeliveryJudge {
     );
   }
 
-  private judgeTime({ job, poll, receivedMs }: Delivery): void {
+  private judgeTime(delivery: Delivery): void {
+    const { job, receivedMs } = delivery;
     const { delayMs = 0, expiresInMs = Infinity } = job.plan ?? {};
     const { startMs, effectUntilMs } = job.message.call;
     const earlyMs = startMs + delayMs - receivedMs;
-    const isLate = poll.sentMs > effectUntilMs + delayMs + expiresInMs + ROUNDING_MS;
+    const requestedMs = this.attempts.requestedMs(delivery);
+    const isLate = requestedMs > effectUntilMs + delayMs + expiresInMs + ROUNDING_MS;
     const isStarted = this.ledger.commandsFor(job, "retry_job", "delayed")
       .some(({ call }) => call.startMs <= receivedMs);
     if ((earlyMs <= TOLERANCE_MS || isStarted) && !isLate) return;
@@ -168,8 +170,9 @@ export class DeliveryJudge {
 
   private judgeLimits(delivery: Delivery, held: readonly Delivery[], at: number): void {
     const { ledger } = this;
-    const { job, poll, receivedMs } = delivery;
-    const limits = ledger.valuesOf("concurrency", poll.sentMs, receivedMs);
+    const { job, receivedMs } = delivery;
+    const requestedMs = this.attempts.requestedMs(delivery);
+    const limits = ledger.valuesOf("concurrency", requestedMs, receivedMs);
     const limit = Math.max(...limits.map((one) => one ?? Infinity));
     ledger.require(
       [job, ...held.map((other) => other.job)],
@@ -177,10 +180,10 @@ export class DeliveryJudge {
       "A group runs no more jobs than its limit, and none while it is paused",
       () => `was delivered beside ${held.length} others, but the limit is ${limit}`,
     );
-    const [rate] = ledger.valuesOf("rate", poll.sentMs, receivedMs);
+    const [rate] = ledger.valuesOf("rate", requestedMs, receivedMs);
     const first = rate === null ? undefined : this.current[at - rate.limit];
     if (rate === null || first === undefined) return;
-    const fromMs = first.poll.sentMs;
+    const fromMs = this.attempts.requestedMs(first);
     // A fault may hold a response back, and a new coordinator does not know the earlier starts.
     const isSteady = ledger.valuesOf("rate", fromMs, receivedMs).every((other) => other === rate) &&
       ledger.world.history.periodsBetween(null, fromMs, receivedMs).length === 0 &&

@@ -74,8 +74,7 @@ export class SqsRun implements RunningWorkload {
     const { world, queues, settings: { queue, deadLetters } } = this;
     const hasForeign = world.messages.sentTo(queue)
       .some((message) => !this.records.sent.some((sent) => sent.message === message));
-    const isLong = ({ fromMs, toMs }: Period) => toMs - fromMs >= LONG_OUTAGE_MS;
-    const mayBePostponed = world.history.periodsBetween(["outage"], 0, Infinity).some(isLong) &&
+    const mayBePostponed = hadLongOutage(world) &&
       this.records.sent.some(({ message }) =>
         world.messages.mayHaveExpired(queue, message.call.startMs)
       );
@@ -158,4 +157,16 @@ export class SqsRun implements RunningWorkload {
     const { queue, deadLetters } = this.settings;
     for (const name of [deadLetters, queue]) await this.queues.create(session, name);
   }
+}
+
+/** To a broker that starts after a long sleep, that sleep looks like an outage. */
+function hadLongOutage({ history, memberBrokers }: MixWorld): boolean {
+  const isFollowedByStarts = ({ fromMs }: Period) => {
+    const stops = history.periodsBetween(["crash", "power", "restart"], fromMs, Infinity);
+    const started = memberBrokers.filter(({ name }) => stops.some((one) => one.subject === name));
+    return 2 * started.length > memberBrokers.length;
+  };
+  return history.periodsBetween(["outage", "sleep"], 0, Infinity)
+    .filter(({ fromMs, toMs }) => toMs - fromMs >= LONG_OUTAGE_MS)
+    .some((period) => period.kind === "outage" || isFollowedByStarts(period));
 }

@@ -125,6 +125,8 @@ export class Application {
     const { ledger } = this;
     const { queue } = job.plan;
     const handle = this.handleOf(session, job, { via: "library", by });
+    const isPinned = this.handles.get(session)?.get(job) === handle;
+    const isById = !isPinned && referenceOf(job, { via: "library", by }).id !== undefined;
     const waiting = session.call(
       { kind: "await_result", subject: queue, via: "library" },
       () => handle.result({ timeoutMs }),
@@ -137,11 +139,15 @@ export class Application {
     }
     const call = await waiting;
     const { value, error } = call;
+    // An id names its newest job, so a wait that is delayed finds the child that has taken the id.
+    const successor = isById ? job.successor : null;
     if (error instanceof JobFailedError) {
-      ledger.recordFailure(job, error.state, error.lastError?.message ?? null);
+      const failed = successor !== null && error.address !== job.address ? successor : job;
+      ledger.recordFailure(failed, error.state, error.lastError?.message ?? null);
     } else if (value?.job === job.name) ledger.recordResult(job, value);
-    else if (value !== undefined) {
-      const isPinned = this.handles.get(session)?.get(job) === handle;
+    else if (successor !== null && value?.job === successor.name) {
+      ledger.recordResult(successor, value);
+    } else if (value !== undefined) {
       const namedAtMs = isPinned ? job.workflow.call.endMs : call.startMs;
       this.world.judge.requireExcuse(
         this.mayBeReplaced(job, namedAtMs, isPinned ? Infinity : foundMs)

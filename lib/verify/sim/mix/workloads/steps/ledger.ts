@@ -147,7 +147,12 @@ export class StepLedger {
   /** Returns whether a job may have been cancelled. A filter that has failed may have had an effect. */
   mayBeCancelled(job: JobLife): boolean {
     const isPossible = ({ outcome, details }: Call) => outcome !== "refused" || details!.filter;
-    return this.callsFor(job, "cancel_job").some(isPossible) ||
+    const { plan: { queue, id }, workflow } = job;
+    // A delayed cancellation by id finds the child that has taken that id.
+    const inheritsCall = id !== undefined &&
+      this.world.history.possibleCalls(["cancel_job"], queue, workflow.call.startMs)
+        .some(({ details }) => details!.id === id);
+    return this.callsFor(job, "cancel_job").some(isPossible) || inheritsCall ||
       (job.parent !== null && (this.mayBeCancelled(job.parent) || this.mayHaveTimedOut(job)));
   }
 
