@@ -362,6 +362,20 @@ def test_a_signal_that_a_delayed_attempt_may_still_store_has_an_unknown_outcome(
     assert not job.signal("go")
 
 
+def test_the_deletion_of_a_schedule_whose_response_is_lost_has_an_unknown_outcome(proxy, name):
+    schedules = trilog.Client(proxy.address).queue(name).schedules
+    schedules.set("nightly", "0 3 * * *")
+
+    def lose(body, forward):
+        proxy.rules.clear()
+        forward()
+
+    proxy.rules["DELETE nightly"] = lose
+    with fails_with("outcome_unknown", "An earlier attempt may have deleted it"):
+        schedules.delete("nightly")
+    assert not schedules.delete("nightly")
+
+
 def test_a_deletion_whose_response_is_lost_deletes_the_whole_queue(proxy, server, name):
     queue = trilog.Client(proxy.address).queue(name)
     queue.add(1)

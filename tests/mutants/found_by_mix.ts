@@ -51,6 +51,25 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     breaks: "ChangeMessageVisibility is refused, although it has made its message visible.",
   },
   {
+    name: "delayed-deletion-reported-as-missing-schedule",
+    file: "lib/queue/client/jobs/schedules.ts",
+    find: "existed || !isLost",
+    put: "true",
+    breaks:
+      "A deletion gets no_such_schedule, although its delayed attempt then deletes a new one.",
+    killers: ["tests/queue/schedules/schedules_test.ts"],
+    filter: "delayed attempt may still arrive",
+  },
+  {
+    name: "altered-topic-reported-as-missing",
+    file: "lib/queue/client/topic_admin.ts",
+    find: "if (!isChanged) throw cause;",
+    put: 'if (!isChanged || cause.code === "no_such_topic") throw cause;',
+    breaks: "alterTopic reports no_such_topic, although it changed the topic before its deletion.",
+    killers: ["tests/queue/client/topic_admin_test.ts"],
+    filter: "deleted before its settings are read",
+  },
+  {
     name: "altered-topic-reported-as-refused",
     file: "lib/queue/client/topic_admin.ts",
     find: "if (!isChanged) throw cause;",

@@ -157,15 +157,13 @@ export class TopicAdmin {
       await this.change(configureTopicMethod, { ...this.about(name), ...unchanged, options });
     }
     const isChanged = hasSettings || options.length > 0;
-    const [topic] = await this.list([name]).catch((cause) => {
+    return await this.altered(name).catch((cause) => {
       if (!isChanged) throw cause;
       // The code of the failed read would tell the caller that nothing has changed.
       const reason = `it was changed, but reading it failed: ${errorReason(toTrilogError(cause))}`;
       const message = `Cannot return the settings of topic ${name}: ${reason}`;
       throw new TrilogError("outcome_unknown", message, { cause });
     });
-    if (topic !== undefined) return topic;
-    throw new TrilogError("no_such_topic", `Cannot alter topic ${name}: there is no such topic`);
   }
 
   async delete(name: string): Promise<boolean> {
@@ -205,6 +203,12 @@ export class TopicAdmin {
         autoCreate: !options.some(({ name, value }) => name === AUTO_CREATE && value === "false"),
       };
     }).sort((left, right) => left.name < right.name ? -1 : 1);
+  }
+
+  private async altered(name: string): Promise<TopicDetails> {
+    const [topic] = await this.list([name]);
+    if (topic !== undefined) return topic;
+    throw new TrilogError("no_such_topic", `Cannot alter topic ${name}: there is no such topic`);
   }
 
   private async exists(name: string): Promise<boolean> {

@@ -4,7 +4,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
-import { removeUserMethod } from "../../../lib/queue/protocol/mod.ts";
+import { alterTopicMethod, removeUserMethod } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const DEFAULTS = {
@@ -66,4 +66,24 @@ Deno.test("a new client gets a refusal as it is while one manager cannot be reac
     codes.push(await cluster.settle(removal.catch(({ code }) => code)));
   }
   assertEquals(codes, ["no_such_user", "no_such_user", "no_such_user"]);
+});
+
+Deno.test("the change of a topic that is deleted before its settings are read is no refusal", async () => {
+  const cluster = await VirtualCluster.start(1, { managers: 1 });
+  const { client } = cluster.program;
+  await cluster.settle((async () => {
+    await client.createTopic("mail");
+    const request = client.managers.request.bind(client.managers);
+    client.managers.request = async (method, ...rest) => {
+      const response = await request(method, ...rest);
+      if (method === alterTopicMethod) await client.deleteTopic("mail");
+      return response;
+    };
+    const alter = () =>
+      assertRejects(() => client.alterTopic("mail", { partitions: 2 }), TrilogError);
+    assertEquals([(await alter()).code, (await alter()).code], [
+      "outcome_unknown",
+      "no_such_topic",
+    ]);
+  })());
 });

@@ -1,6 +1,7 @@
 /** These tests check schedules through the client library, on a virtual cluster. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
 import type { ScheduleOptions } from "../../../lib/queue/client/jobs/schedule_options.ts";
 import { levelOfBackup } from "../../../lib/cli/backup/backup_file.ts";
@@ -63,6 +64,26 @@ Deno.test("schedules: an unchanged one writes nothing, and invalid ones are refu
   assertEquals([await world.settle(schedules.list()), store.lastIndex()], [[first], lastIndex]);
   assertEquals(await world.settle(schedules.get("m")), null);
   assertEquals(await world.settle(schedules.delete("m")), false);
+});
+
+Deno.test("schedules: a deletion whose delayed attempt may still arrive has an unknown outcome", async () => {
+  const world = await World.start(2);
+  await world.createTopic("reports");
+  const { client } = world;
+  const schedules = client.schedules("reports");
+  await world.settle(schedules.list());
+  const askLeader = client.askLeader.bind(client);
+  let deliver;
+  client.askLeader = (...request) => {
+    if (request[1].name !== "groups.delete_schedule" || deliver) return askLeader(...request);
+    deliver = () => askLeader(...request);
+    return Promise.reject(new TrilogError("connection_closed", "Cannot send: it was reset"));
+  };
+  assertMatch(await refusalOf(world, schedules.delete("n")), /^outcome_unknown/);
+  assertEquals(await world.settle(schedules.delete("n")), false);
+  await world.settle(schedules.set("n", { cron: "0 3 * * *" }));
+  await world.settle(deliver());
+  assertEquals(await world.settle(schedules.list()), []);
 });
 
 Deno.test("schedules: a recreated topic gets neither the schedules nor the ticks of the old one", async () => {

@@ -22,6 +22,7 @@ import {
   type CoordinatorAccess,
   coordinatorPartitionOf,
 } from "../connection/coordinators.ts";
+import { refusalAfterLostAttempt } from "../connection/unknown_outcomes.ts";
 import { formatJobAddress } from "./job_address.ts";
 import { identityOf } from "./job_ids.ts";
 import { headerList, jobValue } from "./job_message.ts";
@@ -79,7 +80,11 @@ export class TopicSchedules implements Schedules {
 
   async delete(name: string): Promise<boolean> {
     const request = { name: validName(name), requestId: this.access.newRequestId() };
-    return (await this.call(deleteScheduleMethod, request)).existed;
+    let isLost = false;
+    const { existed } = await this.call(deleteScheduleMethod, request, () => isLost = true);
+    if (existed || !isLost) return existed;
+    // The delayed attempt may still delete a schedule that is set in the meantime.
+    throw refusalAfterLostAttempt(noSuchSchedule("delete", this.topic, name));
   }
 
   runNow(name: string): Promise<ScheduleRun> {
@@ -111,12 +116,14 @@ export class TopicSchedules implements Schedules {
   private call<Request extends PartitionRequest & { readonly topic: string }, Result>(
     method: Method<Request, Result>,
     fields: Omit<Request, keyof PartitionRequest | "topic">,
+    onUnknownOutcome?: () => void,
   ): Promise<Result> {
     const { access, deadlineMs } = this;
     const topic = nameOption("topic", this.topic);
     const request = { ...fields, topic } as Omit<Request, keyof PartitionRequest>;
     const partition = coordinatorPartitionOf(topic);
-    return callCoordinatorPartition(access, partition, method, request, { deadlineMs }, [topic]);
+    const options = { deadlineMs, onUnknownOutcome };
+    return callCoordinatorPartition(access, partition, method, request, options, [topic]);
   }
 
   private scheduleOf({ name, definition, ...status }: ScheduleStatus): Schedule {
