@@ -136,6 +136,9 @@ async function loseAndRestore(fields: Restore, world: MixWorld): Promise<boolean
     await world.sleepUnlessHealed(lostAfterMs);
     if (!await awaitIdleOperator(world)) return false;
     resume = world.stopApplication();
+  } else {
+    // An earlier command may have connected during the backup, and would know only the lost cluster.
+    world.restartSessions();
   }
   const cause = { startMs: world.nowMs, effectUntilMs: Infinity, outcome: "done" as const };
   const fromMs = variant === "without_data" ? 0 : saved.startMs;
