@@ -27,8 +27,13 @@ const isCommand = ({ kind }: PlannedEvent) => ACTIONS.get(kind)!.action.role ===
 /** The features that its events have or lack as a whole. */
 const EVENT_FEATURES: Readonly<Record<string, (plan: Plan) => boolean>> = {
   no_faults: ({ events }) => events.every(isCall),
+  only_commands: ({ events }) => events.every((event) => isCall(event) || isCommand(event)),
   many_calls: ({ events }) => events.filter(isCall).length >= 30,
   few_commands: ({ events }) => events.filter(isCommand).length <= 3,
+  // Holds are not counted, because each delays only one request.
+  few_faults: ({ events }) =>
+    events.map(({ kind }) => ACTIONS.get(kind)!.action)
+      .filter(({ role, precedesEvent }) => role === "fault" && !precedesEvent).length <= 2,
   // The middle half of the events takes at least three seconds.
   steady: ({ events }) =>
     events.length > 0 &&

@@ -130,7 +130,14 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
       "A revocation ends the requests that wait for messages",
       "Only a receive that may have succeeded is counted",
     ],
-    features: ["sqs.long_polls", "sqs.consumers", "revoke", "one_server"],
+    features: [
+      "sqs.long_polls",
+      "sqs.consumers",
+      "revoke",
+      "one_server",
+      "only_commands",
+      "one_workload",
+    ],
   },
   {
     commit: "3cc1f633",
@@ -313,7 +320,14 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     mutant: "sqs-move-count-used-up-by-arrivals",
     class: "retry",
     promises: ["A completed move task has moved every message"],
-    features: ["sqs_move"],
+    features: [
+      "sqs.long_visibility",
+      "sqs_move",
+      "many_calls",
+      "few_commands",
+      "one_server",
+      "one_workload",
+    ],
   },
   {
     commit: "dd3db916",
@@ -338,7 +352,8 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     commit: "a8016458",
     mutant: "relay-sends-an-old-read",
     class: "retry",
-    promises: [STORED_ONCE],
+    // The audit checks the order first, and a row's second job follows the jobs of later rows.
+    promises: [STORED_ONCE, "A producer's messages stay in order"],
     features: [
       "relay.several",
       "relay.slow_database",
@@ -459,12 +474,15 @@ export const RELEASED_FAULTS: readonly KnownFault[] = [
     mutant: "full-coordinator-ignores-other-disks",
     class: "single",
     promises: ["A result lasts as long as its group keeps results", ENDS_WITH_CAUSE],
+    // A result must be the first write of the coordinator's partition after its disk has filled.
     features: [
       "jobs.results",
-      "jobs.slow|jobs.hang",
+      "jobs.busy",
       "jobs.library|jobs.http",
-      "many_calls",
+      "many.add_jobs",
       "lasting_full_disk",
+      "few_faults",
+      "steady",
       "one_workload",
     ],
   },

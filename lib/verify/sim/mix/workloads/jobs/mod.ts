@@ -293,6 +293,8 @@ export const jobs: Workload<Settings, RunningJobs> = {
       ids: shares.id > 0,
       few_ids: shares.id > 0.5 && rest.hasFewIds,
       long_ids: shares.id > 0.5 && uniqueForMs > HOUR_MS,
+      busy: 3 * behaviours.filter((one) => one === "slow" || one === "hang").length >=
+        behaviours.length,
       no_retries: declared.retries === 0,
       timeouts: declared.timeoutMs > 0,
       long_lease: declared.leaseMs > 2_000,
