@@ -155,6 +155,8 @@ export const DEAD_CHILDREN_LEVEL = FIFTH_LEVEL;
 export const RESCANNED_CHILDREN_LEVEL = FIFTH_LEVEL;
 /** The managers answer a long poll for the topics. Servers poll earlier managers instead. */
 export const TOPIC_DIRECTORY_LEVEL = FIFTH_LEVEL;
+/** The managers remember their newest requests regardless of age. */
+export const KEPT_REQUESTS_LEVEL = FIFTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 5;

@@ -230,6 +230,8 @@ export const limits = {
    * `requestMemoryMs`, or only for `minRequestMemoryMs` if this limit is exceeded.
    */
   rememberedRequests: 32_768,
+  /** The number of the newest of those responses that the managers keep regardless of their age. */
+  keptRequests: 1_024,
 
   /** The number of users in a cluster, of permissions per user, and of entries in the audit log. */
   users: 4_096,

@@ -42,11 +42,15 @@ export class RecentRequests<Id, Result extends { readonly timeMs: number }> {
     return this.size < this.capacity || this.oldestAgeMs(timeMs) > limits.minRequestMemoryMs;
   }
 
-  /** Stores a response and evicts expired ones. The caller must have checked `hasCapacity`. */
-  remember(id: Id, response: Result): void {
+  /**
+   * Stores a response and evicts expired ones, except for the newest `keptCount`. The caller must
+   * have checked `hasCapacity`.
+   */
+  remember(id: Id, response: Result, keptCount = 0): void {
     this.restore(id, response);
     const { requestMemoryMs, minRequestMemoryMs } = limits;
     while (
+      this.size > keptCount &&
       this.oldestAgeMs(response.timeMs) >
         (this.size > this.capacity ? minRequestMemoryMs : requestMemoryMs)
     ) {

@@ -674,6 +674,7 @@ export const INTERNAL_LIMITS: readonly (keyof typeof limits)[] = [
   "partitionConsumers",
   "deletedTopics",
   "rememberedRequests",
+  "keptRequests",
   "momentCharacters",
   "responseMs",
   "callMs",

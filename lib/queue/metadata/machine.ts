@@ -245,7 +245,7 @@ export class MetadataMachine implements StateMachine {
       throw malformed("there is no such command");
     }
     const { timeMs } = context;
-    return this.current.requests.once(requestId, command.name, timeMs, () => {
+    return this.current.requests.once(requestId, command.name, context, () => {
       refuseFrozenGroupCommand(command, level);
       const fields = command.fields.decode(packedFields, command.name, level);
       const apply = () => command.apply(this.current, fields, context);

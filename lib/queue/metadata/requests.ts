@@ -2,12 +2,17 @@
  * MACHINE. This module deduplicates requests, so that a retried command takes effect exactly once.
  * The result of a successful command with a request id is stored, and a retry gets that result. A
  * refusal is not stored, because it changed nothing, so its retry is evaluated again.
+ *
+ * A client stops retrying after seconds, but a copy of its request can wait for hours in a paused
+ * manager. The newest results are therefore kept regardless of their age.
  */
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { KEPT_REQUESTS_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { RecentRequests } from "../../base/recent_requests.ts";
+import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 
 export const storedRequest = t.record({
   requestId: t.text,
@@ -32,7 +37,13 @@ export class RequestResults extends RecentRequests<string, StoredRequest> {
    * `overloaded` if the table is full of requests that are too recent to evict; the message states
    * the number of those requests.
    */
-  once(requestId: string, command: string, timeMs: number, run: () => Uint8Array): Uint8Array {
+  once(
+    requestId: string,
+    command: string,
+    context: ApplyContext,
+    run: () => Uint8Array,
+  ): Uint8Array {
+    const { timeMs } = context;
     if (requestId === "") return run();
     const earlier = this.get(requestId);
     if (earlier?.command === command) return earlier.answer;
@@ -46,7 +57,8 @@ export class RequestResults extends RecentRequests<string, StoredRequest> {
       throw new TrilogError("overloaded", `Cannot apply request: ${reason}`);
     }
     const response = run();
-    this.remember(requestId, { requestId, command, answer: response, timeMs });
+    const keptCount = levelOf(context) >= KEPT_REQUESTS_LEVEL ? limits.keptRequests : 0;
+    this.remember(requestId, { requestId, command, answer: response, timeMs }, keptCount);
     return response;
   }
 

@@ -5,6 +5,7 @@
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import type { ErrorCode } from "../../../lib/base/errors.ts";
+import { KEPT_REQUESTS_LEVEL } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import { declareLiveness, initialise } from "../../../lib/queue/metadata/brokers.ts";
@@ -180,7 +181,21 @@ Deno.test("the table of request results is bounded, and evicts nothing within a 
   cluster.index += limits.requestMemoryMs;
   ask("newest");
   const left = cluster.machine.state.requests.stored().map(({ requestId }) => requestId);
-  assertEquals(left, ["newest"]);
+  assertEquals([left.length, ...left.slice(-2)], [limits.keptRequests, "new", "newest"]);
+  cluster.level = KEPT_REQUESTS_LEVEL - 1;
+  cluster.index += limits.requestMemoryMs;
+  ask("released");
+  assertEquals(cluster.machine.state.requests.size, 1);
+});
+
+Deno.test("a copy of a request that arrives a day later does not undo a later change", () => {
+  const cluster = clusterOf(3).withTopic("logs");
+  const deletion = encodeCommand(deleteTopic, { name: "logs" }, "first");
+  const response = cluster.apply(deletion);
+  cluster.timeMs += 24 * 3_600_000;
+  cluster.createTopic("logs", 1, "second");
+  assertEquals(cluster.apply(deletion), response);
+  assert(cluster.machine.state.topics.has("logs"));
 });
 
 Deno.test("malformed commands are refused and change nothing", () => {

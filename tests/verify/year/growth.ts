@@ -26,6 +26,8 @@ export const HISTORIES: Readonly<Record<string, number>> = {
   "IdRing.hashes": REQUEST_WINDOW,
   "RequestMemory.digests": REQUEST_WINDOW,
   "RequestMemory.responses": REQUEST_WINDOW,
+  "RequestResults.order": 2 * limits.keptRequests,
+  "RequestResults.responses": limits.keptRequests,
   "MetadataState.audit": limits.auditEntries,
   "MetadataState.deletedTopics": limits.deletedTopics,
   "Promises.byTerm": 8,

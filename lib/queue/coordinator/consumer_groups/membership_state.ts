@@ -96,7 +96,7 @@ export class MembershipState implements GroupsState {
       if (command === undefined || (command.since ?? FIRST_LEVEL) > levelOf(context)) {
         throw new TrilogError("malformed", "Cannot change groups: there is no such command");
       }
-      return this.requests.once(requestId, name, context.timeMs, () => {
+      return this.requests.once(requestId, name, context, () => {
         const decoded = command.fields.decode(fields, name, levelOf(context));
         return encodeSuccess(command.answer.encode(command.apply(this, decoded, context)));
       });
