@@ -24,10 +24,10 @@ const ONE_AT_A_TIME = { concurrency: 1, onError() {} };
 const NEIGHBOUR = Array.from({ length: 200 }, (_, at) => `b${at}`)
   .find((name) => coordinatorPartitionOf(name) === coordinatorPartitionOf("a"))!;
 
-async function limited(test): Promise<void> {
+async function limited(test, limits = { jobRecordsBytes: LIMIT_BYTES }): Promise<void> {
   const world = await World.start(1, {
     ...{ managers: 1, brokers: 1, heartbeatMs: 200, electionTimeoutMs: 1_000 },
-    ...{ retentionEveryMs: 2_000, segmentBytes: 2 ** 22, limits: { jobRecordsBytes: LIMIT_BYTES } },
+    ...{ retentionEveryMs: 2_000, segmentBytes: 2 ** 22, limits },
   });
   const { client } = world;
   const findings = async () => {
@@ -371,3 +371,28 @@ Deno.test("suspended jobs are neither a backlog, nor stuck keys, nor outnumbered
     assertEquals(await codes(), []);
     await worker.stop();
   }));
+
+Deno.test("parents that fill the job table get their children, and their backlog shares spans", () =>
+  limited(async ({ client, wait }) => {
+    const queue = client.queue("a", { steps: true });
+    const parents = [];
+    for (let number = 0; number < 16; number += 1) {
+      parents.push(await queue.add(number, { priority: number % 2 === 0 ? "high" : "low" }));
+      await queue.counts();
+    }
+    const { unscanned } = await queue.counts();
+    assertEquals(unscanned, 12);
+    const released = Promise.withResolvers();
+    const worker = queue.process(async (job) => {
+      if (job.parent !== null) return job.data;
+      if (job.data > 0) await released.promise;
+      return (await job.children("part", [queue.child(job.data)]))[0].result;
+    }, { concurrency: 1 });
+    await wait(5_000);
+    const { jobs } = await queue.list({ state: "ready" });
+    const backlog = jobs.filter(({ data }) => data >= 4);
+    assertEquals(backlog.map(({ priority }) => priority), Array(unscanned).fill("normal"));
+    released.resolve();
+    assertEquals(await Promise.all(parents.map((job) => job.result())), [...parents.keys()]);
+    await worker.stop();
+  }, { tableSpans: 4, copiedJobs: 1 }));

@@ -332,6 +332,11 @@ export class JobSupply implements JobSource {
         const group = this.options.machine.group(sharePartition.group);
         return group !== undefined && this.options.startsOnlyChildren(group);
       },
+      hasWaitingParents: () => {
+        const { machine } = this.options;
+        return machine.sharePartitionsOf(sharePartition.group)
+          .some(({ number }) => machine.records.of(number)?.parents.size);
+      },
       settings: () => this.options.machine.group(sharePartition.group)?.settings,
       onRead: () => {
         this.watched.add(partition);

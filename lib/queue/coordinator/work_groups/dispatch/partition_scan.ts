@@ -41,6 +41,8 @@ export interface PartitionScanOptions {
   readonly fifo?: FifoDueTimes | undefined;
   /** Returns whether a worker has recently asked for jobs of the partition. */
   readonly isInUse: () => boolean;
+  /** Returns whether any job of the group waits for children. */
+  readonly hasWaitingParents: () => boolean;
   /** Called with a page whose messages workers will probably need soon. */
   readonly cache: (fetched: FetchedRecords) => void;
   /** Called with each child that is admitted. */
@@ -73,6 +75,8 @@ export const READ_RETRY_DELAY_MS = 200;
 const RECORD_COST_BYTES = 16;
 /** In a group that keeps results, one entry loses at most this many jobs, because each gets one. */
 const MAX_LOSSES_WITH_RESULTS = 1_000;
+/** The spans that a full table may gain while the scan looks for the children of waiting parents. */
+const RESERVE_SPANS = 1_000_000;
 const SECOND_MS = 1_000;
 const UNDELIVERED = { classes: classesOf("waiting", "blocked", "invisible") };
 
@@ -105,6 +109,15 @@ export class PartitionScan {
     return Math.max(this.admittedTo, this.options.sharePartition.table.next);
   }
 
+  /**
+   * Whether the table has room for more jobs. A full table must still reach the children of waiting
+   * parents, because none of its jobs may be able to finish without them.
+   */
+  private get mayAdmit(): boolean {
+    const { hasWaitingParents, sharePartition: { table } } = this.options;
+    return !table.isFull || (table.excessSpans < RESERVE_SPANS && hasWaitingParents());
+  }
+
   /** Whether the partition has messages that have not been read. */
   get hasBacklog(): boolean {
     return this.endOffset > (this.page === null ? this.next : endOf(this.page.fetched));
@@ -113,7 +126,7 @@ export class PartitionScan {
   /** Whether {@link admit} would record any change. */
   get hasChanges(): boolean {
     const { table } = this.options.sharePartition;
-    if (this.startOffset > this.next || (this.page !== null && !table.isFull)) return true;
+    if (this.startOffset > this.next || (this.page !== null && this.mayAdmit)) return true;
     if (this.lostRanges.some(({ from, to }) => table.find(UNDELIVERED, from, to))) return true;
     return this.startOffset > table.first && table.find(UNDELIVERED, 0, this.startOffset) !== null;
   }
@@ -131,19 +144,19 @@ export class PartitionScan {
 
   /** Ends the pause of an idle scan. */
   wake(): void {
-    if (!this.options.sharePartition.table.isFull) this.pausedUntilMs = -Infinity;
+    if (this.mayAdmit) this.pausedUntilMs = -Infinity;
   }
 
   /** Starts the next read if it is time for one. An urgent read is one that workers wait for. */
   read(isUrgent: boolean): void {
-    const { clock, budget, sharePartition: { table } } = this.options;
+    const { clock, budget } = this.options;
     if (this.isReading) return;
     const nowMs = clock.monotonicMs();
     if (nowMs < this.failedAtMs + READ_RETRY_DELAY_MS || nowMs < this.pausedUntilMs) return;
     const isThrottled = !isUrgent && this.hasBacklog && budget.isExhausted;
-    if (!table.isFull && (this.page !== null || isThrottled)) return;
+    if (this.mayAdmit && (this.page !== null || isThrottled)) return;
     this.isReading = true;
-    void this.run(table.isFull ? this.readBounds() : this.readPage(isUrgent));
+    void this.run(this.mayAdmit ? this.readPage(isUrgent) : this.readBounds());
   }
 
   async refreshEnd(): Promise<void> {
@@ -186,13 +199,16 @@ export class PartitionScan {
     const { page } = this;
     this.admittedTo = this.next;
     if (table.isFull) round.marks?.reach("job_table_full");
-    if (page === null || table.isFull) return this.skipTo(this.startOffset, round);
+    if (page === null || !this.mayAdmit) return this.skipTo(this.startOffset, round);
     // The difference between the two kinds converts the timestamps of messages into log time.
     const leadMs = nowMs - (round.time.toDate(nowMs, nowMs) as number);
     const results = this.options.resultTable();
     const recordsIds = results.of(group) && results.hasRoomForScannedIds(round.limits);
     if (recordsIds === false) round.marks?.reach("scan_omitted_ids");
     const hasSteps = this.options.settings()?.steps;
+    // In a full table, the due jobs of a round get one priority and one time, and so share a span.
+    const sharesSpans = table.isFull;
+    let sharedReadyMs: number | undefined;
     for (const { records } = page.fetched; page.at < records.length; page.at += 1) {
       if (isFull(round)) return;
       const record = records[page.at];
@@ -200,11 +216,13 @@ export class PartitionScan {
       if (offset < this.admittedTo) continue;
       this.skipTo(offset, round);
       this.admittedTo = offset + 1;
-      const priority = priorityOf(record);
+      const priority = sharesSpans ? "normal" : priorityOf(record);
       const notBeforeMs = notBeforeOf(record, round.time, nowMs);
       const readyMs = this.readyTime(record.timestampMs, page.invisibleAtMs, nowMs, leadMs);
       const ownDueMs = notBeforeMs > nowMs
         ? roundedDueTime(nowMs, notBeforeMs - nowMs)
+        : sharesSpans
+        ? sharedReadyMs ??= readyMs
         : Math.max(readyMs, wholeSeconds(notBeforeMs));
       const untilMs = this.options.fifo?.dueTimeOf(record, ownDueMs, nowMs) ?? ownDueMs;
       changes.add(number, "admit", offset, offset + 1, { untilMs, priority });

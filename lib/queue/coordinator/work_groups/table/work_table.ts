@@ -206,7 +206,12 @@ export class WorkTable {
 
   /** Whether the table has reached its memory limit, so that new jobs have to wait. */
   get isFull(): boolean {
-    return this.jobs.size >= this.maxSpans;
+    return this.excessSpans >= 0;
+  }
+
+  /** The number of spans above the limit. It is negative while the table has room. */
+  get excessSpans(): number {
+    return this.jobs.size - this.maxSpans;
   }
 
   /** The offset of the first job that is neither finished nor dead, or `next` if there is none. */
