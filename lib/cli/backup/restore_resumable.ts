@@ -12,12 +12,8 @@ import { counted } from "../../base/units.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { callCoordinatorOf } from "../../queue/client/connection/coordinators.ts";
 import { StoreRestore } from "../../queue/client/store/store_backup.ts";
-import {
-  deleteWork,
-  resolveDead,
-  settingsOfWork,
-  workGroups,
-} from "../../queue/client/jobs/work_groups.ts";
+import { ensureWorkDeleted } from "../../queue/client/jobs/work_group_deletion.ts";
+import { resolveDead, settingsOfWork, workGroups } from "../../queue/client/jobs/work_groups.ts";
 import * as protocol from "../../queue/protocol/mod.ts";
 import { clusterLevel } from "../shared/managers_client.ts";
 import { levelOfBackup } from "./backup_file.ts";
@@ -322,7 +318,7 @@ export async function abandonRestore(client: Client, restoreId: string): Promise
     for (const { group } of (await workGroups(client)).filter(usesOnlyRestoreTopics)) {
       // The deletion would wait for dead letters, which cannot be read from a closed topic.
       await resolveDead(client, group, "drop");
-      await unlessInUse(deleteWork(client, group));
+      await unlessInUse(ensureWorkDeleted(client, group));
     }
     const request = { consistency: "linearizable" } as const;
     const { groups } = await client.groups.request(

@@ -13,8 +13,8 @@ import {
   resetGroup,
   type ResetTarget,
 } from "../../queue/client/consumer/group_offsets.ts";
+import { deleteWork } from "../../queue/client/jobs/work_group_deletion.ts";
 import {
-  deleteWork,
   describeWork,
   jobCountsOf,
   oldestAtMs,

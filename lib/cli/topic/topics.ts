@@ -3,11 +3,9 @@
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import {
-  alterTopicMethod,
   AUTO_CREATE,
   compactedMethod,
   compactionOf,
-  configureTopicMethod,
   deleteTopicMethod,
   isUntilDone,
   LARGE_MESSAGES,
@@ -24,6 +22,7 @@ import {
   UNTIL_DONE,
 } from "../../queue/protocol/mod.ts";
 import { optionsOfNewTopic, retentionOfNewTopic } from "../../queue/client/topic_admin.ts";
+import { changeTopic } from "../../queue/client/topic_changes.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
@@ -207,20 +206,9 @@ export async function alterTopic(
     );
   }
   const warning = partitions === null ? null : await jobIdWarning(flags, name, partitions);
-  if (changesSizeOrRetention) {
-    const request = { requestId: newRequestId(), name, partitions, retentionBytes, retentionMs };
-    await callManager(alterTopicMethod, request);
-    if (warning !== null) printError(output.terminal, warning);
-  }
-  if (options.length > 0) {
-    const unchangedRetention = { retentionBytes: null, retentionMs: null };
-    await callManager(configureTopicMethod, {
-      requestId: newRequestId(),
-      name,
-      ...unchangedRetention,
-      options,
-    });
-  }
+  const change = { name, partitions, retentionBytes, retentionMs, options };
+  await changeTopic(callManager, newRequestId, change);
+  if (warning !== null) printError(output.terminal, warning);
   const topic = await readTopic(callManager, "alter", name);
   const size = counted(topic.partitions.length, "partition");
   const stored = await readOptions(callManager, name);

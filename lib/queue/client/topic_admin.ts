@@ -4,11 +4,9 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/failures.ts";
 import { isUnsupportedVersion } from "../../base/levels.ts";
 import {
-  alterTopicMethod,
   AUTO_CREATE,
   type ClusterMetadata,
   compactionOf,
-  configureTopicMethod,
   COORDINATOR_TOPIC,
   createConfiguredTopicMethod,
   createTopicMethod,
@@ -26,6 +24,7 @@ import {
 } from "../protocol/mod.ts";
 import type { Managers } from "./connection/managers.ts";
 import { flagOption, integerOption, nameOption, requireKnownOptions } from "./options.ts";
+import { changeTopic } from "./topic_changes.ts";
 
 /** The settings of a topic that can be changed later. Omitted settings keep their values. */
 export interface AlterTopicOptions {
@@ -139,10 +138,6 @@ export class TopicAdmin {
     validate(name, given);
     const { partitions = null, retentionBytes = null, retentionMs = null } = given;
     const hasSettings = partitions !== null || retentionBytes !== null || retentionMs !== null;
-    if (hasSettings) {
-      const request = { ...this.about(name), partitions, retentionBytes, retentionMs };
-      await this.change(alterTopicMethod, request);
-    }
     const { autoCreate, untilDone, maxMessageBytes } = given;
     // A null value removes the option.
     const options = [
@@ -152,11 +147,11 @@ export class TopicAdmin {
       ...untilDone === undefined ? [] : [{ name: UNTIL_DONE, value: untilDone ? "true" : null }],
       ...maxMessageBytes === undefined ? [] : messageLimitChanges(maxMessageBytes),
     ];
-    if (options.length > 0) {
-      const unchanged = { retentionBytes: null, retentionMs: null };
-      await this.change(configureTopicMethod, { ...this.about(name), ...unchanged, options });
-    }
     const isChanged = hasSettings || options.length > 0;
+    if (isChanged) {
+      const change = { name, partitions, retentionBytes, retentionMs, options };
+      await changeTopic(this.change.bind(this), () => this.access.newRequestId(), change);
+    }
     return await this.altered(name).catch((cause) => {
       if (!isChanged) throw cause;
       // The code of the failed read would tell the caller that nothing has changed.

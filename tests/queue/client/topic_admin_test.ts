@@ -4,7 +4,11 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
-import { alterTopicMethod, removeUserMethod } from "../../../lib/queue/protocol/mod.ts";
+import {
+  alterTopicMethod,
+  configureTopicMethod,
+  removeUserMethod,
+} from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const DEFAULTS = {
@@ -85,5 +89,53 @@ Deno.test("the change of a topic that is deleted before its settings are read is
       "outcome_unknown",
       "no_such_topic",
     ]);
+  })());
+});
+
+Deno.test("a change of a topic is refused only if no part of it has taken effect", async () => {
+  const cluster = await VirtualCluster.start(1, { managers: 1 });
+  const { client } = cluster.program;
+  await cluster.settle((async () => {
+    await client.createTopic("mail");
+    const changed = await client.alterTopic("mail", { retentionMs: 1_000, untilDone: true });
+    assertEquals([changed.retentionMs, changed.untilDone], [1_000, true]);
+    const request = client.managers.request.bind(client.managers);
+    client.managers.request = (method, ...rest) =>
+      method === configureTopicMethod
+        ? Promise.reject(new TrilogError("not_authorized", "Cannot alter topic mail: revoked"))
+        : request(method, ...rest);
+    for (
+      const [settings, code, partitions] of [
+        [{ retentionMs: 2_000 }, "not_authorized", 1],
+        [{ partitions: 2 }, "outcome_unknown", 2],
+      ]
+    ) {
+      const alter = () => client.alterTopic("mail", { ...settings, untilDone: false });
+      assertEquals((await assertRejects(alter, TrilogError)).code, code);
+      assertEquals(await client.alterTopic("mail", {}), { ...changed, partitions });
+    }
+  })());
+});
+
+Deno.test("the deletion of a group whose response is lost does not report it as missing", async () => {
+  const cluster = await VirtualCluster.start(1, { managers: 1 });
+  const { client } = cluster.program;
+  const askLeader = client.askLeader.bind(client);
+  let losses = 0;
+  client.askLeader = async (...request) => {
+    const response = await askLeader(...request);
+    if (request[1].name !== "groups.delete_work" || losses === 0) return response;
+    losses -= 1;
+    throw new TrilogError("connection_closed", "Cannot send: it was reset");
+  };
+  await cluster.settle((async () => {
+    const [queue, group] = [client.queue("mail"), client.jobs("mail")];
+    await queue.add(1);
+    losses = 1;
+    assertEquals(await queue.delete(), true);
+    await queue.add(2);
+    losses = 1;
+    assertEquals((await assertRejects(() => group.delete(), TrilogError)).code, "outcome_unknown");
+    assertEquals(await group.delete(), false);
   })());
 });

@@ -6,7 +6,6 @@ import {
   configureWorkMethod,
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,
-  deleteWorkMethod,
   describeWorkMethod,
   getJobMethod,
   hasEnded,
@@ -64,6 +63,7 @@ import type {
   JobReference,
   JobRetryOptions,
 } from "./job_types.ts";
+import { deleteWork } from "./work_group_deletion.ts";
 import { integerOption, nameOption } from "../options.ts";
 
 const REQUEST_TIMEOUT_MS = 5_000;
@@ -243,15 +243,11 @@ export class JobGroup {
 
   /**
    * Deletes the group with its progress, and returns whether it existed. Rejects with
-   * `group_not_empty` while it has workers.
+   * `group_not_empty` while it has workers, and with `outcome_unknown` if the group is missing after
+   * an attempt whose response was lost.
    */
-  async delete(): Promise<boolean> {
-    try {
-      return (await this.call(deleteWorkMethod, {})).existed;
-    } catch (thrown) {
-      if (thrown instanceof TrilogError && thrown.code === "no_such_group") return false;
-      throw thrown;
-    }
+  delete(): Promise<boolean> {
+    return deleteWork(this.client, this.group);
   }
 
   /** Asks the coordinator whether the group has been created. */

@@ -14,7 +14,6 @@ import {
   COORDINATOR_TOPIC,
   createCoordinatorTopicMethod,
   deadJobsMethod,
-  deleteWorkMethod,
   describeWorkMethod,
   type FailurePage,
   type GroupJobCounts,
@@ -188,13 +187,6 @@ export async function resolveDead(
     callGroupCoordinator(client, deadJobsMethod, { group, act: action }),
   );
   return response === null ? null : response.jobs;
-}
-
-/** Deletes a work group. Returns false if it does not exist. */
-export async function deleteWork(client: PartitionClient, group: string): Promise<boolean> {
-  if (!isValidName(group)) return false;
-  const response = await nullIfMissing(callGroupCoordinator(client, deleteWorkMethod, { group }));
-  return response?.existed ?? false;
 }
 
 /**

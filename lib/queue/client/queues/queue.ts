@@ -31,6 +31,7 @@ import type {
   JobReference,
   JobRetryOptions,
 } from "../jobs/job_types.ts";
+import { isGroupGone } from "../jobs/work_group_deletion.ts";
 import { integerOption, nameOption, requireKnownOptions } from "../options.ts";
 import { AddManyError, checkingRequests, type RowSending, sendInChunks } from "./queue_batches.ts";
 import { QueueSetup, requireNoOtherTopic } from "./queue_setup.ts";
@@ -332,6 +333,7 @@ export class Queue<
     this.setup.reset();
     const hadGroup = await group.delete().catch((thrown) => {
       if (!hadTopic) throw thrown;
+      if (isGroupGone(thrown)) return true;
       const reason = `its jobs are deleted, but its group may remain. ${
         toTrilogError(thrown).message
       }`;

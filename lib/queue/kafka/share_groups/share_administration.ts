@@ -5,8 +5,8 @@
  * group's state in one partition.
  */
 
+import { ensureWorkDeleted } from "../../client/jobs/work_group_deletion.ts";
 import {
-  deleteWork,
   type DescribedWork,
   describeWork,
   resetWork,
@@ -296,7 +296,7 @@ async function deleteGroup(
   try {
     const { workers } = await requireShareGroup(host, groupId, context);
     if (workers.length > 0) return kafkaError.nonEmptyGroup;
-    await deleteWork(coordinatorAccessFor(host, context.peer), storedGroupName(groupId)!);
+    await ensureWorkDeleted(coordinatorAccessFor(host, context.peer), storedGroupName(groupId)!);
     return kafkaError.none;
   } catch (thrown) {
     const code = kafkaErrorOf(thrown);
