@@ -70,6 +70,15 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     filter: "arrives a day later",
   },
   {
+    name: "restored-letter-takes-another-id",
+    file: "lib/queue/sqs/actions/received_message.ts",
+    find: "origin.clusterId ?? queue.clusterId",
+    put: "queue.clusterId",
+    breaks: "After a restore, a dead letter has the MessageId of another message.",
+    killers: ["tests/queue/sqs/restored_ids_test.ts"],
+    filter: "restored dead letter",
+  },
+  {
     name: "full-table-hides-children",
     file: "lib/queue/coordinator/work_groups/dispatch/partition_scan.ts",
     find: "table.excessSpans < RESERVE_SPANS",

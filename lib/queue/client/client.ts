@@ -245,6 +245,15 @@ export class Client {
     this.kv = new StoreRequests(new ClusterStoreBackend(this), this);
   }
 
+  /**
+   * The id of the cluster, or null until the client has read any metadata.
+   *
+   * @internal
+   */
+  get clusterId(): string | null {
+    return this.routing.clusterId;
+  }
+
   /** Commands and servers pass their own options on together with those of the library. */
   private warnAboutUnknown(owner: string, options: unknown, known: object): void {
     if (this.reword === undefined) return;

@@ -1,5 +1,5 @@
 /**
- * PURE. This module defines the header with which a message keeps its identity, its send time and
+ * PURE. This module defines the headers with which a message keeps its identity, its send time and
  * its receive count when it moves to an SQS dead-letter queue.
  */
 
@@ -11,9 +11,14 @@ type RecordHeader = DeliveredMessage["headers"][number];
 /** Its value is `PARTITION_ID OFFSET SENT_AT_MS RECEIVES`. */
 export const ORIGIN_HEADER = "trilog-dead-origin";
 const ORIGIN_PATTERN = /^(\S{1,249}) (\d{1,15}) (-?\d{1,16}) (\d{1,15})$/;
+/** The cluster of that partition. After a restore, the same id may belong to another partition. */
+export const CLUSTER_HEADER = "trilog-dead-cluster";
+const CLUSTER_PATTERN = /^\S{1,249}$/;
 
 /** Where and when a message was first sent. */
 export interface MessageOrigin {
+  /** It is null for a message that has not moved, and for a letter from an earlier release. */
+  readonly clusterId: string | null;
   readonly partitionId: string;
   readonly offset: number;
   readonly sentAtMs: number;
@@ -34,14 +39,20 @@ export function originOf(
 ): MessageOrigin {
   const text = lastHeaderText(headers, ORIGIN_HEADER);
   const match = text === null ? null : ORIGIN_PATTERN.exec(text);
-  if (match === null) return { partitionId, offset, sentAtMs: timestampMs, receives: 0 };
+  if (match === null) {
+    return { clusterId: null, partitionId, offset, sentAtMs: timestampMs, receives: 0 };
+  }
+  const clusterId = lastHeaderText(headers, CLUSTER_HEADER)?.match(CLUSTER_PATTERN)?.[0] ?? null;
   const [firstOffset, sentAtMs, receives] = match.slice(2).map(Number);
-  return { partitionId: match[1], offset: firstOffset, sentAtMs, receives };
+  return { clusterId, partitionId: match[1], offset: firstOffset, sentAtMs, receives };
 }
 
-export function originHeaderOf(origin: MessageOrigin): RecordHeader {
-  const { partitionId, offset, sentAtMs, receives } = origin;
-  return { key: ORIGIN_HEADER, value: utf8(`${partitionId} ${offset} ${sentAtMs} ${receives}`) };
+export function originHeadersOf(origin: MessageOrigin): RecordHeader[] {
+  const { clusterId, partitionId, offset, sentAtMs, receives } = origin;
+  return [
+    { key: ORIGIN_HEADER, value: utf8(`${partitionId} ${offset} ${sentAtMs} ${receives}`) },
+    ...clusterId === null ? [] : [{ key: CLUSTER_HEADER, value: utf8(clusterId) }],
+  ];
 }
 
 /** Returns the topic from which a dead letter was last moved, or null for any other message. */

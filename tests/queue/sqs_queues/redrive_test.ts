@@ -38,7 +38,9 @@ Deno.test("redrive: a message keeps its identity and receive count through a cha
   }
   assertEquals(seen.map(({ receiveCount }) => receiveCount), [1, 2, 3, 4, 5, 6, 7]);
   const { origin, deadLetterSource } = seen.at(-1)!;
-  assertEquals([{ ...origin, receives: 0 }, deadLetterSource], [seen[0].origin, "middle"]);
+  assertEquals(typeof origin.clusterId, "string");
+  const unmoved = { ...origin, clusterId: null, receives: 0 };
+  assertEquals([unmoved, deadLetterSource], [seen[0].origin, "middle"]);
 });
 
 Deno.test("redrive: messages stay in their queue while the dead-letter queue is missing", async () => {

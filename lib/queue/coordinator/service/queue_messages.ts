@@ -179,7 +179,7 @@ export class QueueMessages implements MessageSource {
     record: BatchRecord,
     death: Death,
   ): Promise<void> {
-    const { message, identity } = deadLetterOf(sharePartition, record, death);
+    const { message, identity } = deadLetterOf(sharePartition, record, death, this.queue.clusterId);
     await sendOneMessage(
       this.queue,
       topicPartition.topic,

@@ -33,7 +33,8 @@ export function presenterOf(
   const isWanted = nameFilterOf(input.MessageAttributeNames ?? []);
   return (message) => {
     const { origin, headers, receipt } = message;
-    const MessageId = messageIdOf(queue.clusterId, origin.partitionId, origin.offset);
+    const clusterId = origin.clusterId ?? queue.clusterId;
+    const MessageId = messageIdOf(clusterId, origin.partitionId, origin.offset);
     const value = message.value ?? NO_BYTES;
     const text = validTextOf(value);
     const Body = text ?? value.toBase64();

@@ -12,7 +12,12 @@ import { LARGEST_LIMITS, sizeLimitsOf } from "../../../batch/size_limits.ts";
 import { DEAD_ERRORS_HEADER, type FailedAttempt } from "../../../protocol/jobs.ts";
 import { PARENT_HEADER } from "../../../protocol/parent_link.ts";
 import { SQS_GROUP_PREFIX } from "../../../protocol/sqs.ts";
-import { ORIGIN_HEADER, originHeaderOf, originOf } from "../../../protocol/sqs_origin.ts";
+import {
+  CLUSTER_HEADER,
+  ORIGIN_HEADER,
+  originHeadersOf,
+  originOf,
+} from "../../../protocol/sqs_origin.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../../protocol/work.ts";
 import type { SharePartition } from "../../machine.ts";
 
@@ -33,6 +38,7 @@ const DROPPED_HEADERS = [
   NOT_BEFORE_HEADER,
   DEAD_ERRORS_HEADER,
   ORIGIN_HEADER,
+  CLUSTER_HEADER,
   PARENT_HEADER,
 ];
 /** An upper bound for the encoded lengths of a header's name and value. */
@@ -43,6 +49,7 @@ export function deadLetterOf(
   { group, topic, partition, raftGroupId }: Omit<SharePartition, "table" | "number">,
   record: BatchRecord,
   { attempts, diedAtMs, errors }: Death,
+  clusterId: string | null,
 ) {
   const { key, value, offset, headers: original } = record;
   const source = {
@@ -59,7 +66,11 @@ export function deadLetterOf(
   ];
   if (group === SQS_GROUP_PREFIX + topic) {
     const origin = originOf(raftGroupId, offset, record);
-    headers.push(originHeaderOf({ ...origin, receives: origin.receives + attempts }));
+    headers.push(...originHeadersOf({
+      ...origin,
+      clusterId: origin.clusterId ?? clusterId,
+      receives: origin.receives + attempts,
+    }));
   }
   const usedBytes = [...headers, { key: DEAD_ERRORS_HEADER, value: null }].reduce(
     (sum, { key, value }) => sum + utf8(key).length + (value?.length ?? 0) + HEADER_OVERHEAD_BYTES,
