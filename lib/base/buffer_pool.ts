@@ -43,6 +43,11 @@ export function releaseBuffer({ buffer }: Uint8Array): void {
   while (unusedBytes > MAX_UNUSED_BYTES) take(0);
 }
 
+/** Leaves all unused buffers to the garbage collector. */
+export function emptyBufferPool(): void {
+  while (unused.length > 0) take(0);
+}
+
 /** Rounds a length up by at most 25%, so that the buffer can be reused for similar lengths. */
 function roundUpSize(length: number): number {
   const step = 2 ** (31 - Math.clz32(length)) / 4;

@@ -11,13 +11,23 @@
  * collections would take a third of the time of a broker that serves consumers.
  */
 
+import process from "node:process";
+import { emptyBufferPool } from "../base/buffer_pool.ts";
 import type { Clock, Timer } from "../base/clock.ts";
 import { every } from "../base/periodic.ts";
+
+/** The work that the process has done since its start. */
+export interface Work {
+  readonly processorMs: number;
+  /** The bytes written to files. Not every system reports them. */
+  readonly writtenBytes: number;
+}
 
 export interface Heap {
   usedBytes(): number;
   /** Returns the resident memory of the process, which includes the heap's free pages. */
   residentBytes(): number;
+  work(): Work;
   collectYoung(): void;
   /** Runs a full collection, which pauses the process for a time that grows with the heap. */
   collectAll(): void;
@@ -26,13 +36,24 @@ export interface Heap {
 }
 
 const MIB = 2 ** 20;
+/** The unit in which Linux counts the writes of a process. */
+const BLOCK_BYTES = 512;
 /**
  * The interval between young-generation collections. Each takes under a millisecond. On a busy
  * server, V8 runs many such collections within this interval anyway.
  */
 const COLLECT_INTERVAL_MS = 2_000;
-/** A server counts as idle while each collection frees fewer bytes than this. */
-const IDLE_GARBAGE_BYTES = 4 * MIB;
+/**
+ * A server counts as idle while it stays below all these limits in each interval. Garbage alone says
+ * little, because messages lie outside the heap, and V8 may have just collected by itself. An idle
+ * broker with 10,000 partitions uses up to a tenth of a core. A busy server may get no more than that
+ * from a crowded machine, so its writes count too.
+ */
+const IDLE_LIMITS = {
+  garbageBytes: 4 * MIB,
+  processorMs: 0.15 * COLLECT_INTERVAL_MS,
+  writtenBytes: 4 * MIB,
+};
 /**
  * The conditions for a full collection. A full collection runs if the server was idle during the
  * last `collections` young-generation collections and the heap has grown by `growthBytes`. The
@@ -55,11 +76,16 @@ export function keepHeapSmall(clock: Pick<Clock, "after" | "sharedDelay">, heap:
   let minUsedBytes = Infinity;
   let idleCollectionsSinceShrink = 0;
   let minResidentBytes = Infinity;
+  let lastWork = heap.work();
   return every(clock, COLLECT_INTERVAL_MS, () => {
     const beforeBytes = heap.usedBytes();
     heap.collectYoung();
     const usedBytes = heap.usedBytes();
-    const isIdle = beforeBytes - usedBytes < IDLE_GARBAGE_BYTES;
+    const work = heap.work();
+    const isIdle = beforeBytes - usedBytes < IDLE_LIMITS.garbageBytes &&
+      work.processorMs - lastWork.processorMs < IDLE_LIMITS.processorMs &&
+      work.writtenBytes - lastWork.writtenBytes < IDLE_LIMITS.writtenBytes;
+    lastWork = work;
     idleCollections = isIdle ? idleCollections + 1 : 0;
     idleCollectionsSinceShrink = isIdle ? idleCollectionsSinceShrink + 1 : 0;
     const residentBytes = heap.residentBytes();
@@ -94,8 +120,18 @@ export function denoHeap(): Heap | null {
   return gc === undefined ? null : {
     usedBytes: () => Deno.memoryUsage().heapUsed,
     residentBytes: () => Deno.memoryUsage().rss,
+    work() {
+      const { userCPUTime, systemCPUTime, fsWrite } = process.resourceUsage();
+      return {
+        processorMs: (userCPUTime + systemCPUTime) / 1_000,
+        writtenBytes: fsWrite * BLOCK_BYTES,
+      };
+    },
     collectYoung: () => gc({ type: "minor" }),
     collectAll: () => gc({ type: "major" }),
-    shrink: () => gc({ type: "major", flavor: "last-resort" }),
+    shrink() {
+      emptyBufferPool();
+      gc({ type: "major", flavor: "last-resort" });
+    },
   };
 }

@@ -5,6 +5,7 @@ import { addressMutants } from "./addresses.ts";
 import { kafkaAdministrationMutants } from "./kafka_administration.ts";
 import { misleadingReportMutants } from "./misleading_reports.ts";
 import { backupMutants } from "./backups.ts";
+import { bulkMutants } from "./bulk.ts";
 import { deadLetterMutants } from "./dead_letters.ts";
 import { jobFailureMutants } from "./job_failures.ts";
 import { jobModelMutants } from "./job_model.ts";
@@ -116,6 +117,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...kafkaDataMutants,
   ...kafkaGroupMutants,
   ...largeBatchMutants,
+  ...bulkMutants,
   ...requestPathMutants,
   ...workerMutants,
   ...bridgeMutants,

@@ -1,10 +1,18 @@
 /** These tests check when a server triggers its own garbage collections. */
 
 import { assertEquals, fail } from "@std/assert";
-import { keepHeapSmall } from "../../lib/terminal/deno_heap.ts";
+import { keepHeapSmall, type Work } from "../../lib/terminal/deno_heap.ts";
 import { VirtualClock } from "../support/virtual_time.ts";
 
 const MIB = 2 ** 20;
+
+/** Returns the counters of a process that uses this share of a core and writes at this rate. */
+function working(clock: VirtualClock, shareOfCore = 0, mibPerSecond = 0): () => Work {
+  return () => ({
+    processorMs: clock.monotonicMs() * shareOfCore,
+    writtenBytes: clock.monotonicMs() / 1_000 * mibPerSecond * MIB,
+  });
+}
 
 /**
  * Returns the number of full collections in ten minutes, for a heap whose generations grow by the
@@ -20,6 +28,7 @@ async function collections(live: number, young: number, old: number): Promise<nu
       return bytes;
     },
     residentBytes: () => 100 * MIB,
+    work: working(clock),
     shrink: () => fail("the heap was shrunk although the process has not grown"),
     collectYoung: () => Object.assign(heap, { young: 0, old: heap.old + old }),
     collectAll: () => Object.assign(heap, { young: 0, old: 0, whole: heap.whole + 1 }),
@@ -58,6 +67,7 @@ async function shrinkCounts(live: number, garbage: readonly number[]): Promise<n
       return bytes;
     },
     residentBytes: () => heap.resident * MIB,
+    work: working(clock),
     collectYoung() {
       heap.isCollected = true;
       if (heap.garbage > 1) heap.resident += 1;
@@ -77,4 +87,30 @@ async function shrinkCounts(live: number, garbage: readonly number[]): Promise<n
 Deno.test("the heap is shrunk once after each burst that has enlarged the process, unless it is large", async () => {
   assertEquals(await shrinkCounts(28, [6, 1, 1, 6, 1]), [0, 1, 1, 1, 2]);
   assertEquals(await shrinkCounts(60, [6, 1]), [0, 0]);
+});
+
+/** Returns the kinds of pause of a growing process whose young collections find no garbage. */
+async function pauses(shareOfCore: number, mibPerSecond: number): Promise<string[]> {
+  const clock = new VirtualClock();
+  const kinds = new Set<string>();
+  const timer = keepHeapSmall(clock, {
+    usedBytes: () => 10 * MIB + clock.monotonicMs() / 1_000 * MIB / 8,
+    residentBytes: () => 100 * MIB + Math.min(clock.monotonicMs() / 1_000, 20) * MIB,
+    work: working(clock, shareOfCore, mibPerSecond),
+    collectYoung: () => {},
+    collectAll: () => kinds.add("collect"),
+    shrink: () => kinds.add("shrink"),
+  });
+  await clock.run(120_000);
+  timer.cancel();
+  return [...kinds].sort();
+}
+
+Deno.test("a server that moves messages without garbage is not paused, even if it gets little of a core", async () => {
+  assertEquals(await pauses(0.3, 0), []);
+  assertEquals(await pauses(0.05, 10), []);
+});
+
+Deno.test("the timers of thousands of idle partitions do not keep a heap from shrinking", async () => {
+  assertEquals(await pauses(0.1, 0.1), ["collect", "shrink"]);
 });
