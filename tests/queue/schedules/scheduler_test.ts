@@ -14,6 +14,8 @@ import { cronWarning } from "../../../lib/queue/protocol/cron_warnings.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { encodeCommand } from "../../../lib/queue/coordinator/commands.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
+import { Cron } from "croner";
+import { Prng } from "../../../lib/base/prng.ts";
 import { CronTicks } from "../../../lib/queue/coordinator/schedules/cron.ts";
 import { Scheduler } from "../../../lib/queue/coordinator/schedules/scheduler.ts";
 import { type CommandOf, produceResponse } from "../../../lib/queue/partition/commands.ts";
@@ -114,6 +116,23 @@ Deno.test("cron: fixed times tick once on the days on which daylight saving time
   assertEquals(ticksAfter("30 2 * * *", "2027-03-27T12:00Z", 2), ["03-28T01:00", "03-29T00:30"]);
   assertEquals(ticksAfter("30 2,14 * * *", "2027-10-30T22:00Z", 2), ["10-31T00:30", "10-31T13:30"]);
   assertEquals(ticksAfter("30 * * * *", "2027-10-31T00:00Z", 2), ["10-31T00:30", "10-31T01:30"]);
+});
+
+Deno.test("cron: cached ticks equal those of the library, for any order of questions", () => {
+  const random = new Prng(1);
+  const clockChangeMs = Date.parse("2027-10-31T01:00Z");
+  for (let question = 0; question < 400; question += 1) {
+    const cron = random.pick(["* * * * * *", "0 * * * *", "0 2 * * *", "0 0 0 1 1 * 2020"]);
+    const zone = random.pick(["Europe/Berlin", "Asia/Kolkata"]);
+    const timeMs = clockChangeMs + random.pick([-1_001, -1_000, -1, 0, 1, 999, 1_000]);
+    const library = new Cron(cron, { timezone: zone, fixedTimeRule: "no-wildcard" });
+    const nextSecond = new Date((Math.floor(timeMs / 1_000) + 1) * 1_000);
+    const ticks = new CronTicks({ cron, zone });
+    const [found, expected] = random.chance(0.5)
+      ? [ticks.after(timeMs), library.nextRun(new Date(timeMs))]
+      : [ticks.atOrBefore(timeMs), library.previousRuns(1, nextSecond)[0]];
+    assertEquals(found, expected?.getTime() ?? null, `${cron} in ${zone} at ${timeMs}`);
+  }
 });
 
 Deno.test("cron: invalid expressions and zones are refused, and control characters escaped", () => {
