@@ -1,7 +1,8 @@
 /**
  * This module computes CRC-32C (Castagnoli polynomial, reflected 0x82f63b78), the checksum of
  * record batches. The runtime has no native implementation, so it uses lookup tables to process
- * sixteen bytes per step ("slicing", Kounavis and Berry 2005).
+ * sixteen bytes per step ("slicing", Kounavis and Berry 2005). Servers shorten long inputs first
+ * (crc32c_fold.ts). The client library does not, so that it needs no WebAssembly.
  */
 
 const SLICES = 16;
@@ -9,6 +10,22 @@ const POLYNOMIAL = 0x82f63b78;
 
 /** Up to this length, creating a `DataView` takes longer than it saves. */
 const SHORT_BYTES = 256;
+/** Below this length, folding takes longer than it saves. */
+export const MIN_FOLDED_BYTES = 12 * 1024;
+
+/**
+ * Returns fewer bytes that lead the CRC's register from 0 to the value to which the input leads it
+ * from -1, or null if it cannot. Both lengths are multiples of sixteen. The result is valid until the
+ * next call.
+ */
+export type Fold = (bytes: Uint8Array, from: number, to: number) => Uint8Array | null;
+
+let fold: Fold | null = null;
+
+/** Sets how this process shortens long inputs. The checksums do not depend on it. */
+export function setCrc32cFold(newFold: Fold | null): void {
+  fold = newFold;
+}
 
 /**
  * Sixteen tables of 256 entries. Table k is used for a byte that is followed by k further bytes.
@@ -33,17 +50,21 @@ function buildTable(): Int32Array {
 export function crc32c(bytes: Uint8Array, from = 0, to: number = bytes.length): number {
   if (to - from <= SHORT_BYTES) return ~byFour(-1, bytes, from, to) >>> 0;
   const stepsEnd = to - (to - from) % SLICES;
-  return ~byFour(bySixteen(bytes, from, stepsEnd), bytes, stepsEnd, to) >>> 0;
+  const folded = fold === null || to - from < MIN_FOLDED_BYTES ? null : fold(bytes, from, stepsEnd);
+  const crc = folded === null
+    ? bySixteen(-1, bytes, from, stepsEnd)
+    : bySixteen(0, folded, 0, folded.length);
+  return ~byFour(crc, bytes, stepsEnd, to) >>> 0;
 }
 
 /**
  * No code may follow the loop. V8 optimizes the function during the first run of the loop, and
  * would deoptimize it on every call when it reached code that had not run yet.
  */
-function bySixteen(bytes: Uint8Array, from: number, to: number): number {
+function bySixteen(initial: number, bytes: Uint8Array, from: number, to: number): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const t = table;
-  let crc = -1;
+  let crc = initial | 0;
   for (let at = from; at < to; at += SLICES) {
     const a = view.getInt32(at, true) ^ crc;
     const b = view.getInt32(at + 4, true);

@@ -1,6 +1,8 @@
 /** This module runs a server command until it receives a signal to stop. */
 
 import { unlessAborted } from "../../base/abort.ts";
+import { setCrc32cFold } from "../../base/crc32c.ts";
+import { webAssemblyFold } from "../../base/crc32c_fold.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { denoHeap, keepHeapSmall } from "../../terminal/deno_heap.ts";
 import { exitStatus } from "../../terminal/program.ts";
@@ -26,6 +28,7 @@ export async function serve(
   start: (onFatal: (error: unknown) => void) => RunningServer | Promise<RunningServer>,
 ): Promise<number> {
   const { promise: failed, reject: onFatal } = Promise.withResolvers<never>();
+  setCrc32cFold(webAssemblyFold());
   const server = await start(onFatal);
   printError(terminal, `listening on ${server.address}`);
   const ended = server.terminal === undefined ? failed : Promise.race([failed, server.terminal()]);
