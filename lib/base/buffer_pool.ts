@@ -8,11 +8,31 @@
 const MIN_POOLED_BYTES = 64 * 1024;
 /** The maximum total size of the unused buffers in the pool. */
 const MAX_UNUSED_BYTES = 32 * 1024 * 1024;
+/** MessagePack does not use this byte, and no record has it as its kind. */
+const POISON = 0xc1;
 
 const acquired = new WeakSet<ArrayBufferLike>();
 /** The unused buffers in order of release. The last one is probably still in the CPU cache. */
 const unused: ArrayBufferLike[] = [];
 let unusedBytes = 0;
+let isChecking = false;
+
+/**
+ * Makes the misuse of buffers visible for the rest of this process, at some cost in speed. Released
+ * bytes are overwritten, and connections verify that borrowed bytes have not changed.
+ */
+export function checkBuffers(): void {
+  isChecking = true;
+}
+
+export function areBuffersChecked(): boolean {
+  return isChecking;
+}
+
+/** Overwrites a buffer up to the end of a released view, if buffers are checked. */
+export function poison({ buffer, byteOffset, length }: Uint8Array): void {
+  if (isChecking) new Uint8Array(buffer, 0, byteOffset + length).fill(POISON);
+}
 
 /** Returns `length` uninitialized bytes, backed by a buffer that is not much larger. */
 export function acquireBytes(length: number): Uint8Array {
@@ -36,11 +56,21 @@ export function acquireBuffer(minBytes: number, maxFactor: number): Uint8Array {
  * Returns the buffer behind `bytes` to the pool. No view of it may be used afterwards. Does nothing
  * if the buffer does not belong to this pool or was already released.
  */
-export function releaseBuffer({ buffer }: Uint8Array): void {
+export function releaseBuffer(bytes: Uint8Array): void {
+  const { buffer } = bytes;
   if (!acquired.delete(buffer)) return;
+  poison(bytes);
   unused.push(buffer);
   unusedBytes += buffer.byteLength;
   while (unusedBytes > MAX_UNUSED_BYTES) take(0);
+}
+
+/**
+ * Keeps the buffer behind `bytes` from ever returning to the pool, even if its owner releases it. A
+ * second user can then rely on it without knowing where it came from.
+ */
+export function withdrawFromPool({ buffer }: Uint8Array): void {
+  acquired.delete(buffer);
 }
 
 /** Leaves all unused buffers to the garbage collector. */

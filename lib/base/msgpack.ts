@@ -24,8 +24,23 @@ export type Packable =
   | readonly Packable[]
   | { readonly [name: string]: Packable };
 
-/** The value that {@link shared} currently holds, and its encoded bytes. */
-let packed: { readonly value: Packable; readonly bytes: Uint8Array } | null = null;
+/** The content of a binary value that was left out of an encoding, and belongs at `position`. */
+export interface Omitted {
+  readonly position: number;
+  readonly bytes: Uint8Array;
+}
+
+export interface SharedEncoding {
+  readonly bytes: Uint8Array;
+  /** In the order of their positions. */
+  readonly omitted: readonly Omitted[];
+}
+
+const NOTHING_OMITTED: readonly Omitted[] = [];
+
+/** The encoding that {@link shared} currently holds, and the arguments that produced it. */
+let packed: (SharedEncoding & { readonly value: Packable; readonly omitFrom: number }) | null =
+  null;
 
 /** Encodes a value into a buffer of its own. */
 export function pack(value: Packable): Uint8Array {
@@ -37,14 +52,14 @@ export function pack(value: Packable): Uint8Array {
  * Encodes a value and returns a view of a shared buffer. The view is valid only until the next
  * value is encoded, so the caller must copy it at once. Passing the same object again returns the
  * cached bytes, so that a frame for several peers is encoded only once. The object must not change
- * between those calls.
+ * between those calls. Binary values of at least `omitFrom` bytes are listed instead of copied.
  */
-export function packShared(value: Packable): Uint8Array {
-  if (packed?.value === value) return packed.bytes;
+export function packShared(value: Packable, omitFrom: number = Infinity): SharedEncoding {
+  if (packed?.value === value && packed.omitFrom === omitFrom) return packed;
   packed = null;
-  const bytes = shared.overwrite(value);
-  packed = { value, bytes };
-  return bytes;
+  const bytes = shared.overwrite(value, omitFrom);
+  packed = { value, omitFrom, bytes, omitted: shared.omitted ?? NOTHING_OMITTED };
+  return packed;
 }
 
 /** Encodes a value for short-lived use. The result shares its buffer with other results. */
@@ -95,6 +110,9 @@ class Writer {
   /** The start position of the value that is being written. */
   private start = 0;
   private at = 0;
+  private omitFrom = Infinity;
+  /** What the last call of {@link overwrite} has left out, if anything. */
+  omitted: Omitted[] | null = null;
 
   /** Appends a value after the earlier ones and returns a view of its bytes. */
   add(value: Packable): Uint8Array {
@@ -104,8 +122,10 @@ class Writer {
   }
 
   /** Writes a value at the start of the buffer, which invalidates the views of earlier values. */
-  overwrite(value: Packable): Uint8Array {
+  overwrite(value: Packable, omitFrom: number = Infinity): Uint8Array {
     this.at = 0;
+    this.omitFrom = omitFrom;
+    this.omitted = null;
     return this.add(value);
   }
 
@@ -120,7 +140,8 @@ class Writer {
     } else if (value === null || value === undefined) this.bytes[this.at++] = 0xc0;
     else if (ArrayBuffer.isView(value)) {
       this.unsigned(value.length, 0xc4);
-      this.copy(value);
+      if (value.length < this.omitFrom) this.copy(value);
+      else (this.omitted ??= []).push({ position: this.at - this.start, bytes: value });
     } else if (typeof value === "boolean") this.bytes[this.at++] = value ? 0xc3 : 0xc2;
     else if (typeof value === "object") {
       const entries = Object.entries(value);

@@ -33,5 +33,5 @@ Deno.test("a small frame does not keep a large buffer", () => {
   releaseBuffer(acquireBytes(7 * MIB));
   const encoder = new FrameEncoder(MIB);
   encoder.append([1]);
-  assert(encoder.take().buffer.byteLength <= MIB / 4);
+  assert(encoder.take().parts[0].buffer.byteLength <= MIB / 4);
 });

@@ -214,7 +214,17 @@ Deno.test("a value that is packed again is not encoded again, unless another one
   const bytes = packShared(value);
   assertStrictEquals(packShared(value), bytes);
   packShared([3]);
-  assertEquals(packShared(value).slice(), pack(value));
+  assertEquals(packShared(value).bytes.slice(), pack(value));
   pack("another");
-  assertEquals(packShared(value).slice(), pack(value));
+  assertEquals(packShared(value).bytes.slice(), pack(value));
+});
+
+Deno.test("binary values are omitted only for a caller that asks for it", () => {
+  const value = [new Uint8Array(3), new Uint8Array(4).fill(7), 9];
+  const { bytes, omitted } = packShared(value, 4);
+  assertEquals([...bytes], [0x93, 0xc4, 3, 0, 0, 0, 0xc4, 4, 9]);
+  assertEquals(omitted, [{ position: 8, bytes: value[1] }]);
+  assertEquals(packShared(value).omitted, []);
+  packShared(value, 4);
+  assertEquals(unpack(pack(value)), value);
 });

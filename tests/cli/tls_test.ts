@@ -8,6 +8,8 @@ import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from 
 import { join } from "@std/path";
 import { issueCertificate, openAuthority } from "../../lib/cli/tls/certificate_authority.ts";
 import { ServerTls } from "../../lib/cli/credentials/server_tls.ts";
+import { acquireBytes, checkBuffers, releaseBuffer } from "../../lib/base/buffer_pool.ts";
+import { equalBytes } from "../../lib/base/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { parseAddress } from "../../lib/consensus/net/address.ts";
 import { connectNode, NodeStream } from "../../lib/consensus/net/tcp_node.ts";
@@ -366,4 +368,22 @@ Deno.test("a client with TLS is told that a server has none", async () => {
   const call = () => caller.call(plain.address, "echo", null, { deadlineMs: 60_000 });
   const error = await assertRejects(call, TrilogError, "it does not use TLS");
   assertEquals(error.code, "bad_handshake");
+});
+
+Deno.test("large frames between peers arrive unchanged over TLS, although their buffers are released", async () => {
+  checkBuffers();
+  await using receiver = new TestNode({ replicaId: "r2", sockets: await newServer() });
+  const options = { certificateAuthorities: [authorityText], certificate: await issued() };
+  await using sender = new TestNode({ sockets: new TlsSockets(options) });
+  await sender.connect("r2", receiver.address);
+  const expected = Array.from({ length: 24 }, (_, at) => {
+    const value = acquireBytes(40_000 * (at + 1)).fill(at);
+    sender.peers.send("r2", "g", [value, at]);
+    const copy = value.slice();
+    releaseBuffer(value);
+    return copy;
+  });
+  await until(() => receiver.frames.length === expected.length, "all frames have arrived");
+  const wrong = receiver.frames.filter(({ body }, at) => !equalBytes(body[0], expected[at]));
+  assertEquals(wrong.length, 0);
 });

@@ -17,7 +17,6 @@
  */
 
 import { AssertionError } from "../../base/assert.ts";
-import { releaseBuffer } from "../../base/buffer_pool.ts";
 import { type Clock, TIME_SLICE_MS, type Timer, yieldToEventLoop } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { isError, TrilogError } from "../../base/errors.ts";
@@ -163,17 +162,19 @@ export class Connection {
   /**
    * Queues one frame. Returns false without queueing it if the connection has ended or its queue
    * would exceed `queueBytes`. Throws `frame_too_large` if the frame exceeds `maxFrameBytes`, which
-   * defaults to the connection's limit.
+   * defaults to the connection's limit. With `mayBorrow`, the frame's large binary values are not
+   * copied, so they must never change.
    */
   send(
     frame: Packable,
     queueBytes: number = limits.connectionQueueBytes,
     maxFrameBytes?: number,
+    mayBorrow = false,
   ): boolean {
     if (this.closeReason !== null) return false;
     const availableBytes = queueBytes - this.writingBytes;
     if (this.encoder.bytes >= availableBytes) return false;
-    const bytes = this.encoder.append(frame, availableBytes, maxFrameBytes);
+    const bytes = this.encoder.append(frame, availableBytes, maxFrameBytes, mayBorrow);
     if (bytes === 0) return false;
     this.sentPosition += bytes;
     if (bytes > limits.clientFrameBytes) this.largeFrameEnd = this.sentPosition;
@@ -181,6 +182,11 @@ export class Connection {
     this.options.onBuffersGrown?.(bytes);
     this.scheduleFlush();
     return true;
+  }
+
+  /** Like {@link send} with the default limits, for a frame whose binary values never change. */
+  sendImmutable(frame: Packable): boolean {
+    return this.send(frame, undefined, undefined, true);
   }
 
   /** Whether a large frame is being written or read. */
@@ -341,20 +347,23 @@ export class Connection {
 
   private async writeOnce(): Promise<void> {
     const { socket, counters } = this.options;
-    const bytes = this.encoder.take();
+    this.writingBytes = this.encoder.bytes;
+    const outgoing = this.encoder.take();
     this.flushedPosition = this.sentPosition;
-    this.writingBytes = bytes.length;
-    while (this.writingBytes > 0) {
-      counters.writes += 1;
-      const count = await socket.write(bytes.subarray(bytes.length - this.writingBytes));
-      counters.bytesOut += count;
-      if (this.sentPosition - this.queuedBytes < this.largeFrameEnd) {
-        this.largeFrameProgress += count;
+    for (const part of outgoing.parts) {
+      for (let written = 0; written < part.length;) {
+        counters.writes += 1;
+        const count = await socket.write(written === 0 ? part : part.subarray(written));
+        written += count;
+        counters.bytesOut += count;
+        if (this.sentPosition - this.queuedBytes < this.largeFrameEnd) {
+          this.largeFrameProgress += count;
+        }
+        this.writingBytes -= count;
+        if (this.waiters.size > 0) this.wakeWaiters();
       }
-      this.writingBytes -= count;
-      if (this.waiters.size > 0) this.wakeWaiters();
     }
-    releaseBuffer(bytes);
+    outgoing.release();
   }
 
   /**

@@ -7,6 +7,7 @@ import { acquireBuffer, releaseBuffer } from "../../base/buffer_pool.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { type Packable, packShared } from "../../base/msgpack.ts";
+import { borrow, type Borrowed, OutgoingBytes } from "./outgoing_bytes.ts";
 
 /** The size of the length field before each payload. */
 export const FRAME_HEADER_BYTES = 4;
@@ -30,53 +31,67 @@ export function frameTooLarge(bytes: number, limit: number): TrilogError {
  */
 const BUFFER_SLACK_FACTOR = 4;
 
+/** A borrowed value needs two more writes, which cost more than copying a smaller one. */
+export const MIN_BORROWED_BYTES = 64 * 1024;
+
 /** Collects frames in one buffer, so that they can be sent with one write. */
 export class FrameEncoder {
   private buffer: Uint8Array = EMPTY_BYTES;
   private used = 0;
+  private borrowed: Borrowed[] | null = null;
+  private borrowedBytes = 0;
   /** The size of the payload that was last passed to {@link append}. */
   lastPayloadBytes = 0;
 
   /** `maxFrameBytes` is the largest payload. A larger one is refused with `frame_too_large`. */
   constructor(public maxFrameBytes: number) {}
 
-  /** The number of buffered bytes. */
+  /** The number of buffered bytes, including borrowed ones. */
   get bytes(): number {
-    return this.used;
+    return this.used + this.borrowedBytes;
   }
 
   /**
    * Appends one frame and returns its length including the header. Returns 0 and appends nothing if
    * the buffer would then exceed `maxBufferedBytes`. Throws `frame_too_large` if the frame exceeds the
-   * limit.
+   * limit. With `mayBorrow`, large binary values are not copied, so they must never change.
    */
   append(
     value: Packable,
     maxBufferedBytes: number = Infinity,
     maxFrameBytes: number = this.maxFrameBytes,
+    mayBorrow = false,
   ): number {
-    const payload = packShared(value);
-    this.lastPayloadBytes = payload.length;
-    if (payload.length > maxFrameBytes) throw frameTooLarge(payload.length, maxFrameBytes);
-    const end = this.used + FRAME_HEADER_BYTES + payload.length;
-    if (end > maxBufferedBytes) return 0;
+    const { bytes: copied, omitted } = packShared(value, mayBorrow ? MIN_BORROWED_BYTES : Infinity);
+    let length = copied.length;
+    for (const { bytes } of omitted) length += bytes.length;
+    this.lastPayloadBytes = length;
+    if (length > maxFrameBytes) throw frameTooLarge(length, maxFrameBytes);
+    if (this.bytes + FRAME_HEADER_BYTES + length > maxBufferedBytes) return 0;
+    const start = this.used + FRAME_HEADER_BYTES;
+    const end = start + copied.length;
     if (end > this.buffer.length) this.grow(end);
     const buffer = this.buffer;
-    buffer[this.used] = payload.length >>> 24;
-    buffer[this.used + 1] = payload.length >>> 16;
-    buffer[this.used + 2] = payload.length >>> 8;
-    buffer[this.used + 3] = payload.length;
-    buffer.set(payload, this.used + FRAME_HEADER_BYTES);
+    buffer[this.used] = length >>> 24;
+    buffer[this.used + 1] = length >>> 16;
+    buffer[this.used + 2] = length >>> 8;
+    buffer[this.used + 3] = length;
+    buffer.set(copied, start);
     this.used = end;
-    return FRAME_HEADER_BYTES + payload.length;
+    for (const { position, bytes } of omitted) {
+      (this.borrowed ??= []).push(borrow(start + position, bytes));
+    }
+    this.borrowedBytes += length - copied.length;
+    return FRAME_HEADER_BYTES + length;
   }
 
-  /** Removes and returns all buffered bytes. Pass them to `releaseBuffer` once they are written. */
-  take(): Uint8Array {
-    const buffered = this.buffer.subarray(0, this.used);
-    this.used = 0;
+  /** Removes and returns all buffered bytes. */
+  take(): OutgoingBytes {
+    const outgoing = new OutgoingBytes(this.buffer.subarray(0, this.used), this.borrowed);
+    this.used = this.borrowedBytes = 0;
     this.buffer = EMPTY_BYTES;
-    return buffered;
+    this.borrowed = null;
+    return outgoing;
   }
 
   private grow(neededBytes: number): void {

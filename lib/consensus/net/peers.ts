@@ -303,7 +303,7 @@ class PeerLink extends Link<PeersOptions> {
       this.dialNow();
       return false;
     }
-    return this.connection.send(frame);
+    return this.connection.sendImmutable(frame);
   }
 
   protected opened(connection: Connection): void {

@@ -42,7 +42,7 @@ export interface PeerTransport {
   /**
    * Queues a frame. All frames of one event-loop turn are sent in one write. The frame is silently
    * dropped if there is no connection or the peer's queue is full, because Raft retries what it
-   * needs.
+   * needs. The binary values in `body` must never change, because large ones are not copied.
    */
   send(to: ReplicaId, group: string, body: Packable): void;
   /** Returns the number of bytes queued for a peer. Bulk senders use it for backpressure. */

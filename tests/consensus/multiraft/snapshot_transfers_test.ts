@@ -1,7 +1,8 @@
 /** These tests check snapshot transfers whose chunks are late, duplicated or no longer needed. */
 
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { checkBuffers } from "../../../lib/base/buffer_pool.ts";
+import { equalBytes, utf8 } from "../../../lib/base/bytes.ts";
 import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import {
@@ -29,7 +30,7 @@ Deno.test("a partial snapshot is deleted when the log catches up without it", as
   assert(!isReceivingSnapshot(node), "nothing of it is left");
 });
 
-Deno.test("slow responses from a follower do not multiply the chunks that are sent", async () => {
+Deno.test("slow responses from a follower neither multiply nor change the chunks that are sent", async () => {
   const { cluster, leader, late } = await withLateFollower();
   const { checkpoints, store } = cluster.replica(leader);
   const parts = 12;
@@ -43,6 +44,14 @@ Deno.test("slow responses from a follower do not multiply the chunks that are se
     await cluster.run(200);
   }
   let sent = 0;
+  // A real connection borrows each chunk, and may write it long after the next one has been read.
+  checkBuffers();
+  const borrowed: { bytes: Uint8Array; copy: Uint8Array }[] = [];
+  before(leader.host.context, "sendFrame", (_to, _group, [kind, content]) => {
+    if (kind !== FrameKind.snapshotChunk) return;
+    const { bytes } = chunkCodec.decode(content, "chunk");
+    borrowed.push({ bytes, copy: bytes.slice() });
+  });
   cluster.network.onTransmit = ({ to, bytes }) => {
     if (to === late.id && bytes.length > limits.snapshotChunkBytes / 2) sent += 1;
   };
@@ -50,6 +59,7 @@ Deno.test("slow responses from a follower do not multiply the chunks that are se
   cluster.restart(late);
   await cluster.until("it has the state", () => cluster.machine(late).applied > 0, 60_000);
   assert(sent <= 2 * parts, `${parts} parts were sent ${sent} times`);
+  assert(borrowed.length >= parts && borrowed.every(({ bytes, copy }) => equalBytes(bytes, copy)));
 });
 
 Deno.test("a chunk of a snapshot that is no longer needed ends its transfer at once", async () => {

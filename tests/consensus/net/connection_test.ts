@@ -3,8 +3,11 @@
  * controls.
  */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import { AssertionError } from "../../../lib/base/assert.ts";
+import { acquireBytes, checkBuffers, releaseBuffer } from "../../../lib/base/buffer_pool.ts";
+import { Prng } from "../../../lib/base/prng.ts";
+import { FrameEncoder, MIN_BORROWED_BYTES } from "../../../lib/consensus/net/frame.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
@@ -14,7 +17,7 @@ import { newCounters } from "../../../lib/consensus/net/counters.ts";
 import type { Socket } from "../../../lib/consensus/net/socket.ts";
 import { decodeFrames, encodeFrames } from "./helpers.ts";
 import { throwsWith } from "../../support/refusals.ts";
-import { concatBytes } from "../../../lib/base/bytes.ts";
+import { concatBytes, equalBytes } from "../../../lib/base/bytes.ts";
 
 /** A socket whose reads and writes finish only when the test completes them. */
 class FakeSocket implements Socket {
@@ -22,7 +25,7 @@ class FakeSocket implements Socket {
   readonly encrypted = false;
   readonly written: Uint8Array[] = [];
   readonly events: string[] = [];
-  private pendingWrite: { bytes: Uint8Array; resolve: (count: number) => void } | null = null;
+  private pendingWrite: (PromiseWithResolvers<number> & { bytes: Uint8Array }) | null = null;
   private pendingRead: (PromiseWithResolvers<number | null> & { into: Uint8Array }) | null = null;
 
   read(into: Uint8Array): Promise<number | null> {
@@ -32,7 +35,8 @@ class FakeSocket implements Socket {
 
   write(bytes: Uint8Array): Promise<number> {
     this.events.push(`write ${bytes.length}`);
-    return new Promise((resolve) => this.pendingWrite = { bytes, resolve });
+    this.pendingWrite = { bytes, ...Promise.withResolvers<number>() };
+    return this.pendingWrite.promise;
   }
 
   closeWrite(): Promise<void> {
@@ -54,6 +58,14 @@ class FakeSocket implements Socket {
     this.written.push(bytes.slice(0, count));
     resolve(count);
     await settle();
+  }
+
+  /** Fails the pending write, and returns the bytes that the socket was given. */
+  async failWrite(): Promise<Uint8Array> {
+    const { bytes, reject } = this.pendingWrite!;
+    reject(new Error("broken pipe"));
+    await settle();
+    return bytes;
   }
 
   /** The size of the pending read's buffer. */
@@ -342,4 +354,72 @@ Deno.test("a broken invariant in the handler of a frame ends the process, not th
   await new Promise((resolve) => setTimeout(resolve, 0));
   globalThis.removeEventListener("unhandledrejection", listener);
   assertEquals(thrown.map(String), ["AssertionError: two leaders"]);
+});
+
+function admitted() {
+  checkBuffers();
+  const started = setup();
+  const sink = { frame() {}, closeFrame: () => null, connectionClosedError() {} };
+  started.connection.admit(limits.peerFrameBytes, limits.peerFrameBytes, sink);
+  return started;
+}
+
+Deno.test("a slow socket writes borrowed values as they were sent, although their owners release them", async () => {
+  const { connection, socket } = admitted();
+  const random = new Prng(1);
+  const noise = Uint8Array.from({ length: 200_000 }, () => random.below(256));
+  const sizes = [0, 100, MIN_BORROWED_BYTES - 1, MIN_BORROWED_BYTES, 150_000];
+  const expected: Uint8Array[] = [];
+  for (let step = 0; step < 150; step += 1) {
+    const values = Array.from({ length: random.below(4) }, () => {
+      const value = acquireBytes(random.pick(sizes));
+      value.set(noise.subarray(step, step + value.length));
+      return value;
+    });
+    const frame = random.chance(0.5) ? [step, values] : [values, step];
+    expected.push(encodeFrames(frame).slice());
+    assert(random.chance(0.8) ? connection.sendImmutable(frame) : connection.send(frame));
+    assertEquals(connection.lastFrameBytes + 4, expected.at(-1)!.length);
+    values.forEach(releaseBuffer);
+    await settle();
+    for (let writes = random.below(5); writes > 0 && connection.queuedBytes > 0; writes -= 1) {
+      await socket.takeWrite(random.pick([1, 50_000, Infinity]));
+    }
+    const writtenBytes = socket.written.reduce((sum, { length }) => sum + length, 0);
+    assertEquals(connection.queuedBytes, connection.sentPosition - writtenBytes);
+  }
+  while (connection.queuedBytes > 0) await socket.takeWrite();
+  assert(equalBytes(concatBytes(socket.written), concatBytes(expected)), "the streams are equal");
+});
+
+Deno.test("borrowed values count towards the limits of a frame and of the queue", () => {
+  const { connection } = admitted();
+  const tooLarge = new Uint8Array(limits.peerFrameBytes);
+  assertThrows(() => connection.sendImmutable([tooLarge]), TrilogError, "the limit is");
+  const frame = [new Uint8Array(limits.connectionQueueBytes / 8)];
+  const accepted = Array.from({ length: 9 }, () => connection.sendImmutable(frame));
+  assertEquals(accepted.filter(Boolean).length, 7);
+});
+
+Deno.test("only a frame that is declared immutable is borrowed, and a failed write releases nothing", async () => {
+  for (const method of ["send", "sendImmutable"] as const) {
+    const { connection, socket } = admitted();
+    const value = new Uint8Array(MIN_BORROWED_BYTES).fill(7);
+    connection[method]([value]);
+    await settle();
+    await socket.takeWrite(10);
+    const unwritten = await socket.failWrite();
+    assertEquals(connection.closeReason?.code, "connection_closed");
+    assertEquals(unwritten.buffer === value.buffer, method === "sendImmutable");
+    assert(equalBytes(unwritten, value), "the socket may still read the bytes");
+  }
+});
+
+Deno.test("the check of buffers reports a borrowed value that has changed", () => {
+  checkBuffers();
+  const encoder = new FrameEncoder(Infinity);
+  const value = new Uint8Array(MIN_BORROWED_BYTES);
+  encoder.append(value, Infinity, Infinity, true);
+  value[9] = 1;
+  assertThrows(() => encoder.take().release(), AssertionError, "borrowed bytes never change");
 });

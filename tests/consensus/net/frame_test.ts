@@ -120,23 +120,23 @@ Deno.test("the encoder joins frames, reports their size and refuses frames that 
   assertEquals(encoder.append("abc", 16), 8);
   assertEquals(encoder.bytes, 16);
   assertThrows(() => encoder.append(new Uint8Array(100)), TrilogError, "limit is 100");
-  const taken = encoder.take();
+  const [taken] = encoder.take().parts;
   assertEquals([encoder.bytes, taken.length], [0, 16]);
 });
 
 Deno.test("a buffer that was taken is not written again until it is released", () => {
   const encoder = new FrameEncoder(1_000_000);
   encoder.append("first");
-  const first = encoder.take();
+  const [first] = encoder.take().parts;
   const copy = first.slice();
   encoder.append("second");
   encoder.append(new Uint8Array(200_000));
-  const second = encoder.take();
+  const [second] = encoder.take().parts;
   assertEquals(first, copy);
   assert(first.buffer !== second.buffer);
   releaseBuffer(second);
   encoder.append("third");
-  assertStrictEquals(encoder.take().buffer, second.buffer);
+  assertStrictEquals(encoder.take().parts[0].buffer, second.buffer);
   assertEquals(first, copy);
 });
 

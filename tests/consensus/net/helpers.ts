@@ -249,7 +249,7 @@ export function newClient(
 export function encodeFrames(...values: Packable[]): Uint8Array {
   const encoder = new FrameEncoder(Infinity);
   for (const value of values) encoder.append(value);
-  return encoder.take();
+  return encoder.take().parts[0];
 }
 
 /** Pushes a chunk into a decoder and returns the complete payloads. */

@@ -4,7 +4,7 @@
  * response. Large frames use the pool of the process (`buffer_pool.ts`).
  */
 
-import { acquireBytes, releaseBuffer } from "../../../base/buffer_pool.ts";
+import { acquireBytes, poison, releaseBuffer } from "../../../base/buffer_pool.ts";
 
 /** The sizes of small buffers are the powers of two in this range. */
 export const MIN_FRAME_BUFFER_BYTES = 512;
@@ -39,5 +39,7 @@ export function releaseFrameBytes(bytes: Uint8Array): void {
   if (buffer.byteLength > MAX_SMALL_FRAME_BYTES) return releaseBuffer(bytes);
   const exponent = exponentFor(buffer.byteLength);
   const isReusable = buffer.byteLength === 1 << exponent;
-  if (isReusable && unused[exponent].length < MAX_UNUSED_PER_SIZE) unused[exponent].push(buffer);
+  if (!isReusable || unused[exponent].length >= MAX_UNUSED_PER_SIZE) return;
+  poison(bytes);
+  unused[exponent].push(buffer);
 }

@@ -3,6 +3,7 @@
  * the network between them, and the checks of their invariants.
  */
 
+import { checkBuffers } from "../../../base/buffer_pool.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { Prng } from "../../../base/prng.ts";
 import type { MetadataView } from "../../../queue/metadata/state.ts";
@@ -53,6 +54,7 @@ export class Deployment extends World<Machine> implements DeploymentContext {
 
   constructor(scheduler: Scheduler, readonly options: DeploymentOptions, random: Prng) {
     super(scheduler, random);
+    checkBuffers();
     this.links = new Links(random.fork(), options.links);
     this.streams = new SimStreams(this.links, random.fork());
     if (options.growth === null) {
