@@ -25,7 +25,7 @@
 
 import { crc32 } from "node:zlib";
 import { assert } from "../../base/assert.ts";
-import { acquireBytes } from "../../base/buffer_pool.ts";
+import { acquireBuffer, acquireBytes, releaseBuffer } from "../../base/buffer_pool.ts";
 import { utf8, viewOf } from "../../base/bytes.ts";
 import { readOrCorrupt } from "./corrupt_file.ts";
 import type { ReadableFile } from "./disk.ts";
@@ -110,11 +110,15 @@ function checksum(bytes: Uint8Array, at: number, end: number, seed: number, posi
   return crc32(bytes.subarray(at + 4, end), (seed ^ position) >>> 0);
 }
 
+const INITIAL_BUFFER_BYTES = 4096;
+/** A larger buffer returns to the pool of the process after its write. */
 const MAX_RETAINED_BUFFER_BYTES = 4 * 1024 * 1024;
+/** A pooled buffer may be this many times as large as needed, because writes vary in size. */
+const BUFFER_SLACK_FACTOR = 2;
 
 /** Collects the records of one write in a buffer that the next write reuses. */
 export class RecordWriter {
-  private bytes = new Uint8Array(4096);
+  private bytes: Uint8Array = new Uint8Array(INITIAL_BUFFER_BYTES);
   private view = viewOf(this.bytes);
   private length = 0;
   private seed = 0;
@@ -135,6 +139,11 @@ export class RecordWriter {
   /** The position of the next record. */
   get end(): number {
     return this.position + this.length;
+  }
+
+  /** Makes room for more bytes at once, so that the buffer is not copied while it fills. */
+  reserve(bytes: number): void {
+    if (this.length + bytes > this.bytes.length) this.grow(this.length + bytes);
   }
 
   /**
@@ -179,16 +188,18 @@ export class RecordWriter {
     return this.bytes.subarray(0, this.length);
   }
 
-  /** Frees the buffer if a large write has enlarged it. */
+  /** Gives up the buffer if a large write has enlarged it. The result of `finish` becomes invalid. */
   release(): void {
     if (this.bytes.length <= MAX_RETAINED_BUFFER_BYTES) return;
-    this.bytes = new Uint8Array(4096);
+    releaseBuffer(this.bytes);
+    this.bytes = new Uint8Array(INITIAL_BUFFER_BYTES);
     this.view = viewOf(this.bytes);
   }
 
   private grow(needed: number): void {
-    const larger = new Uint8Array(2 ** Math.ceil(Math.log2(needed)));
+    const larger = acquireBuffer(2 ** Math.ceil(Math.log2(needed)), BUFFER_SLACK_FACTOR);
     larger.set(this.bytes.subarray(0, this.length));
+    releaseBuffer(this.bytes);
     this.bytes = larger;
     this.view = viewOf(larger);
   }

@@ -123,8 +123,19 @@ export class Reserve {
  * between positions, so that no file system stores them in less space.
  */
 export function filler(bytes: number, position: number): Uint8Array {
-  const random = new Prng(position);
-  const words = new Uint32Array(Math.ceil(bytes / 4));
-  for (let at = 0; at < words.length; at += 1) words[at] = random.nextUint32();
+  const words = new Int32Array(Math.ceil(bytes / 4));
+  fillWords(words, new Prng(position).nextUint32() | 0);
   return new Uint8Array(words.buffer, 0, bytes);
+}
+
+/**
+ * Fills the words with hashes of consecutive numbers. Unlike the steps of `Prng`, the hashes do not
+ * depend on each other, so the processor computes several at a time.
+ */
+function fillWords(words: Int32Array, first: number): void {
+  for (let at = 0; at < words.length; at += 1) {
+    let word = Math.imul(first + at | 0, 0x9e3779b9);
+    word = Math.imul(word ^ (word >>> 16), 0x21f0aaad);
+    words[at] = word ^ (word >>> 15);
+  }
 }

@@ -196,6 +196,7 @@ class SegmentLog implements LogStore {
     this.startWrite();
     if (hardState !== null) addHardState(writer, hardState);
     const entriesAt = writer.end;
+    if (entries.length > 1) writer.reserve(recordBytesOf(entries));
     for (const entry of entries) {
       const { index, term, timeMs, kind, data } = entry;
       writer.add(RecordKind.entry, kind, index, term, timeMs, data);
@@ -573,6 +574,10 @@ function checkEntries(entries: readonly Entry[], base: Index, last: Index): void
   for (let at = 1; at < entries.length; at += 1) {
     assert(entries[at].index === index + at, "entries follow each other");
   }
+}
+
+function recordBytesOf(entries: readonly Entry[]): number {
+  return entries.reduce((sum, { data }) => sum + RECORD_HEADER_BYTES + data.length, 0);
 }
 
 function firstTimestampOf(entries: readonly Entry[]): number | null {

@@ -1,10 +1,13 @@
 /** These tests check how a log handles a full or failing disk. */
 
+import { deflateSync } from "node:zlib";
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { acquireBytes, checkBuffers, releaseBuffer } from "../../../lib/base/buffer_pool.ts";
+import { equalBytes } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { GroupCommit } from "../../../lib/consensus/storage/group_commit.ts";
-import { RESERVE_BYTES } from "../../../lib/consensus/storage/reserve.ts";
+import { filler, RESERVE_BYTES } from "../../../lib/consensus/storage/reserve.ts";
 import {
   allEntries,
   command,
@@ -296,4 +299,33 @@ Deno.test("an index file for which the disk has no space is not left behind empt
   log.roll();
   assertEquals(pathsOf(disk.image(), ".index"), []);
   assertEquals(allEntries(log), commands(1, 3, 1));
+});
+
+Deno.test("appends from pooled buffers are stored whole, also after one that the disk has refused", () => {
+  checkBuffers();
+  const { disk, log } = started(5, { segmentBytes: 2 ** 30 });
+  const expected = commands(1, 5, 1);
+  for (const [count, bytes] of [[2, 2_200_000], [1, 70_000], [1, 4_300_000], [3, 24]]) {
+    const entries = commands(expected.length + 1, expected.length + count, 1, bytes);
+    disk.fill(50);
+    assertEquals(codeOf(() => log.append(null, entries)), "disk_full");
+    // Another user of the pool must not get a buffer that the log still has.
+    const others = [8 * 2 ** 20, 2 ** 17].map((length) => acquireBytes(length).fill(0));
+    disk.capacityBytes = Infinity;
+    log.append(vote(1), entries);
+    assert(others.every((other) => other[0] === 0 && other[4] === 0));
+    others.forEach(releaseBuffer);
+    expected.push(...entries);
+  }
+  log.syncNow();
+  const stored = allEntries(openLog(new JournalDisk(disk.image())));
+  assertEquals(stored.length, expected.length);
+  assert(stored.every(({ data }, at) => equalBytes(data, expected[at].data)));
+});
+
+Deno.test("the bytes that reserve space cannot be compressed, and differ between positions", () => {
+  const bytes = 65_536;
+  assert(deflateSync(filler(bytes, 0)).length >= bytes);
+  assert(!equalBytes(filler(bytes, 0), filler(bytes, bytes)));
+  assertEquals(filler(7, 0).length, 7);
 });
