@@ -29,7 +29,8 @@ function processorMicros(pid: number | "self") {
   const stat = Deno.readTextFileSync(`/proc/${pid}/stat`);
   // The process name, which ends at the last parenthesis, may contain spaces. utime is field 14.
   const ticks = stat.slice(stat.lastIndexOf(")") + 2).split(" ").slice(11, 15).map(Number);
-  return { own: (ticks[0] + ticks[1]) * TICK_MICROS, ended: (ticks[2] + ticks[3]) * TICK_MICROS };
+  const [user, system, endedUser, endedSystem] = ticks.map((count) => count * TICK_MICROS);
+  return { own: user + system, system, ended: endedUser + endedSystem };
 }
 
 /**
@@ -38,6 +39,11 @@ function processorMicros(pid: number | "self") {
  */
 export function spentMicros(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + processorMicros(pid).own, 0);
+}
+
+/** Returns the part of {@link spentMicros} that the kernel has spent for these processes. */
+export function systemMicros(pids: readonly number[]): number {
+  return pids.reduce((sum, pid) => sum + processorMicros(pid).system, 0);
 }
 
 /** Returns the percentage of a core that these processes use together during a sampling period. */

@@ -108,6 +108,12 @@ export const BENCHMARKS: Scripts = {
     description: "measure how throughput and CPU time change with the load and the cluster size; " +
       "writes a table of docs/figures/capacity.md, in under ten minutes",
   },
+  "costs": {
+    script: "tools/bench/costs.ts",
+    needsBinary: true,
+    description: "measure the servers' processor time for messages of 1 KiB from kcat, and for " +
+      "500 schedules that tick together (--only bulk,schedules --previous BINARY)",
+  },
   "peers": {
     script: "tools/bench/peers/run.ts",
     needsBinary: true,
