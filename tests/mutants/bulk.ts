@@ -51,10 +51,10 @@ export const bulkMutants: readonly Mutant[] = [
   },
   {
     name: "catch-up-read-overwritten",
-    file: "lib/consensus/storage/record.ts",
-    find: "    this.window = count === readBytes ? window : window.subarray(0, count);\n",
-    put:
-      "    this.window = count === readBytes ? window : window.subarray(0, count);\n    if (this.limit - position > 2 ** 20) queueMicrotask(() => window.fill(0));\n",
+    file: "lib/consensus/multiraft/replica.ts",
+    find: "this.repair.read(from, maxBytes, () => this.fetch(fetch));\n",
+    put: "this.repair.read(from, maxBytes, () => this.fetch(fetch));\n" +
+      "this.context.clock.after(20, () => entries?.forEach(({ data }) => data[999] ^= 1));\n",
     breaks: "The entries that were read for a follower change before they are written to it.",
     killers: ["tests/queue/broker/borrowed_entries_test.ts"],
   },
