@@ -11,6 +11,8 @@ x-server: &server
   pull_policy: never
   restart: unless-stopped
   read_only: true
+  # Each server keeps within this limit. docs/operations/memory.md has a table of sizes.
+  mem_limit: 512m
 
 services:
   trilog-1:

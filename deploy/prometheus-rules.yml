@@ -148,6 +148,30 @@ groups:
             Every sync of a server's disk takes over 250 ms, so other servers do its work as a
             leader. Check the disk, its throughput limit, and what else writes to it.
 
+      - alert: TrilogMemoryIsNearlyFull
+        expr: |
+          max by (job, server, share) (trilog_memory_fill_ratio) >= 0.85
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The memory of {{ $labels.server }} is nearly full"
+          description: >-
+            A broker has reached 85 % of the memory at which it refuses new work. Give it more
+            memory, or run `trilog explain`.
+
+      - alert: TrilogMemoryIsFull
+        expr: |
+          max by (job, server, share) (trilog_memory_fill_ratio) >= 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Server {{ $labels.server }} has no memory for new work"
+          description: >-
+            New messages, job ids or keys are refused because a broker's memory is full. Give it
+            more memory, or run `trilog explain`.
+
       - alert: TrilogCompactionLacksSpace
         expr: |
           max by (job, topic) (trilog_partition_compaction_missing_bytes) > 0

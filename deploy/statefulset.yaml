@@ -85,6 +85,12 @@ spec:
             - --insecure
           ports:
             - containerPort: 9001
+          # The server keeps within this limit. docs/operations/memory.md has a table of sizes.
+          resources:
+            requests:
+              memory: 2Gi
+            limits:
+              memory: 2Gi
           readinessProbe:
             httpGet:
               path: /health/ready

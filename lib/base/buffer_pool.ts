@@ -15,6 +15,7 @@ const acquired = new WeakSet<ArrayBufferLike>();
 /** The unused buffers in order of release. The last one is probably still in the CPU cache. */
 const unused: ArrayBufferLike[] = [];
 let unusedBytes = 0;
+let maxUnusedBytes = MAX_UNUSED_BYTES;
 let isChecking = false;
 
 /**
@@ -32,6 +33,11 @@ export function areBuffersChecked(): boolean {
 /** Overwrites a buffer up to the end of a released view, if buffers are checked. */
 export function poison({ buffer, byteOffset, length }: Uint8Array): void {
   if (isChecking) new Uint8Array(buffer, 0, byteOffset + length).fill(POISON);
+}
+
+/** Lowers the size of the pool, for a process with little memory. */
+export function limitUnusedBuffers(maxBytes: number): void {
+  maxUnusedBytes = Math.min(MAX_UNUSED_BYTES, maxBytes);
 }
 
 /** Returns `length` uninitialized bytes, backed by a buffer that is not much larger. */
@@ -62,7 +68,7 @@ export function releaseBuffer(bytes: Uint8Array): void {
   poison(bytes);
   unused.push(buffer);
   unusedBytes += buffer.byteLength;
-  while (unusedBytes > MAX_UNUSED_BYTES) take(0);
+  while (unusedBytes > maxUnusedBytes) take(0);
 }
 
 /**

@@ -365,9 +365,10 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
   title: "Storage",
   errors: {
     disk_full: [
-      "A server's disk has no space for the write. Reading continues, and writing resumes when " +
-      "there is space.",
-      "Free disk space, delete a topic, or lower a retention limit with `trilog topic alter`.",
+      "A server has no space for the write on its disk or, if the message says so, in its " +
+      "memory. Reading continues, and writing resumes when there is space.",
+      "Free disk space, delete a topic, or lower a retention limit with `trilog topic alter`. " +
+      "For memory, see [Memory](../operations/memory.md).",
     ],
     storage_full: [
       "The key-value store, the bank, the job ids of a partition or the schedules have reached " +

@@ -157,6 +157,8 @@ export const RESCANNED_CHILDREN_LEVEL = FIFTH_LEVEL;
 export const TOPIC_DIRECTORY_LEVEL = FIFTH_LEVEL;
 /** The managers remember their newest requests regardless of age. */
 export const KEPT_REQUESTS_LEVEL = FIFTH_LEVEL;
+/** A leader makes all replicas evict results, errors and senders to fit their memory. */
+export const MEMORY_BOUNDS_LEVEL = FIFTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 5;

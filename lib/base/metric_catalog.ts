@@ -59,6 +59,17 @@ const SERVER_METRICS = {
   ),
   trilog_disk_spare_bytes: gauge("Space that a broker has reserved for cleanup on a full disk."),
   trilog_disk_full: gauge("1 while a broker has no space for new messages and keys, otherwise 0."),
+  trilog_memory_budget_bytes: gauge(
+    "Memory that a broker's process may use, from --memory, its cgroup or the machine.",
+  ),
+  trilog_memory_resident_bytes: gauge("Resident memory of a broker's process."),
+  trilog_memory_share_bytes: gauge("Part of the memory budget for one kind of table.", "share"),
+  trilog_memory_share_used_bytes: gauge("Size of a broker's tables of that kind.", "share"),
+  trilog_memory_fill_ratio: gauge(
+    "How near a broker is to refusing new work for lack of memory, which it does from 1 on. The " +
+      "share is job_ids, store, or process for the whole process.",
+    "share",
+  ),
   trilog_clock_offset_seconds: gauge(
     "How far the server's clock is ahead of the median of its own and its peers' clocks. It is " +
       "negative if the clock is behind, and 0 within a second.",
@@ -294,7 +305,7 @@ const JOB_METRICS = {
   ),
   trilog_jobs_since_eviction_seconds: gauge("Time since a result was last deleted early.", "group"),
   trilog_jobs_eviction_cause: gauge(
-    "1 for what was full at that time, which is table or disk. A failover forgets it.",
+    "1 for what was full at that time, which is table, memory or disk. A failover forgets it.",
     "group",
     "cause",
   ),

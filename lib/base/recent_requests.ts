@@ -56,9 +56,18 @@ export class RecentRequests<Id, Result extends { readonly timeMs: number }> {
     ) {
       this.responses.delete(this.order[this.first++]);
     }
-    if (this.first * 2 <= this.order.length) return;
-    this.order = this.order.slice(this.first);
-    this.first = 0;
+    this.compact();
+  }
+
+  /** Whether any request is old enough to be evicted early. */
+  hasEvictable(timeMs: number): boolean {
+    return this.size > 0 && this.oldestAgeMs(timeMs) > limits.minRequestMemoryMs;
+  }
+
+  /** Evicts all requests that are old enough, as if the table were full. */
+  evictEarly(timeMs: number): void {
+    while (this.hasEvictable(timeMs)) this.responses.delete(this.order[this.first++]);
+    this.compact();
   }
 
   /** Adds the next response from a snapshot without evicting anything. */
@@ -73,6 +82,12 @@ export class RecentRequests<Id, Result extends { readonly timeMs: number }> {
       if (response.timeMs < fromMs) continue;
       this.responses.set(id, { ...response, timeMs: response.timeMs + stepMs });
     }
+  }
+
+  private compact(): void {
+    if (this.first * 2 <= this.order.length) return;
+    this.order = this.order.slice(this.first);
+    this.first = 0;
   }
 
   private oldestAgeMs(timeMs: number): number {

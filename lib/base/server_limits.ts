@@ -88,6 +88,15 @@ export interface ServerLimits {
   readonly entriesOfAllFetchSessions: number;
 }
 
+/**
+ * The limits by which the leader of a coordinator partition decides. The memory of the partition's
+ * replicas may lower them at any time, so no state machine may read them.
+ */
+export interface LeaderLimits extends ServerLimits {
+  /** The memory that a read window may take after it has grown. By default only its ranges limit it. */
+  readonly maxWindowBytes?: number;
+}
+
 /** The limits of real servers. */
 export const DEFAULT_LIMITS: ServerLimits = {
   tableSpans: 1_000_000,

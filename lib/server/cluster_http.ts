@@ -26,15 +26,21 @@ export class ClusterHttp {
 
   constructor(options: HttpSettings & ClusterApiOptions) {
     const { process, listen, isShared, maxConnections } = options;
-    const { logger, onFatal } = process.options;
+    const { logger, onFatal, maxClientBufferBytes: maxBodiesBytes } = process.options;
     const api = this.api = new ClusterApi(options);
     const handle = api.handle.bind(api);
     const bodyRules = api.bodyRules.bind(api);
     this.service = listen === undefined
       ? null
-      : new HttpService({ ...options, listen, logger, onFatal, bodyRules }, handle);
+      : new HttpService({ ...options, listen, logger, onFatal, bodyRules, maxBodiesBytes }, handle);
     this.shared = isShared
-      ? HttpServer.withoutListener({ clock: systemClock, handle, bodyRules, maxConnections })
+      ? HttpServer.withoutListener({
+        clock: systemClock,
+        handle,
+        bodyRules,
+        maxConnections,
+        maxBodiesBytes,
+      })
       : null;
     if (this.shared !== null) process.mux.register(new HttpAdapter(this.shared));
   }

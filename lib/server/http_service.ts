@@ -26,6 +26,8 @@ export interface HttpServiceOptions extends Pick<HttpServerOptions, "bodyRules">
   readonly tls: ServedCertificate | null;
   /** The maximum number of open connections. */
   readonly maxConnections: number;
+  /** Lowers the total size of the bodies that are being received or handled. */
+  readonly maxBodiesBytes?: number | undefined;
   readonly logger: Logger;
   /** Called if the port cannot be bound. */
   readonly onFatal: (error: unknown) => void;
@@ -53,7 +55,8 @@ export class HttpService {
   private async listen(
     handle: (request: HttpRequest) => Promise<HttpResponse>,
   ): Promise<HttpServer | MixedHttpServer | null> {
-    const { listen, logger, maxConnections, tls, onFatal, bodyRules } = this.options;
+    const { listen, logger, maxConnections, maxBodiesBytes, tls, onFatal, bodyRules } =
+      this.options;
     try {
       const host = hostOf(listen).replace(/^\[(.*)\]$/, "$1");
       const port = Number(listen.slice(listen.lastIndexOf(":") + 1));
@@ -64,9 +67,10 @@ export class HttpService {
           clock: systemClock,
           handle,
           maxConnections,
+          maxBodiesBytes,
           bodyRules,
         })
-        : await HttpServer.listen({ ...options, bodyRules });
+        : await HttpServer.listen({ ...options, maxBodiesBytes, bodyRules });
       if (server instanceof HttpServer) {
         tls?.onRenewal((certificate) => server.renewCertificate(certificate));
       }

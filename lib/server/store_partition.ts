@@ -26,6 +26,7 @@ import {
 import { type KeyValue, storeCommands } from "../queue/protocol/store_format.ts";
 import { type PartitionIdentity, ServedReplica } from "../queue/replica/served_replica.ts";
 import { StoreViews } from "./store_views.ts";
+import type { TableBytes } from "../base/memory_budget.ts";
 
 const ENTRY_LIMITS = { bytes: limits.batchedCommandsBytes, count: limits.batchedCommands };
 
@@ -71,6 +72,10 @@ export class StorePartition extends ServedReplica {
     return this.machine.unfinishedRestore !== null;
   }
 
+  override tableBytes(): TableBytes {
+    return { store: this.machine.usage.sizeBytes };
+  }
+
   /** Resolves when this leader's state includes every write that was acknowledged before the call. */
   async awaitCurrentState(): Promise<void> {
     this.requireLeader("read");
@@ -85,6 +90,8 @@ export class StorePartition extends ServedReplica {
       ? { ...step, entries: this.convertExpiries(step.entries, expiryToLogTime) }
       : step;
     const entry = encodeRestoreEntry(converted);
+    // A backup may exceed the store's share, because stored data must always open.
+    if (step.op === "load") this.memory.requireRoom("restore");
     if (step.op === "load") this.requireSpace("restore", entry.length);
     const { response } = await this.replica.propose(entry);
     return restoreOutcome.decode(response as Packable, "outcome");

@@ -130,7 +130,8 @@ function commandRefusal(
     if ("fenceKey" in command && command.fenceKey !== null) {
       access.authorizeKey(principal, "consume", command.fenceKey);
     }
-    // Deletions and the renewals of locks continue on a full disk.
+    // Deletions and the renewals of locks continue while the memory or the disk is full.
+    if ("value" in command) store.memory.requireRoom("write to", "store");
     if ("value" in command) store.requireSpace("write to", bytes.length);
   });
 }

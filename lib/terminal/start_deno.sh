@@ -10,7 +10,7 @@ esac
 TRILOG_OPEN_FILES=$(ulimit -Hn 2>/dev/null)
 export TRILOG_OPEN_FILES TRILOG_EXECUTABLE DENO_NO_UPDATE_CHECK=1 DENO_NO_PACKAGE_JSON=1
 # Deno also blocks reading the default routes, which a server uses to recognise clients that connect
-# through a port mapping.
+# through a port mapping, and the memory limits of its cgroup and of the parents of that cgroup.
 case ${1:-} in
   server | broker)
     # The /bin/sh of macOS would end the substitution at a pattern's unmatched parenthesis.
@@ -19,7 +19,18 @@ case ${1:-} in
         case $second in (00000000 | 00) echo "$first $second $rest" ;; esac
       done <"/proc/net/$table"
     done 2>/dev/null) || :
-    export TRILOG_ROUTES
+    TRILOG_CGROUP_LIMITS=$(while IFS=: read -r first controllers cgroup; do
+      case ,$controllers, in
+        (,,) hierarchy=/sys/fs/cgroup limit_file=memory.max ;;
+        (*,memory,*) hierarchy=/sys/fs/cgroup/memory limit_file=memory.limit_in_bytes ;;
+        (*) continue ;;
+      esac
+      while :; do
+        if read -r first <"$hierarchy$cgroup/$limit_file"; then echo "$first"; fi
+        case $cgroup in (*/*) cgroup=${cgroup%/*} ;; (*) break ;; esac
+      done
+    done 2>/dev/null </proc/self/cgroup) || :
+    export TRILOG_ROUTES TRILOG_CGROUP_LIMITS
     ;;
 esac
 # Grant permission to run only this file (for `trilog up`). Deno would split a path that contains a

@@ -65,7 +65,7 @@ export const fullDiskMutants: readonly Mutant[] = [
   {
     name: "full-leader-stays",
     file: GROUP,
-    find: "if (hasMajority) this.transferLeadership();",
+    find: "if (hasMajority) this.voters.transferLeadership();",
     put: "",
     breaks: "One full disk stops a partition although the other replicas have space.",
     killers,

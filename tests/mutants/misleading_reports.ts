@@ -70,7 +70,7 @@ export const misleadingReportMutants: readonly Mutant[] = [
   {
     name: "omitted-result-blames-table",
     file: "lib/queue/coordinator/work_groups/results/result_tracker.ts",
-    find: '=== timeMs) return "disk";',
+    find: "=== timeMs) return omission.cause;",
     put: '=== timeMs) return "table";',
     breaks: "Once the disks have room again, `explain` blames the table of results.",
     killers: ["tests/server/unfit_disk_slow_test.ts"],

@@ -183,6 +183,18 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
   TrilogDiskIsLow: lasting("trilog_disk_free_bytes", 2 ** 29, 2 ** 30, SERVER),
   TrilogDiskIsNearlyFull: lasting("trilog_disk_used_ratio", 0.85, 0.84, SERVER),
   TrilogDiskIsFull: lasting("trilog_disk_full", 1, 0, SERVER),
+  TrilogMemoryIsNearlyFull: lasting(
+    'trilog_memory_fill_ratio{share="store"}',
+    0.85,
+    0.84,
+    `${SERVER},share="store"`,
+  ),
+  TrilogMemoryIsFull: lasting(
+    'trilog_memory_fill_ratio{share="process"}',
+    1,
+    0.99,
+    `${SERVER},share="process"`,
+  ),
   TrilogDiskIsSlow: lasting("trilog_disk_slow", 1, 0, SERVER),
   TrilogLinkIsBroken: lasting('trilog_link_broken{peer="s2"}', 1, 0, `${SERVER},peer="s2"`),
   TrilogCompactionLacksSpace: lasting(

@@ -8,7 +8,18 @@ function script(name: string): string {
 }
 
 /** These are assigned only in subshells, or for commands other than `work`. */
-const UNAFFECTED = ["LC_ALL", "TRILOG_ROUTES", "found", "package", "table"];
+const UNAFFECTED = [
+  "IFS",
+  "LC_ALL",
+  "TRILOG_CGROUP_LIMITS",
+  "TRILOG_ROUTES",
+  "cgroup",
+  "found",
+  "hierarchy",
+  "limit_file",
+  "package",
+  "table",
+];
 
 Deno.test("a launcher saves every variable that it assigns before it starts trilog work", () => {
   const launchers = ["self_extracting.sh", "npm_command.sh", "pip_command.sh", "start_deno.sh"].map(

@@ -44,4 +44,4 @@ export const SET_VARIABLES: Readonly<Record<string, Variables>> = {
 
 /** Matches the variables that only trilog's own launcher and processes pass to each other. */
 export const INTERNAL_VARIABLES =
-  /^TRILOG_(BUILD|ENDS_WITH_STDIN|EXECUTABLE|LAUNCHER_VARIABLES|OPEN_FILES|ROUTES|SAVED_\w*)$/;
+  /^TRILOG_(BUILD|CGROUP_LIMITS|ENDS_WITH_STDIN|EXECUTABLE|LAUNCHER_VARIABLES|OPEN_FILES|ROUTES|SAVED_\w*)$/;

@@ -21,6 +21,7 @@ import {
   rackFlag,
 } from "./server_flags.ts";
 import { serve } from "./serving.ts";
+import { processMemory } from "./deno_memory.ts";
 
 const PARENT_EXITED = "Cannot continue: the server that started this broker has exited";
 
@@ -62,14 +63,15 @@ export function runBroker(
     ...publicSettings("trilog broker", flags),
     siblings: parseSiblings(flags.siblings),
   };
-  restrictBroker({ startsBrokers: false });
   const descriptorShares = descriptorBudget(flags);
   const options = processOptions(flags, (line) => printError(terminal, line), descriptorShares, [
     flagsMetric(brokerCommandFlags, flags, rawFlags),
   ]);
+  const memory = processMemory(flags.memory, 1, options.logger);
+  restrictBroker({ startsBrokers: false });
   const { managers, rack = "", data } = flags;
   return serve(terminal, signal, async (onFatal) => {
-    const settings = brokerSettings(flags, data);
+    const settings = { ...brokerSettings(flags, data), ...memory };
     const server = flags.server ?? "";
     const startOptions = { ...options, ...settings, ...addresses, onFatal, managers, rack, server };
     await prepareBroker(startOptions);

@@ -41,6 +41,7 @@ import {
   rackFlag,
 } from "./server_flags.ts";
 import { serve } from "./serving.ts";
+import { processMemory } from "./deno_memory.ts";
 
 /** The maximum number of open files for the manager. The broker gets the rest. */
 const MANAGER_FILES = 64;
@@ -48,8 +49,9 @@ const REGISTRATION_WAIT_MS = 5_000;
 const PARENT_EXITED = "Cannot continue: the test that started this server has exited";
 
 const { advertise: _, ...sharedFlags } = nodeFlags;
+const { memory: __, ...coreFlags } = brokerFlags;
 /** The flags that are forwarded to the additional broker processes. */
-const forwardableFlags = { ...brokerFlags, ...sharedFlags, rack: rackFlag } as const;
+const forwardableFlags = { ...coreFlags, ...sharedFlags, rack: rackFlag } as const;
 
 export const serverCommandFlags = {
   listen: {
@@ -95,22 +97,15 @@ export function runServer(
   const data = { manager: joinPath(flags.data, "manager"), broker: joinPath(flags.data, "broker") };
   const id = flags.id ?? storedName(data) ?? nameOfAddress(advertise ?? listen);
   const descriptorShares = descriptorBudget({ ...flags, http: flags.http ?? listen });
-  // With port 0 the system picks the port, so the address is unknown before the bind.
-  const knownListenAddress = listen.endsWith(":0") ? undefined : listen;
-  const managerProcessFlags = {
-    ...flags,
-    id,
-    data: data.manager,
-    advertise: advertise ?? knownListenAddress,
-  };
   const managerFiles = Math.min(MANAGER_FILES, Math.floor(descriptorShares.files / 4));
   const { disk, syncTimes, ...options } = processOptions(
-    managerProcessFlags,
+    { ...flags, id, data: data.manager, advertise: advertise ?? knownAddress(listen) },
     (line) => printError(terminal, line),
     { ...descriptorShares, files: managerFiles },
     [flagsMetric(serverCommandFlags, flags, rawFlags)],
   );
   const files = descriptorShares.files - managerFiles;
+  const { memory, maxClientBufferBytes } = processMemory(flags.memory, count, options.logger);
   return serve(terminal, signal, async (onFatal) => {
     const brokerDisk = serverDisk(data.broker, { files }, options.logger);
     await prepareBroker({ ...options, disk: brokerDisk.disk }).catch((thrown) => {
@@ -120,13 +115,14 @@ export function runServer(
     const siblings = new Map<string, string>();
     const { address, broker, stop } = startServer({
       ...options,
+      maxClientBufferBytes,
       publicListen,
       siblings,
       onFatal,
       disks: { manager: { disk, syncTimes }, broker: brokerDisk },
       join,
       manager,
-      broker: { ...brokerSettings(flags, data.broker), rack, publicAddress },
+      broker: { ...brokerSettings(flags, data.broker), rack, publicAddress, memory },
       openHttp: (host) =>
         new ClusterHttp({
           ...httpSettings(flags, descriptorShares, options.tls),
@@ -143,7 +139,10 @@ export function runServer(
       ...layout,
       publicAddress,
       publicListen,
-      extraArguments: forwardedFlags(rawFlags, forwardableFlags),
+      extraArguments: [
+        ...forwardedFlags(rawFlags, forwardableFlags),
+        `--memory=${memory.budget.bytes}`,
+      ],
       managers: broker.queue.managers,
       newRequestId: randomIdentity,
     });
@@ -153,6 +152,11 @@ export function runServer(
     if (json) void printAddress(terminal, address, join.length > 0 ? null : broker.registering);
     return { address, stop: () => cores.stop().then(stop) };
   });
+}
+
+/** With port 0 the system picks the port, so the address is unknown before the bind. */
+function knownAddress(listen: string): string | undefined {
+  return listen.endsWith(":0") ? undefined : listen;
 }
 
 /**

@@ -18,6 +18,7 @@ import type { DescriptorShares } from "./deno_descriptors.ts";
 import { refuseUnprotected, type ServerFlags } from "./deno_server_setup.ts";
 import type { ServerTls } from "../credentials/server_tls.ts";
 import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
+import { MIN_BUDGET_BYTES } from "../../base/memory_budget.ts";
 
 const dashboardOperations = {
   type: "boolean",
@@ -136,6 +137,12 @@ export const brokerFlags = {
     default: "128MiB",
     help: "maximum size of the journal, which makes small writes to many partitions durable with " +
       "one sync; the journal never exceeds an eighth of the disk; 0 disables it",
+  },
+  memory: {
+    type: "size",
+    min: MIN_BUDGET_BYTES,
+    help: "memory that a server or broker may use; near it, old results are evicted and new work " +
+      "is refused (default: the limit of its container or cgroup, or else the machine's memory)",
   },
   maxJobRecords: {
     type: "size",

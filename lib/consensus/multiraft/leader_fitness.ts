@@ -9,7 +9,12 @@ import type { Logger } from "../../base/logger.ts";
 import { labelledMetric, metric } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
 import { every } from "../../base/periodic.ts";
-import { type DiskReport, NO_DISK_REPORT, SIGNIFICANT_ROOM_BYTES } from "../net/disk_report.ts";
+import {
+  type DiskReport,
+  NO_DISK_REPORT,
+  SIGNIFICANT_ROOM_BYTES,
+  WHOLE_PROCESS,
+} from "../net/disk_report.ts";
 import type { FitnessReport } from "../net/fitness_report.ts";
 import { type LinkState, PROBE_INTERVAL_MS, type TcpPeers } from "../net/peers.ts";
 import { quorumValue } from "../raft/quorum.ts";
@@ -105,6 +110,7 @@ export class LeaderFitness {
 
   /** Returns whether a peer would keep a leadership, instead of giving it away again. */
   mayTransferTo(peer: ReplicaId): boolean {
+    if (this.options.peers.diskOf(peer).memory?.usedUp.includes(WHOLE_PROCESS)) return false;
     return !this.options.peers.diskOf(peer).isFull && this.penaltyOf(peer) <= this.latest.penalty;
   }
 

@@ -83,6 +83,8 @@ export interface ProcessOptions extends Pick<HostOptions, EnvironmentKeys | Hook
   readonly fitness?: FitnessHooks;
   /** The maximum number of inbound connections. The default is `limits.connections`. */
   readonly maxConnections?: number;
+  /** Lowers the memory that the buffers of all clients may take together. */
+  readonly maxClientBufferBytes?: number | undefined;
   readonly newIdentity: () => string;
   /** Throws if this build cannot read the stored state. See `DataDirectoryOptions`. */
   readonly requireKnownState?: RequireKnownState;
@@ -222,6 +224,7 @@ export class ServerProcess {
       rpc,
       peers,
       maxConnections,
+      maxClientBufferBytes: options.maxClientBufferBytes,
       advertised: () => this.address,
       gateways: options.gateways,
     });

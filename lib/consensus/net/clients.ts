@@ -25,8 +25,8 @@ export interface Client {
   drop(reason: TrilogError): void;
 }
 
-/** Total memory use is recomputed whenever it may have grown by this many bytes. */
-const CHECK_BYTES = limits.clientsBufferBytes / 16;
+/** Total memory use is recomputed whenever it may have grown by this fraction of its limit. */
+const CHECK_FRACTION = 1 / 16;
 
 export class Clients {
   private readonly all = new Set<Client>();
@@ -37,7 +37,12 @@ export class Clients {
    */
   logicalTime = 0;
 
-  constructor(private readonly maxClients: number) {}
+  private readonly maxBytes: number;
+
+  /** `maxBufferBytes` can only lower `limits.clientsBufferBytes`. */
+  constructor(private readonly maxClients: number, maxBufferBytes = Infinity) {
+    this.maxBytes = Math.min(limits.clientsBufferBytes, maxBufferBytes);
+  }
 
   get count(): number {
     return this.all.size;
@@ -49,7 +54,7 @@ export class Clients {
    * again.
    */
   get chunkBytes(): number {
-    return limits.clientsBufferBytes / 8 / this.all.size;
+    return this.maxBytes / 8 / this.all.size;
   }
 
   /**
@@ -103,14 +108,14 @@ export class Clients {
    */
   onBuffersGrown(bytes: number): void {
     this.grownBytes += bytes;
-    if (this.grownBytes < CHECK_BYTES) return;
+    if (this.grownBytes < this.maxBytes * CHECK_FRACTION) return;
     this.grownBytes = 0;
     const clients = [...this.all].map((client) => ({ client, bytes: client.bufferedBytes }));
     let totalBytes = clients.reduce((sum, { bytes }) => sum + bytes, 0);
-    if (totalBytes <= limits.clientsBufferBytes) return;
+    if (totalBytes <= this.maxBytes) return;
     clients.sort((a, b) => b.bytes - a.bytes);
     for (const { client, bytes } of clients) {
-      if (totalBytes <= limits.clientsBufferBytes / 2) return;
+      if (totalBytes <= this.maxBytes / 2) return;
       totalBytes -= bytes;
       // The client's handler may take a while to finish. The client is removed now, so that its
       // memory does not cause other clients to be dropped meanwhile.

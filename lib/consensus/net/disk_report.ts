@@ -1,4 +1,4 @@
-/** This module defines the state of its disk that a manager or a broker reports in its pings. */
+/** This module defines the state of its disk and its memory that a process reports in its pings. */
 
 import type { Packable } from "../../base/msgpack.ts";
 
@@ -7,7 +7,18 @@ export interface DiskReport {
   readonly isFull: boolean;
   /** The bytes that cleanup can still write, or `Infinity` if that is unknown. */
   readonly roomBytes: number;
+  /** It is absent for a manager, and for a broker of an earlier release, which also ignores it. */
+  readonly memory?: MemoryReport | undefined;
 }
+
+export interface MemoryReport {
+  readonly budgetBytes: number;
+  /** The shares of the budget that are used up. A later release may add names. */
+  readonly usedUp: readonly string[];
+}
+
+/** The name in {@link MemoryReport.usedUp} that stands for the memory of the whole process. */
+export const WHOLE_PROCESS = "process";
 
 /** The state that is assumed of a peer that reports nothing, such as one of an earlier release. */
 export const NO_DISK_REPORT: DiskReport = { isFull: false, roomBytes: Infinity };
@@ -18,15 +29,18 @@ export const NO_DISK_REPORT: DiskReport = { isFull: false, roomBytes: Infinity }
  */
 export const SIGNIFICANT_ROOM_BYTES = 1024 * 1024;
 
-export function encodeDiskReport({ isFull, roomBytes }: DiskReport): Packable {
-  return [isFull, Number.isSafeInteger(roomBytes) ? roomBytes : null];
+export function encodeDiskReport({ isFull, roomBytes, memory }: DiskReport): Packable {
+  const disk = [isFull, Number.isSafeInteger(roomBytes) ? roomBytes : null];
+  return memory === undefined ? disk : [...disk, memory.budgetBytes, memory.usedUp];
 }
 
 export function decodeDiskReport(packed: Packable | undefined): DiskReport {
   if (!Array.isArray(packed)) return NO_DISK_REPORT;
-  const [isFull, roomBytes] = packed;
+  const [isFull, roomBytes, budgetBytes, names] = packed;
+  const hasMemory = Number.isSafeInteger(budgetBytes) && budgetBytes > 0 && Array.isArray(names);
   return {
     isFull: isFull === true,
     roomBytes: typeof roomBytes === "number" ? roomBytes : Infinity,
+    ...hasMemory && { memory: { budgetBytes, usedUp: names.map(String) } },
   };
 }

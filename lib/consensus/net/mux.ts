@@ -58,6 +58,8 @@ export interface MuxOptions extends PortIdentity {
   readonly sockets?: Sockets | undefined;
   /** The maximum number of open connections. The default is `limits.connections`. */
   readonly maxConnections?: number;
+  /** Lowers the memory that the buffers of all clients may take together. */
+  readonly maxClientBufferBytes?: number | undefined;
   /** Returns the process's advertised address, which is sent to clients in the handshake. */
   readonly advertised?: () => string;
   /** See `Arrival`. By default there are no gateways. */
@@ -108,7 +110,7 @@ export class Mux {
     this.maxConnections = options.maxConnections ?? limits.connections;
     this.rateLimitedLog = new RateLimitedLog(options.logger, options.clock);
     const reserved = Math.min(limits.reservedConnections, Math.floor(this.maxConnections / 2));
-    this.clients = new Clients(this.maxConnections - reserved);
+    this.clients = new Clients(this.maxConnections - reserved, options.maxClientBufferBytes);
     const { clock, admission: { keys, users, anonymous, attempts } } = options;
     this.largeRequests = new ByteReservations(clock, LARGE_REQUESTS_BYTES);
     this.foreignContext = {

@@ -60,7 +60,8 @@ export function evictEntries({ log, leadership, durability, options }: Core): vo
   for (const { state, next } of leadership?.progress.values() ?? []) {
     if (state === "replicate") firstNeeded = Math.min(firstNeeded, next);
   }
-  log.evict(durability.index, firstNeeded, options.entryCacheBytes);
+  const keptBytes = options.cacheRoomBytes?.() ?? options.entryCacheBytes;
+  log.evict(durability.index, firstNeeded, keptBytes);
 }
 
 function sendTo(core: Core, leadership: Leadership, progress: Progress): void {

@@ -470,6 +470,8 @@ export interface RaftOptions {
    * The number of bytes of synced and applied entries that a leader caches for a lagging follower.
    */
   readonly entryCacheBytes: number;
+  /** Returns a lower limit for that cache while the process has little memory for each group. */
+  readonly cacheRoomBytes?: (() => number) | undefined;
   /**
    * A leader steps down if its disk has made no progress for this long while its followers commit
    * entries.

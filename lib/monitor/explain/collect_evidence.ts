@@ -26,6 +26,7 @@ import { groupsMissingMessagesOf } from "./missed_messages.ts";
 import { storeUsageIn } from "./store_findings.ts";
 import { timeReportsIn } from "./time_findings.ts";
 import { REJECTED_CERTIFICATE, tlsReportIn } from "./tls_findings.ts";
+import { memoryUsageIn } from "./memory_findings.ts";
 
 /** Sends a request to any manager that can answer it. The promise rejects after `deadlineMs`. */
 export type CallManagers = <Request, Reply>(
@@ -126,6 +127,7 @@ export function reportsIn(
   return {
     freeBytes: freeBytesOf(families),
     disk: diskUsageIn(families),
+    memory: memoryUsageIn(families),
     directory: directoryOf(families),
     http: httpOf(families),
     flags: flagsOf(families),

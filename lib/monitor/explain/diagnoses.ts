@@ -13,10 +13,12 @@ import { explainGroups } from "./missed_messages.ts";
 import { explainClocks, explainSchedules } from "./time_findings.ts";
 import { explainTls } from "./tls_findings.ts";
 import { explainCorruption } from "./corruption_findings.ts";
+import { explainMemory } from "./memory_findings.ts";
 
 /** Each returns findings whose subject is the name of a server. */
 const SERVER_DIAGNOSES: readonly ((evidence: Evidence) => Finding[])[] = [
   explainDisks,
+  explainMemory,
   explainSlowDisks,
   explainCorruption,
   explainClocks,

@@ -10,6 +10,12 @@ import type { FindingCode } from "./catalog/mod.ts";
 import type { DiskUsage } from "./disk_reports.ts";
 import type { JobReports } from "./job_reports.ts";
 
+export interface MemoryUsage {
+  readonly budgetBytes: number;
+  /** The parts of the budget at whose end new work is refused. */
+  readonly shares: readonly { readonly name: string; readonly fillRatio: number }[];
+}
+
 /** The result of contacting one server directly. */
 export interface Contact {
   /** The reason why the server did not respond, or null if it responded. */
@@ -19,6 +25,7 @@ export interface Contact {
   /** The free space on the server's data disk, or null if the server did not report it. */
   readonly freeBytes: number | null;
   readonly disk?: DiskUsage;
+  readonly memory?: MemoryUsage | undefined;
   readonly hasSlowDisk?: boolean;
   /** The names of the running servers to which this server has no working link. */
   readonly brokenLinks?: readonly string[];

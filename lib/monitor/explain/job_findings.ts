@@ -325,6 +325,10 @@ const EARLIER_EVICTIONS: Readonly<Record<string, readonly [string, string]>> = {
     "the table of results was full",
     "Return smaller results, or keep them for a shorter time",
   ],
+  memory: [
+    "a server's memory for results was full",
+    "Give the servers more memory, or return smaller results",
+  ],
   disk: ["most disks were full then", "The disks have room again. Keep them from filling up"],
 };
 const UNKNOWN_EVICTION = [
@@ -344,7 +348,8 @@ function evictedResults(
     evidence.contacts.get(id)!.disk?.isFull
   );
   // A coordinator omits results for lack of space only if a majority of its replicas has none.
-  const lacksSpace = cause !== "table" && (full.length > 1 || full.includes(server));
+  const lacksSpace = cause !== "table" && cause !== "memory" &&
+    (full.length > 1 || full.includes(server));
   const disks = full.length === 1
     ? `the disk of ${full[0]} is`
     : `the disks of ${listNames(full)} are`;

@@ -49,7 +49,7 @@ function largeRecords(report: StepReport): Statement | null {
       `jobs hold ${roundedSize(deadRecordsBytes)}`,
     advice:
       "A record is freed when its job finishes. Raise --max-job-records on every broker, or " +
-      `cancel the ${state} jobs that are no longer needed`,
+      `their memory if the limit is below that flag, or cancel the ${state} jobs that are no longer needed`,
     args: `job list ${group} --state ${state}`,
   };
 }

@@ -116,6 +116,8 @@ import { raiseLevel, requireLevel } from "./feature_level.ts";
 import type { StoreHosting } from "./replicas/store_hosting.ts";
 import type { ServerLimits } from "../../base/server_limits.ts";
 import type { Marks } from "../../base/marks.ts";
+import { BrokerMemory, type MemoryOptions } from "./memory/broker_memory.ts";
+import { SenderEviction } from "./memory/sender_eviction.ts";
 
 /** The class `ServedReplica` or one of its subclasses. */
 type ReplicaClass<Served> = abstract new (...parameters: never[]) => Served;
@@ -153,6 +155,8 @@ export class Broker {
   private readonly jobIds: JobIds;
   private readonly logStarts: LogStarts;
   private readonly space: DiskSpace;
+  private readonly memory: BrokerMemory;
+  private readonly senderEviction: SenderEviction;
   private readonly clock: Clock;
   private readonly journaledDisk: JournaledDisk;
   /** The cluster's feature level, as last reported by the managers. */
@@ -173,6 +177,7 @@ export class Broker {
     this.metricsThrottle = new ResponseThrottle(clock);
     this.access = options.access ?? new Access(false);
     const space = this.space = this.newDiskSpace();
+    this.memory = this.newMemory();
     const syncs = new DeferredSyncs(space.disk);
     const { journalBytes = limits.journalBytes } = options;
     const disk = this.journaledDisk = new JournaledDisk(syncs, journalBytes, clock);
@@ -189,6 +194,7 @@ export class Broker {
       host,
       identity: directory,
       space: { local: space, peers },
+      memory: this.memory,
       validations: newValidationMutex(),
       clusterLevel: () => this.knownLevel(),
       coordinators: {
@@ -222,6 +228,7 @@ export class Broker {
     this.finishedMessages = new FinishedMessages(finishedOffsets, clock, logger);
     this.offsetCleaner = new OffsetCleaner(queue, this.coordinators.offsets, logger);
     this.jobIds = new JobIds(this.coordinatorLink, () => this.knownLevel(), this.metrics, logger);
+    this.senderEviction = new SenderEviction(logger);
     this.logStarts = new LogStarts(caller, logger);
     this.witnesses = new LinkWitnesses(peers, caller, this.assignments);
     this.managerProbes = new ManagerProbes(caller, clock, logger);
@@ -240,7 +247,7 @@ export class Broker {
       onFatal: (error) => this.fatal(error),
       requireKnownState: (state) => requireKnownState(state, options.keyValueStore),
       targetLevel: (group) => this.targetLevel(group),
-      diskReport: () => this.space.report(),
+      diskReport: () => ({ ...this.space.report(), memory: this.memory.report() }),
       fitness: {
         nameOf: (id) => assignments.nodeOf(id).name,
         runningAmong: (missing) => this.witnesses.runningAmong(missing),
@@ -290,6 +297,15 @@ export class Broker {
       replicas: () => this.process.host.replicas(),
       onChange: () => this.process.peers.pingAll(),
       onFailed: (error) => this.fatal(error),
+    });
+  }
+
+  private newMemory(): BrokerMemory {
+    return new BrokerMemory({
+      ...this.options,
+      replicas: () => this.hosting.served(),
+      writeCount: () => this.space.writeCount,
+      onChange: () => this.process.peers.pingAll(),
     });
   }
 
@@ -667,6 +683,7 @@ export class Broker {
       ...store && this.options.keyValueStore?.metricFamilies(store) || [],
       dataInfo,
       ...this.space.metricFamilies(),
+      ...this.memory.metricFamilies(),
       ...this.coordinators.metricFamilies(),
       ...processMetricFamilies(this.process),
     ];
@@ -810,9 +827,11 @@ export class Broker {
   private startMaintenance(): void {
     const { retentionEveryMs: everyMs = 5_000, offsetCleaningEveryMs = 10_000 } = this.options;
     const stepMs = Math.min(everyMs, 500);
+    this.memory.start();
     this.timers.push(
       every(this.clock, stepMs, () => {
         this.space.check();
+        this.memory.check();
         this.applyRetention(everyMs - stepMs / 2);
       }),
       every(this.clock, offsetCleaningEveryMs, () => {
@@ -842,6 +861,7 @@ export class Broker {
       this.retention.maintain(partition, assigned.settings, this.managerLink.hasRecentAssignments);
       if (assigned.untilDone) this.finishedMessages.maintain(partition);
       this.jobIds.maintain(partition);
+      this.senderEviction.maintain(partition);
       void partition.participant.resolveStale();
     }
   }
@@ -849,6 +869,7 @@ export class Broker {
   private stopBackgroundTasks(): void {
     this.stopping = true;
     this.space.stop();
+    this.memory.stop();
     this.managerLink.stop();
     this.managerProbes.stop();
     this.process.fitness!.stop();
@@ -905,6 +926,8 @@ export interface BrokerOptions extends Omit<ProcessOptions, "addressesOf" | "onM
   readonly journalBytes?: number;
   /** The default is the limits of real servers. */
   readonly limits?: ServerLimits | undefined;
+  /** The default is an unlimited budget. */
+  readonly memory?: MemoryOptions | undefined;
   /** Counts the rare branches that are reached. Only simulations set it. */
   readonly marks?: Marks | undefined;
   /** Called after each dispatch round. Simulations use it to check the coordinator's invariants. */

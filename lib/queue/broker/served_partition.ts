@@ -28,6 +28,7 @@ import { type BatchProposal, entriesOfLarge } from "../partition/pieces.ts";
 import { BatchTickets } from "./produce/batch_tickets.ts";
 import { Trace } from "./monitoring/tracing.ts";
 import { type PartitionIdentity, ServedReplica } from "../replica/served_replica.ts";
+import type { TableBytes } from "../../base/memory_budget.ts";
 
 /** The handler of a method that addresses one partition. */
 export type PartitionHandler<M> = (
@@ -44,6 +45,8 @@ const MAX_WAITING_SEARCHES = 1_000;
  * The maximum number of bytes that are decoded in one event-loop turn to read individual messages.
  */
 const TURN_BYTES = 8 * 1024 * 1024;
+/** Estimates of the heap that one item of each table takes. */
+export const ITEM_BYTES = { jobId: 160, producer: 500, request: 128 } as const;
 
 export class ServedPartition extends ServedReplica {
   /**
@@ -102,6 +105,14 @@ export class ServedPartition extends ServedReplica {
       if (!isReplaying) this.trace.recordCommitted(machine.endOffset);
     });
     this.trace.recordReplayed(machine.endOffset);
+  }
+
+  override tableBytes(): TableBytes {
+    const { ids, senderCounts: { producers, requests } } = this.machine;
+    return {
+      job_ids: ids.size * ITEM_BYTES.jobId,
+      senders: producers * ITEM_BYTES.producer + requests * ITEM_BYTES.request,
+    };
   }
 
   override get offsetRange(): { readonly startOffset: number; readonly endOffset: number } {

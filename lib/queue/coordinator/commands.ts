@@ -12,6 +12,7 @@ import {
   JOB_ERRORS_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
+  MEMORY_BOUNDS_LEVEL,
   SQS_LEVEL,
   TRANSACTION_TICKETS_LEVEL,
 } from "../../base/levels.ts";
@@ -46,6 +47,10 @@ const sharePartitionChanges = t.record({
   changes: t.binary,
 });
 
+/** The sizes to which an entry reduces the tables, so that they fit into every replica's memory. */
+const entryBounds = t.record({ resultsBytes: t.whole, failuresBytes: t.whole });
+export type EntryBounds = t.Decoded<typeof entryBounds>;
+
 /**
  * The ticket of a Kafka client's request, or null for other requests. A ticket is a token for the
  * producer's state at the time of the request. It prevents a delayed request from affecting a later
@@ -74,6 +79,7 @@ const commandTypes = {
     receives: t.since(SQS_LEVEL, t.nullable(t.list(servedReceive)), null),
     results: t.since(JOB_RESULTS_LEVEL, t.nullable(entryResults), null),
     steps: t.since(JOB_STEPS_LEVEL, t.nullable(entrySteps), null),
+    bounds: t.since(MEMORY_BOUNDS_LEVEL, t.nullable(entryBounds), null),
   }),
   /** Restores the errors of jobs from a backup. It requires feature level 3. */
   restore_failures: defineCommand(110, { sharePartition: t.whole, page: failurePage }),

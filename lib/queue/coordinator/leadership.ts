@@ -12,12 +12,15 @@ import { type CoordinatorCommand, encodeCommand } from "./commands.ts";
 import type { GroupMachine } from "./machine.ts";
 import type { Marks } from "../../base/marks.ts";
 import type { LogMs } from "../../base/time_kinds.ts";
+import type { LeaderLimits } from "../../base/server_limits.ts";
 
 export interface CoordinatorLeadership {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly marks?: Marks | undefined;
   readonly machine: GroupMachine;
+  /** The limits as the memory of the replicas has lowered them. The default is the machine's. */
+  readonly leaderLimits?: LeaderLimits;
   /** The number of the coordinator partition. */
   readonly coordinatorPartition: number;
   readonly term: number;
@@ -29,6 +32,12 @@ export interface CoordinatorLeadership {
   readonly time: ClusterTime;
   /** Replicates a command and returns the state machine's response. */
   readonly propose: (command: Uint8Array) => Promise<{ response: Packable }>;
+}
+
+export function leaderLimitsOf(
+  { leaderLimits, machine }: Pick<CoordinatorLeadership, "leaderLimits" | "machine">,
+): LeaderLimits {
+  return leaderLimits ?? machine.limits;
 }
 
 /**

@@ -126,6 +126,11 @@ export class GroupMachine implements StateMachine {
     return [...this.groups.get(group)?.sharePartitions.values() ?? []];
   }
 
+  /** Returns the share partitions of all groups, in an order that may differ between replicas. */
+  allSharePartitions(): IteratorObject<SharePartition> {
+    return this.sharePartitions.values();
+  }
+
   sharePartition(number: number): SharePartition | undefined {
     return this.sharePartitions.get(number);
   }
@@ -457,12 +462,13 @@ export class GroupMachine implements StateMachine {
   }
 
   private applyWork(command: CommandOf<"work">, context: ApplyContext): void {
-    const { failures, receives } = command;
+    const { failures, receives, bounds } = command;
     if (failures !== null) {
       recordFailures(this.failures, this.sharePartitions, failures, context.timeMs);
     }
     new WorkEntry(this, command, context).apply();
-    this.evictResults(context.timeMs);
+    this.evictResults(context.timeMs, bounds?.resultsBytes);
+    if (bounds !== null) this.failures.trim(bounds.failuresBytes);
     if (receives !== null) this.recentReceives.record(receives, this.sharePartitions);
   }
 
@@ -477,8 +483,9 @@ export class GroupMachine implements StateMachine {
     this.evictResults(timeMs);
   }
 
-  private evictResults(timeMs: number): void {
-    this.results.evict(timeMs, (group) => this.keepResultsMs(group), this.limits.resultsBytes);
+  private evictResults(timeMs: number, boundBytes = Infinity): void {
+    const maxBytes = Math.min(boundBytes, this.limits.resultsBytes);
+    this.results.evict(timeMs, (group) => this.keepResultsMs(group), maxBytes);
   }
 
   private resetGroup(command: CommandOf<"reset">, level: number): void {

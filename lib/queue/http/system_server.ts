@@ -74,6 +74,8 @@ export interface HttpServerOptions {
    * {@link Connections}.
    */
   readonly maxConnections?: number;
+  /** Lowers the total size of the bodies that are being received or handled. */
+  readonly maxBodiesBytes?: number | undefined;
   /**
    * The time within which the headers of a request must arrive, and then its body, in
    * milliseconds. Defaults to `limits.httpArrivalMs`.
@@ -115,6 +117,7 @@ export class HttpServer {
   private checkTimer: Timer | null = null;
   /** The number of consecutive probes that the listener did not accept. */
   private failedProbes = 0;
+  private readonly maxBodiesBytes: number;
 
   /** `listenAddress` is null for a server that receives its connections through {@link adopt}. */
   private constructor(
@@ -127,7 +130,9 @@ export class HttpServer {
       ? 0
       : Math.min(MAX_HANDSHAKES, Math.ceil(maxConnections / 4));
     this.connections = new Connections(maxConnections - this.maxHandshakes);
-    this.largeBodies = new ByteReservations(options.clock, 2 * limits.httpMessagesBodyBytes);
+    this.maxBodiesBytes = Math.min(limits.httpBodiesBytes, options.maxBodiesBytes ?? Infinity);
+    const largeBytes = Math.min(2 * limits.httpMessagesBodyBytes, this.maxBodiesBytes);
+    this.largeBodies = new ByteReservations(options.clock, largeBytes);
     // Only one large response is sent at a time.
     this.largeResponses = new ByteReservations(options.clock, 0);
     this.streamedParts = new ByteReservations(
@@ -300,7 +305,7 @@ export class HttpServer {
     const reserve = (bytes: number) => {
       reservedBytes += bytes;
       this.bodiesBytes += bytes;
-      return this.bodiesBytes <= limits.httpBodiesBytes;
+      return this.bodiesBytes <= this.maxBodiesBytes;
     };
     const head = headOf(request);
     const rules = this.options.bodyRules?.(head) ??

@@ -23,6 +23,7 @@ import {
   JOB_STEPS_LEVEL,
   LARGE_BATCHES_LEVEL,
   LOST_OFFSETS_LEVEL,
+  MEMORY_BOUNDS_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
   SCHEDULES_LEVEL,
   TICK_GAPS_LEVEL,
@@ -244,6 +245,8 @@ const definitions = {
     { fromMs: storedLogTime, firstIndex: t.whole, stepMs: t.whole },
     BACKDATED_STATE_LEVEL,
   ),
+  /** Forgets the producers and requests that a full table would evict, to free memory. */
+  evict_senders: defineCommand(174, {}, MEMORY_BOUNDS_LEVEL),
   /**
    * Holds part of a large batch, and changes nothing. The pieces of a batch are
    * numbered from 0. See `pieces.ts`.

@@ -300,6 +300,16 @@ export class PartitionMachine implements StateMachine {
     return [...this.senders.producers.list()];
   }
 
+  get senderCounts(): { readonly producers: number; readonly requests: number } {
+    return { producers: this.senders.producers.size, requests: this.senders.requests.size };
+  }
+
+  /** Returns whether `evict_senders` would forget anything at the log append time `timeMs`. */
+  hasEvictableSenders(timeMs: number): boolean {
+    const { producers, requests } = this.senders;
+    return producers.hasEvictable(timeMs) || requests.hasEvictable(timeMs);
+  }
+
   /** Returns the partition's offset range and size, and the committed offsets that it stores. */
   describe() {
     return {
@@ -594,6 +604,9 @@ export class PartitionMachine implements StateMachine {
         return this.backups.expirePins(context.timeMs);
       case "close":
         return this.close(command, context);
+      case "evict_senders":
+        this.senders.producers.evictEarly(context.timeMs);
+        return this.senders.requests.evictEarly(context.timeMs);
       case "time_step":
         return this.postpone(command);
     }

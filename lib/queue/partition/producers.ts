@@ -259,7 +259,17 @@ export class ProducerTable {
   }
 
   private hasCapacity(timeMs: number): boolean {
-    return this.size < this.maxProducers || [this.single, this.continuing].some((table) => {
+    return this.size < this.maxProducers || this.hasEvictable(timeMs);
+  }
+
+  /** Evicts all producers that have been idle for long enough, as if the table were full. */
+  evictEarly(timeMs: number): void {
+    this.evict(this.single, isOldEnough, timeMs);
+    this.evict(this.continuing, isOldEnough, timeMs);
+  }
+
+  hasEvictable(timeMs: number): boolean {
+    return [this.single, this.continuing].some((table) => {
       const oldest = table.oldest?.value;
       return oldest !== undefined && isOldEnough(timeMs - lastBatchOf(oldest).timeMs);
     });

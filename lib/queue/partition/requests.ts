@@ -73,6 +73,14 @@ export class RequestTable {
     this.requests.remember(producerId - FIRST_SINGLE_BATCH_PRODUCER_ID, { baseOffset, timeMs });
   }
 
+  hasEvictable(timeMs: number): boolean {
+    return this.requests.hasEvictable(timeMs);
+  }
+
+  evictEarly(timeMs: number): void {
+    this.requests.evictEarly(timeMs);
+  }
+
   /** Adds `stepMs` to the log append times from `fromMs` on. */
   postpone(fromMs: number, stepMs: number): void {
     this.requests.postpone(fromMs, stepMs);

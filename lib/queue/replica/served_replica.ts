@@ -11,6 +11,8 @@ import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { PartitionRef } from "../protocol/mod.ts";
 import { partitionLabel } from "../protocol/partition_label.ts";
 import { type ReplicaSpace, UNLIMITED_SPACE } from "./replica_space.ts";
+import { type ReplicaMemory, UNLIMITED_MEMORY } from "./replica_memory.ts";
+import type { TableBytes } from "../../base/memory_budget.ts";
 
 /** A topic partition, together with the id and the epoch of its Raft group. */
 export interface PartitionIdentity extends PartitionRef {
@@ -27,6 +29,7 @@ export abstract class ServedReplica implements PartitionIdentity {
   /** Notifies waiting requests whenever entries have been applied. */
   readonly changes: ChangeNotifier;
   space: ReplicaSpace = UNLIMITED_SPACE;
+  memory: ReplicaMemory = UNLIMITED_MEMORY;
   private closed = false;
 
   constructor(identity: PartitionIdentity, readonly replica: Replica, clock: Clock) {
@@ -51,6 +54,9 @@ export abstract class ServedReplica implements PartitionIdentity {
   get offsetRange(): { readonly startOffset: number; readonly endOffset: number } {
     return { startOffset: 0, endOffset: 0 };
   }
+
+  /** Returns the memory that the replicated tables take, by the shares of the budget. */
+  abstract tableBytes(): TableBytes;
 
   /**
    * Throws `not_leader` unless this replica is the leader. The error includes the leader's address

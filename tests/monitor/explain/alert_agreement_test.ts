@@ -28,7 +28,11 @@ const STATUS = cluster({
 });
 
 /** The series that a server exports together with those that the cases name. */
-const ALWAYS_EXPORTED = { trilog_jobs_workers: "1x1", trilog_jobs_without_group: "1x1" };
+const ALWAYS_EXPORTED = {
+  trilog_jobs_workers: "1x1",
+  trilog_jobs_without_group: "1x1",
+  trilog_memory_budget_bytes: "1x1",
+};
 
 /** Returns the evidence of a healthy cluster whose servers report the metrics of a situation. */
 function evidenceIn(situation: Situation) {

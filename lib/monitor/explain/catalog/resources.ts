@@ -7,6 +7,7 @@ const LOW_DISK_GIB = 1;
 const NEARLY_FULL_DISK_RATIO = 0.85;
 const FULL_DISK_MIB = 16;
 const NEARLY_FULL_STORE_RATIO = 0.9;
+const NEARLY_FULL_MEMORY_RATIO = 0.85;
 const RECENT_DROP_SECONDS = 3_600;
 
 const LOW_DISK_ALERT: AlertRule = {
@@ -85,6 +86,38 @@ export const RESOURCE_FINDINGS = {
       description: `Every sync of a server's disk takes over ${limits.slowSyncMs} ms, so other ` +
         "servers do its work as a leader. Check the disk, its throughput limit, and what else " +
         "writes to it.",
+    },
+  },
+  memory_nearly_full: {
+    level: "warning",
+    meaning: `A broker has reached ${
+      100 * NEARLY_FULL_MEMORY_RATIO
+    } % of the memory at which it refuses new work.`,
+    threshold: NEARLY_FULL_MEMORY_RATIO,
+    alert: {
+      name: "TrilogMemoryIsNearlyFull",
+      expression: [
+        `max by (job, server, share) (trilog_memory_fill_ratio) >= ${NEARLY_FULL_MEMORY_RATIO}`,
+      ],
+      duration: "5m",
+      severity: "warning",
+      summary: "The memory of {{ $labels.server }} is nearly full",
+      description: `A broker has reached ${100 * NEARLY_FULL_MEMORY_RATIO} % of the memory at ` +
+        "which it refuses new work. Give it more memory, or run `trilog explain`.",
+    },
+  },
+  memory_full: {
+    level: "trouble",
+    meaning: "A broker has no memory for new messages, job ids or keys.",
+    threshold: 1,
+    alert: {
+      name: "TrilogMemoryIsFull",
+      expression: ["max by (job, server, share) (trilog_memory_fill_ratio) >= 1"],
+      duration: "1m",
+      severity: "critical",
+      summary: "Server {{ $labels.server }} has no memory for new work",
+      description: "New messages, job ids or keys are refused because a broker's memory is full. " +
+        "Give it more memory, or run `trilog explain`.",
     },
   },
   compaction_lacks_space: {

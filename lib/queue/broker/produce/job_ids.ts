@@ -74,6 +74,7 @@ export class JobIds {
     trace.recordSender(producerOf(batch), call.caller.name, call.from);
     const append = async (validated: BatchHeader) => {
       machine.requireCapacityForId(validated, idHash, replica.logTimeMs());
+      requireMemoryForId(partition, idHash);
       const bytes = request.following.reduce((sum, next) => sum + next.batch.length, batch.length);
       partition.requireSpace("produce to", bytes);
       if (header === null) {
@@ -137,7 +138,9 @@ export class JobIds {
   maintain(partition: ServedPartition): void {
     const { machine: { ids }, replica } = partition;
     if (ids.size === 0 || !replica.isLeader) return;
-    if (!ids.hasExpired(replica.logTimeMs() - IDLE_REMOVAL_MS)) return;
+    // While new ids are refused, no append removes the expired ones.
+    const delayMs = partition.memory.isUsedUp("job_ids") ? 0 : IDLE_REMOVAL_MS;
+    if (!ids.hasExpired(replica.logTimeMs() - delayMs)) return;
     this.removals.start(() => proposeBoundsCommand(partition, { kind: "stamp" }), partition);
   }
 
@@ -145,6 +148,12 @@ export class JobIds {
     requireClusterLevel(partition, this.clusterLevel(), JOB_IDS_LEVEL, "use job ids");
     await requireLevel(partition, JOB_IDS_LEVEL, this.coordinators, ACTION);
   }
+}
+
+/** A duplicate adds nothing, so its sender still gets the original job while the memory is full. */
+function requireMemoryForId({ machine, memory, replica }: ServedPartition, idHash: Uint8Array) {
+  if (machine.ids.find(idHash, replica.logTimeMs()) !== null) return;
+  memory.requireRoom("produce to", "job_ids");
 }
 
 function commandOf({ replica }: ServedPartition, message: UniqueMessage): UniqueCommand {
@@ -183,6 +192,7 @@ function acceptedPrefix(
     const command = commandOf(partition, message);
     const header = checkBatch(partition, message.batch);
     machine.requireCapacityForId(header, message.idHash, replica.logTimeMs());
+    requireMemoryForId(partition, message.idHash);
     return command;
   });
 }

@@ -148,6 +148,7 @@ export async function appendChecked(
     // were lost, all later batches would be rejected as out of order, and the producer would get no
     // error.
     if (header.producerId !== NO_PRODUCER) throw sequenceNotAllowed(partition);
+    partition.memory.requireRoom("produce to");
     partition.requireSpace("produce to", bytes.length);
     await partition.replica.proposeWithoutCommit(bytes);
     return { baseOffset: null, timeMs: 0, duplicate: false };
@@ -156,6 +157,7 @@ export async function appendChecked(
   // A batch that needs no verification is proposed in the event-loop turn in which it arrived.
   partition.producerOwners.admit(header, sender, verification && await verification);
   if (verification !== null) partition.batchTickets.admit(header, ticket);
+  partition.memory.requireRoom("produce to");
   partition.requireSpace("produce to", bytes.length);
   const timeMs = partition.replica.logTimeMs();
   partition.machine.requireCapacity(header, timeMs);

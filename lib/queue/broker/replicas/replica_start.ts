@@ -33,6 +33,8 @@ import { StateReader } from "../../../consensus/multiraft/state_stream.ts";
 import type { Access } from "../../access/access.ts";
 import type { StoreHosting } from "./store_hosting.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
+import type { BrokerMemory } from "../memory/broker_memory.ts";
+import { RaftGroupMemory } from "../memory/raft_group_memory.ts";
 
 export interface ReplicaStartOptions {
   readonly host: Host;
@@ -57,6 +59,8 @@ export interface ReplicaStartOptions {
   readonly validations?: LargeBatchHost["validations"];
   /** The state of the disks. If it is omitted, no data is refused before a write has failed. */
   readonly space?: BrokerSpace;
+  /** The state of the memory. If it or `space` is omitted, no budget limits the replicas. */
+  readonly memory?: BrokerMemory;
 }
 
 /**
@@ -95,6 +99,9 @@ export function startReplica(
   const served = startOfItsKind(manifest, store, options);
   if (options.space === undefined) return served;
   served.space = new GroupSpace(served, options.space);
+  if (options.memory) {
+    served.memory = new RaftGroupMemory(served, options.memory, options.space.peers);
+  }
   if (served instanceof ServedPartition) prioritizeCleanup(served, options.space);
   else shortenLogWhenFull(served.replica, options.space);
   return served;
@@ -128,10 +135,11 @@ function openReplica(
   >,
   options: ReplicaStartOptions,
 ): Replica {
+  const { memory } = options;
   return options.host.open({
     ...storage,
     group: raftGroupName(manifest),
-    raft: raftOptions(options),
+    raft: { ...raftOptions(options), cacheRoomBytes: memory && (() => memory.entryCacheBytes) },
     batchesFollower: true,
     rejoinFence: manifest.rejoinFence.term === 0 ? undefined : manifest.rejoinFence,
   });

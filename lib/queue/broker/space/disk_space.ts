@@ -45,6 +45,8 @@ export interface DiskSpaceOptions {
 export class DiskSpace {
   readonly disk: SpareDisk;
   isFull = false;
+  /** The number of writes so far. */
+  writeCount = 0;
   /** The size of the logs and their newest checkpoints, as last measured. */
   private storedBytes = 0;
   private wantedSpareBytes = 0;
@@ -61,6 +63,7 @@ export class DiskSpace {
   constructor(private readonly options: DiskSpaceOptions) {
     this.disk = new SpareDisk(options.disk, {
       onWritten: (bytes) => {
+        this.writeCount += 1;
         this.writtenBytes += bytes;
         this.recentRoom.bytes -= bytes;
         this.unwrittenBytes = Math.max(0, this.unwrittenBytes - bytes);

@@ -6,7 +6,6 @@
 import { TrilogError } from "../../../base/errors.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { SIGNIFICANT_ROOM_BYTES } from "../../../consensus/net/disk_report.ts";
-import type { TcpPeers } from "../../../consensus/net/peers.ts";
 import { quorumValue } from "../../../consensus/raft/quorum.ts";
 import { type Entry, EntryKind, type ReplicaId } from "../../../consensus/raft/types.ts";
 import { tryWrite } from "../../../consensus/storage/disk.ts";
@@ -16,10 +15,11 @@ import type { ReplicaSpace } from "../../replica/replica_space.ts";
 import type { ServedReplica } from "../../replica/served_replica.ts";
 import type { DiskSpace } from "./disk_space.ts";
 import type { ServedPartition } from "../served_partition.ts";
+import { type ReportingPeers, VoterRoom } from "./voter_room.ts";
 
 export interface BrokerSpace {
   readonly local: DiskSpace;
-  readonly peers: Pick<TcpPeers, "self" | "diskOf" | "isConnected">;
+  readonly peers: ReportingPeers;
 }
 
 /** The commands that free space, and the small ones that such a command may have to follow. */
@@ -38,13 +38,16 @@ const SHORT_LOG_BYTES = 32 * 1024;
 
 export class GroupSpace implements ReplicaSpace {
   private readonly replica: Replica;
+  private readonly voters: VoterRoom;
 
   constructor(private readonly served: ServedReplica, private readonly broker: BrokerSpace) {
+    const { peers } = broker;
     this.replica = served.replica;
+    this.voters = new VoterRoom(this.replica, peers, (id) => peers.diskOf(id).isFull);
   }
 
   isFull(): boolean {
-    return this.broker.local.isFull || !this.hasMajorityWithSpace(true);
+    return this.broker.local.isFull || !this.voters.hasMajority(true);
   }
 
   cleanupRoomBytes(): number {
@@ -64,7 +67,7 @@ export class GroupSpace implements ReplicaSpace {
 
   othersRoomBytes(): number {
     const { local, peers } = this.broker;
-    const roomOf = (id: ReplicaId) => this.peerHasSpace(id) ? peers.diskOf(id).roomBytes : 0;
+    const roomOf = (id: ReplicaId) => this.voters.peerHasRoom(id) ? peers.diskOf(id).roomBytes : 0;
     const roomBytes = quorumValue(this.replica.raft.membership, roomOf);
     const hasMoreRoom = roomBytes >= local.recentRoomBytes() + SIGNIFICANT_ROOM_BYTES;
     return hasMoreRoom ? roomBytes - local.disk.targetBytes / 2 : -Infinity;
@@ -78,37 +81,15 @@ export class GroupSpace implements ReplicaSpace {
 
   refusal(action: string, bytes: number): TrilogError | null {
     const hasSpace = this.broker.local.admits(bytes, this.replica.raft.membership.voters.length);
-    const hasMajority = this.hasMajorityWithSpace(hasSpace);
+    const hasMajority = this.voters.hasMajority(hasSpace);
     if (hasSpace && hasMajority) return null;
-    if (hasMajority) this.transferLeadership();
+    if (hasMajority) this.voters.transferLeadership();
     const reason = hasSpace ? "the disks of too many replicas are full" : "the disk is full";
     return new TrilogError(
       "disk_full",
       `Cannot ${action} ${this.served.label}: ${reason}. Free disk space, lower a retention limit ` +
         "or delete a topic",
     );
-  }
-
-  /** A peer that is down cannot stand in for a full one, but it is no reason to refuse by itself. */
-  private hasMajorityWithSpace(hasOwnSpace: boolean): boolean {
-    const { peers } = this.broker;
-    const { membership } = this.replica.raft;
-    const isFull = (id: ReplicaId) => id === peers.self ? !hasOwnSpace : peers.diskOf(id).isFull;
-    if (!membership.voters.some(isFull)) return true;
-    const hasSpace = (id: ReplicaId) => id === peers.self ? hasOwnSpace : this.peerHasSpace(id);
-    return quorumValue(membership, (id) => Number(hasSpace(id))) === 1;
-  }
-
-  private peerHasSpace(id: ReplicaId): boolean {
-    const { peers } = this.broker;
-    return id !== peers.self && peers.isConnected(id) && !peers.diskOf(id).isFull;
-  }
-
-  /** The other replicas can accept new data without this one. */
-  private transferLeadership(): void {
-    const { membership: { voters }, transferTo } = this.replica.status();
-    const to = voters.find((id) => this.peerHasSpace(id));
-    if (to !== undefined && transferTo === null) this.replica.transferLeadership(to);
   }
 }
 

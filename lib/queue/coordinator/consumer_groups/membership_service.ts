@@ -34,7 +34,7 @@ import { serve } from "../../protocol/calls.ts";
 import type { PartitionRef } from "../../protocol/coordinators.ts";
 import { groupsImportedMethod, joinGroupMethod, metadataUpdateMethod } from "../../protocol/mod.ts";
 import type { CoordinatorCommand } from "../commands.ts";
-import { type CoordinatorLeadership, replicate } from "../leadership.ts";
+import { type CoordinatorLeadership, leaderLimitsOf, replicate } from "../leadership.ts";
 import { splitIntoChunks } from "./command_chunks.ts";
 import { partitionIdsOf } from "./membership_state.ts";
 import { isInSameTopic } from "./offset_store.ts";
@@ -124,7 +124,7 @@ export class MembershipService {
       },
       clock,
       logger,
-      groupsBytes: machine.limits.groupsBytes,
+      groupsBytes: leaderLimitsOf(options).groupsBytes,
       leadership: this.newLeadership(),
       serve: (method, run, allowedCallers) => serve(this.rpc, method, run, allowedCallers),
       // Earlier releases let a classic group take the name of a work group.

@@ -9,6 +9,10 @@ import { type PartitionIdentity, ServedReplica } from "../../replica/served_repl
 import type { CoordinatorCommand } from "../commands.ts";
 import { replicate } from "../leadership.ts";
 import type { GroupMachine } from "../machine.ts";
+import type { TableBytes } from "../../../base/memory_budget.ts";
+
+/** A span takes 24 bytes, in a chunk that is between half full and full. */
+export const SPAN_BYTES = 40;
 
 export class CoordinatorPartition extends ServedReplica {
   constructor(
@@ -18,6 +22,19 @@ export class CoordinatorPartition extends ServedReplica {
     clock: Clock,
   ) {
     super(identity, replica, clock);
+  }
+
+  override tableBytes(): TableBytes {
+    const { machine, machine: { results, failures, records, outbox } } = this;
+    const spans = machine.allSharePartitions().reduce((sum, { table }) => sum + table.spanCount, 0);
+    return {
+      results: results.bytes,
+      failures: failures.bytes,
+      job_states: spans * SPAN_BYTES,
+      job_records: records.bytes,
+      outbox: outbox.bytes,
+      open_ids: results.idBytes,
+    };
   }
 
   /** Replicates a command in the current term. Throws `not_leader` if that term ends first. */

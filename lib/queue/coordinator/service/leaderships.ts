@@ -31,6 +31,7 @@ import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import { roomForResults } from "./step_space.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
 import type { Marks } from "../../../base/marks.ts";
+import { TableLimits } from "./table_limits.ts";
 
 export interface CoordinatorServiceOptions {
   readonly clock: Clock;
@@ -70,9 +71,11 @@ export interface Leadership {
 export class Leaderships {
   readonly all = new Map<CoordinatorPartition, Leadership>();
   private readonly scanBudget: ScanBudget;
+  private readonly tableLimits: TableLimits;
 
   constructor(private readonly options: CoordinatorServiceOptions) {
     this.scanBudget = new ScanBudget(options.clock);
+    this.tableLimits = new TableLimits(options.clock, options.coordinatorPartitions);
   }
 
   /**
@@ -138,6 +141,7 @@ export class Leaderships {
       ...context,
       clock: withWallTime(context.clock, () => context.time.settledMs()),
       epoch: coordinatorPartition.epoch,
+      leaderLimits: this.tableLimits.budgetOf(coordinatorPartition).limits,
       clusterLevel,
       barrier: () => coordinatorPartition.replica.readBarrier(),
       managers: queue.managers,
@@ -177,9 +181,12 @@ export class Leaderships {
     term: number,
   ): WorkGroupCoordinator {
     const { replica } = coordinatorPartition;
+    const { limits, refresh } = this.tableLimits.budgetOf(coordinatorPartition);
     const coordinator = new WorkGroupCoordinator({
       ...this.contextOf(coordinatorPartition, term),
-      messages: new QueueMessages(this.options.queue, this.options.limits.scanBytes),
+      leaderLimits: limits,
+      refreshLimits: refresh,
+      messages: new QueueMessages(this.options.queue, limits),
       transport: outboxTransport(this.options.queue, coordinatorPartition),
       scanBudget: this.scanBudget,
       afterRound: this.options.afterRound,

@@ -26,7 +26,7 @@ import type {
   MessageSource,
 } from "../work_groups/message_source.ts";
 import type { SharePartition } from "../machine.ts";
-import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
 import type { LostRange } from "../../protocol/epoch_offsets.ts";
 
 /**
@@ -38,10 +38,10 @@ const READ_WAIT_MS = 1_000;
 const REQUEST_MS = 5_000;
 
 export class QueueMessages implements MessageSource {
-  /** `readBytes` is the number of bytes to read from a partition in one request. */
+  /** `scanBytes` is the number of bytes to read from a partition in one request. */
   constructor(
     private readonly queue: Client,
-    private readonly readBytes: number = DEFAULT_LIMITS.scanBytes,
+    private readonly limits: Pick<ServerLimits, "scanBytes"> = DEFAULT_LIMITS,
   ) {}
 
   async partitions(topic: string): Promise<PartitionRef[]> {
@@ -152,7 +152,7 @@ export class QueueMessages implements MessageSource {
     { topic, partition, raftGroupId }: PartitionRef,
     offset: number,
     waitMs: number,
-    maxBytes: number = this.readBytes,
+    maxBytes: number = this.limits.scanBytes,
   ) {
     const { clock } = this.queue;
     const endMs = clock.monotonicMs() + waitMs;

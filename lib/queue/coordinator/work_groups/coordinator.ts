@@ -39,7 +39,7 @@ import type { MessageSource } from "./message_source.ts";
 import type { Round } from "./dispatch/round.ts";
 import type { ScanBudget } from "./dispatch/scan_budget.ts";
 import { SecondLevelSupply } from "./compat/second_level_supply.ts";
-import { type CoordinatorLeadership, isTopicDeletedError } from "../leadership.ts";
+import { type CoordinatorLeadership, isTopicDeletedError, leaderLimitsOf } from "../leadership.ts";
 import type { SharePartition } from "../machine.ts";
 import { EMPTY_WORK, ResultTracker } from "./results/result_tracker.ts";
 import { OutboxPauses } from "./outbox/outbox_pauses.ts";
@@ -56,6 +56,7 @@ import { RequestIntake } from "./requests/request_intake.ts";
 import { LONG_WAIT_MS, type PendingRequest, RequestQueues } from "./requests/request_queues.ts";
 import { Responses } from "./requests/responses.ts";
 import { mentionsJobs, WorkerReports } from "./requests/worker_reports.ts";
+import { TableBounds } from "./limits/table_bounds.ts";
 
 export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
@@ -76,6 +77,8 @@ export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
   readonly backdatedCommands: BackdatedDueTimesOptions["backdatedCommands"];
   /** Returns how many bytes of the values of results the disks can take. */
   readonly valueRoomBytes?: () => number;
+  /** Brings `leaderLimits` up to date. They stay the same during a round. */
+  readonly refreshLimits?: () => void;
   /** Called after each round that has been committed, while no other is running. */
   readonly afterRound?: ((coordinator: WorkGroupCoordinator) => void) | undefined;
 }
@@ -151,6 +154,7 @@ export class WorkGroupCoordinator {
   private readonly limits: GroupLimits;
   private readonly backdated: BackdatedDueTimes;
   private readonly timeouts: JobTimeouts;
+  private readonly bounds: TableBounds;
   private readonly checkTimer: PeriodicTask;
 
   constructor(private readonly options: WorkGroupCoordinatorOptions) {
@@ -170,7 +174,8 @@ export class WorkGroupCoordinator {
     this.recentRequests = new RecentRequests(options.clock);
     this.timeouts = new JobTimeouts(shared);
     this.backdated = new BackdatedDueTimes(options);
-    const results = this.results = new ResultTracker(shared);
+    const bounds = this.bounds = new TableBounds(options, () => this.writeEmptyEntry());
+    const results = this.results = new ResultTracker({ ...shared, bounds });
     const steps = this.steps = new StepTracker(shared);
     const outboxOptions = { ...options, writes: steps.writes };
     this.pauses = new OutboxPauses(outboxOptions);
@@ -224,6 +229,7 @@ export class WorkGroupCoordinator {
       this.sqs,
       this.steps.writes,
       this.results,
+      this.bounds,
       this.leaseExpiry,
       this.timeouts,
       this.queues,
@@ -427,6 +433,7 @@ export class WorkGroupCoordinator {
 
   private async run(command: CoordinatorCommand): Promise<number> {
     const { propose, term } = this.options;
+    if (command.kind === "work") command = { ...command, bounds: this.bounds.forEntry() };
     return await this.early.observe(async () => {
       const { index, response } = await propose(encodeCommand(command, term));
       if (response !== true) throw notLeaderError();
@@ -455,7 +462,9 @@ export class WorkGroupCoordinator {
     const queuedChanges = this.queuedChanges.splice(0);
     this.followLevel();
     const changes = new JobChanges();
-    const { time, marks, machine: { limits } } = this.options;
+    const { time, marks, refreshLimits } = this.options;
+    refreshLimits?.();
+    const limits = leaderLimitsOf(this.options);
     const round = { changes, nowMs: this.options.logTimeMs(), time, limits, marks };
     const isPostponing = this.backdated.collect(round);
     if (writeBytes > 0) writes.collect(round);
@@ -480,6 +489,7 @@ export class WorkGroupCoordinator {
         receives,
         results: changes.results.encode(),
         steps: changes.steps.encode(),
+        bounds: null,
       };
       const index = changes.isEmpty
         ? 0
@@ -587,6 +597,7 @@ export class WorkGroupCoordinator {
   private check(): void {
     if (this.options.isOver()) return this.stop();
     if (this.isAtRest) this.leaseExpiry.endRest();
+    if (!this.busy) this.options.refreshLimits?.();
     let needsRound = this.backdated.isPending;
     for (const collaborator of this.collaborators) if (collaborator.check?.()) needsRound = true;
     if (!this.isRaisingLevel) void this.raiseLevel();

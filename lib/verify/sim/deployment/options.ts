@@ -7,6 +7,7 @@ import type { ReplicaMoveSettings } from "../../../queue/manager/replica_mover.t
 import { journalBytesOf, type WorldOptions } from "../options.ts";
 import { goodLinks, type LinkQuality } from "../links.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
+import type { ShareName } from "../../../base/memory_budget.ts";
 
 /**
  * The time without heartbeats after which a server that lost its disk may reclaim its name at
@@ -46,6 +47,11 @@ export interface DeploymentOptions extends Omit<WorldOptions, "faultsMs" | "faul
   readonly groupRetentionMs?: number;
   /** The limits that differ from those of real servers. All servers get the same values. */
   readonly limits?: Partial<ServerLimits>;
+  /** The memory budget of each broker, or null for an unlimited one, and the shares that they limit. */
+  readonly memory?: {
+    readonly budgets: readonly (number | null)[];
+    readonly shares?: readonly ShareName[];
+  } | undefined;
   /** Whether the servers start with an old build and are upgraded during the run. */
   readonly isUpgraded: boolean;
   /** The highest feature levels that the old and the new build support. */

@@ -20,6 +20,8 @@ import { SimHttpAdapter } from "./http.ts";
 import { type DeploymentContext, identityFrom, Machine, type Program } from "./machine.ts";
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
 import type { WorkGroupCoordinator } from "../../../queue/coordinator/work_groups/coordinator.ts";
+import { MemoryBudget } from "../../../base/memory_budget.ts";
+import type { RuntimeMemory } from "../../../queue/broker/memory/process_guard.ts";
 
 export class ManagerMachine extends Machine {
   node: Node | null = null;
@@ -47,6 +49,12 @@ export class BrokerMachine extends Machine {
    * changes nothing else in a run.
    */
   private readonly requests = new Prng(Number(this.name.slice(1)));
+  /** The memory budget of the machine's next process, and the memory that this process seems to use. */
+  budget = new MemoryBudget(
+    this.world.options.memory?.budgets[Number(this.name.slice(1)) - 1] ?? Infinity,
+    this.world.options.memory?.shares,
+  );
+  runtimeMemory: RuntimeMemory | undefined;
 
   protected override launch(options: ProcessOptions): Program {
     const managers = this.world.peers.map(({ address }) => address);
@@ -77,6 +85,7 @@ export class BrokerMachine extends Machine {
       journalBytes,
       retentionEveryMs,
       limits: { ...DEFAULT_LIMITS, ...this.world.options.limits },
+      memory: { budget: this.budget, runtime: this.runtimeMemory },
       marks: this.world.marks,
       afterRound: (coordinator: WorkGroupCoordinator) =>
         this.world.checkCoordinator(this, coordinator),

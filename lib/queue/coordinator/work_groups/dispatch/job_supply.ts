@@ -6,7 +6,11 @@
 import { ChangeNotifier } from "../../../../base/change_notifier.ts";
 import { JOB_SCAN_LEVEL } from "../../../../base/levels.ts";
 import { FULL_TABLE_REASON, type WorkRequest } from "../../../protocol/work.ts";
-import { type CoordinatorLeadership, isTopicDeletedError } from "../../leadership.ts";
+import {
+  type CoordinatorLeadership,
+  isTopicDeletedError,
+  leaderLimitsOf,
+} from "../../leadership.ts";
 import type { SharePartition, WorkGroup } from "../../machine.ts";
 import type { JobChanges } from "../table/changes.ts";
 import { JobPicker } from "./job_picker.ts";
@@ -324,7 +328,7 @@ export class JobSupply implements JobSource {
       sharePartition,
       ordered,
       level: this.options.level,
-      limits: this.options.machine.limits,
+      limits: leaderLimitsOf(this.options),
       secondLevelEnd: () => this.secondLevelEnds.get(sharePartition) ?? 0,
       resultTable: () => this.options.machine.results,
       recordTable: () => this.options.machine.records,

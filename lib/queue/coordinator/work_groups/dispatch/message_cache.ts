@@ -8,6 +8,7 @@ import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import type { OffsetRange } from "../../../batch/record_selection.ts";
 import type { FetchedRanges } from "../message_source.ts";
 import { OffsetMap } from "./offset_map.ts";
+import type { LeaderLimits } from "../../../../base/server_limits.ts";
 
 /**
  * The kind of job change to record for an offset without a message. It is `lose` if retention has
@@ -25,6 +26,11 @@ export function contentBytes(records: readonly BatchRecord[]): number {
   let bytes = 0;
   for (const record of records) bytes += contentBytesOf(record);
   return bytes;
+}
+
+/** Returns the memory that some records take in a cache. */
+export function memoryOfAll(records: readonly BatchRecord[]): number {
+  return contentBytes(records) + records.length * RECORD_OVERHEAD_BYTES;
 }
 
 export function contentBytesOf({ key, value, headers }: BatchRecord): number {
@@ -49,20 +55,23 @@ export class MessageCache {
   private retainedBytes = 0;
   private addedBytes = 0;
 
+  constructor(private readonly limits: Pick<LeaderLimits, "maxWindowBytes"> = {}) {}
+
   get isEmpty(): boolean {
     return this.messages.isEmpty;
   }
 
   /** Whether the cache has doubled since the last eviction, which bounds the cost of evictions. */
   get needsEviction(): boolean {
-    return this.addedBytes > Math.max(MIN_ADDED_BYTES, this.retainedBytes);
+    const minBytes = Math.min(MIN_ADDED_BYTES, this.limits.maxWindowBytes ?? Infinity);
+    return this.addedBytes > Math.max(minBytes, this.retainedBytes);
   }
 
   /** Adds records, which must be in offset order. */
   add(records: readonly BatchRecord[]): void {
     if (records.length === 0) return;
     for (const record of records) this.messages.set(record.offset, record);
-    const bytes = contentBytes(records) + records.length * RECORD_OVERHEAD_BYTES;
+    const bytes = memoryOfAll(records);
     this.addedBytes += bytes;
     this.meanBytes = bytes / records.length;
     this.endOffset = Math.max(this.endOffset, records.at(-1)!.offset + 1);

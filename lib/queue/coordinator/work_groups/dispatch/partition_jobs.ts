@@ -63,7 +63,7 @@ export class PartitionJobs {
   readonly scan: PartitionScan;
   readonly queues: readonly JobQueue[];
   private readonly readAhead: ReadAhead;
-  private readonly cache = new MessageCache();
+  private readonly cache: MessageCache;
   readonly order: OrderedJobs | null;
   /** Whether the fresh queue holds only children and the jobs that they wait for in this round. */
   listsOnlyChildren = false;
@@ -78,6 +78,7 @@ export class PartitionJobs {
   constructor(private readonly options: PartitionJobsOptions) {
     const { sharePartition, ordered } = options;
     this.sharePartition = sharePartition;
+    this.cache = new MessageCache(options.limits);
     this.order = ordered ? new OrderedJobs(sharePartition, this.cache, options) : null;
     this.childKeys = new ChildKeys({ ...options, holderOf: (key) => this.order!.holderOf(key) });
     this.promotion = new ChildPromotion(options);

@@ -25,7 +25,7 @@ import type { ResultTable } from "../results/result_table.ts";
 import { isFull, type Round } from "./round.ts";
 import type { ScanBudget } from "./scan_budget.ts";
 import { roundedDueTime } from "../work_rules.ts";
-import type { ServerLimits } from "../../../../base/server_limits.ts";
+import type { LeaderLimits } from "../../../../base/server_limits.ts";
 import type { LogMs } from "../../../../base/time_kinds.ts";
 
 export interface PartitionScanOptions {
@@ -33,7 +33,7 @@ export interface PartitionScanOptions {
   readonly logTimeMs: () => LogMs;
   readonly messages: MessageSource;
   readonly budget: ScanBudget;
-  readonly limits: ServerLimits;
+  readonly limits: LeaderLimits;
   readonly sharePartition: SharePartition;
   readonly resultTable: () => ResultTable;
   readonly settings: () => WorkSettings | undefined;

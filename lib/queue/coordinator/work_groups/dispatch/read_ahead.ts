@@ -6,7 +6,7 @@
 import type { OffsetRange } from "../../../batch/record_selection.ts";
 import type { FetchedRecords } from "../message_source.ts";
 import type { DueJobs } from "./due_jobs.ts";
-import type { MessageCache } from "./message_cache.ts";
+import { memoryOfAll, type MessageCache } from "./message_cache.ts";
 import type { OrderedJobs } from "./ordered_jobs.ts";
 import { type PartitionScanOptions, READ_RETRY_DELAY_MS } from "./partition_scan.ts";
 import { ReadWindow } from "./read_window.ts";
@@ -47,6 +47,9 @@ export class ReadAhead {
   }
 
   addScanned({ records }: FetchedRecords): void {
+    // A page has whole batches, so it may be far larger than a window. The window then reads its part.
+    const { maxWindowBytes = Infinity } = this.options.limits;
+    if (records.length > 1 && memoryOfAll(records) > maxWindowBytes) return;
     this.options.cache.add(records);
     this.scanned = [records.map(({ offset }) => offset), ...this.scanned].slice(0, SCANNED_PAGES);
   }

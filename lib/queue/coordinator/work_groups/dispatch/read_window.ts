@@ -6,7 +6,7 @@
 
 import type { OffsetRange } from "../../../batch/record_selection.ts";
 import type { MessageCache } from "./message_cache.ts";
-import type { ServerLimits } from "../../../../base/server_limits.ts";
+import type { LeaderLimits } from "../../../../base/server_limits.ts";
 
 /** A window grows to at most this multiple of the ranges with which it starts. */
 const MAX_GROWTH = 16;
@@ -28,12 +28,13 @@ export class ReadWindow {
   private plannedAtMs = -Infinity;
   private mayGrow = false;
 
-  constructor(private readonly cache: MessageCache, private readonly limits: ServerLimits) {
+  constructor(private readonly cache: MessageCache, private readonly limits: LeaderLimits) {
     this.maxRanges = limits.windowRanges;
   }
 
   get maxBytes(): number {
-    return Math.max(this.limits.windowBytes, this.maxRanges * BYTES_PER_RANGE);
+    const { windowBytes, maxWindowBytes = Infinity } = this.limits;
+    return Math.min(maxWindowBytes, Math.max(windowBytes, this.maxRanges * BYTES_PER_RANGE));
   }
 
   /**

@@ -145,11 +145,11 @@ export class FailureLog {
     if (group.records.size === 0) this.groups.delete(owner.group);
   }
 
-  /** Deletes the oldest records of the largest groups until the log is within its limit. */
-  trim(): void {
+  /** Deletes the oldest records of the largest groups until the log is within a limit. */
+  trim(maxBytes: number = this.limits.failuresBytes): void {
     // The iterators are kept, because a new one would skip all deleted records again.
     const oldest = new Map<GroupFailures, Iterator<FailureRecord>>();
-    while (this.bytes > this.limits.failuresBytes) {
+    while (this.bytes > maxBytes) {
       const [name, group] = this.groups.entries().reduce((largest, other) =>
         (other[1].bytes - largest[1].bytes || (other[0] < largest[0] ? 1 : -1)) > 0
           ? other

@@ -21,9 +21,11 @@ import {
   type ResultBatch,
   withStorableValue,
 } from "./result_batch.ts";
+import type { TableBounds } from "../limits/table_bounds.ts";
 
 export interface ResultTrackerOptions extends CoordinatorLeadership {
   readonly workers: Workers;
+  readonly bounds: TableBounds;
   readonly run: (command: CoordinatorCommand) => Promise<unknown>;
   /** Returns how many bytes of values the disks can take. The default is no limit. */
   readonly valueRoomBytes?: () => number;
@@ -42,6 +44,7 @@ export const EMPTY_WORK: CoordinatorCommand = {
   receives: null,
   results: null,
   steps: null,
+  bounds: null,
 };
 
 type DeliveredJob = Pick<WorkJob, "sharePartition" | "offset" | "timestampMs" | "headers">;
@@ -56,11 +59,13 @@ export class ResultTracker {
     () => this.options.machine.revision,
     () => this.options.machine.results.earliestExpiryMs(this.keepMsOf),
   );
+  private readonly valueRoomBytes = () =>
+    Math.min(this.options.valueRoomBytes?.() ?? Infinity, this.options.bounds.valueRoomBytes());
   /** The latest batch with completions. Waiters get the values that it has omitted from here. */
   private lastBatch: ResultBatch | null = null;
 
-  /** The log time at which a full disk last made each group omit a result, since `startMs`. */
-  private readonly lastOmissionMs = new Map<string, number>();
+  /** When and why each group last omitted a result, since `startMs`. */
+  private readonly lastOmissions = new Map<string, { timeMs: number; cause: "disk" | "memory" }>();
   private readonly startMs: number;
 
   constructor(private readonly options: ResultTrackerOptions) {
@@ -69,7 +74,9 @@ export class ResultTracker {
     options.machine.onResult = (result, isStored) => {
       if (isStored) return this.waiters.onResult(result);
       const group = options.machine.sharePartition(result.sharePartition)?.group;
-      if (group !== undefined) this.lastOmissionMs.set(group, result.endedAtMs);
+      const diskRoomBytes = options.valueRoomBytes?.() ?? Infinity;
+      const cause = options.bounds.valueRoomBytes() < diskRoomBytes ? "memory" : "disk";
+      if (group !== undefined) this.lastOmissions.set(group, { timeMs: result.endedAtMs, cause });
       const value = this.lastBatch?.omittedValueOf(result) ?? null;
       if (value !== null) this.waiters.onResult({ ...result, value });
     };
@@ -107,11 +114,11 @@ export class ResultTracker {
 
   /** Records the completion of a job, and its running time. */
   complete(group: string, completion: Omit<Completion, "isOmitted">, changes: JobChanges): void {
-    const { machine, valueRoomBytes } = this.options;
+    const { machine } = this.options;
     if (completion.runMs !== null) this.timings.of(group).running.add(completion.runMs);
     if (machine.results.of(group) === undefined) return;
     // The value of a job with steps also goes to its parent and to the outcome topic.
-    const roomBytes = machine.group(group)!.settings.steps ? undefined : valueRoomBytes;
+    const roomBytes = machine.group(group)!.settings.steps ? undefined : this.valueRoomBytes;
     (this.lastBatch = changes.results).addCompletion(completion, roomBytes);
   }
 
@@ -119,7 +126,7 @@ export class ResultTracker {
   addDeliveries(
     group: string,
     jobs: readonly DeliveredJob[],
-    { changes, nowMs }: Round,
+    { changes, nowMs, limits }: Round,
   ): void {
     if (jobs.length === 0) return;
     const { machine } = this.options;
@@ -137,9 +144,9 @@ export class ResultTracker {
     const results = machine.results.of(group);
     if (results === undefined) return;
     // A signal may need the id of a suspended job long after its topic has forgotten it.
-    const isFull = machine.results.idBytes >= machine.limits.openIdsBytes;
+    const isFull = machine.results.idBytes >= limits.openIdsBytes;
     if (isFull && !machine.group(group)!.settings.steps) return;
-    const scansIds = machine.results.hasRoomForScannedIds(machine.limits);
+    const scansIds = machine.results.hasRoomForScannedIds(limits);
     for (const job of jobs) {
       const { sharePartition, offset, headers } = job;
       if (headers.length === 0 || results.idOf(sharePartition, offset) !== null) continue;
@@ -198,14 +205,17 @@ export class ResultTracker {
   }
 
   /** Returns what was full at the last eviction, or null if this leader has seen none. */
-  evictionCauseOf(group: string): "disk" | "table" | null {
-    const timeMs = this.options.machine.results.of(group)?.lastEvictionMs ?? 0;
-    if (this.lastOmissionMs.get(group) === timeMs) return "disk";
-    return timeMs > this.startMs ? "table" : null;
+  evictionCauseOf(group: string): "disk" | "memory" | "table" | null {
+    const { machine, bounds } = this.options;
+    const timeMs = machine.results.of(group)?.lastEvictionMs ?? 0;
+    const omission = this.lastOmissions.get(group);
+    if (omission?.timeMs === timeMs) return omission.cause;
+    if (timeMs <= this.startMs) return null;
+    return bounds.lowersResults ? "memory" : "table";
   }
 
   forget(group: string): void {
-    this.lastOmissionMs.delete(group);
+    this.lastOmissions.delete(group);
     this.timings.forget(group);
   }
 

@@ -6,6 +6,7 @@
 import type { GroupMachine, WorkGroup } from "../../machine.ts";
 import type { Round } from "../dispatch/round.ts";
 import type { PartitionRecords } from "./record_table.ts";
+import type { ServerLimits } from "../../../../base/server_limits.ts";
 
 /** Above this share of the limit, the largest groups start no new jobs. */
 const THRESHOLD = 3 / 4;
@@ -24,10 +25,13 @@ export class StepLimits {
   /** The groups that have delivered a job in the round, which the tables do not show yet. */
   private readonly delivering = new WeakMap<Round, Set<string>>();
 
-  constructor(private readonly machine: GroupMachine) {}
+  constructor(
+    private readonly machine: GroupMachine,
+    private readonly limits: ServerLimits = machine.limits,
+  ) {}
 
   get maxRecordsBytes(): number {
-    return this.machine.limits.jobRecordsBytes;
+    return this.limits.jobRecordsBytes;
   }
 
   /** Returns the sum of a value over the records of a group. */
@@ -42,7 +46,7 @@ export class StepLimits {
 
   pressureOn(group: WorkGroup): StepPressure | null {
     if (!group.settings.steps) return null;
-    const { outbox, records, limits: { outboxBytes } } = this.machine;
+    const { machine: { outbox, records }, limits: { outboxBytes } } = this;
     // A group is compared with its share of the limit. If it were compared with the average, two
     // groups would overtake each other without end.
     const share = (outbox.groupBytes.get(group.name) ?? 0) * outbox.groupBytes.size;
@@ -71,7 +75,7 @@ export class StepLimits {
       return isRunning || this.delivering.get(round)?.has(group.name) ? 0 : 1;
     }
     // The id of a job must not be left out of the entry, because signals find the job by it.
-    return this.machine.results.hasRoomForScannedIds(this.machine.limits)
+    return this.machine.results.hasRoomForScannedIds(this.limits)
       ? Infinity
       : round.changes.results.idRoom;
   }

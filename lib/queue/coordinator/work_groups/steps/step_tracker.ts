@@ -77,7 +77,7 @@ export class StepTracker {
   constructor(private readonly options: StepTrackerOptions) {
     const { machine, schedule } = options;
     this.writes = new RoundWrites(schedule);
-    this.limits = new StepLimits(machine);
+    this.limits = new StepLimits(machine, options.leaderLimits);
     machine.onDerivedChange = (sharePartition, change) => {
       if (!options.isOver()) this.derived.push([sharePartition, change]);
     };

@@ -80,7 +80,7 @@ export type SavedTable = Omit<SavedSharePartition, "topic" | "partition">;
 export class WorkTable {
   /** The attempts that have ended in a wait since this table was loaded. Only metrics read it. */
   suspensionCount = 0;
-  /** The state machine sets this to its own limit when it adds the table. */
+  /** Only the leader reads this limit, and it may lower it to fit the memory of the replicas. */
   maxSpans: number = DEFAULT_LIMITS.tableSpans;
   private readonly jobs: SpanMap;
   /** The number of jobs in each class of `job_states.ts`. The value for finished jobs is unused. */
@@ -202,6 +202,10 @@ export class WorkTable {
   /** Returns the number of jobs in a state. For `finished`, it is the running total. */
   count(state: JobState): number {
     return state === "finished" ? this.finishedCount : this.sizeOf(classesOf(state));
+  }
+
+  get spanCount(): number {
+    return this.jobs.size;
   }
 
   /** Whether the table has reached its memory limit, so that new jobs have to wait. */

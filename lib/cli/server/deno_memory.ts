@@ -1,0 +1,87 @@
+/** This module finds the memory that a server may use, and applies it to the process. */
+
+import { limitUnusedBuffers } from "../../base/buffer_pool.ts";
+import { displayText } from "../../base/bytes.ts";
+import { limits } from "../../base/limits.ts";
+import type { Logger } from "../../base/logger.ts";
+import {
+  availableMemory,
+  cgroupLimitFiles,
+  MemoryBudget,
+  MIN_BUDGET_BYTES,
+} from "../../base/memory_budget.ts";
+import { roundedSize } from "../../base/units.ts";
+import type { MemoryOptions } from "../../queue/broker/memory/broker_memory.ts";
+import { denoHeap } from "../../terminal/deno_heap.ts";
+
+export interface ProcessMemory {
+  readonly memory: MemoryOptions;
+  readonly maxClientBufferBytes: number;
+}
+
+/**
+ * Returns the memory options of one of the `processes` of a server. It must be called before the
+ * permission to run programs is revoked.
+ */
+export function processMemory(
+  flagBytes: number | undefined,
+  processes: number,
+  logger: Logger,
+): ProcessMemory {
+  const { bytes, source } = availableMemory({ flagBytes, cgroupLimits, machineBytes });
+  const ownBytes = Math.floor(bytes / processes);
+  const fields = { memory: roundedSize(ownBytes), source };
+  if (ownBytes < MIN_BUDGET_BYTES) {
+    const advice = `give each process of a server at least ${roundedSize(MIN_BUDGET_BYTES)}`;
+    logger.warn("the server has too little memory, and may be killed", { ...fields, advice });
+  } else if (source === "cgroup") logger.info("the server keeps within a memory limit", fields);
+  const budget = new MemoryBudget(Math.max(ownBytes, MIN_BUDGET_BYTES));
+  limitUnusedBuffers(budget.shareBytes("buffer_pool"));
+  const heap = denoHeap();
+  const usage = () => {
+    const { rss, heapUsed, external } = Deno.memoryUsage();
+    return { residentBytes: rss, allocatedBytes: heapUsed + external };
+  };
+  return {
+    memory: { budget, runtime: { usage, collector: heap } },
+    // The largest request must always fit.
+    maxClientBufferBytes: Math.max(budget.shareBytes("connections"), limits.httpMessagesBodyBytes),
+  };
+}
+
+function machineBytes(): number {
+  return Deno.systemMemoryInfo().total || Infinity;
+}
+
+/**
+ * Reading /proc and /sys requires all Deno permissions. A launcher script therefore passes the limits
+ * in an environment variable, and a compiled binary runs `cat`.
+ */
+function cgroupLimits(): string {
+  if (Deno.build.os !== "linux") return "";
+  return Deno.env.get("TRILOG_CGROUP_LIMITS") ??
+    readFiles(cgroupLimitFiles(readFiles(["/proc/self/cgroup"])));
+}
+
+/** Returns the contents of those files that can be read. */
+function readFiles(paths: readonly string[]): string {
+  try {
+    return paths.map(readIfPresent).join("");
+  } catch {
+    // Deno has denied the access.
+  }
+  try {
+    return displayText(new Deno.Command("cat", { args: [...paths] }).outputSync().stdout);
+  } catch {
+    return "";
+  }
+}
+
+function readIfPresent(path: string): string {
+  try {
+    return Deno.readTextFileSync(path);
+  } catch (thrown) {
+    if (thrown instanceof Deno.errors.NotCapable) throw thrown;
+    return "";
+  }
+}

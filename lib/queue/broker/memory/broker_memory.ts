@@ -1,0 +1,148 @@
+/**
+ * This module compares the tables of a broker's replicas with the shares of its budget, and reports
+ * the result to its peers and in its metrics. See DESIGN.md.
+ */
+
+import type { Clock } from "../../../base/clock.ts";
+import { limits } from "../../../base/limits.ts";
+import type { Logger } from "../../../base/logger.ts";
+import {
+  MEMORY_SHARES,
+  MemoryBudget,
+  SHARE_NAMES,
+  type ShareName,
+} from "../../../base/memory_budget.ts";
+import { MetricCollector } from "../../../base/metric_catalog.ts";
+import type { MetricFamily } from "../../../base/metrics.ts";
+import { type MemoryReport, WHOLE_PROCESS } from "../../../consensus/net/disk_report.ts";
+import type { ServedReplica } from "../../replica/served_replica.ts";
+import { ProcessGuard, type RuntimeMemory } from "./process_guard.ts";
+
+export interface MemoryOptions {
+  readonly budget: MemoryBudget;
+  /** The memory of the process, which a simulation lacks. */
+  readonly runtime?: RuntimeMemory | undefined;
+}
+
+export interface BrokerMemoryOptions {
+  /** The default is an unlimited budget. */
+  readonly memory?: MemoryOptions | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly replicas: () => Iterable<ServedReplica>;
+  /** Returns a number that changes whenever a log has been written. */
+  readonly writeCount: () => number;
+  /** Called when {@link BrokerMemory.report} has changed. */
+  readonly onChange: () => void;
+}
+
+/** Tables grow without a write while a log is replayed, so they are also measured this often. */
+const IDLE_MEASUREMENT_MS = 10_000;
+/** The shares whose use makes leaders act. Coordinators measure the other tables themselves. */
+const REPORTED_SHARES: readonly ShareName[] = [
+  ...SHARE_NAMES.filter((name) => MEMORY_SHARES[name].whenFull === "refuse"),
+  "senders",
+];
+
+export class BrokerMemory {
+  readonly budget: MemoryBudget;
+  /** The size of the entries that one leader may cache for a lagging follower. */
+  entryCacheBytes: number = limits.entryCacheBytes;
+  /** The names of the shares that are used up, and `WHOLE_PROCESS` if the process is full. */
+  usedUp: readonly string[] = [];
+  private readonly guard: ProcessGuard | null;
+  private usedBytes = new Map<ShareName, number>();
+  private measured = { atMs: -Infinity, writeCount: 0 };
+
+  constructor(private readonly options: BrokerMemoryOptions) {
+    const { budget = MemoryBudget.UNLIMITED, runtime } = options.memory ?? {};
+    this.budget = budget;
+    this.guard = runtime ? new ProcessGuard(runtime, budget.bytes, options.clock) : null;
+  }
+
+  start(): void {
+    this.guard?.start(() => this.updateUsedUp());
+  }
+
+  stop(): void {
+    this.guard?.stop();
+  }
+
+  /** Measures the tables if they may have changed. Call it regularly. */
+  check(): void {
+    const { measured, options: { clock, writeCount } } = this;
+    if (this.budget.bytes === Infinity) return;
+    const isOld = clock.monotonicMs() - measured.atMs >= IDLE_MEASUREMENT_MS;
+    if (isOld || writeCount() !== measured.writeCount) this.measure();
+  }
+
+  report(): MemoryReport | undefined {
+    const { budget: { bytes: budgetBytes }, usedUp } = this;
+    return budgetBytes === Infinity ? undefined : { budgetBytes, usedUp };
+  }
+
+  metricFamilies(): MetricFamily[] {
+    const { budget, options: { memory } } = this;
+    if (budget.bytes === Infinity) return [];
+    this.measure();
+    const collector = new MetricCollector();
+    collector.add("trilog_memory_budget_bytes", [], budget.bytes);
+    if (memory?.runtime) {
+      collector.add("trilog_memory_resident_bytes", [], memory.runtime.usage().residentBytes);
+    }
+    for (const [name, bytes] of this.usedBytes) {
+      if (budget.shareBytes(name) === Infinity) continue;
+      collector.add("trilog_memory_share_bytes", [name], budget.shareBytes(name));
+      collector.add("trilog_memory_share_used_bytes", [name], bytes);
+    }
+    for (const [name, ratio] of this.fillRatios()) {
+      if (isRefusing(name)) collector.add("trilog_memory_fill_ratio", [name], ratio);
+    }
+    return collector.families();
+  }
+
+  private measure(): void {
+    const { clock, replicas, writeCount } = this.options;
+    const usedBytes = new Map<ShareName, number>();
+    let leaders = 0;
+    for (const served of replicas()) {
+      if (served.replica.isLeader) leaders += 1;
+      const tables = served.tableBytes();
+      for (const name of Object.keys(tables) as ShareName[]) {
+        usedBytes.set(name, (usedBytes.get(name) ?? 0) + tables[name]!);
+      }
+    }
+    this.usedBytes = usedBytes;
+    this.measured = { atMs: clock.monotonicMs(), writeCount: writeCount() };
+    const cacheBytes = this.budget.shareBytes("entry_caches") / Math.max(1, leaders);
+    this.entryCacheBytes = Math.min(limits.entryCacheBytes, cacheBytes);
+    this.updateUsedUp();
+  }
+
+  private fillRatios(): (readonly [string, number])[] {
+    const ratioOf = (name: ShareName) =>
+      (this.usedBytes.get(name) ?? 0) / this.budget.shareBytes(name);
+    return [
+      [WHOLE_PROCESS, this.guard?.fillRatio ?? 0],
+      ...REPORTED_SHARES.map((name) => [name, ratioOf(name)] as const),
+    ];
+  }
+
+  private updateUsedUp(): void {
+    const { usedUp: before, options: { logger, onChange } } = this;
+    const usedUp = this.fillRatios().filter(([, ratio]) => ratio >= 1).map(([name]) => name);
+    if (usedUp.join() === before.join()) return;
+    this.usedUp = usedUp;
+    for (const share of usedUp.filter((name) => isRefusing(name) && !before.includes(name))) {
+      logger.warn("the memory is full; new work is refused until memory is freed", { share });
+    }
+    for (const share of before.filter((name) => isRefusing(name) && !usedUp.includes(name))) {
+      logger.info("the memory has room for new work again", { share });
+    }
+    onChange();
+  }
+}
+
+function isRefusing(name: string): boolean {
+  return name === WHOLE_PROCESS || MEMORY_SHARES[name as ShareName].whenFull === "refuse";
+}

@@ -1,0 +1,134 @@
+/**
+ * This module turns the smallest memory budget among the replicas of a coordinator partition into
+ * the limits by which its leader decides. The coordinator partitions of a broker divide each share
+ * among themselves by need. See `../../broker/memory/DESIGN.md`.
+ */
+
+import type { Clock } from "../../../base/clock.ts";
+import { MEMORY_SHARES, type ShareName, type TableBytes } from "../../../base/memory_budget.ts";
+import type { LeaderLimits } from "../../../base/server_limits.ts";
+import { COORDINATOR_PARTITIONS } from "../../protocol/mod.ts";
+import type { GroupMachine } from "../machine.ts";
+import { type CoordinatorPartition, SPAN_BYTES } from "./coordinator_partition.ts";
+
+/** Measuring visits every group, so sizes and limits are reused for this long. */
+const REUSE_MS = 25;
+/** A message cache holds a window and the scanned pages, and doubles between two evictions. */
+const WINDOWS_PER_CACHE = 4;
+const MIN_WINDOW_BYTES = 32 * 1024;
+
+interface Measurement {
+  readonly atMs: number;
+  readonly revision: number;
+  readonly tables: TableBytes;
+  /** The number of share partitions with unfinished jobs, each of which has a message cache. */
+  readonly busyCount: number;
+}
+
+/** The limits of one leader. `refresh` changes `limits` in place, because many parts refer to it. */
+export interface LeaderBudget {
+  readonly limits: LeaderLimits;
+  refresh(): void;
+}
+
+export class TableLimits {
+  private readonly measurements = new WeakMap<CoordinatorPartition, Measurement>();
+
+  /** `partitions` returns the coordinator partitions that have a replica on this broker. */
+  constructor(
+    private readonly clock: Clock,
+    private readonly partitions: () => Iterable<CoordinatorPartition>,
+  ) {}
+
+  budgetOf(partition: CoordinatorPartition): LeaderBudget {
+    const limits = { ...partition.machine.limits, maxWindowBytes: Infinity };
+    let refreshedAtMs = -Infinity;
+    let hasLoweredSpans = true;
+    const refresh = () => {
+      const nowMs = this.clock.monotonicMs();
+      if (nowMs - refreshedAtMs < REUSE_MS) return;
+      refreshedAtMs = nowMs;
+      const { spans, ...lowered } = this.limitsOf(partition);
+      Object.assign(limits, lowered);
+      const usedSpans = this.measured(partition).tables.job_states! / SPAN_BYTES;
+      const lowersSpans = spans - usedSpans < limits.tableSpans;
+      if (lowersSpans || hasLoweredSpans) divideSpans(partition.machine, spans);
+      hasLoweredSpans = lowersSpans;
+    };
+    refresh();
+    return { limits, refresh };
+  }
+
+  private limitsOf(partition: CoordinatorPartition) {
+    const { limits } = partition.machine;
+    const budget = partition.memory.smallestBudget();
+    const hosted = [...this.partitions()];
+    const others = hosted.filter((other) => other !== partition)
+      .map((other) => this.measured(other).tables);
+    const partOf = (name: ShareName) =>
+      partOfShare(name, budget.shareBytes(name), others.map((tables) => tables[name] ?? 0));
+    const busyCount = hosted.filter(({ replica }) => replica.isLeader)
+      .reduce((sum, led) => sum + this.measured(led).busyCount, 0);
+    const cacheBytes = budget.shareBytes("read_ahead") / Math.max(1, busyCount);
+    const maxWindowBytes = Math.max(MIN_WINDOW_BYTES, Math.floor(cacheBytes / WINDOWS_PER_CACHE));
+    return {
+      resultsBytes: Math.min(limits.resultsBytes, partOf("results")),
+      failuresBytes: Math.min(limits.failuresBytes, partOf("failures")),
+      openIdsBytes: Math.min(limits.openIdsBytes, partOf("open_ids")),
+      jobRecordsBytes: Math.min(limits.jobRecordsBytes, partOf("job_records")),
+      outboxBytes: Math.min(limits.outboxBytes, partOf("outbox")),
+      groupsBytes: Math.min(limits.groupsBytes, budget.shareBytes("groups")),
+      scanBytes: Math.min(limits.scanBytes, maxWindowBytes),
+      windowBytes: Math.min(limits.windowBytes, maxWindowBytes),
+      maxWindowBytes,
+      spans: partOf("job_states") / SPAN_BYTES,
+    };
+  }
+
+  private measured(partition: CoordinatorPartition): Measurement {
+    const { machine, machine: { revision } } = partition;
+    const atMs = this.clock.monotonicMs();
+    const last = this.measurements.get(partition);
+    if (last && (last.revision === revision || atMs - last.atMs < REUSE_MS)) return last;
+    const busyCount = machine.allSharePartitions()
+      .reduce((count, { table }) => count + Number(table.first < table.next), 0);
+    const measurement = { atMs, revision, tables: partition.tableBytes(), busyCount };
+    this.measurements.set(partition, measurement);
+    return measurement;
+  }
+}
+
+/**
+ * Returns the part of a share that one coordinator partition may use, given the sizes of the same
+ * table in the other partitions of this broker. It is never less than an equal part.
+ */
+export function partOfShare(
+  name: ShareName,
+  shareBytes: number,
+  otherSizes: readonly number[],
+): number {
+  const equalBytes = Math.max(1, Math.floor(shareBytes / COORDINATOR_PARTITIONS));
+  // A follower may also hold partitions whose sizes this broker cannot see.
+  if (otherSizes.length < COORDINATOR_PARTITIONS - 1) return equalBytes;
+  if (MEMORY_SHARES[name].whenFull !== "evict") {
+    return Math.max(equalBytes, otherSizes.reduce((left, bytes) => left - bytes, shareBytes));
+  }
+  // The larger tables shrink to the same limit, which makes the division max-min fair.
+  let [leftBytes, claimants] = [shareBytes, COORDINATOR_PARTITIONS];
+  for (const bytes of otherSizes.toSorted((left, right) => left - right)) {
+    if (bytes > leftBytes / claimants) break;
+    leftBytes -= bytes;
+    claimants -= 1;
+  }
+  return Math.floor(leftBytes / claimants);
+}
+
+/** Lets each table of jobs grow into the unused spans, and at least to an equal part of all spans. */
+function divideSpans(machine: GroupMachine, spans: number): void {
+  const tables = machine.allSharePartitions().map(({ table }) => table).toArray();
+  const unused = tables.reduce((left, { spanCount }) => left - spanCount, spans);
+  for (const table of tables) {
+    const allowed = Math.ceil(Math.max(spans / tables.length, table.spanCount + unused));
+    table.maxSpans = Math.min(machine.limits.tableSpans, allowed);
+  }
+}

@@ -1,0 +1,113 @@
+/** These tests check how a server finds its memory budget, and how it divides it. */
+
+import { assert, assertEquals } from "@std/assert";
+import { join } from "@std/path";
+import {
+  availableMemory,
+  cgroupLimitFiles,
+  MemoryBudget,
+  SHARE_NAMES,
+} from "../../lib/base/memory_budget.ts";
+import { decodeDiskReport, encodeDiskReport } from "../../lib/consensus/net/disk_report.ts";
+import { partOfShare } from "../../lib/queue/coordinator/service/table_limits.ts";
+import { parseSize } from "../../lib/base/units.ts";
+import { CLUSTER_STORE_BYTES } from "../../lib/apps/kv/partition_machine.ts";
+import { ITEM_BYTES } from "../../lib/queue/broker/served_partition.ts";
+import { SPAN_BYTES } from "../../lib/queue/coordinator/service/coordinator_partition.ts";
+
+const MIB = 2 ** 20;
+const NO_LIMIT_OF_VERSION_1 = "9223372036854771712";
+
+Deno.test("the flag wins over the cgroups, and the lowest of their limits over the machine", () => {
+  const available = (flagBytes, limits) =>
+    availableMemory({ flagBytes, cgroupLimits: () => limits, machineBytes: () => 1_000 });
+  assertEquals(available(2_000, "300\n"), { bytes: 2_000, source: "flag" });
+  assertEquals(available(undefined, "max\n500\n300\n"), { bytes: 300, source: "cgroup" });
+  for (const limits of ["", "max\n", `${NO_LIMIT_OF_VERSION_1}\n`, "-1\nnonsense"]) {
+    assertEquals(available(undefined, limits), { bytes: 1_000, source: "machine" });
+  }
+});
+
+const MEMBERSHIPS = {
+  "0::/\n": ["/sys/fs/cgroup/memory.max"],
+  "0::/a.slice/b:c\n": ["", "/a.slice", "/a.slice/b:c"].map((path) =>
+    `/sys/fs/cgroup${path}/memory.max`
+  ),
+  "5:cpu:/x\n4:hugetlb,memory:/pod\n1:name=systemd:/y\n": ["", "/pod"].map((path) =>
+    `/sys/fs/cgroup/memory${path}/memory.limit_in_bytes`
+  ),
+};
+
+Deno.test("the limits of a cgroup and of its parents count, in both versions", () => {
+  for (const [membership, files] of Object.entries(MEMBERSHIPS)) {
+    assertEquals(cgroupLimitFiles(membership), files);
+  }
+});
+
+Deno.test("the launcher script reads the same files as the program", async () => {
+  const script = Deno.readTextFileSync(
+    new URL("../../lib/terminal/start_deno.sh", import.meta.url),
+  );
+  const [fragment] = /TRILOG_CGROUP_LIMITS=\$\(.*?\|\| :/s.exec(script)!;
+  for (const [membership, files] of Object.entries(MEMBERSHIPS)) {
+    const root = Deno.makeTempDirSync();
+    const write = (path, text) => {
+      Deno.mkdirSync(join(root, path, ".."), { recursive: true });
+      Deno.writeTextFileSync(join(root, path), text);
+    };
+    write("/proc/self/cgroup", membership);
+    // The root of version 2 has no limit file on a real machine.
+    const present = files.slice(files.length > 2 ? 1 : 0);
+    for (const [at, file] of present.entries()) write(file, `${at}\n`);
+    const moved = fragment.replaceAll(/\/(sys|proc)\//g, `${root}/$1/`);
+    const args = ["-ec", `${moved}; echo "$TRILOG_CGROUP_LIMITS"`];
+    const { stdout, stderr } = await new Deno.Command("sh", { args }).output();
+    Deno.removeSync(root, { recursive: true });
+    const limits = new Set(new TextDecoder().decode(stdout).trim().split("\n"));
+    assertEquals([limits, stderr.length], [new Set(present.map((_, at) => String(at))), 0]);
+  }
+});
+
+Deno.test("the shares together leave room for the runtime", () => {
+  const budget = new MemoryBudget(256 * MIB);
+  assert(SHARE_NAMES.reduce((sum, name) => sum + budget.shareBytes(name), 0) <= 160 * MIB);
+  assertEquals(MemoryBudget.UNLIMITED.atMost(256 * MIB), budget);
+});
+
+Deno.test("coordinator partitions divide a share by need", () => {
+  const others = (...sizes) => [...sizes, ...new Array(15 - sizes.length).fill(0)];
+  assertEquals(partOfShare("results", 1_600, others()), 1_600);
+  assertEquals(partOfShare("results", 1_600, others(1_500, 200)), 700);
+  // Records cannot be evicted, so the other partitions keep what they have.
+  assertEquals(partOfShare("job_records", 1_600, others(1_000, 200)), 400);
+  assertEquals(partOfShare("job_records", 1_600, others(1_600)), 100);
+  assertEquals(partOfShare("results", 1_600, [0, 0]), 100);
+});
+
+Deno.test("a ping carries the budget after the fields that 0.5.0 reads", () => {
+  const disk = { isFull: false, roomBytes: 7 };
+  const report = { ...disk, memory: { budgetBytes: 9, usedUp: ["store", "of_a_later_release"] } };
+  assertEquals(encodeDiskReport(report).slice(0, 2), encodeDiskReport(disk));
+  assertEquals(decodeDiskReport(encodeDiskReport(report)), report);
+  assertEquals(decodeDiskReport([false, 7]), disk);
+  assertEquals(decodeDiskReport([false, 7, -1, []]), disk);
+});
+
+Deno.test("the manual's table of sizes is at most a twentieth below the real shares", () => {
+  const page = Deno.readTextFileSync(new URL("../../docs/operations/memory.md", import.meta.url));
+  const rows = page.split("\n").filter((line) => /^\| \d/.test(line));
+  assertEquals(rows.length, 4);
+  for (const row of rows) {
+    const [bytes, ...stated] = row.split("|").slice(1, -1)
+      .map((cell) => parseSize(cell.replaceAll(/[ ,]/g, "")));
+    const budget = new MemoryBudget(bytes);
+    const real = [
+      budget.shareBytes("results"),
+      budget.shareBytes("job_records"),
+      budget.shareBytes("job_states") / SPAN_BYTES,
+      budget.shareBytes("job_ids") / ITEM_BYTES.jobId,
+      Math.min(budget.shareBytes("store"), CLUSTER_STORE_BYTES),
+    ];
+    assert(real.every((value, at) => stated[at] <= value && stated[at] >= 0.95 * value), row);
+  }
+});

@@ -1,0 +1,54 @@
+/** These tests check when a process collects garbage near its budget, and when it counts as full. */
+
+import { assert, assertEquals } from "@std/assert";
+import { ProcessGuard } from "../../../lib/queue/broker/memory/process_guard.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
+
+const MIB = 2 ** 20;
+
+/** The sizes of the returned process are in MiB, and its budget is 200 MiB. */
+function guarded() {
+  const clock = new VirtualClock();
+  const process = { fixed: 60, live: 10, garbage: 0, collections: 0 };
+  const collect = () => {
+    process.garbage = 0;
+    process.collections += 1;
+  };
+  const usage = () => ({
+    residentBytes: (process.fixed + process.live + process.garbage) * MIB,
+    allocatedBytes: (process.live + process.garbage) * MIB,
+  });
+  const collector = { collectAll: collect, shrink: collect };
+  const guard = new ProcessGuard({ usage, collector }, 200 * MIB, clock);
+  guard.start(() => {});
+  return { clock, process, guard };
+}
+
+Deno.test("garbage is collected only near the budget, and never makes a process full", async () => {
+  const { clock, process, guard } = guarded();
+  process.garbage = 70;
+  await clock.run(5_000);
+  assertEquals(process.collections, 0);
+  process.garbage = 125;
+  await clock.run(500);
+  assertEquals([process.collections, process.garbage], [1, 0]);
+  assert(guard.fillRatio < 0.85);
+});
+
+Deno.test("a process is full while too much survives, and notices what has been freed", async () => {
+  const { clock, process, guard } = guarded();
+  process.live = 125;
+  await clock.run(500);
+  assert(guard.fillRatio >= 1);
+  [process.live, process.garbage] = [25, 100];
+  await clock.run(6_000);
+  assert(guard.fillRatio < 0.85);
+});
+
+Deno.test("pages that the allocator keeps cause neither refusals nor endless collections", async () => {
+  const { clock, process, guard } = guarded();
+  process.fixed = 180;
+  await clock.run(60_000);
+  assertEquals(process.collections, 1);
+  assert(guard.fillRatio < 0.85);
+});
