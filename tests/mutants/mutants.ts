@@ -66,6 +66,7 @@ import { upgradeMutants } from "./upgrades.ts";
 import { workerMutants } from "./workers.ts";
 import { writeBufferMutants } from "./write_buffers.ts";
 import { betweenFeatureMutants } from "./between_features.ts";
+import { memoryMutants } from "./memory.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...raftMutants,
@@ -124,6 +125,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...tracingMutants,
   ...gradingMutants,
   ...leakMutants,
+  ...memoryMutants,
   ...pythonMutants,
   ...lockMutants,
   ...misleadingReportMutants,

@@ -9,6 +9,7 @@ import { FRONT_ENDS, type Plan, type PlannedEvent, type Setting } from "./plan.t
 const CLUSTER_FEATURES: Readonly<Record<string, (setting: Setting) => boolean>> = {
   users: ({ users }) => users.length > 0,
   limits: ({ cluster }) => Object.keys(cluster.limits ?? {}).length > 0,
+  budgets: ({ cluster }) => cluster.memory !== undefined,
   upgrade: ({ cluster }) => cluster.isUpgraded,
   slow_syncs: ({ cluster }) => cluster.syncMs[1] >= 20,
   long_run: ({ loadMs }) => loadMs >= 30_000,

@@ -20,6 +20,7 @@ import {
 import { drawUsers, userOfWorkload } from "./users.ts";
 import { weightedPick } from "./weights.ts";
 import type { AnyWorkload } from "./workload.ts";
+import { withBudgets } from "./budgets.ts";
 
 /** Choices that replace those of the seed. */
 export interface Selection {
@@ -135,7 +136,9 @@ function drawSetting(seed: number, random: Prng, selection: Selection): Setting 
   const { users, topics } = draft;
   // The servers' gateways can act for users only if the cluster has a token.
   const secured = users.length === 0 ? draft.cluster : { ...draft.cluster, token: "secret" };
-  return { seed, cluster: secured, users, frontEnds, topics, workloads, loadMs };
+  // The judges of a preset expect its own cluster.
+  const budgeted = selection.workloads ? secured : withBudgets(seed, secured, names);
+  return { seed, cluster: budgeted, users, frontEnds, topics, workloads, loadMs };
 }
 
 function drawWorkloads(random: Prng, level = Infinity): string[] {

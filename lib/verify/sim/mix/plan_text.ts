@@ -9,6 +9,7 @@ import type { ClusterPlan, Plan, TopicPlan } from "./plan.ts";
 export function describePlan(plan: Plan, effects: readonly string[] = []): string[] {
   const { cluster, users, topics, workloads, events, loadMs } = plan;
   const limits = Object.entries(cluster.limits ?? {}).map(([name, value]) => `${name} ${value}`);
+  const budgets = cluster.memory?.budgets.map((bytes) => bytes === null ? "ample" : `${bytes} B`);
   const eventLines = events.map((event, at) => {
     const when = `${secondsText(event.atMs)}${event.isEarly ? " after the servers' start" : ""}`;
     const text = ACTIONS.get(event.kind)!.action.describe(event, plan);
@@ -18,6 +19,7 @@ export function describePlan(plan: Plan, effects: readonly string[] = []): strin
     `The cluster has ${clusterText(cluster)}.`,
     ...users.length > 0 ? [`Its users are ${users.map(({ name }) => name).join(", ")}.`] : [],
     ...limits.length > 0 ? [`Its limits are lowered: ${limits.join(", ")}.`] : [],
+    ...budgets ? [`The memory of its brokers is ${budgets.join(", ")}.`] : [],
     ...topics.map(topicText),
     ...workloads.map(({ name, user, settings }) =>
       `In the workload ${name}${user && ` of ${user}`}, ${workloadNamed(name)!.describe(settings)}.`

@@ -81,5 +81,6 @@ const SIMPLIFICATIONS: readonly ((plan: Plan) => Plan)[] = [
     workloads: plan.workloads.map((one) => ({ ...one, user: "" })),
   }),
   (plan) => ({ ...plan, cluster: { ...plan.cluster, limits: {} } }),
+  (plan) => ({ ...plan, cluster: { ...plan.cluster, memory: undefined } }),
   (plan) => ({ ...plan, cluster: { ...plan.cluster, links: goodLinks } }),
 ];

@@ -18,11 +18,14 @@ import { createTopic } from "./operator/topics.ts";
 import type { Plan, PlannedEvent } from "./plan.ts";
 import type { Effect, RunningWorkload } from "./workload.ts";
 import { type LastingFault, MixWorld } from "./world.ts";
+import { exceededShares } from "./budgets.ts";
 
 /** The time within which work must continue under a lasting fault, and `explain` must name it. */
 const LASTING_FAULT_MS = 30_000;
 /** The time within which a server gives up its leaderships once it knows of its fault. */
 const TRANSFERS_MS = 5_000;
+/** The time within which a leader has learned of a budget, and all replicas have evicted. */
+const EVICTION_MS = 3_000;
 /** Conditions are polled, because a check after every step would take longer than the steps. */
 const POLL_MS = 100;
 /** The time within which the requests that were held until the faults healed arrive. */
@@ -79,6 +82,11 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     world.settle();
     await this.finish("A deleted topic can be created again", this.createTopics());
     await this.requireProgress("after the faults have healed", PROGRESS_MS);
+    await this.poll(
+      "The tables stay within the smallest budget of their replicas",
+      () => exceededShares(world.deployment),
+      EVICTION_MS,
+    );
     for (const [name, workload] of this.workloads) {
       await this.finish(`The audit of ${name} ends`, workload.audit());
     }

@@ -165,7 +165,8 @@ class JobAudit {
   private excuseForEviction({ message: { call } }: Job, atMs: number): ExcuseName | null {
     const { plan, history } = this.ledger.world;
     const isFull = history.periodsBetween(["disk_full"], call.startMs - 5_000, atMs).length > 0;
-    return isFull || plan.cluster.limits?.resultsBytes !== undefined ? "evicted_result" : null;
+    const isSmall = plan.cluster.limits?.resultsBytes !== undefined || plan.cluster.memory;
+    return isFull || isSmall ? "evicted_result" : null;
   }
 
   private judgeEnd(job: Job, isDead: boolean): void {
