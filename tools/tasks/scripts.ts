@@ -67,6 +67,13 @@ export const BENCHMARKS: Scripts = {
     description: "measure memory during ten minutes of jobs with retries, dead jobs and killed " +
       "workers (--minutes N); writes a table of docs/figures/capacity.md",
   },
+  "small-machine": {
+    script: "tools/bench/small_machine.ts",
+    needsBinary: true,
+    description:
+      "run a server in 256 MiB with 100 queues, a million waiting jobs and results for " +
+      "an hour (--minutes N), and restart it",
+  },
   "python": {
     script: "tools/bench/python/run.ts",
     description: "measure a Python worker's idle cost and processes, and compare it with Celery " +
