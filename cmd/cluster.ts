@@ -241,6 +241,11 @@ const backup = defineCommand({
       min: 2,
       help: "use only the formats of this feature level, so that older releases can read the file",
     },
+    maxDelay: {
+      type: "duration",
+      help: "let commits and signals wait this long, up to 20s, if the backup fails without that " +
+        "(default: 1.5s)",
+    },
     ...queueFlags,
   },
   run: backUpTo,

@@ -50,7 +50,10 @@ export interface ServerOptions extends Omit<ProcessOptions, "disk" | "syncTimes"
   readonly managerSizes?: Pick<NodeOptions, "segmentBytes" | "spareBytes">;
   readonly broker:
     & Pick<BrokerOptions, "rack" | "segmentBytes" | "journalBytes" | "retentionEveryMs">
-    & Pick<BrokerOptions, "publicAddress" | "limits" | "memory" | "marks" | "afterRound">
+    & Pick<
+      BrokerOptions,
+      "publicAddress" | "limits" | "memory" | "marks" | "afterRound" | "afterBackupDelay"
+    >
     & KafkaSettings;
   /**
    * Starts serving HTTP on the port. It is injected because the simulator must handle requests on

@@ -6,6 +6,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const CUT = "tests/cli/backup/cut_slow_test.ts";
+const DELAYS = "tests/cli/backup/delays_test.ts";
 const ORDER = "tests/cli/backup/reading_order_slow_test.ts";
 const RESTORE = "tests/cli/backup/restore_slow_test.ts";
 
@@ -22,13 +23,22 @@ export const backupMutants: readonly Mutant[] = [
   {
     name: "commit-ignores-backup",
     file: "lib/queue/coordinator/transactions/commit_barrier.ts",
-    find: "return this.leases.size > 0;",
-    put: "return false;",
+    find: "this.leases.whenResumed(() => this.track(commit))",
+    put: "this.track(commit)",
     breaks:
       "A transaction commits between the cuts of two partitions, so the backup contains half " +
       "of it.",
     killers: [CUT],
     filter: "a commit waits for the cut",
+  },
+  {
+    name: "next-lease-delays-again",
+    file: "lib/queue/coordinator/backup_leases.ts",
+    find: "proceed: () => resolve(Promise.try(run))",
+    put: "proceed: () => resolve(Promise.resolve().then(() => this.whenResumed(run)))",
+    breaks: "Leases that follow each other without a gap delay a commit for as long as they last.",
+    killers: [DELAYS],
+    filter: "without a gap",
   },
   {
     name: "cut-before-commits-arrive",

@@ -23,6 +23,13 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     breaks: "A restore fails if a broker restarts while its partition is still empty.",
   },
   {
+    name: "dead-backup-delays-requests",
+    file: "lib/queue/coordinator/backup_leases.ts",
+    find: "Math.min(lease.untilMs, waitingSinceMs + lease.maxDelayMs)",
+    put: "lease.untilMs",
+    breaks: "A backup that dies during its cut delays commits and signals until its lease expires.",
+  },
+  {
     name: "sqs-partly-stored-batch-refused",
     file: "lib/queue/sqs/actions/sending.ts",
     find: "if (queue.isFifo && temporary !== undefined) throw temporary;",

@@ -10,8 +10,8 @@ export const stepBackupMutants: readonly Mutant[] = [
   {
     name: "outbox-ignores-pause",
     file: `${OUTBOX}/outbox_sender.ts`,
-    find: "isOver() || pauses.isPaused",
-    put: "isOver()",
+    find: "if (pauses.isPaused) return this.checkWhenResumed();",
+    put: "",
     breaks: "A backup has the message of a step that it lacks, so a restore sends it again.",
     killers,
     filter: "runs on during the cut",
@@ -28,8 +28,8 @@ export const stepBackupMutants: readonly Mutant[] = [
   {
     name: "signal-ignores-pause",
     file: `${COORDINATOR}/service/step_service.ts`,
-    find: "await coordinator.pauses.untilResumed(action);",
-    put: "",
+    find: "coordinator.pauses.leases.whenResumed(",
+    put: "Promise.try(",
     breaks: "A backup has the step that sent a signal, but not the signal.",
     killers,
     filter: "between two views",

@@ -35,7 +35,7 @@ import {
 } from "../../lib/queue/kafka/groups/members.ts";
 import { MAX_PRODUCERS } from "../../lib/queue/partition/producers.ts";
 import { MAX_REQUESTS } from "../../lib/queue/partition/requests.ts";
-import { MAX_COMMIT_DELAY_MS } from "../../lib/queue/protocol/backups.ts";
+import { BACKUP_DELAY_MS, MAX_BACKUP_LEASE_MS } from "../../lib/queue/protocol/backups.ts";
 import { MAX_DELAY_MS } from "../../lib/queue/protocol/delays.ts";
 import {
   MAX_PROGRESS_BYTES,
@@ -603,10 +603,10 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "The oldest entries are dropped.",
     ],
     [
-      "Time for which a backup delays commits",
-      `${time(MAX_COMMIT_DELAY_MS)} at a time`,
-      "Commits continue. A backup succeeds only if it can read all committed offsets and end " +
-      "offsets within this time.",
+      "Time for which a backup delays a commit or a signal",
+      `${time(BACKUP_DELAY_MS)}, or up to ${time(MAX_BACKUP_LEASE_MS)} with \`--max-delay\``,
+      "The request continues. The backup reads the committed offsets and end offsets again, and " +
+      "fails after four attempts.",
     ],
     [
       "Snapshot of the Raft module (`trilog/raft`)",

@@ -57,6 +57,7 @@ type BackupFlags = QueueFlags & {
   readonly overwrite: boolean;
   readonly withData: boolean;
   readonly maxLevel: number | undefined;
+  readonly maxDelay: number | undefined;
 };
 
 export interface BackupOptions extends Pick<BackupContext, "progress" | "warn"> {
@@ -87,7 +88,8 @@ export function backUpTo(
     const silent = json || !withData;
     const progress = new Progress({ terminal, clock: systemClock, verb: "backed up", silent });
     const warn = (text: string) => progress.printLine(warningLine(text, json));
-    const options = { withData, maxLevel, progress, warn };
+    const limits = { ...BACKUP_LIMITS, maxDelayMs: flags.maxDelay ?? null };
+    const options = { withData, maxLevel, limits, progress, warn };
     const counts = await progress
       .during(() => unlessAborted(backUp(client, writer, options), signal))
       .finally(() => writer.abandon());

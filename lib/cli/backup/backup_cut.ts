@@ -13,7 +13,7 @@
  * therefore read before the key-value store, and the store before the ends of the partitions.
  */
 
-import type { Timer } from "../../base/clock.ts";
+import { sleep, type Timer } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/failures.ts";
 import { JOB_STEPS_LEVEL } from "../../base/levels.ts";
@@ -57,6 +57,8 @@ const REQUEST_MS = 30_000;
  * expires anyway.
  */
 const RELEASE_MS = 2_000;
+/** The time between two attempts at a cut, in which the application catches up. */
+const RETRY_DELAY_MS = 1_000;
 const CONCURRENT_REQUESTS = 256;
 const RENEWALS_PER_PIN = 5;
 const COORDINATOR_PARTITION_NUMBERS = Array.from(
@@ -141,7 +143,8 @@ export class ConsistentBackup {
 
   private async takeCut(groupsWithSteps: readonly string[]): Promise<Cut> {
     let reason = "";
-    for (const leaseMs of this.context.limits.leasesMs) {
+    for (const [attempt, leaseMs] of this.context.limits.leasesMs.entries()) {
+      if (attempt > 0) await sleep(this.context.client.clock, RETRY_DELAY_MS);
       try {
         const cutId = `${this.backupId}.${++this.cutCount}`;
         const views = this.level < JOB_STEPS_LEVEL
@@ -157,7 +160,8 @@ export class ConsistentBackup {
         reason = errorReason(error);
       }
     }
-    const advice = "Run the backup again when `trilog cluster status` reports a healthy cluster";
+    const advice = "Run the backup again when `trilog cluster status` reports a healthy cluster. " +
+      "A very large or distant cluster may need a longer --max-delay";
     throw new TrilogError("unavailable", `Cannot take a consistent backup: ${reason}. ${advice}`);
   }
 
@@ -166,8 +170,9 @@ export class ConsistentBackup {
    * may then have committed a transaction or sent a message while the cut was taken.
    */
   private async cutUnderLease(leaseMs: number, views: StepViews | null): Promise<Cut | null> {
-    const { client: { clock } } = this.context;
+    const { client: { clock }, limits: { maxDelayMs } } = this.context;
     const { backupId } = this;
+    const terms = { leaseMs, maxDelayMs };
     const endMs = clock.monotonicMs() + leaseMs;
     const remainingMs = () => Math.max(1, endMs - clock.monotonicMs());
     const release = () =>
@@ -178,8 +183,13 @@ export class ConsistentBackup {
           .map((released) => released.then(({ lease }) => lease, () => null)),
       );
     const leases = COORDINATOR_PARTITION_NUMBERS.map((coordinatorPartition) =>
-      this.callCoordinator(coordinatorPartition, delayCommitsMethod, { backupId, leaseMs }, leaseMs)
-    ).concat(views?.pause(leaseMs) ?? []);
+      this.callCoordinator(
+        coordinatorPartition,
+        delayCommitsMethod,
+        { backupId, ...terms },
+        leaseMs,
+      )
+    ).concat(views?.pause(terms) ?? []);
     try {
       const grantedLeases = await Promise.all(leases);
       const cut = await this.readCut(remainingMs, views);

@@ -24,11 +24,10 @@ export interface BackupLimits {
    * consecutive jobs that have the same state.
    */
   readonly pageItems: number;
-  /**
-   * How long transaction commits may be delayed while the backup takes its consistent snapshot.
-   * There is one value per attempt.
-   */
+  /** How long the cut may take if it delays no request. There is one value per attempt. */
   readonly leasesMs: readonly number[];
+  /** How long the cut may delay a request, or null for the servers' default. */
+  readonly maxDelayMs: number | null;
   /**
    * How long a pin lasts without renewal. A pin stops a partition from compacting messages, and
    * from deleting messages that all groups have finished, until the backup has copied the
@@ -41,7 +40,8 @@ export const BACKUP_LIMITS: BackupLimits = {
   fetchBytes: 1024 * 1024,
   pageItems: PAGE_SPANS,
   leasesMs: [10_000, 10_000, 15_000, 20_000],
-  pinMs: 5 * 60_000,
+  maxDelayMs: null,
+  pinMs: 30_000,
 };
 
 export interface BackupContext {

@@ -9,6 +9,7 @@ import { coordinatorPartitionOf } from "../../queue/client/connection/coordinato
 import {
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,
+  type LeaseTerms,
   type Method,
   type PartitionCut,
   pauseOutboxMethod,
@@ -44,9 +45,9 @@ export class StepViews {
   ) {}
 
   /** Returns the lease of each coordinator. */
-  pause(leaseMs: number): Promise<{ lease: string }>[] {
-    const request = { cutId: this.cutId, leaseMs };
-    return COORDINATORS.map((at) => this.call(at, pauseOutboxMethod, request, leaseMs));
+  pause(terms: LeaseTerms): Promise<{ lease: string }>[] {
+    const request = { cutId: this.cutId, ...terms };
+    return COORDINATORS.map((at) => this.call(at, pauseOutboxMethod, request, terms.leaseMs));
   }
 
   /** Returns the lease that each coordinator still had. */

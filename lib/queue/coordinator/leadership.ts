@@ -18,6 +18,8 @@ export interface CoordinatorLeadership {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly marks?: Marks | undefined;
+  /** Lets a simulation check how long each request has waited for a backup. */
+  readonly afterBackupDelay?: ((delayMs: number) => void) | undefined;
   readonly machine: GroupMachine;
   /** The limits as the memory of the replicas has lowered them. The default is the machine's. */
   readonly leaderLimits?: LeaderLimits;

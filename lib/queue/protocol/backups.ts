@@ -9,6 +9,7 @@
 
 import * as t from "../../base/codec.ts";
 import {
+  BACKUP_DELAYS_LEVEL,
   CONSISTENT_BACKUPS_LEVEL,
   JOB_STEPS_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
@@ -35,18 +36,32 @@ const RESTORE = { since: RESUMABLE_RESTORES_LEVEL, act: "run a resumable restore
  * jobs that have the same state.
  */
 export const PAGE_SPANS: number = DEFAULT_LIMITS.pageSpans;
-/** The longest time for which one request can delay the commits of transactions. */
-export const MAX_COMMIT_DELAY_MS = 20_000;
+/** The longest lease under which a backup can take its cut. */
+export const MAX_BACKUP_LEASE_MS = 20_000;
+/**
+ * A lease ends once a commit, a signal or an outbox has waited for it this long. This leaves the
+ * request time to finish within the two seconds that the manual promises.
+ */
+export const BACKUP_DELAY_MS = 1_500;
 /** The longest time for which one request can pin a partition. */
 export const MAX_PIN_MS = 10 * 60_000;
 
+export const leaseFields = {
+  leaseMs: t.whole,
+  /** It replaces {@link BACKUP_DELAY_MS} unless it is null. */
+  maxDelayMs: t.since(BACKUP_DELAYS_LEVEL, t.nullable(t.whole), null),
+} as const;
+export type LeaseTerms = {
+  readonly [Name in keyof typeof leaseFields]: t.Decoded<typeof leaseFields[Name]>;
+};
+
 /**
- * Makes a transaction coordinator delay commits for `leaseMs`. It responds once all participants
+ * Makes a transaction coordinator delay commits under a lease. It responds once all participants
  * have applied the commits that it decided earlier.
  */
 export const delayCommitsMethod = method(
   "transactions.delay_commits",
-  { ...partitionFields, backupId: t.token, leaseMs: t.whole },
+  { ...partitionFields, backupId: t.token, ...leaseFields },
   { lease: t.token },
   BACKUP,
 );

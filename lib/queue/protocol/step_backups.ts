@@ -5,6 +5,7 @@
 
 import * as t from "../../base/codec.ts";
 import { JOB_STEPS_LEVEL } from "../../base/levels.ts";
+import { leaseFields } from "./backups.ts";
 import { contentFields } from "./job_messages.ts";
 import { notice, stepFields, storedSignal } from "./job_steps.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
@@ -53,12 +54,12 @@ export type StepsPage = t.Decoded<typeof stepsPage>;
 export const EMPTY_STEPS = { records: [], messages: [], children: [], notices: [] } as const;
 
 /**
- * Pauses the outbox of a coordinator partition, and the signals to its jobs, for `leaseMs`. Each
+ * Pauses the outbox of a coordinator partition, and the signals to its jobs, under a lease. Each
  * attempt at a cut has its own `cutId`.
  */
 export const pauseOutboxMethod = method(
   "groups.pause_outbox",
-  { ...partitionFields, cutId: t.token, leaseMs: t.whole },
+  { ...partitionFields, cutId: t.token, ...leaseFields },
   { lease: t.token },
   BACKUP,
 );

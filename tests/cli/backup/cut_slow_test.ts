@@ -76,7 +76,7 @@ Deno.test("a backup has the messages behind an open transaction, even if that co
  */
 async function commitDuringCut(world: World, disturb: () => Promise<unknown>, leaseMs = 10_000) {
   for (const topic of ["a", "b"]) await world.createTopic(topic);
-  const backup = world.startBackup({ limits: { leasesMs: [leaseMs, 10_000] } });
+  const backup = world.startBackup({ limits: { leasesMs: [leaseMs, 10_000], maxDelayMs: 10_000 } });
   const between = deferred<void>();
   let [isLeased, isWaiting] = [false, false];
   beforeRequests(backup, (method, topic) => {

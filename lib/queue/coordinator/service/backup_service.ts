@@ -12,7 +12,6 @@ import type { GroupMachine } from "../machine.ts";
 import {
   delayCommitsMethod,
   endOfSavedSharePartition,
-  MAX_COMMIT_DELAY_MS,
   type RequestOf,
   type ResponseOf,
   restoreJobsMethod,
@@ -50,15 +49,15 @@ const PAGE_METADATA_CHARACTERS = 256 * 1024;
 export function serveCoordinatorBackups(options: BackupServiceOptions): void {
   const { access, handle, transactionCoordinatorOf } = options;
   const authorize = ({ principal }: Call) => access.authorize(principal, "admin", CLUSTER);
-  handle(delayCommitsMethod, async (coordinatorPartition, { backupId, leaseMs }, call) => {
+  handle(delayCommitsMethod, async (coordinatorPartition, { backupId, ...terms }, call) => {
     authorize(call);
     const { commits } = await transactionCoordinatorOf(coordinatorPartition);
-    return { lease: await commits.acquireLease(backupId, Math.min(leaseMs, MAX_COMMIT_DELAY_MS)) };
+    return { lease: await commits.acquireLease(backupId, terms) };
   });
   handle(resumeCommitsMethod, async (coordinatorPartition, { backupId }, call) => {
     authorize(call);
     const coordinator = await transactionCoordinatorOf(coordinatorPartition);
-    const lease = coordinator.commits.release(backupId);
+    const lease = coordinator.commits.leases.release(backupId);
     // The read barrier confirms that this broker is still the leader. A backup holds a lease in
     // order to delay the commits of transactions, and a lease from a deposed leader has no effect
     // at the new leader.

@@ -43,6 +43,7 @@ export interface CoordinatorServiceOptions {
   readonly rpc: Handlers<Call>;
   readonly limits: ServerLimits;
   readonly afterRound?: WorkGroupCoordinatorOptions["afterRound"];
+  readonly afterBackupDelay?: ((delayMs: number) => void) | undefined;
   /** Returns the cluster's feature level, or null if it is not known yet. */
   readonly clusterLevel: () => number | null;
   /** Returns the coordinator partitions that have a replica on this broker. */
@@ -112,6 +113,7 @@ export class Leaderships {
       clock: this.options.clock,
       logger: this.options.logger,
       marks: this.options.marks,
+      afterBackupDelay: this.options.afterBackupDelay,
       machine: coordinatorPartition.machine,
       coordinatorPartition: coordinatorPartition.partition,
       term,

@@ -6,7 +6,6 @@ import type { Call } from "../../../consensus/net/rpc.ts";
 import { CLUSTER } from "../../access/access.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
 import {
-  MAX_COMMIT_DELAY_MS,
   pauseOutboxMethod,
   readStepsViewMethod,
   restoredTopicsMethod,
@@ -32,16 +31,15 @@ export function serveStepBackups(options: JobServiceOptions): void {
     requireClusterLevel(partition, options.clusterLevel(), JOB_STEPS_LEVEL, action);
     return coordinator;
   };
-  handle(pauseOutboxMethod, async (partition, { cutId, leaseMs }, call) => {
+  handle(pauseOutboxMethod, async (partition, { cutId, ...terms }, call) => {
     const { pauses, restores } = await coordinatorFor(partition, call);
     // A view lacks withheld pages, so those of a restore that has just finished are released first.
     await restores.releaseEnded();
-    return { lease: pauses.pause(cutId, Math.min(leaseMs, MAX_COMMIT_DELAY_MS)) };
+    return { lease: pauses.leases.acquire(cutId, terms).token };
   });
   handle(resumeOutboxMethod, async (partition, { cutId }, call) => {
     const coordinator = await coordinatorFor(partition, call);
-    const lease = coordinator.pauses.resume(cutId);
-    coordinator.outbox.check();
+    const lease = coordinator.pauses.leases.release(cutId);
     // The lease of a deposed leader has not paused the new one.
     await partition.replica.readBarrier();
     return { lease: await coordinatorOf(partition) === coordinator ? lease : null };

@@ -261,19 +261,20 @@ async function signalJob(
   options.access.authorize(principal, "produce", job.topic);
   if (name === WAKE_SIGNAL) options.access.authorize(principal, "consume", job.topic);
   // A backup could otherwise lack this signal, and have the later step of the job that sent it.
-  await coordinator.pauses.untilResumed(action);
-  if (machine.outbox.withheld.topics.has(job.topic)) {
-    const reason = "its topic is closed until `trilog cluster restore` has finished";
-    throw new TrilogError("unavailable", `${action}: ${reason}`);
-  }
-  const owner = machine.group(groupName)?.sharePartitions.get(job.raftGroupId);
-  if (owner === undefined || job.offset >= owner.table.next) {
-    const reason = `group ${groupName} has not read job ${
-      formatJobAddress(job)
-    } yet. Try again later`;
-    throw new TrilogError("unavailable", `${action}: ${reason}`);
-  }
-  partition.requireSpace("send a signal to", value?.length ?? 0);
-  const write = { sharePartition: owner.number, offset: job.offset, name, value, requestId };
-  return { job, outcome: await coordinator.steps.signal(write) };
+  return await coordinator.pauses.leases.whenResumed(async () => {
+    if (machine.outbox.withheld.topics.has(job.topic)) {
+      const reason = "its topic is closed until `trilog cluster restore` has finished";
+      throw new TrilogError("unavailable", `${action}: ${reason}`);
+    }
+    const owner = machine.group(groupName)?.sharePartitions.get(job.raftGroupId);
+    if (owner === undefined || job.offset >= owner.table.next) {
+      const reason = `group ${groupName} has not read job ${
+        formatJobAddress(job)
+      } yet. Try again later`;
+      throw new TrilogError("unavailable", `${action}: ${reason}`);
+    }
+    partition.requireSpace("send a signal to", value?.length ?? 0);
+    const write = { sharePartition: owner.number, offset: job.offset, name, value, requestId };
+    return { job, outcome: await coordinator.steps.signal(write) };
+  });
 }

@@ -3,32 +3,22 @@
  * which is the set of end offsets up to which the backup will copy messages. The backup acquires a
  * lease at each coordinator, and commits wait while a lease exists. While the backup has all these
  * leases, every transaction is committed either in all of the partitions that it writes to (its
- * participants) or in none. Leases are kept in the leader's memory, and end with its term or when
- * they expire.
+ * participants) or in none.
  */
 
-import { ChangeNotifier } from "../../../base/change_notifier.ts";
 import { sleep } from "../../../base/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
+import type { LeaseTerms } from "../../protocol/backups.ts";
+import { BackupLeases } from "../backup_leases.ts";
 import { type CoordinatorLeadership, replicate } from "../leadership.ts";
 
-/** How long a request waits before it fails with a retryable error. */
+/** How long a request for a lease waits before it fails with a retryable error. */
 const WAIT_MS = 1_000;
 const POLL_MS = 5;
 
-interface Lease {
-  /**
-   * The identifier of the lease. A lease that is acquired again after it expired gets a new token.
-   */
-  readonly token: string;
-  readonly untilMs: number;
-}
-
 export class CommitBarrier {
   /** The leases, keyed by backup id. */
-  private readonly leases = new Map<string, Lease>();
-  private readonly releases: ChangeNotifier;
-  private leasesGranted = 0;
+  readonly leases: BackupLeases;
   private commitsInFlight = 0;
   /** True if a commit failed in a way that may have left its entry in the log. */
   private isInDoubt = false;
@@ -41,16 +31,15 @@ export class CommitBarrier {
     private readonly leadership: CoordinatorLeadership,
     private readonly isDelivered: (id: string, index: number) => boolean,
   ) {
-    this.releases = new ChangeNotifier(leadership.clock);
+    this.leases = new BackupLeases(leadership);
   }
 
-  /** Runs `commit` once no backup holds a lease. Throws `unavailable` if that takes too long. */
-  async runCommit<T>(commit: () => Promise<T>): Promise<T> {
-    if (this.hasLease()) await this.releases.wait(() => !this.hasLease(), WAIT_MS);
-    if (this.hasLease()) {
-      const reason = "a running backup has paused commits for a few seconds";
-      throw new TrilogError("unavailable", `Cannot commit transaction: ${reason}`);
-    }
+  /** Runs `commit` once no backup holds a lease. */
+  runCommit<T>(commit: () => Promise<T>): Promise<T> {
+    return this.leases.whenResumed(() => this.track(commit));
+  }
+
+  private async track<T>(commit: () => Promise<T>): Promise<T> {
     this.commitsInFlight += 1;
     try {
       return await commit();
@@ -67,13 +56,10 @@ export class CommitBarrier {
    * participants. Throws `unavailable` if that takes too long. The lease stays in effect after that
    * error, so a retry continues to wait.
    */
-  async acquireLease(backupId: string, leaseMs: number): Promise<string> {
-    const { clock, term } = this.leadership;
-    this.dropExpired();
+  async acquireLease(backupId: string, terms: LeaseTerms): Promise<string> {
+    const { clock } = this.leadership;
     const nowMs = clock.monotonicMs();
-    const lease = this.leases.get(backupId) ??
-      { token: `${term}.${++this.leasesGranted}`, untilMs: nowMs + leaseMs };
-    this.leases.set(backupId, lease);
+    const lease = this.leases.acquire(backupId, terms);
     while (!await this.isDrained()) {
       if (clock.monotonicMs() - nowMs >= WAIT_MS) {
         const reason = "a committed transaction has not reached all of its partitions yet";
@@ -85,15 +71,6 @@ export class CommitBarrier {
       await sleep(clock, POLL_MS);
     }
     return lease.token;
-  }
-
-  /** Releases a lease and returns its token, or null if the lease had expired or never existed. */
-  release(backupId: string): string | null {
-    this.dropExpired();
-    const token = this.leases.get(backupId)?.token ?? null;
-    this.leases.delete(backupId);
-    this.releases.notify();
-    return token;
   }
 
   private async isDrained(): Promise<boolean> {
@@ -108,15 +85,5 @@ export class CommitBarrier {
     return this.leadership.machine.transactions.unfinished.every(({ id, state, ended }) =>
       state !== "ended" || !ended!.commit || this.isDelivered(id, ended!.decision.index)
     );
-  }
-
-  private hasLease(): boolean {
-    this.dropExpired();
-    return this.leases.size > 0;
-  }
-
-  private dropExpired(): void {
-    const nowMs = this.leadership.clock.monotonicMs();
-    for (const [id, { untilMs }] of this.leases) if (untilMs <= nowMs) this.leases.delete(id);
   }
 }

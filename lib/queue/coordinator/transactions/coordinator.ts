@@ -100,6 +100,7 @@ export class TransactionCoordinator {
 
   stop(): void {
     this.checkTimer.cancel();
+    this.commits.leases.stop();
     this.changes.release();
   }
 

@@ -179,7 +179,7 @@ export class WorkGroupCoordinator {
     const steps = this.steps = new StepTracker(shared);
     const outboxOptions = { ...options, writes: steps.writes };
     this.pauses = new OutboxPauses(outboxOptions);
-    this.outbox = new OutboxSender({ ...outboxOptions, pauses: this.pauses });
+    this.outbox = new OutboxSender({ ...outboxOptions, pauses: this.pauses.leases });
     this.restores = new RestoreWatcher(outboxOptions);
     const limits = this.limits = new GroupLimits({ ...options, onAvailable: shared.schedule });
     this.registration = new GroupRegistration({

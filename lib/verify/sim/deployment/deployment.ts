@@ -40,6 +40,8 @@ export class Deployment extends World<Machine> implements DeploymentContext {
   readonly oracles = new Oracles();
   /** The rare branches that the servers have reached. */
   readonly marks = new Marks();
+  /** Gets the time for which a backup has delayed a request at a coordinator. */
+  afterBackupDelay: (machine: Machine, delayMs: number) => void = () => {};
   /** The initial managers. */
   readonly managers: readonly (ManagerMachine | ServerMachine)[];
   /** The managers that are replacing, or have replaced, other managers. */

@@ -37,6 +37,7 @@ export interface DeploymentContext extends MachineWorld<Machine> {
   readonly options: DeploymentOptions;
   readonly oracles: Oracles;
   readonly marks: Marks;
+  afterBackupDelay(machine: Machine, delayMs: number): void;
   /** Called after each dispatch round of a machine. */
   checkCoordinator(machine: Machine, coordinator: WorkGroupCoordinator): void;
   /** The current managers, as an operator would list them on a command line. */

@@ -89,6 +89,7 @@ export class BrokerMachine extends Machine {
       marks: this.world.marks,
       afterRound: (coordinator: WorkGroupCoordinator) =>
         this.world.checkCoordinator(this, coordinator),
+      afterBackupDelay: (delayMs: number) => this.world.afterBackupDelay(this, delayMs),
       rack: this.rack,
       publicAddress: this.publicAddress,
       logDirectory: this.name,

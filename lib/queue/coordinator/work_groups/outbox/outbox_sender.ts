@@ -10,6 +10,7 @@ import { BatchBuilder } from "../../../batch/batch_writer.ts";
 import type { PartitionRef } from "../../../protocol/coordinators.ts";
 import { type Notice, senderOf } from "../../../protocol/job_steps.ts";
 import { encodeChildHeader } from "../../../protocol/parent_link.ts";
+import type { BackupLeases } from "../../backup_leases.ts";
 import { type CoordinatorLeadership, isTopicDeletedError } from "../../leadership.ts";
 import type { RoundWrites } from "../steps/round_writes.ts";
 import type { EntrySteps } from "../steps/step_batch.ts";
@@ -42,7 +43,7 @@ export function partitionIdsOf(
 export interface OutboxSenderOptions extends CoordinatorLeadership {
   readonly transport: OutboxTransport;
   readonly writes: RoundWrites;
-  readonly pauses: { readonly isPaused: boolean };
+  readonly pauses: Pick<BackupLeases, "isPaused" | "whenResumed">;
 }
 
 /** A receiver to which nothing could be sent in the last attempt. */
@@ -73,6 +74,7 @@ export class OutboxSender {
   readonly failures = new Map<string, OutboxFailure>();
   /** The number of times that each topic has been routed, which selects its keyless partition. */
   private readonly routeCounts = new Map<string, number>();
+  private isWaitingForBackup = false;
 
   constructor(private readonly options: OutboxSenderOptions) {}
 
@@ -80,7 +82,8 @@ export class OutboxSender {
   check(): void {
     const { machine: { outbox }, isOver, pauses } = this.options;
     if (outbox.isEmpty) return this.failures.clear();
-    if (isOver() || pauses.isPaused) return;
+    if (isOver()) return;
+    if (pauses.isPaused) return this.checkWhenResumed();
     // Nothing may overtake what a restore has withheld for the same receiver.
     const { withheld } = outbox;
     for (const topic of outbox.unrouted.keys()) {
@@ -111,6 +114,16 @@ export class OutboxSender {
     for (const [id, { messages }] of queues) add(`partition ${id}`, messages, (one) => one.sender);
     for (const [group, list] of notices) add(`group ${group}`, list, (one) => senderOf(one.notice));
     return oldest;
+  }
+
+  /** The outbox waits like a request, so that a backup delays it no longer than a signal. */
+  private checkWhenResumed(): void {
+    if (this.isWaitingForBackup) return;
+    this.isWaitingForBackup = true;
+    void this.options.pauses.whenResumed(() => {
+      this.isWaitingForBackup = false;
+      this.check();
+    });
   }
 
   private start(key: string, receiver: string, send: () => Promise<void>): void {

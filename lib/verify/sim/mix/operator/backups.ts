@@ -8,7 +8,11 @@ import { backUp } from "../../../../cli/backup/backup.ts";
 import { BACKUP_LIMITS } from "../../../../cli/backup/backup_source.ts";
 import { checkRestorable, RESTORE_LIMITS } from "../../../../cli/backup/restore_plan.ts";
 import { ResumableRestore } from "../../../../cli/backup/restore_resumable.ts";
-import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../../../queue/protocol/mod.ts";
+import {
+  COORDINATOR_TOPIC,
+  delayCommitsMethod,
+  STORE_PARTITION,
+} from "../../../../queue/protocol/mod.ts";
 import { DamageBudget } from "../../deployment/damage_budget.ts";
 import type { Call, Loss } from "../history.ts";
 import { type DrawingSetting, firstLevelOf } from "../plan.ts";
@@ -23,12 +27,26 @@ const NO_PROGRESS = { add() {} };
 const BAD_FILE_CODES: readonly string[] = ["corrupt", "invalid_argument", "malformed"];
 /** With slow clocks, the new cluster starts at a time before the start of the lost one. */
 const SLOW_CLOCK_MS = 120_000;
+const PROMISED_DELAY_MS = 2_000;
+/** A server that does not run cannot end a lease. */
+const STOPPING_FAULTS = ["pause", "starve", "sleep"];
 
 function drawSizes(random: Prng) {
   return { bytes: random.pick([300, 3_000, 1_000_000]), items: random.pick([1, 4, 1_000]) };
 }
 
 type Sizes = ReturnType<typeof drawSizes>;
+
+interface Death {
+  readonly killAfterMs: number | null;
+  /** Whether the time counts from the start of the cut, and is scaled to its short duration. */
+  readonly diesInCut?: boolean;
+}
+
+function drawDeath(random: Prng): Death {
+  const killAfterMs = random.chance(0.15) ? random.below(200) : null;
+  return { killAfterMs, diesInCut: killAfterMs !== null && killAfterMs % 2 === 1 };
+}
 
 /** Runs a command in a process of its own, which is killed after `killAfterMs` unless that is null. */
 async function runCommand<Value>(
@@ -48,19 +66,48 @@ async function runCommand<Value>(
   return call;
 }
 
+/** Checks every delay from now on, because the leases of a backup can outlast its process. */
+function judgeDelays(world: MixWorld): void {
+  world.deployment.afterBackupDelay = ({ name }, delayMs) => {
+    const stops = world.history.periodsBetween(STOPPING_FAULTS, world.nowMs - delayMs, Infinity);
+    world.judge.require(
+      delayMs <= PROMISED_DELAY_MS || stops.length > 0,
+      "A backup delays no commit or signal for more than 2 s",
+      () => `${name} has delayed a request for ${formatDuration(Math.round(delayMs))}`,
+    );
+  };
+}
+
+/** Kills a backup when it has asked a coordinator for a lease, and `afterMs` have passed. */
+function killDuringCut(world: MixWorld, { process }: Session, afterMs: number): void {
+  world.requests.arm(({ name, socket }) => {
+    if (name !== delayCommitsMethod.name || socket.process !== process) return !process.alive;
+    world.scheduler.after(afterMs, "kill backup", () => process.kill());
+    return true;
+  });
+}
+
 async function takeBackup(
   world: MixWorld,
   { bytes: fetchBytes, items: pageItems }: Sizes,
   withData: boolean,
-  killAfterMs: number | null = null,
+  { killAfterMs, diesInCut }: Death = { killAfterMs: null },
 ): Promise<Call<BackupInMemory> | null> {
   const session = world.newSession(world.users.administrator, "backup");
+  judgeDelays(world);
+  if (diesInCut) killDuringCut(world, session, killAfterMs! / 20);
   const limits = { ...BACKUP_LIMITS, fetchBytes, pageItems };
   const file = new BackupInMemory();
-  const call = await runCommand(world, session, "backup", killAfterMs, async () => {
-    await backUp(session.client, file, { withData, limits, progress: NO_PROGRESS, warn() {} });
-    return file;
-  });
+  const call = await runCommand(
+    world,
+    session,
+    "backup",
+    diesInCut ? null : killAfterMs,
+    async () => {
+      await backUp(session.client, file, { withData, limits, progress: NO_PROGRESS, warn() {} });
+      return file;
+    },
+  );
   world.judge.require(
     !BAD_FILE_CODES.includes(call?.error?.code ?? ""),
     "A backup writes a file that can be restored",
@@ -73,15 +120,14 @@ const backup = sharedAction({
   role: "operator",
   summary: "the cluster is backed up under load",
   atMost: 3,
-  draw: (random) => ({
-    sizes: drawSizes(random),
-    killAfterMs: random.chance(0.15) ? random.below(200) : null,
-  }),
-  describe: ({ killAfterMs }) =>
-    "the operator takes a backup" +
-    (killAfterMs === null ? "" : `, whose process is killed after ${killAfterMs} ms`),
-  run: async ({ sizes, killAfterMs }, world) =>
-    await takeBackup(world, sizes, true, killAfterMs) ?? "killed",
+  draw: (random) => ({ sizes: drawSizes(random), ...drawDeath(random) }),
+  describe: ({ killAfterMs, diesInCut }) => {
+    if (killAfterMs === null) return "the operator takes a backup";
+    const when = diesInCut ? "during its cut" : `after ${killAfterMs} ms`;
+    return `the operator takes a backup, whose process is killed ${when}`;
+  },
+  run: async ({ sizes, ...death }, world) =>
+    await takeBackup(world, sizes, true, death) ?? "killed",
 });
 
 /** The variants of a restore, each with its description. */
