@@ -12,6 +12,7 @@ import { showAudit } from "../lib/cli/user/users.ts";
 import { defineCommand } from "../lib/terminal/command.ts";
 import { queueFlags } from "../lib/terminal/common_flags.ts";
 import { backUpTo } from "../lib/cli/backup/backup.ts";
+import { showBackups } from "../lib/cli/backup/backup_routine.ts";
 import { managersCommand } from "../lib/cli/shared/managers_client.ts";
 import { recoverPartitions } from "../lib/cli/cluster/partition_recovery.ts";
 import { restoreFrom } from "../lib/cli/backup/restore.ts";
@@ -209,7 +210,8 @@ const recover = defineCommand({
   run: recoverPartitions,
 });
 
-const fileArgument = { file: { help: "the backup file", completion: "file" } } as const;
+const fileArgument = (stream: string) =>
+  ({ file: { help: `the backup file, or - for standard ${stream}`, completion: "file" } }) as const;
 
 const backup = defineCommand({
   name: "backup",
@@ -222,18 +224,26 @@ const backup = defineCommand({
     "\n" +
     "The backup is written to a temporary file, and renamed to FILE only after it has\n" +
     "passed the same check as `restore --check`. An existing file is kept unless\n" +
-    "--overwrite is given.",
+    "--overwrite is given.\n" +
+    "\n" +
+    "With -, the backup goes to standard output after the same check, and the result\n" +
+    "to standard error. The temporary file is then in TMPDIR, or else in /var/tmp.",
   examples: [
     "trilog cluster backup topics.backup",
     "trilog cluster backup everything.backup --with-data",
+    "trilog cluster backup - --with-data | gzip > everything.backup.gz",
   ],
-  positionals: fileArgument,
+  positionals: fileArgument("output"),
   // The command handles signals itself, so that it can delete its unfinished file.
   interruption: "server",
   flags: {
     withData: {
       type: "boolean",
       help: "also back up messages, committed offsets, job states and keys",
+    },
+    routine: {
+      type: "boolean",
+      help: "like --with-data, for the backups that `trilog cluster backups` keeps track of",
     },
     overwrite: { type: "boolean", help: "replace the file if it exists" },
     maxLevel: {
@@ -251,18 +261,48 @@ const backup = defineCommand({
   run: backUpTo,
 });
 
+const backups = managersCommand({
+  name: "backups",
+  summary: "show or set how often the cluster expects a backup, and record a stored one",
+  details: "The cluster takes no backups itself. A timer runs `cluster backup --routine`,\n" +
+    "stores the result in a safe place, and then runs this command with --stored.\n" +
+    "When the last stored backup is more than two intervals old, `trilog explain`,\n" +
+    "the dashboard and an alert report it.\n" +
+    "\n" +
+    "A cluster that expects no backups refuses --routine, so an empty replacement\n" +
+    "cannot supply the latest backup. A restore brings the interval back.",
+  examples: [
+    "trilog cluster backups",
+    "trilog cluster backups --every 15m",
+    "trilog cluster backups --stored",
+  ],
+  flags: {
+    every: { type: "duration", help: "expect a stored backup at this interval" },
+    off: { type: "boolean", help: "expect no more backups" },
+    stored: {
+      type: "boolean",
+      help: "record that the latest backup with --routine is now in a safe place",
+    },
+  },
+  run: showBackups,
+});
+
 const restore = defineCommand({
   name: "restore",
   summary: "restore the topics, messages, keys and users in a backup file",
   details: "The topics must not exist yet. Messages keep their keys, values, headers,\n" +
     "timestamps and offsets. Clients cannot use the topics until everything is\n" +
-    "restored. If a restore is interrupted, run the same command again to resume it.",
+    "restored. If a restore is interrupted, run the same command again to resume it.\n" +
+    "\n" +
+    "With -, standard input is first copied to a temporary file in TMPDIR, or else in\n" +
+    "/var/tmp. It is then checked and restored like any other file.",
   examples: [
     "trilog cluster restore all.backup",
+    "gunzip -c all.backup.gz | trilog cluster restore -",
     "trilog cluster restore all.backup --check",
     "trilog cluster restore all.backup --abandon",
   ],
-  positionals: fileArgument,
+  positionals: fileArgument("input"),
   flags: {
     check: {
       type: "boolean",
@@ -337,6 +377,7 @@ export const command = defineCommand({
     removeManager,
     recover,
     backup,
+    backups,
     restore,
     audit,
     level,

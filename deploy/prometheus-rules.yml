@@ -291,6 +291,19 @@ groups:
             A server runs with `--allow-plaintext`. Switch the remaining clients and servers to
             TLS, and then restart it without the flag.
 
+      - alert: TrilogBackupIsOverdue
+        expr: |
+          min by (job) (trilog_backup_age_seconds / trilog_backup_interval_seconds)
+            > 2
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The backup of {{ $labels.job }} is overdue"
+          description: >-
+            The last stored backup is more than 2 times as old as the interval of `trilog cluster
+            backups --every`. Read the log of the timer or CronJob that takes the backups.
+
   - name: trilog-consumer-groups
     rules:
       - alert: TrilogConsumersLag

@@ -149,6 +149,8 @@ export const SAVE_MESSAGES_LEVEL = FIFTH_LEVEL;
 export const BACKDATED_STATE_LEVEL = FIFTH_LEVEL;
 /** A backup may ask to delay commits and signals for longer than the servers' default. */
 export const BACKUP_DELAYS_LEVEL = FIFTH_LEVEL;
+/** The managers know how often the cluster is backed up, and when a backup was last stored. */
+export const BACKUP_ROUTINE_LEVEL = FIFTH_LEVEL;
 /** A wait for children may have a deadline, at which the unfinished children are cancelled. */
 export const CHILD_TIMEOUTS_LEVEL = FIFTH_LEVEL;
 /** Cancelling a parent also cancels the children that have died, even if they were retried. */

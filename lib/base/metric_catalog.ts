@@ -140,6 +140,15 @@ const CLUSTER_METRICS = {
     "Internal partitions with a replica that is quarantined or on a dead broker.",
   ),
   trilog_tombstones: gauge("Replicas that brokers still have to delete."),
+  trilog_backup_interval_seconds: gauge(
+    "The interval of `cluster backups --every`. Without one, the metrics of backups are absent.",
+  ),
+  trilog_backup_age_seconds: gauge(
+    "Time since the last stored backup began, or else since backups were set up.",
+  ),
+  trilog_backup_stored_timestamp_seconds: gauge(
+    "Unix time at which the last stored backup began, or 0 if none has been stored.",
+  ),
 };
 
 const RAFT_METRICS = {

@@ -7,6 +7,7 @@ import type { Mutant } from "./mutant.ts";
 
 const CUT = "tests/cli/backup/cut_slow_test.ts";
 const DELAYS = "tests/cli/backup/delays_test.ts";
+const ROUTINE = "tests/cli/backup/routine_test.ts";
 const ORDER = "tests/cli/backup/reading_order_slow_test.ts";
 const RESTORE = "tests/cli/backup/restore_slow_test.ts";
 
@@ -39,6 +40,22 @@ export const backupMutants: readonly Mutant[] = [
     breaks: "Leases that follow each other without a gap delay a commit for as long as they last.",
     killers: [DELAYS],
     filter: "without a gap",
+  },
+  {
+    name: "begun-backup-counts-as-stored",
+    file: "lib/queue/metadata/backup_routine.ts",
+    find: "begunAtMs: dateMs };",
+    put: "begunAtMs: dateMs, storedAtMs: dateMs };",
+    breaks: "Nothing reports backups that begin, but never reach their repository.",
+    killers: [ROUTINE],
+  },
+  {
+    name: "restore-forgets-routine",
+    file: "lib/cli/backup/restore_plan.ts",
+    find: "everyMs ? { everyMs, takenAtMs } : null",
+    put: "null",
+    breaks: "A restored cluster refuses its routine backups, and does not report that.",
+    killers: [ROUTINE],
   },
   {
     name: "cut-before-commits-arrive",
@@ -101,7 +118,7 @@ export const backupMutants: readonly Mutant[] = [
     find: "writer.truncate(start);",
     put: "writer.truncate(start);\n" +
       "const { store } = await consistentBackup.read();\n" +
-      "writeHeader(context, source.metadata, true);\n" +
+      "writeHeader(context, source.metadata, header);\n" +
       "if (await writeStore(context, store, formatLevel)) return source;",
     breaks: "After a failover of the store, a backup has keys that refer to missing messages.",
     killers: [ORDER],

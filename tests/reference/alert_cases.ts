@@ -56,6 +56,13 @@ function expiresSoon(metric: string): AlertCase {
   return { fires, labels, silent: [...silent, { [metric]: always(0) }] };
 }
 
+function backupAge(values: string, labels = ""): Situation {
+  return {
+    [`trilog_backup_age_seconds${labels}`]: values,
+    [`trilog_backup_interval_seconds${labels}`]: always(900),
+  };
+}
+
 function unlessPaused({ fires, labels, silent }: AlertCase): AlertCase {
   return {
     fires: { ...fires, trilog_jobs_paused: always(0) },
@@ -162,6 +169,15 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     59,
     'schedule="n",topic="t"',
   ),
+  TrilogBackupIsOverdue: {
+    fires: backupAge(always(1_801)),
+    labels: "",
+    silent: [
+      backupAge(always(1_800)),
+      backupAge(justNow(1_800, 1_801)),
+      { ...backupAge(always(1_801)), ...backupAge(always(5), '{server="s2"}') },
+    ],
+  },
   TrilogCertificateExpiresSoon: expiresSoon("trilog_tls_certificate_expires_in_seconds"),
   TrilogCaExpiresSoon: expiresSoon("trilog_tls_ca_expires_in_seconds"),
   TrilogCertificateHasExpired: {

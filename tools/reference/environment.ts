@@ -7,6 +7,9 @@ export const READ_VARIABLES: Variables = {
   KUBERNETES_SERVICE_HOST:
     "Kubernetes sets it in every pod. The default grace period of a worker " +
     "is then 25 seconds, so that the worker releases its jobs before it is killed.",
+  TMPDIR:
+    "The directory in which `cluster backup -` and `cluster restore -` keep a temporary copy " +
+    "of the backup. The default is `/var/tmp`.",
   TRILOG_BINARY: "The command with which `trilog/testing` and the pytest fixture start a server.",
   TRILOG_HISTORY: "The file in which the prompts of `trilog atm` and `trilog kv` keep the lines " +
     "that you typed. If it is empty, they keep none. The default is a file in the state directory.",

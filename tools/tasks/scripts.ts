@@ -179,6 +179,12 @@ export const SUITES: Scripts = {
     description: "run the programs for BullMQ and Celery that the manual shows beside trilog's; " +
       "needs redis-server",
   },
+  restic: {
+    script: "tests/clients/restic/run.ts",
+    needsBinary: true,
+    description: "run the commands of deploy/backup with restic, against a folder and against " +
+      "SeaweedFS, and restore three lost servers; installs both with micromamba",
+  },
   relay: {
     script: "tests/clients/relay/run.ts",
     description: "run the relay on PostgreSQL with Prisma, Drizzle, Knex and postgres.js, as " +

@@ -1,6 +1,6 @@
 /**
  * This module implements `trilog cluster backup`, which writes topics, users and optionally
- * messages, group state and the key-value store to a file.
+ * messages, group state and the key-value store to a file or to standard output.
  */
 
 import { unlessAborted } from "../../base/abort.ts";
@@ -31,12 +31,13 @@ import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { Progress } from "../../terminal/progress.ts";
-import { printResult } from "../../terminal/terminal.ts";
+import { OutputClosed, printError, printResult } from "../../terminal/terminal.ts";
 import { counted } from "../../base/units.ts";
 import { ConsistentBackup } from "./backup_cut.ts";
 import { readWithoutCut } from "./backup_direct.ts";
 import { type BackupOutput, BackupWriter, levelFor, type Part } from "./backup_file.ts";
 import { pagesOfResults } from "./backup_results.ts";
+import { beginRoutineBackup, intervalToSave } from "./backup_routine.ts";
 import { writeSchedules } from "./backup_schedules.ts";
 import {
   BACKUP_LIMITS,
@@ -45,6 +46,7 @@ import {
   type BackupSource,
 } from "./backup_source.ts";
 import { writeStore } from "./backup_store.ts";
+import { STREAM_ARGUMENT, StreamWriter } from "./backup_stream.ts";
 import { clusterLevel, managerCaller, optionsByTopic } from "../shared/managers_client.ts";
 import { withClient } from "../shared/queue_client.ts";
 import { type CheckedBackup, checkRestorable, pagesOf } from "./restore_plan.ts";
@@ -55,13 +57,18 @@ const VIEW_ATTEMPTS = 5;
 
 type BackupFlags = QueueFlags & {
   readonly overwrite: boolean;
+  readonly routine: boolean;
   readonly withData: boolean;
   readonly maxLevel: number | undefined;
   readonly maxDelay: number | undefined;
 };
 
+type Header = Pick<Extract<Part, { kind: "cluster" }>, "withData" | "routineEveryMs">;
+
 export interface BackupOptions extends Pick<BackupContext, "progress" | "warn"> {
   readonly withData: boolean;
+  /** Whether the cluster is told of this backup, so that it can be confirmed as stored. */
+  readonly isRoutine?: boolean;
   /**
    * The file uses only the formats of this feature level and lower ones. The default is the
    * cluster's level.
@@ -82,19 +89,25 @@ export function backUpTo(
   { flags, args: { file }, signal, ...output }: Invocation<BackupFlags, RequiredArgs<"file">>,
 ): Promise<number> {
   return withClient(flags, async (client) => {
-    const { withData, maxLevel } = flags;
-    const writer = new BackupWriter(file, flags.overwrite);
+    const { routine: isRoutine, maxLevel } = flags;
+    const withData = flags.withData || isRoutine;
     const { terminal, json } = output;
+    const isStream = file === STREAM_ARGUMENT;
+    const writer = isStream ? new StreamWriter(terminal) : new BackupWriter(file, flags.overwrite);
     const silent = json || !withData;
     const progress = new Progress({ terminal, clock: systemClock, verb: "backed up", silent });
     const warn = (text: string) => progress.printLine(warningLine(text, json));
     const limits = { ...BACKUP_LIMITS, maxDelayMs: flags.maxDelay ?? null };
-    const options = { withData, maxLevel, limits, progress, warn };
+    const options = { withData, isRoutine, maxLevel, limits, progress, warn };
     const counts = await progress
       .during(() => unlessAborted(backUp(client, writer, options), signal))
       .finally(() => writer.abandon());
+    // An ordinary exit would wait until the reader has taken what is still buffered.
+    if (counts === null && isStream) throw new OutputClosed();
     if (counts === null) return exitStatus.interrupted;
-    await printResult(output, { file, ...counts, withData }, `${countsText(counts)} backed up`);
+    const [result, text] = [{ file, ...counts, withData }, `${countsText(counts)} backed up`];
+    if (isStream) printError(terminal, json ? JSON.stringify(result) : text);
+    else await printResult(output, result, text);
     return exitStatus.done;
   });
 }
@@ -115,8 +128,8 @@ export function warningLine(text: string, json: boolean): string {
 }
 
 /**
- * Writes a backup. The file is renamed to its final name only after `checkRestorable` has confirmed
- * that the file can be restored.
+ * Writes a backup. The writer is finished only after `checkRestorable` has confirmed that the backup
+ * can be restored.
  */
 export async function backUp(
   client: Client,
@@ -130,20 +143,23 @@ export async function backUp(
   };
   const context = { client, writer: upToLevel(writer, maxLevel), limits, warn, progress: { add } };
   const level = await clusterLevel(client.managers);
+  const formatLevel = Math.min(level, maxLevel);
+  if (options.isRoutine) await beginRoutineBackup(client, level);
+  const routineEveryMs = withData ? await intervalToSave(context, level, formatLevel) : null;
+  const header = { withData, routineEveryMs };
   const readMetadata = metadataReader(context, level);
   const consistentBackup = withData && level >= CONSISTENT_BACKUPS_LEVEL
     ? new ConsistentBackup(context, readMetadata, level)
     : null;
   let topics: number;
   try {
-    const formatLevel = Math.min(level, maxLevel);
     let source: BackupSource;
     if (consistentBackup !== null) {
-      source = await cutAndWriteStore(context, writer, consistentBackup, formatLevel);
+      source = await cutAndWriteStore(context, writer, consistentBackup, formatLevel, header);
     } else {
       source =
         await (withData ? readWithoutCut(context, level) : readSettings(client, readMetadata));
-      writeHeader(context, source.metadata, withData);
+      writeHeader(context, source.metadata, header);
     }
     await writeSource(context, source, formatLevel);
     if (level >= SCHEDULES_LEVEL) {
@@ -159,7 +175,7 @@ export async function backUp(
   // `checkRestorable` is synchronous, so a signal that arrived while it ran has not been handled
   // yet. Yielding lets that signal cancel the backup before the file is renamed.
   await yieldToEventLoop(client.clock);
-  writer.finish();
+  await writer.finish();
   return { topics, messages, ...store && { keys: store.keys } };
 }
 
@@ -189,6 +205,7 @@ async function cutAndWriteStore(
   writer: BackupOutput,
   consistentBackup: ConsistentBackup,
   formatLevel: number,
+  header: Header,
 ): Promise<BackupSource> {
   const start = writer.position;
   let subject = "";
@@ -197,7 +214,7 @@ async function cutAndWriteStore(
     subject = source === null ? "the jobs with steps" : "the key-value store";
     if (source === null) continue;
     if (formatLevel < JOB_STEPS_LEVEL) refuseSteps(source, formatLevel);
-    writeHeader(context, source.metadata, true);
+    writeHeader(context, source.metadata, header);
     if (await writeStore(context, source.store, formatLevel)) return source;
     writer.truncate(start);
   }
@@ -260,10 +277,10 @@ async function readSettings(
 function writeHeader(
   { client, writer }: BackupContext,
   { clusterId, brokers }: ClusterMetadata,
-  withData: boolean,
+  header: Header,
 ): void {
   const [takenAtMs, names] = [client.clock.wallMs(), brokers.map(({ id }) => id)];
-  writer.add({ kind: "cluster", clusterId, takenAtMs, withData, brokers: names });
+  writer.add({ kind: "cluster", clusterId, takenAtMs, brokers: names, ...header });
 }
 
 async function writeSource(

@@ -34,6 +34,7 @@ import * as t from "../../base/codec.ts";
 import { concatBytes, utf8, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
+  BACKUP_ROUTINE_LEVEL,
   CHILD_TIMEOUTS_LEVEL,
   CONSISTENT_BACKUPS_LEVEL,
   COORDINATOR_LEVEL,
@@ -81,6 +82,8 @@ const partCodecs = {
     withData: t.flag,
     /** The names of the brokers at the time of the backup. They are only informational. */
     brokers: t.list(t.name),
+    /** The interval of the cluster's backup routine, or null if it has none (data). */
+    routineEveryMs: t.since(BACKUP_ROUTINE_LEVEL, t.nullable(t.whole), null),
   }),
   store: t.record({ revision: t.whole, keys: t.whole }),
   keys: t.record({ entries: t.list(keyValue) }),
@@ -122,6 +125,7 @@ type Kind = keyof typeof partCodecs;
 
 /** Returns the feature level that a cluster needs to restore a part. */
 export function levelFor(part: Part): number {
+  if (part.kind === "cluster") return part.routineEveryMs ? BACKUP_ROUTINE_LEVEL : FIRST_LEVEL;
   if (part.kind === "schedule") return SCHEDULES_LEVEL;
   if (part.kind === "store") return STORE_LEVEL;
   if (part.kind === "user") {
@@ -156,9 +160,9 @@ export type Part = {
 /** The definition from which a topic is recreated. */
 export type BackedUpTopic = t.Decoded<typeof partCodecs.topic>;
 
-/** The path of a backup file, or a backup that the simulator keeps in memory. */
+/** The path of a backup file, or a backup without one, such as that on standard input. */
 export type BackupFile = string | { open(): OpenBackup; toString(): string };
-type OpenBackup = Pick<Deno.FsFile, "readSync"> & Disposable;
+export type OpenBackup = Pick<Deno.FsFile, "readSync"> & Disposable;
 
 /** The destination of a backup. */
 export interface BackupOutput {
@@ -169,7 +173,8 @@ export interface BackupOutput {
   truncate(position: number): void;
   /** Completes the file, and returns the temporary name under which it can be checked. */
   completeTemporaryFile(): BackupFile;
-  finish(): void;
+  /** Makes the checked backup available to its reader. */
+  finish(): void | Promise<void>;
 }
 
 export function encodePreamble(level: number): Uint8Array {
@@ -415,7 +420,10 @@ function decodePart(payload: Uint8Array): Part | null {
 }
 
 export function throwCorrupt(path: BackupFile, reason: string): never {
-  throw new TrilogError("corrupt", `Cannot read backup ${path}: ${reason}`);
+  throw new TrilogError(
+    "corrupt",
+    `Cannot read ${typeof path === "string" ? "backup" : "the backup in"} ${path}: ${reason}`,
+  );
 }
 
 /** Locks a file until it is closed. Returns false if another process holds the lock. */

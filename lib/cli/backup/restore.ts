@@ -14,6 +14,8 @@ import { Progress } from "../../terminal/progress.ts";
 import { printError, printResult, type ResultOutput } from "../../terminal/terminal.ts";
 import { counted } from "../../base/units.ts";
 import { countsOf, countsText, warningLine } from "./backup.ts";
+import type { BackupFile } from "./backup_file.ts";
+import { readStream, STREAM_ARGUMENT } from "./backup_stream.ts";
 import { clusterLevel } from "../shared/managers_client.ts";
 import { reportOutages, withClient } from "../shared/queue_client.ts";
 import { restoreDirectly } from "./restore_direct.ts";
@@ -34,12 +36,13 @@ export async function restoreFrom(
   if (flags.check && flags.abandon) {
     throw new TrilogError("usage", "Cannot restore: give either --check or --abandon");
   }
+  using stream = file === STREAM_ARGUMENT ? await readStream(terminal) : null;
   if (flags.abandon) {
-    await withClient(flags, (client) => abandon(client, file, output));
+    await withClient(flags, (client) => abandon(client, stream ?? file, output));
     return exitStatus.done;
   }
   // The whole file is checked before the cluster is touched.
-  const checked = checkRestorable(file);
+  const checked = checkRestorable(stream ?? file);
   const { store } = checked;
   const backup = flags.withoutKeys
     ? { ...checked, store: store && { ...store, keys: 0 } }
@@ -62,7 +65,11 @@ async function restore(client: Client, backup: CheckedBackup, output: ResultOutp
     .finally(() => outageReportTimer?.cancel());
   for (const warning of resumable?.warnings ?? []) printError(terminal, warningLine(warning, json));
   const counts = countsOf(backup);
-  await printResult(output, { file: backup.file, ...counts }, `${countsText(counts)} restored`);
+  await printResult(
+    output,
+    { file: argumentOf(backup.file), ...counts },
+    `${countsText(counts)} restored`,
+  );
   await resumable?.endRestore();
 }
 
@@ -73,14 +80,14 @@ async function reportCheck(backup: CheckedBackup, output: ResultOutput): Promise
   const backupTime = new Date(takenAtMs).toISOString();
   await printResult(
     output,
-    { file, ...counts, users, withData, clusterId, takenAtMs },
+    { file: argumentOf(file), ...counts, users, withData, clusterId, takenAtMs },
     `${file} can be restored: ${countsText(counts)}, ${
       counted(users, "user")
     }; taken ${backupTime}`,
   );
 }
 
-async function abandon(client: Client, file: string, output: ResultOutput): Promise<void> {
+async function abandon(client: Client, file: BackupFile, output: ResultOutput): Promise<void> {
   const restoreId = restoreIdOfFile(file);
   const level = await clusterLevel(client.managers);
   if (level < RESUMABLE_RESTORES_LEVEL) {
@@ -91,5 +98,9 @@ async function abandon(client: Client, file: string, output: ResultOutput): Prom
   const text = deleted.length === 0 && keysText === ""
     ? `the cluster has no unfinished restore of ${file}`
     : `the restore is abandoned: ${counted(deleted.length, "topic")}${keysText} deleted`;
-  await printResult(output, { file, deleted }, text);
+  await printResult(output, { file: argumentOf(file), deleted }, text);
+}
+
+function argumentOf(file: BackupFile): string {
+  return typeof file === "string" ? file : STREAM_ARGUMENT;
 }

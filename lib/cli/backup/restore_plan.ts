@@ -174,7 +174,12 @@ export function* planRestore(
   for (let at = 0; at < users.length; at += sizes.pageUsers) {
     yield { kind: "users", request: { restoreId, users: users.slice(at, at + sizes.pageUsers) } };
   }
-  yield { kind: "open", request: { restoreId, topics: topics.length, users: users.length } };
+  const { routineEveryMs: everyMs, takenAtMs } = summary.cluster;
+  const routine = everyMs ? { everyMs, takenAtMs } : null;
+  yield {
+    kind: "open",
+    request: { restoreId, topics: topics.length, users: users.length, routine },
+  };
 }
 
 /**

@@ -244,7 +244,9 @@ export class ResumableRestore {
       case "users":
         return client.managers.request(protocol.stageUsersMethod, step.request, MANAGER_TIMEOUT_MS);
       case "open":
-        if (step.request.topics + step.request.users === 0) return Promise.resolve();
+        if (step.request.topics + step.request.users === 0 && step.request.routine === null) {
+          return Promise.resolve();
+        }
         return client.managers.request(
           protocol.openRestoreMethod,
           step.request,

@@ -13,6 +13,7 @@ import {
   type PartitionStatus,
 } from "../../queue/protocol/mod.ts";
 import { counted, roundedDuration } from "../../base/units.ts";
+import { explainBackups } from "./backup_findings.ts";
 import { codeAndLevel } from "./catalog/mod.ts";
 import {
   type BrokerState,
@@ -85,6 +86,7 @@ export function explainCluster(evidence: Evidence): Finding[] {
     ...explainPartitions(evidence, evidence.status.partitions, new Set(alreadyReported)),
     ...explainTopicMetrics(evidence),
     ...explainStore(evidence),
+    ...explainBackups(evidence),
   ];
   if (outage === null) return orHealthy(findings, () => [healthyFinding(evidence)]);
   const isCause = ({ subject }: Finding) => outage.causes.has(subject);

@@ -14,6 +14,7 @@ import {
   type Method,
   metricsMethod,
 } from "../../queue/protocol/mod.ts";
+import { backupRoutineIn } from "./backup_findings.ts";
 import { corruptGroupsIn } from "./corruption_findings.ts";
 import { diskUsageIn } from "./disk_reports.ts";
 import type { Contact, Finding, ReplicaLag } from "./evidence.ts";
@@ -136,6 +137,7 @@ export function reportsIn(
     jobs: jobReportsIn(id, families),
     replicaLags: replicaLagsOf(families),
     store: storeUsageIn(families),
+    backups: backupRoutineIn(families),
     tls: tlsReportIn(families),
     corruptGroups: corruptGroupsIn(families),
     droppedLines: droppedLinesIn(families),

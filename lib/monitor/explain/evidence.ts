@@ -4,7 +4,7 @@
  * observation that supports it and a remedy.
  */
 
-import type { ClusterStatus } from "../../queue/protocol/mod.ts";
+import type { ClusterStatus, RoutineStatus } from "../../queue/protocol/mod.ts";
 import type { Severity } from "./catalog/definition.ts";
 import type { FindingCode } from "./catalog/mod.ts";
 import type { DiskUsage } from "./disk_reports.ts";
@@ -48,6 +48,8 @@ export interface Contact {
   readonly clockOffsetMs?: number;
   /** The schedules that the server coordinates and whose due ticks have not been sent. */
   readonly overdueSchedules?: readonly OverdueSchedule[];
+  /** The backup routine, if the server is a manager and the cluster has one. */
+  readonly backups?: RoutineStatus | null;
   readonly tls?: TlsReport;
   readonly droppedLines?: DroppedLines;
   /** The Raft groups in whose logs the server has found corruption that cannot be repaired. */

@@ -38,6 +38,7 @@ import { serveLevel } from "./cluster_level.ts";
 import { Leadership, type ManagerNode, type PermissionCheck, serveCommand } from "./leadership.ts";
 import { Liveness, type LivenessSettings } from "./liveness.ts";
 import type { ManagerExtension } from "./extension.ts";
+import { serveBackupRoutine } from "./backup_routine_service.ts";
 import { serveRestores } from "./restore_service.ts";
 import { ReplicaMover, type ReplicaMoveSettings } from "./replica_mover.ts";
 import { UserService, type UserServiceOptions } from "./user_service.ts";
@@ -215,6 +216,7 @@ export class Manager {
     });
     serveManagerChanges(context);
     serveRestores(context);
+    serveBackupRoutine(context);
     if (levels !== undefined) serveLevel(context, levels);
     serveDelegated(this.options.rpc, gate.access, (call) => leadership.barrier(call));
     serve(rpc, protocol.registerBrokerMethod, (request) => brokers.register(request), "peers");

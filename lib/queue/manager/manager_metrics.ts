@@ -8,7 +8,8 @@ import { COORDINATOR_LEVEL } from "../../base/levels.ts";
 import { labelledMetric, metric } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
 import { kindOf, type MetadataView, type Topic } from "../metadata/state.ts";
-import { COORDINATOR_PARTITIONS } from "../protocol/mod.ts";
+import { COORDINATOR_PARTITIONS, type RoutineStatus } from "../protocol/mod.ts";
+import { routineStatusOf } from "./backup_routine_service.ts";
 import type { Leadership } from "./leadership.ts";
 
 export function managerFamilies(state: MetadataView, leadership: Leadership): MetricFamily[] {
@@ -58,5 +59,16 @@ export function managerFamilies(state: MetadataView, leadership: Leadership): Me
     metric("trilog_registered_producers", state.producers.size),
     metric("trilog_registered_consumers", state.consumers.size),
     metric("trilog_tombstones", state.tombstones.size),
+    ...backupFamilies(routineStatusOf(state, leadership)),
+  ];
+}
+
+function backupFamilies(routine: RoutineStatus | null): MetricFamily[] {
+  if (routine === null) return [];
+  const { everyMs, ageMs, storedAtMs } = routine;
+  return [
+    metric("trilog_backup_interval_seconds", everyMs / 1_000),
+    metric("trilog_backup_age_seconds", ageMs / 1_000),
+    metric("trilog_backup_stored_timestamp_seconds", (storedAtMs ?? 0) / 1_000),
   ];
 }

@@ -59,7 +59,7 @@ export function serveRestores({ rpc, machine, leadership, gate }: GatedContext):
     for (const { verifiers } of request.users) refuseCostlyVerifiers(verifiers);
   });
   serveChange(protocol.openRestoreMethod, openRestore, (request, call) => {
-    if (request.users > 0) gate.cluster(request, call);
+    if (request.users > 0 || request.routine !== null) gate.cluster(request, call);
     requireRestore(request.restoreId, call);
   });
   serveChange(

@@ -48,6 +48,7 @@ import { skipVersions } from "./recovery_skip.ts";
 import { applyPlannedMoves, movePartition } from "./moves.ts";
 import { recover } from "./recoveries.ts";
 import { report } from "./reports.ts";
+import { backupRoutineCommands } from "./backup_routine.ts";
 import { restoreCommands } from "./restores.ts";
 import { recordUses, register, retireConsumer, unregister } from "./registrations.ts";
 import type { SectionItems } from "./section_builders.ts";
@@ -84,6 +85,7 @@ const commandList: readonly AnyCommand[] = [
   addAssignedPartitions,
   deleteTopic,
   ...restoreCommands,
+  ...backupRoutineCommands,
   movePartition,
   report,
   register,
@@ -206,7 +208,9 @@ export class MetadataMachine implements StateMachine {
     const { version, placementVersion, counters, brokers, topics, groups, users } = this.current;
     const numbers = [...counters.keys()].sort().map((purpose) => counters.get(purpose)!);
     const sizes = [brokers, topics, groups, users].map(({ size }) => size);
-    return mixOf(version, placementVersion, ...numbers, ...sizes);
+    const { backupRoutine } = this.current;
+    const routine = backupRoutine ? [backupRoutine.everyMs, backupRoutine.storedAtMs ?? 0] : [];
+    return mixOf(version, placementVersion, ...numbers, ...sizes, ...routine);
   }
 
   requireKnown(snapshot: Iterable<Uint8Array>): void {

@@ -55,7 +55,7 @@ export const openRestore = change({
   fields: openRestoreMethod.request,
   audit: ({ restoreId, topics, users }) =>
     `finish restore of ${restoreId}, topics: ${topics}, users: ${users}`,
-  apply(state, { restoreId, ...expected }) {
+  apply(state, { restoreId, routine, ...expected }) {
     const topics = topicsOfRestore(state, restoreId);
     if (topics.some(({ isOpen }) => isOpen)) return;
     const staged = sortedValues(state.stagedUsers).filter((one) => one.restoreId === restoreId);
@@ -73,6 +73,11 @@ export const openRestore = change({
     for (const topic of topics) state.restoredTopics.set(topic.topic, { ...topic, isOpen: true });
     for (const user of added) state.users.set(user.name, user);
     if (added.length > 0) state.nextNumber(USERS);
+    if (routine) {
+      // The file is the last stored backup of what this cluster now holds.
+      const { everyMs, takenAtMs: storedAtMs } = routine;
+      state.backupRoutine ??= { everyMs, setUpAtMs: storedAtMs, begunAtMs: null, storedAtMs };
+    }
     // A restore without topics keeps its staged users, so that a retry of this command still finds
     // the expected counts.
     if (topics.length > 0) dropStagedUsers(state, restoreId);

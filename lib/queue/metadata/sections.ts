@@ -30,6 +30,7 @@ import {
 } from "./section_builders.ts";
 import { detachedUser } from "./users.ts";
 import {
+  backupRoutineCodec,
   brokerCodec,
   recoveryCodec,
   registrationCodec,
@@ -97,6 +98,10 @@ export const sections: readonly Section[] = [
     all: (state) => sortedValues(state.stagedUsers),
     add: (state, staged) =>
       state.stagedUsers.set(staged.key, { ...staged, user: detachedUser(staged.user) }),
+  })),
+  optional(listSection("backup_routine", backupRoutineCodec, {
+    all: ({ backupRoutine }) => backupRoutine === null ? [] : [backupRoutine],
+    add: (state, routine) => state.backupRoutine = routine,
   })),
   optional(listSection("history", historySample, {
     all: (state) => state.history.list,

@@ -180,6 +180,15 @@ export const stagedUserCodec = t.record({
 /** A user that a restore will add when it opens its topics; see `restores.ts`. */
 export type StagedUser = t.Decoded<typeof stagedUserCodec>;
 
+export const backupRoutineCodec = t.record({
+  everyMs: t.whole,
+  setUpAtMs: t.whole,
+  /** The dates at which the latest routine backup and the latest stored one began. */
+  begunAtMs: t.nullable(t.whole),
+  storedAtMs: t.nullable(t.whole),
+});
+export type BackupRoutine = t.Decoded<typeof backupRoutineCodec>;
+
 /** A partition with the topic it belongs to. */
 export interface PartitionInTopic {
   readonly topic: Topic;
@@ -272,6 +281,8 @@ export class MetadataState extends LevelOneGroupState {
   /** The topics of restores that have not ended, by name. */
   readonly restoredTopics = new Map<string, RestoredTopic>();
   readonly stagedUsers = new Map<string, StagedUser>();
+  /** It is null if the cluster expects no backups; see `backup_routine.ts`. */
+  backupRoutine: BackupRoutine | null = null;
   /**
    * The log timestamps of the topic deletions that this manager has applied, by topic name. They
    * are not stored in snapshots.

@@ -10,6 +10,7 @@
 import * as t from "../../base/codec.ts";
 import {
   BACKUP_DELAYS_LEVEL,
+  BACKUP_ROUTINE_LEVEL,
   CONSISTENT_BACKUPS_LEVEL,
   JOB_STEPS_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
@@ -248,7 +249,17 @@ export const stageUsersMethod = method(
  */
 export const openRestoreMethod = method(
   "manager.open_restore",
-  { restoreId: t.token, topics: t.whole, users: t.whole },
+  {
+    restoreId: t.token,
+    topics: t.whole,
+    users: t.whole,
+    /** The backup routine of the file's cluster. A cluster that has one keeps its own. */
+    routine: t.since(
+      BACKUP_ROUTINE_LEVEL,
+      t.nullable(t.record({ everyMs: t.whole, takenAtMs: t.whole })),
+      null,
+    ),
+  },
   changed,
   RESTORE,
 );

@@ -9,6 +9,7 @@
  * at 0.
  */
 
+export * from "./backup_routine.ts";
 export * from "./backups.ts";
 export * from "./epoch_offsets.ts";
 export * from "./groups.ts";

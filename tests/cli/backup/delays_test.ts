@@ -96,7 +96,9 @@ Deno.test("the pins of a killed backup end within 40 s", async () => {
   await world.produce("table", "a=2");
   assert(backups.isPinned);
   await world.cluster.run(40_000);
-  assertEquals([backups.isPinned, await world.values("table")], [false, ["b=1", "a=2"]]);
+  assert(!backups.isPinned);
+  await world.cluster.run(15_000);
+  assertEquals(await world.values("table"), ["b=1", "a=2"]);
 });
 
 Deno.test("leases that overlap, or follow each other without a gap, delay a request only once", async () => {

@@ -37,7 +37,8 @@ export interface TopicShape {
   readonly options?: Readonly<Record<string, string>>;
 }
 
-export interface BackupSettings extends Partial<Pick<BackupOptions, "withData" | "maxLevel">> {
+export interface BackupSettings
+  extends Partial<Pick<BackupOptions, "withData" | "maxLevel" | "isRoutine">> {
   readonly limits?: Partial<BackupLimits>;
   /** Called after each batch that is copied. */
   readonly onBatch?: (program: Program) => void;
@@ -154,14 +155,14 @@ export class World {
   }
 
   /** Starts a backup in a process of its own. */
-  startBackup({ limits, onBatch, withData = true, maxLevel }: BackupSettings = {}) {
+  startBackup({ limits, onBatch, withData = true, ...options }: BackupSettings = {}) {
     const program = this.newProgram();
     const file = temporaryFile("cluster.backup");
     const writer = new BackupWriter(file, false);
     const warnings: string[] = [];
     const done = backUp(program.client, writer, {
       withData,
-      maxLevel,
+      ...options,
       limits: { ...BACKUP_LIMITS, ...limits },
       progress: { add: () => onBatch?.(program) },
       warn: (text) => void warnings.push(text),

@@ -44,6 +44,8 @@ const OPTIONAL_PROGRAMS = {
   node: ["--version"],
   python3: ["--version"],
   promtool: ["--version"],
+  // A version before 0.17 refuses this flag.
+  restic: ["backup", "--stdin-from-command", "--help"],
 };
 const PYTHON_MODULES = ["confluent_kafka", "kafka", "boto3"];
 

@@ -3,6 +3,7 @@
  * code, severity, threshold and alert rule. `../DESIGN.md` says how to add one.
  */
 
+import { BACKUP_FINDINGS } from "./backups.ts";
 import { CLUSTER_FINDINGS } from "./cluster.ts";
 import { CONSUMER_GROUP_FINDINGS } from "./consumer_groups.ts";
 import type { Severity } from "./definition.ts";
@@ -19,6 +20,7 @@ export const FINDING_GROUPS = {
     ...RESOURCE_FINDINGS,
     ...CLOCK_FINDINGS,
     ...TLS_FINDINGS,
+    ...BACKUP_FINDINGS,
   },
   "trilog-consumer-groups": CONSUMER_GROUP_FINDINGS,
   "trilog-jobs": { ...JOB_FINDINGS, ...STEP_FINDINGS, ...SCHEDULE_FINDINGS },

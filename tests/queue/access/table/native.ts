@@ -488,6 +488,10 @@ const backupRows: readonly Row[] = [
   row(CONSUME, protocol.saveJobsMethod, async (user) => {
     return { ...await workGroup(user), from: 0, limit: 1 };
   }, { note: OWN_TOPICS }),
+  row("login", protocol.backupRoutineMethod, {}),
+  row(CLUSTER, protocol.setBackupRoutineMethod, { requestId: "routine", everyMs: null }),
+  row(CLUSTER, protocol.beginBackupMethod, { requestId: "begin" }),
+  row(CLUSTER, protocol.confirmBackupMethod, { requestId: "confirm" }),
   row("login", protocol.restoredTopicsMethod, {}),
   row("admin fresh", protocol.createClosedTopicMethod, async (user) => {
     return { ...await newTopic(user), restoreId: user.cluster.newName() };

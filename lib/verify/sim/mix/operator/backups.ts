@@ -1,18 +1,14 @@
 /** This module declares the operator's backups, and the restore of one after the cluster is lost. */
 
 import { toTrilogError } from "../../../../base/errors.ts";
-import { RESUMABLE_RESTORES_LEVEL } from "../../../../base/levels.ts";
+import { BACKUP_ROUTINE_LEVEL, RESUMABLE_RESTORES_LEVEL } from "../../../../base/levels.ts";
 import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration } from "../../../../base/units.ts";
 import { backUp } from "../../../../cli/backup/backup.ts";
 import { BACKUP_LIMITS } from "../../../../cli/backup/backup_source.ts";
 import { checkRestorable, RESTORE_LIMITS } from "../../../../cli/backup/restore_plan.ts";
 import { ResumableRestore } from "../../../../cli/backup/restore_resumable.ts";
-import {
-  COORDINATOR_TOPIC,
-  delayCommitsMethod,
-  STORE_PARTITION,
-} from "../../../../queue/protocol/mod.ts";
+import * as protocol from "../../../../queue/protocol/mod.ts";
 import { DamageBudget } from "../../deployment/damage_budget.ts";
 import type { Call, Loss } from "../history.ts";
 import { type DrawingSetting, firstLevelOf } from "../plan.ts";
@@ -27,6 +23,9 @@ const NO_PROGRESS = { add() {} };
 const BAD_FILE_CODES: readonly string[] = ["corrupt", "invalid_argument", "malformed"];
 /** With slow clocks, the new cluster starts at a time before the start of the lost one. */
 const SLOW_CLOCK_MS = 120_000;
+/** No run lasts long enough for a backup to become overdue. */
+const ROUTINE_EVERY_MS = 365 * 86_400_000;
+const REQUEST_MS = 30_000;
 const PROMISED_DELAY_MS = 2_000;
 /** A server that does not run cannot end a lease. */
 const STOPPING_FAULTS = ["pause", "starve", "sleep"];
@@ -37,15 +36,18 @@ function drawSizes(random: Prng) {
 
 type Sizes = ReturnType<typeof drawSizes>;
 
-interface Death {
+interface BackupVariant {
   readonly killAfterMs: number | null;
-  /** Whether the time counts from the start of the cut, and is scaled to its short duration. */
+  /** Whether that time counts from the start of the cut, and is scaled to its short duration. */
   readonly diesInCut?: boolean;
+  readonly isRoutine?: boolean;
 }
 
-function drawDeath(random: Prng): Death {
+function drawBackup(random: Prng): BackupVariant & { readonly sizes: Sizes } {
+  const sizes = drawSizes(random);
   const killAfterMs = random.chance(0.15) ? random.below(200) : null;
-  return { killAfterMs, diesInCut: killAfterMs !== null && killAfterMs % 2 === 1 };
+  const diesInCut = killAfterMs !== null && killAfterMs % 2 === 1;
+  return { sizes, killAfterMs, diesInCut, isRoutine: sizes.items === 4 };
 }
 
 /** Runs a command in a process of its own, which is killed after `killAfterMs` unless that is null. */
@@ -81,17 +83,35 @@ function judgeDelays(world: MixWorld): void {
 /** Kills a backup when it has asked a coordinator for a lease, and `afterMs` have passed. */
 function killDuringCut(world: MixWorld, { process }: Session, afterMs: number): void {
   world.requests.arm(({ name, socket }) => {
-    if (name !== delayCommitsMethod.name || socket.process !== process) return !process.alive;
+    if (name !== protocol.delayCommitsMethod.name || socket.process !== process) {
+      return !process.alive;
+    }
     world.scheduler.after(afterMs, "kill backup", () => process.kill());
     return true;
   });
+}
+
+/** Runs a backup between the commands that set up the routine and confirm the backup as stored. */
+async function asRoutine(world: MixWorld, { client }: Session, backUp: () => Promise<unknown>) {
+  const { managers } = client;
+  const routine = { requestId: client.newRequestId(), everyMs: ROUTINE_EVERY_MS };
+  await managers.request(protocol.setBackupRoutineMethod, routine, REQUEST_MS);
+  await backUp();
+  const confirmation = { requestId: client.newRequestId() };
+  await managers.request(protocol.confirmBackupMethod, confirmation, REQUEST_MS);
+  const status = await managers.request(protocol.backupRoutineMethod, {}, REQUEST_MS);
+  world.judge.require(
+    status.routine?.everyMs === ROUTINE_EVERY_MS && status.routine.storedAtMs !== null,
+    "The cluster knows of its last stored backup",
+    () => JSON.stringify(status),
+  );
 }
 
 async function takeBackup(
   world: MixWorld,
   { bytes: fetchBytes, items: pageItems }: Sizes,
   withData: boolean,
-  { killAfterMs, diesInCut }: Death = { killAfterMs: null },
+  { killAfterMs, diesInCut, isRoutine = false }: BackupVariant = { killAfterMs: null },
 ): Promise<Call<BackupInMemory> | null> {
   const session = world.newSession(world.users.administrator, "backup");
   judgeDelays(world);
@@ -104,7 +124,14 @@ async function takeBackup(
     "backup",
     diesInCut ? null : killAfterMs,
     async () => {
-      await backUp(session.client, file, { withData, limits, progress: NO_PROGRESS, warn() {} });
+      const options = { withData, limits, progress: NO_PROGRESS, warn() {} };
+      if (isRoutine && world.level >= BACKUP_ROUTINE_LEVEL) {
+        await asRoutine(
+          world,
+          session,
+          () => backUp(session.client, file, { ...options, isRoutine }),
+        );
+      } else await backUp(session.client, file, options);
       return file;
     },
   );
@@ -120,14 +147,14 @@ const backup = sharedAction({
   role: "operator",
   summary: "the cluster is backed up under load",
   atMost: 3,
-  draw: (random) => ({ sizes: drawSizes(random), ...drawDeath(random) }),
+  draw: drawBackup,
   describe: ({ killAfterMs, diesInCut }) => {
     if (killAfterMs === null) return "the operator takes a backup";
     const when = diesInCut ? "during its cut" : `after ${killAfterMs} ms`;
     return `the operator takes a backup, whose process is killed ${when}`;
   },
-  run: async ({ sizes, ...death }, world) =>
-    await takeBackup(world, sizes, true, death) ?? "killed",
+  run: async ({ sizes, ...variant }, world) =>
+    await takeBackup(world, sizes, true, variant) ?? "killed",
 });
 
 /** The variants of a restore, each with its description. */
@@ -193,8 +220,8 @@ async function loseAndRestore(fields: Restore, world: MixWorld): Promise<boolean
   const omitKeys = () =>
     history.losses.push({
       ...loss,
-      topic: COORDINATOR_TOPIC,
-      partition: STORE_PARTITION,
+      topic: protocol.COORDINATOR_TOPIC,
+      partition: protocol.STORE_PARTITION,
       fromMs: 0,
     });
   deployment.replaceCluster(forMs);

@@ -1,0 +1,101 @@
+# Backups of the servers of statefulset.yaml, in their namespace (see docs/operations/routine-backups.md):
+#   kubectl create secret generic trilog-backup --from-env-file=restic.env
+#   kubectl apply -f deploy/backup/cronjobs.yaml
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: trilog-backup-store
+spec:
+  schedule: "*/15 * * * *"
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 1
+      # A run that hangs would keep the next one from starting.
+      activeDeadlineSeconds: 7200
+      template:
+        spec:
+          restartPolicy: Never
+          securityContext:
+            runAsUser: 1000
+            runAsGroup: 1000
+            fsGroup: 1000
+          containers:
+            - name: backup
+              image: trilog-backup
+              imagePullPolicy: IfNotPresent
+              # trilog refuses the mounted token, because the pod's group can read it.
+              command:
+                - tini
+                - --
+                - sh
+                - -c
+                - install -m 600 /etc/trilog/token "$TRILOG_TOKEN_FILE" && exec trilog-backup store
+              envFrom:
+                - secretRef:
+                    name: trilog-backup
+              env:
+                - name: TRILOG_BOOTSTRAP
+                  value: trilog-0.trilog:9001,trilog-1.trilog:9001,trilog-2.trilog:9001
+                - name: TRILOG_TOKEN_FILE
+                  value: /var/tmp/token
+                - name: RESTIC_CACHE_DIR
+                  value: /var/tmp/restic
+                - name: TMPDIR
+                  value: /var/tmp
+              securityContext:
+                readOnlyRootFilesystem: true
+              volumeMounts:
+                # It needs room for one whole backup.
+                - name: scratch
+                  mountPath: /var/tmp
+                - name: secret
+                  mountPath: /etc/trilog
+          volumes:
+            - name: scratch
+              emptyDir: {}
+            - name: secret
+              secret:
+                secretName: trilog
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: trilog-backup-check
+spec:
+  schedule: "7 3 * * *"
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 1
+      # A run that hangs would keep the next one from starting.
+      activeDeadlineSeconds: 7200
+      template:
+        spec:
+          restartPolicy: Never
+          securityContext:
+            runAsUser: 1000
+            runAsGroup: 1000
+            fsGroup: 1000
+          containers:
+            - name: backup
+              image: trilog-backup
+              imagePullPolicy: IfNotPresent
+              command: [tini, --, trilog-backup, check]
+              envFrom:
+                - secretRef:
+                    name: trilog-backup
+              env:
+                - name: RESTIC_CACHE_DIR
+                  value: /var/tmp/restic
+                - name: TMPDIR
+                  value: /var/tmp
+              securityContext:
+                readOnlyRootFilesystem: true
+              volumeMounts:
+                # It needs room for one whole backup.
+                - name: scratch
+                  mountPath: /var/tmp
+          volumes:
+            - name: scratch
+              emptyDir: {}

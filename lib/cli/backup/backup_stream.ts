@@ -1,0 +1,156 @@
+/**
+ * This module writes a backup to standard output and reads one from standard input. Both directions
+ * pass through a temporary file without a name, so a stream gets the same checks as a file, and a
+ * slow reader delays nothing in the cluster.
+ */
+
+import { existsSync } from "node:fs";
+import { TrilogError } from "../../base/errors.ts";
+import { FIRST_LEVEL } from "../../base/levels.ts";
+import { systemErrorReason } from "../../terminal/system_errors.ts";
+import type { Terminal } from "../../terminal/terminal.ts";
+import {
+  type BackupFile,
+  type BackupOutput,
+  encodePart,
+  encodePreamble,
+  levelFor,
+  type OpenBackup,
+  type Part,
+} from "./backup_file.ts";
+
+/** The argument that selects standard output or standard input instead of a file. */
+export const STREAM_ARGUMENT = "-";
+/** Unlike /tmp, this directory is rarely kept in memory. */
+const LARGE_FILES_DIRECTORY = "/var/tmp";
+const COPY_BYTES = 1024 * 1024;
+
+/** The system deletes the file when the process ends, also if it is killed. */
+class UnnamedFile {
+  size = 0;
+  private readonly directory: string;
+  private readonly file: Deno.FsFile;
+
+  /** `name` is what messages call the backup. */
+  constructor(private readonly name: string, terminal: Terminal) {
+    this.directory = terminal.environment("TMPDIR") ||
+      (existsSync(LARGE_FILES_DIRECTORY) ? LARGE_FILES_DIRECTORY : "/tmp");
+    this.file = this.withAdvice(() => {
+      const path = Deno.makeTempFileSync({ dir: this.directory, prefix: "trilog-backup-" });
+      try {
+        return Deno.openSync(path, { read: true, write: true });
+      } finally {
+        Deno.removeSync(path);
+      }
+    });
+  }
+
+  write(bytes: Uint8Array, position: number = this.size): void {
+    this.withAdvice(() => {
+      this.file.seekSync(position, Deno.SeekMode.Start);
+      for (let at = 0; at < bytes.length;) at += this.file.writeSync(bytes.subarray(at));
+    });
+    this.size = Math.max(this.size, position + bytes.length);
+  }
+
+  truncate(size: number): void {
+    this.withAdvice(() => this.file.truncateSync(size));
+    this.size = size;
+  }
+
+  /** Returns a reader with a position of its own, because a restore reads with several at once. */
+  open(): OpenBackup {
+    let position = 0;
+    const readSync = (into: Uint8Array) => {
+      this.file.seekSync(position, Deno.SeekMode.Start);
+      const count = this.file.readSync(into);
+      position += count ?? 0;
+      return count;
+    };
+    return { readSync, [Symbol.dispose]() {} };
+  }
+
+  toString(): string {
+    return this.name;
+  }
+
+  [Symbol.dispose](): void {
+    this.file.close();
+  }
+
+  private withAdvice<T>(run: () => T): T {
+    try {
+      return run();
+    } catch (thrown) {
+      const action = `Cannot write a temporary copy of the backup in ${this.directory}`;
+      const advice = "Set TMPDIR to a directory with room for the whole backup";
+      const message = `${action}: ${systemErrorReason(thrown)}. ${advice}`;
+      throw new TrilogError("invalid_argument", message, { cause: thrown });
+    }
+  }
+}
+
+/** Collects a backup, and writes nothing to standard output before {@link finish}. */
+export class StreamWriter implements BackupOutput {
+  private readonly file: UnnamedFile;
+  private level = FIRST_LEVEL;
+
+  constructor(private readonly terminal: Terminal) {
+    if (terminal.stdoutIsTerminal) {
+      const advice = "Send it to a program with |, or write ./- for a file of that name";
+      throw new TrilogError(
+        "usage",
+        `Cannot write a backup to a terminal: it is binary. ${advice}`,
+      );
+    }
+    this.file = new UnnamedFile("standard output", terminal);
+    this.file.write(encodePreamble(this.level));
+  }
+
+  add(part: Part): void {
+    this.level = Math.max(this.level, levelFor(part));
+    for (const bytes of encodePart(part)) this.file.write(bytes);
+  }
+
+  get position(): number {
+    return this.file.size;
+  }
+
+  truncate(position: number): void {
+    this.file.truncate(position);
+  }
+
+  completeTemporaryFile(): BackupFile {
+    this.file.write(encodePreamble(this.level), 0);
+    return this.file;
+  }
+
+  async finish(): Promise<void> {
+    const reader = this.file.open();
+    const chunk = new Uint8Array(COPY_BYTES);
+    for (let count; (count = reader.readSync(chunk)) !== null;) {
+      await this.terminal.write(chunk.subarray(0, count));
+    }
+    await this.terminal.flush();
+  }
+
+  abandon(): void {
+    this.file[Symbol.dispose]();
+  }
+}
+
+/** Reads standard input to its end, and returns it as a file that can be read repeatedly. */
+export async function readStream(terminal: Terminal): Promise<BackupFile & Disposable> {
+  if (terminal.stdinIsTerminal) {
+    const advice = "Send one to this command with |, or write ./- for a file of that name";
+    throw new TrilogError("usage", `Cannot read a backup from a terminal: it is binary. ${advice}`);
+  }
+  const file = new UnnamedFile("standard input", terminal);
+  try {
+    for await (const chunk of terminal.stdin) file.write(chunk);
+    return file;
+  } catch (thrown) {
+    file[Symbol.dispose]();
+    throw thrown;
+  }
+}

@@ -1,0 +1,68 @@
+/** This test follows what a cluster knows of its routine backups, also across a restore. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.ts";
+import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
+import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
+import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
+import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
+import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { rejectsWith } from "../../support/refusals.ts";
+import { World } from "./world.ts";
+
+const EVERY_MS = 3_000;
+/** The simulated clocks differ by up to a second. */
+const SKEW_MS = 1_000;
+
+const change = (world: World, method, fields = {}) =>
+  world.ask(method, { requestId: world.client.newRequestId(), ...fields });
+const routineOf = async (world: World) =>
+  (await world.ask(protocol.backupRoutineMethod, {})).routine;
+
+/** Returns the text with which `explain` reports an overdue backup, or "". */
+async function complaintOf(world: World): Promise<string> {
+  const { client } = world;
+  const [status] = await world.settle(readStatus(client.managers.request.bind(client.managers)));
+  const contacts = await world.settle(readContacts(status, client.askServer.bind(client)));
+  const findings = explainSubject("cluster", evidenceOf(status, { contacts }));
+  return findings.find(({ code }) => code === "backup_overdue")?.text ?? "";
+}
+
+Deno.test("only a confirmed backup counts as stored, and a restore brings the routine back", async () => {
+  const world = await World.start(1);
+  await world.createTopic("t");
+  const refusal = "this cluster expects no backups";
+  await rejectsWith("invalid_argument", () => world.backUp({ isRoutine: true }), refusal);
+  await change(world, protocol.setBackupRoutineMethod, { everyMs: EVERY_MS });
+  await world.backUp();
+  await rejectsWith("invalid_argument", () => change(world, protocol.confirmBackupMethod));
+  await world.backUp({ isRoutine: true });
+  await world.cluster.run(2 * EVERY_MS + 2 * SKEW_MS);
+  assertMatch(await complaintOf(world), /^No backup has been stored .* expected every 3s$/);
+
+  const file = await world.backUp({ isRoutine: true });
+  await world.cluster.run(EVERY_MS);
+  await change(world, protocol.confirmBackupMethod);
+  assert(
+    (await routineOf(world)).ageMs >= EVERY_MS - 2 * SKEW_MS,
+    "the age counts from the start of the backup",
+  );
+  assertEquals(await complaintOf(world), "");
+  await world.cluster.run(2 * EVERY_MS);
+  assertMatch(await complaintOf(world), /^The last stored backup is [.\d]+s old/);
+  const { metadata } = world.cluster.deployment.managers[0];
+  const copy = new MetadataMachine();
+  copy.restore(metadata.snapshot());
+  assertEquals(copy.state.backupRoutine, metadata.state.backupRoutine);
+  assertEquals(copy.state.backupRoutine.everyMs, EVERY_MS);
+
+  assert(levelOfBackup(await world.backUp({ maxLevel: 4 })) <= 4);
+  await change(world, protocol.setBackupRoutineMethod, { everyMs: null });
+  assertEquals([await routineOf(world), await complaintOf(world)], [null, ""]);
+
+  const restored = await World.restored(file);
+  const routine = await routineOf(restored);
+  const [{ takenAtMs }] = readBackup(file);
+  assertEquals([routine.everyMs, routine.storedAtMs], [EVERY_MS, takenAtMs]);
+  await restored.backUp({ isRoutine: true });
+});

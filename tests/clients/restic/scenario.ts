@@ -1,0 +1,210 @@
+/**
+ * This script backs up three servers with the commands of deploy/backup, loses all of them, and
+ * restores them from S3. `run.ts` starts it in a network namespace.
+ */
+
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { join } from "@std/path";
+import { eventually, type Harness, withHarness } from "../../e2e/harness.ts";
+import { execute, findProgram } from "../../support/programs.ts";
+import { cronJobCommand, DEPLOYED, unitCommand } from "./deployed_commands.ts";
+
+const BOOTSTRAP = "127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003";
+const KEYS = { accessKey: "dummy", secretKey: "dummy" };
+const FOLDER = { RESTIC_REPOSITORY: "repository" };
+const S3 = {
+  RESTIC_REPOSITORY: "s3:http://127.0.0.1:8333/backups",
+  AWS_ACCESS_KEY_ID: KEYS.accessKey,
+  AWS_SECRET_ACCESS_KEY: KEYS.secretKey,
+  AWS_DEFAULT_REGION: "us-east-1",
+};
+const MIB = 2 ** 20;
+
+class Site {
+  readonly cwd: string;
+  private servers = [];
+
+  constructor(private readonly harness: Harness) {
+    this.cwd = harness.temporaryDirectory();
+    for (const name of ["bin", "scratch", "secret"]) Deno.mkdirSync(join(this.cwd, name));
+    Deno.symlinkSync(harness.binary, join(this.cwd, "bin/trilog"));
+  }
+
+  execute(words: readonly string[], variables = {}) {
+    const env = {
+      PATH: [join(this.cwd, "bin"), DEPLOYED, Deno.env.get("PATH")].join(":"),
+      TRILOG_TOKEN_FILE: "token",
+      RESTIC_PASSWORD: "dummy",
+      RESTIC_CACHE_DIR: join(this.cwd, "scratch/restic"),
+      ...variables,
+      // The names of pods do not resolve here.
+      TRILOG_BOOTSTRAP: BOOTSTRAP,
+    };
+    return execute(words, { cwd: this.cwd, env, timeoutMs: 120_000 });
+  }
+
+  /** Runs a shell command, or the words of a program, and returns what it printed. */
+  async run(command: string | readonly string[], variables = {}, succeeds = true): Promise<string> {
+    const words = typeof command === "string"
+      ? ["bash", "-eo", "pipefail", "-c", command]
+      : command;
+    const { success, printed } = await this.execute(words, variables);
+    assertEquals(success, succeeds, `${command}: ${printed}`);
+    return printed;
+  }
+
+  async startServers(): Promise<void> {
+    this.servers = BOOTSTRAP.split(",").map((address, at) =>
+      this.harness.start(
+        "server",
+        `--listen=${address}`,
+        `--join=${BOOTSTRAP}`,
+        `--data=${this.cwd}/data/s${at}`,
+        `--token-file=${this.cwd}/token`,
+      )
+    );
+    for (const server of this.servers) await server.line("stderr", /^listening on /);
+    await this.run("trilog cluster status --wait");
+  }
+
+  async burn(): Promise<void> {
+    await Promise.all(this.servers.map((server) => server.kill()));
+    Deno.removeSync(join(this.cwd, "data"), { recursive: true });
+  }
+
+  /** Produces random lines of 1 KiB, which restic cannot compress below three quarters. */
+  produce(mebibytes: number): Promise<string> {
+    const lines = `head -c ${mebibytes * MIB * 3 / 4} /dev/urandom | base64 -w 1024`;
+    return this.run(`${lines} | trilog produce orders`);
+  }
+
+  async snapshots(repository): Promise<{ summary: Record<string, number> }[]> {
+    return JSON.parse(await this.run("restic snapshots --json", repository));
+  }
+}
+
+async function verifyUnits(site: Site): Promise<void> {
+  if (findProgram("systemd-analyze") === null) return;
+  await site.run(`mkdir units; cp ${DEPLOYED}/trilog-backup@* units
+    sed -i 's|/usr/local/bin|${DEPLOYED}|' units/*.service`);
+  assertEquals(await site.run("systemd-analyze verify units/*.timer units/*.service"), "");
+  console.log("systemd-analyze accepts the units");
+}
+
+async function backUpToFolder(site: Site): Promise<void> {
+  const runUnit = (task: string) => {
+    const { words, env } = unitCommand(task, join(site.cwd, "scratch"));
+    return site.run(words, { ...env, ...FOLDER });
+  };
+  await site.run("restic init", FOLDER);
+  await runUnit("store");
+  for (const _ of [1, 2]) await site.produce(1).then(() => runUnit("store"));
+  for (const { summary } of await site.snapshots(FOLDER)) {
+    const [added, total] = [summary.data_added, summary.total_bytes_processed]
+      .map((bytes) => (bytes / MIB).toFixed(1));
+    console.log(`a backup of ${total} MiB added ${added} MiB`);
+  }
+  const { summary } = (await site.snapshots(FOLDER)).at(-1)!;
+  assert(summary.data_added < summary.total_bytes_processed / 2, "the stream deduplicates");
+  assertStringIncludes(await runUnit("check"), "can be restored: 1 topic");
+}
+
+async function checkFailures(site: Site): Promise<void> {
+  const storedAt = async () =>
+    JSON.parse(await site.run("trilog cluster backups --json")).storedAtMs;
+  const before = [await site.snapshots(FOLDER), await storedAt()];
+  // In the first case the stream ends early, and in the second restic dies after its end.
+  const real = join(site.cwd, "bin/trilog");
+  await site.run(`mkdir short late
+    printf '#!/bin/bash\\n${real} "$@" | head -c 3000000; kill -9 $$\\n' > short/trilog
+    printf '#!/bin/bash\\n${real} "$@" && kill -9 $PPID\\n' > late/trilog
+    chmod +x short/trilog late/trilog`);
+  await site.run('PATH="$PWD/short:$PATH" trilog-backup store', FOLDER, false);
+  await site.run('PATH="$PWD/late:$PATH" trilog-backup store', FOLDER, false);
+  assertEquals([await site.snapshots(FOLDER), await storedAt()], before);
+  console.log("a killed command and a late failure of restic leave no snapshot, and do not count");
+
+  const blocked = "timeout -k 20 5 trilog cluster backup - --with-data";
+  const status = await site.run(`mkfifo full; exec 3<> full; ${blocked} > full || echo status $?`);
+  assertStringIncludes(status, "status 124", "SIGTERM ends a backup whose pipe is full");
+  await site.run(
+    "trilog cluster backup - --with-data --json 2> result | trilog cluster restore - --check",
+  );
+  assertEquals(JSON.parse(await site.run("cat result")).file, "-");
+  await site.run("trilog cluster backup ./-; trilog cluster restore ./- --check");
+}
+
+async function checkOverdue(site: Site): Promise<void> {
+  await site.run("trilog cluster backups --every 1s");
+  const warning = /The last stored backup is .* old, although/;
+  assertMatch(await site.run("trilog explain"), warning);
+  const curl = 'curl -sf -m 5 -H "authorization: Bearer $(trilog token client --token-file token)"';
+  assertMatch(
+    await site.run(`${curl} 127.0.0.1:9001/metrics`),
+    /^trilog_backup_age_seconds\S* \d/m,
+  );
+  // The events of the dashboard never end.
+  const events = () => site.run(`${curl} 127.0.0.1:9001/dashboard/events || test $? = 28`);
+  await eventually("the dashboard to warn", async () => warning.test(await events()));
+  await site.run("trilog cluster backups --every 15m");
+  console.log("explain, the metrics and the dashboard report an overdue backup");
+}
+
+async function startS3(harness: Harness, site: Site): Promise<void> {
+  const identities = [{ name: "tests", credentials: [KEYS], actions: ["Admin", "Read", "Write"] }];
+  const configuration = join(site.cwd, "s3.json");
+  Deno.writeTextFileSync(configuration, JSON.stringify({ identities }));
+  const flags = [
+    `-dir=${harness.temporaryDirectory()}`,
+    "-ip=127.0.0.1",
+    "-master.volumeSizeLimitMB=256",
+    "-volume.max=32",
+    "-s3",
+    `-s3.config=${configuration}`,
+  ];
+  harness.startCommand(findProgram("weed", ["weed"], ["version"])!, "server", ...flags);
+  await site.run("until curl -s 127.0.0.1:8333 > /dev/null; do sleep 1; done; restic init", S3);
+}
+
+async function restoreFromS3(site: Site): Promise<void> {
+  const runJob = (task: string, succeeds = true) => {
+    const { words, env } = cronJobCommand(task, `${site.cwd}/secret`, `${site.cwd}/scratch`);
+    return site.run(words, { ...env, ...S3 }, succeeds);
+  };
+  await site.run(
+    "install -m 640 token secret/token; seq 1000 | trilog produce orders --receipts sent",
+  );
+  await runJob("store");
+  assertStringIncludes(await runJob("check"), "can be restored: 1 topic");
+  await site.burn();
+  await site.startServers();
+  assertStringIncludes(await runJob("store", false), "this cluster expects no backups");
+  assertEquals((await site.snapshots(S3)).length, 1);
+  console.log(
+    (await site.run("restic dump latest trilog.backup | trilog cluster restore -", S3)).trim(),
+  );
+  assertStringIncludes(
+    await site.run("trilog verify --receipts sent"),
+    "0 of 1,000 lost, 0 changed",
+  );
+  await runJob("store");
+  assertEquals((await site.snapshots(S3)).length, 2);
+  console.log(
+    "the CronJobs back up to S3, refuse an empty replacement, and continue after a restore",
+  );
+}
+
+await withHarness(async (harness) => {
+  const site = new Site(harness);
+  console.log((await site.run("restic version")).trim());
+  await verifyUnits(site);
+  await site.run("umask 077; trilog token create > token");
+  await site.startServers();
+  await site.run("trilog topic create orders --partitions 3; trilog cluster backups --every 15m");
+  await site.produce(32);
+  await backUpToFolder(site);
+  await checkFailures(site);
+  await checkOverdue(site);
+  await startS3(harness, site);
+  await restoreFromS3(site);
+});
