@@ -14,6 +14,9 @@ import { roundedSize } from "../../base/units.ts";
 import type { MemoryOptions } from "../../queue/broker/memory/broker_memory.ts";
 import { denoHeap } from "../../terminal/deno_heap.ts";
 
+/** From this budget on, a typical server reaches its fixed limits before it reaches a share. */
+const AMPLE_BYTES = 4 * 2 ** 30;
+
 export interface ProcessMemory {
   readonly memory: MemoryOptions;
   readonly maxClientBufferBytes: number;
@@ -34,7 +37,7 @@ export function processMemory(
   if (ownBytes < MIN_BUDGET_BYTES) {
     const advice = `give each process of a server at least ${roundedSize(MIN_BUDGET_BYTES)}`;
     logger.warn("the server has too little memory, and may be killed", { ...fields, advice });
-  } else if (source === "cgroup") logger.info("the server keeps within a memory limit", fields);
+  } else if (ownBytes < AMPLE_BYTES) logger.info("the server keeps within a memory limit", fields);
   const budget = new MemoryBudget(Math.max(ownBytes, MIN_BUDGET_BYTES));
   limitUnusedBuffers(budget.shareBytes("buffer_pool"));
   const heap = denoHeap();
@@ -50,7 +53,7 @@ export function processMemory(
 }
 
 function machineBytes(): number {
-  return Deno.systemMemoryInfo().total || Infinity;
+  return Deno.systemMemoryInfo().total || Number.MAX_SAFE_INTEGER;
 }
 
 /**

@@ -52,3 +52,15 @@ Deno.test("pages that the allocator keeps cause neither refusals nor endless col
   assertEquals(process.collections, 1);
   assert(guard.fillRatio < 0.85);
 });
+
+Deno.test("garbage in pages that are resident anyway is left to V8", async () => {
+  const { clock, process } = guarded();
+  process.fixed = 145;
+  await clock.run(500);
+  [process.fixed, process.garbage] = [115, 30];
+  await clock.run(5_000);
+  assertEquals(process.collections, 1);
+  process.garbage = 36;
+  await clock.run(500);
+  assertEquals(process.collections, 2);
+});

@@ -24,9 +24,11 @@ const RESIDENT = { collect: 0.75, shrink: 0.85, full: 0.9 } as const;
  * A process is full only if this fraction of the budget has survived a collection. The allocator may
  * keep free pages for ever, but reuses them, so they must not make the server refuse work.
  */
-const FULL_LIVE_FRACTION = 0.4;
+const FULL_LIVE_FRACTION = 0.45;
 /** A collection is due when this fraction of the budget has been allocated since the last one. */
 const GARBAGE_FRACTION = 0.05;
+/** Below the level of shrinking, it also needs this much growth. Garbage in resident pages is harmless. */
+const GROWTH_FRACTION = 0.02;
 /** A full process collects this often even without new garbage, to notice what has been freed. */
 const RECHECK_MS = 5_000;
 /** The process runs at least this many times as long as its last collection has paused it. */
@@ -42,6 +44,8 @@ export class ProcessGuard {
   private residentBytes = 0;
   /** The allocated bytes after the last collection, or fewer if V8 has freed more since. */
   private liveBytes = 0;
+  /** The lowest resident size since the last collection. */
+  private lowestResidentBytes = 0;
   private collectedAtMs = -Infinity;
   private pauseMs = 0;
   private timer: Timer | null = null;
@@ -75,6 +79,7 @@ export class ProcessGuard {
     let usage = this.runtime.usage();
     if (this.isCollectionDue(usage)) usage = this.collect();
     this.residentBytes = usage.residentBytes;
+    this.lowestResidentBytes = Math.min(this.lowestResidentBytes, usage.residentBytes);
     this.liveBytes = Math.min(this.liveBytes, usage.allocatedBytes);
     this.fillRatio = Math.min(
       this.residentBytes / (budgetBytes * RESIDENT.full),
@@ -89,8 +94,10 @@ export class ProcessGuard {
     }
     const sinceMs = this.clock.monotonicMs() - this.collectedAtMs;
     if (sinceMs < this.pauseMs * RUN_TO_PAUSE_RATIO) return false;
-    return allocatedBytes - this.liveBytes >= budgetBytes * GARBAGE_FRACTION ||
-      (this.fillRatio >= 1 && sinceMs >= RECHECK_MS);
+    if (this.fillRatio >= 1 && sinceMs >= RECHECK_MS) return true;
+    const isGrowing = residentBytes - this.lowestResidentBytes >= budgetBytes * GROWTH_FRACTION;
+    return allocatedBytes - this.liveBytes >= budgetBytes * GARBAGE_FRACTION &&
+      (isGrowing || residentBytes >= budgetBytes * RESIDENT.shrink);
   }
 
   private collect(): MemoryUsage {
@@ -102,6 +109,7 @@ export class ProcessGuard {
     this.pauseMs = this.collectedAtMs - startMs;
     const after = usage();
     this.liveBytes = after.allocatedBytes;
+    this.lowestResidentBytes = after.residentBytes;
     return after;
   }
 }
