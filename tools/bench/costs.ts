@@ -14,6 +14,7 @@ import { binary, eventually, Harness, sleep } from "../../tests/e2e/harness.ts";
 import { measureInterleaved, median, report } from "./figures.ts";
 import { startServers } from "./job_queues.ts";
 import { KafkaClients } from "./peers/kafka_clients.ts";
+import type { Nodes } from "./peers/peer.ts";
 import { trilog } from "./peers/trilog.ts";
 import { spentMicros, systemMicros } from "./processor_time.ts";
 
@@ -23,6 +24,7 @@ const BULK_WARM_UPS = 5;
 /** The time in which the follower that was not needed for a commit catches up. */
 const CATCH_UP_MS = 300;
 const JOBS = 500;
+const CONCURRENT_REQUESTS = 50;
 const JOB_WARM_UPS = 1;
 /** The schedules of each build tick once in this period, at a second of their own. */
 const PERIOD_SECONDS = 10;
@@ -30,6 +32,8 @@ const SECONDS_BETWEEN_BUILDS = 2;
 const DELAY_MS = 1_500;
 /** A measurement starts this long before its jobs are due. */
 const LEAD_MS = 200;
+/** The time in which the outcomes of the last jobs are stored. */
+const OUTCOMES_MS = 100;
 
 /** Processor time in microseconds. */
 interface Cost {
@@ -61,7 +65,8 @@ async function measureBulk(
   partitionCounts: readonly number[],
 ): Promise<string[][]> {
   const clients = KafkaClients.of(harnesses[0]);
-  const builds = await Promise.all(harnesses.map((one) => trilog(one.binary).start(one)));
+  const builds: Nodes[] = [];
+  for (const harness of harnesses) builds.push(await trilog(harness.binary).start(harness));
   const rows: string[][] = [];
   for (const [at, partitions] of partitionCounts.entries()) {
     const warmUps = at === 0 ? BULK_WARM_UPS : 1;
@@ -86,21 +91,27 @@ async function measureBulk(
 async function startJobs(harness: Harness, tickSecond: number) {
   const { pids, client } = await startServers(harness);
   const [scheduled, delayed] = ["scheduled", "delayed"].map((name) => {
-    const state = { queue: client.queue<string>(name), jobsRun: 0 };
-    const worker = state.queue.process(() => void (state.jobsRun += 1), { concurrency: 100 });
-    harness.defer(() => worker.stop());
-    return state;
+    const queue = client.queue<string>(name);
+    const counter = { jobsRun: 0 };
+    const worker = queue.process(() => void (counter.jobsRun += 1), { concurrency: 100 });
+    return Object.assign(counter, { queue, worker });
   });
   const cron = `${tickSecond}-59/${PERIOD_SECONDS} * * * * *`;
-  for (let number = 0; number < JOBS; number += 1) {
-    await scheduled.queue.schedules.set(`schedule-${number}`, { cron, data: "job" });
+  const set = (number: number) =>
+    scheduled.queue.schedules.set(`schedule-${number}`, { cron, data: "job" });
+  for (let first = 0; first < JOBS; first += CONCURRENT_REQUESTS) {
+    await Promise.all(Array.from({ length: CONCURRENT_REQUESTS }, (_, at) => set(first + at)));
   }
   const costOfNextJobs = async (state: { jobsRun: number }, dueInMs: number) => {
     await sleep(dueInMs - LEAD_MS);
     const expected = state.jobsRun + JOBS;
-    return await costOf(pids, () => eventually("the jobs", () => state.jobsRun >= expected));
+    return await costOf(pids, async () => {
+      await eventually("the jobs", () => state.jobsRun >= expected);
+      await sleep(OUTCOMES_MS);
+    });
   };
   return {
+    stopWorkers: () => Promise.all([scheduled.worker.stop(), delayed.worker.stop()]),
     costOfTicks() {
       const periodMs = PERIOD_SECONDS * 1_000;
       const sinceLeadMs = (Date.now() + LEAD_MS - tickSecond * 1_000) % periodMs;
@@ -118,14 +129,16 @@ async function measureSchedules(
   harnesses: readonly Harness[],
   rounds: number,
 ): Promise<string[][]> {
-  const builds = await Promise.all(
-    harnesses.map((harness, at) => startJobs(harness, at * SECONDS_BETWEEN_BUILDS)),
-  );
+  const builds: Awaited<ReturnType<typeof startJobs>>[] = [];
+  for (const [at, harness] of harnesses.entries()) {
+    builds.push(await startJobs(harness, at * SECONDS_BETWEEN_BUILDS));
+  }
   const [ticks, delayed] = [builds.map((): Cost[] => []), builds.map((): Cost[] => [])];
   for (let round = 0; round < JOB_WARM_UPS + rounds; round += 1) {
     for (const [at, build] of builds.entries()) ticks[at].push(await build.costOfTicks());
     for (const [at, build] of builds.entries()) delayed[at].push(await build.costOfDelayed());
   }
+  await Promise.all(builds.map((build) => build.stopWorkers()));
   const measured = (costs: Cost[][]) => costs.map((all) => all.slice(JOB_WARM_UPS));
   return [
     rowOf(`${JOBS} schedules tick, and their jobs run: ms`, 1_000, measured(ticks)),
@@ -165,6 +178,11 @@ for (const part of parts) {
         ? measureBulk(harnesses, rounds, partitionCounts)
         : measureSchedules(harnesses, rounds)),
     );
+  } catch (thrown) {
+    for (const harness of harnesses) {
+      console.log(`what the processes logged: ${harness.saveLogs()}`);
+    }
+    throw thrown;
   } finally {
     await Promise.all(harnesses.map((harness) => harness.dispose()));
   }
