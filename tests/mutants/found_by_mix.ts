@@ -28,8 +28,6 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     find: "Math.min(lease.untilMs, waitingSinceMs + lease.maxDelayMs)",
     put: "lease.untilMs",
     breaks: "A backup that dies during its cut delays commits and signals until its lease expires.",
-    killers: ["tests/cli/backup/delays_test.ts"],
-    filter: "slow, stopped or killed",
   },
   {
     name: "sqs-partly-stored-batch-refused",
