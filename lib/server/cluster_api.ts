@@ -3,7 +3,7 @@
  * a server as a client of the whole cluster.
  */
 
-import type { Timer } from "../base/clock.ts";
+import { sleep, type Timer } from "../base/clock.ts";
 import { copySigningKey, signingKeyOf } from "../queue/manager/stored_signing_key.ts";
 import { signingKeyMethod } from "../queue/protocol/users.ts";
 import { clientToken, tokenCredential } from "../consensus/net/keys.ts";
@@ -51,6 +51,9 @@ export interface ClusterApiOptions {
 
 /** The readiness probe. Any linearizable read would do, and this one has a short response. */
 const PROBE = { topics: [], consistency: "linearizable" } as const;
+/** For this long after the start, a request that may compute a date waits for the peers' clocks. */
+const CLOCKS_WAIT_MS = 5_000;
+const CLOCKS_POLL_MS = 10;
 
 export class ClusterApi {
   private readonly client: Client;
@@ -63,10 +66,12 @@ export class ClusterApi {
   private readonly topics: TopicDirectory;
   private readonly sqs: SqsService;
   private readonly keyTimer: Timer | null;
+  private readonly startedAtMs: number;
 
   constructor(private readonly options: ClusterApiOptions) {
     const { process, managers } = options;
     const { calendar: clock, options: { name, token, random, newIdentity } } = process;
+    this.startedAtMs = clock.monotonicMs();
     this.client = Client.unconnected({
       bootstrap: managers,
       credential: tokenCredential(token),
@@ -106,6 +111,9 @@ export class ClusterApi {
 
   /** Handles a request. Never rejects. */
   handle(request: HttpRequest): Promise<HttpResponse> {
+    if (this.mustAwaitClocks(request)) {
+      return sleep(this.options.process.calendar, CLOCKS_POLL_MS).then(() => this.handle(request));
+    }
     return isSqsRequest(request) ? this.sqs.handle(request) : this.api.handle(request);
   }
 
@@ -119,6 +127,14 @@ export class ClusterApi {
     this.sqsClient.close();
     if (this.topics !== this.options.topics) this.topics.stop();
     this.keyTimer?.cancel();
+  }
+
+  /** A server that has just started has only its own clock, and a job would keep a wrong due time. */
+  private mustAwaitClocks(request: HttpRequest): boolean {
+    const { time, calendar } = this.options.process;
+    return time.awaitsConfirmation && calendar.monotonicMs() - this.startedAtMs < CLOCKS_WAIT_MS &&
+      !request.signal.aborted &&
+      (!["GET", "HEAD"].includes(request.method) || isSqsRequest(request));
   }
 }
 

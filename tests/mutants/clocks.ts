@@ -19,6 +19,23 @@ export const clockMutants: readonly Mutant[] = [
     killers: [TIME_TEST],
   },
   {
+    name: "corrected-clock-still-counts",
+    file: PEERS,
+    find: "sentAtMs <= wallMs + MAX_STEP_MS",
+    put: "sentAtMs <= Infinity",
+    breaks: "A clock that was just corrected forms a majority with the next wrong one.",
+    killers: [TIME_TEST],
+  },
+  {
+    name: "gateway-starts-with-own-clock",
+    file: "lib/server/cluster_api.ts",
+    find: "if (this.mustAwaitClocks(request)) {",
+    put: "if (false) {",
+    breaks: "A server that starts with a wrong clock gives its first jobs a wrong due time.",
+    killers: [CLOCKS_TEST],
+    filter: "a gateway that has just started",
+  },
+  {
     name: "unheard-peers-do-not-count",
     file: PEERS,
     find: "1 + others.length + unheardCount",

@@ -149,6 +149,11 @@ export class ClusterTime implements ClockExchange, Dates {
     return this.peers.hasMajority;
   }
 
+  /** Whether the cluster time is not confirmed yet, although there are other servers. */
+  get awaitsConfirmation(): boolean {
+    return this.peers.lacksReadings;
+  }
+
   /** Whether this process has started within the last hour, after an outage or a jump of its clock. */
   get isStartInDoubt(): boolean {
     const { beforeStartMs, started, clock } = this;

@@ -3,6 +3,7 @@
 import type { Clock } from "../../base/clock.ts";
 import type { ClockReading } from "../net/clock_readings.ts";
 import type { ReplicaId } from "../raft/types.ts";
+import { MAX_STEP_MS } from "./log_clock.ts";
 
 /** A server uses its own clock while that is this close to the median, which has network jitter. */
 export const AGREEMENT_MS = 1_000;
@@ -15,7 +16,10 @@ const KEPT_READINGS = 10;
 export type ReadingKind = Exclude<keyof ClockReading, "server" | "steps">;
 
 /** The differences between the readings of a peer and the local monotonic clock. */
-type Offsets = ClockReading;
+interface Offsets extends ClockReading {
+  /** The peer's wall clock as it was sent. */
+  readonly sentAtMs: number;
+}
 
 interface Ranking {
   /** The offsets of the other servers that have sent a reading, beginning with the latest. */
@@ -44,6 +48,11 @@ export class PeerClocks {
   get hasMajority(): boolean {
     const { offsets: { wallMs: { length } }, serverCount } = this.ranking;
     return length > 0 && 1 + length > serverCount / 2;
+  }
+
+  /** Whether there are other servers, but the known clocks are not yet those of most servers. */
+  get lacksReadings(): boolean {
+    return this.ranking.serverCount > 1 && !this.hasMajority;
   }
 
   /** Returns whether some servers and the own one are at least two, and most of all servers. */
@@ -76,11 +85,13 @@ export class PeerClocks {
 
   record(peer: ReplicaId, { server, wallMs, nowMs, settledMs }: ClockReading): void {
     const atMs = this.clock.monotonicMs();
-    const earlier = this.peers.get(peer)?.slice(1 - KEPT_READINGS) ?? [];
+    // No delay turns a clock back, so the readings from before a correction stop counting at once.
+    const earlier = (this.peers.get(peer)?.slice(1 - KEPT_READINGS) ?? [])
+      .filter(({ sentAtMs }) => sentAtMs <= wallMs + MAX_STEP_MS);
     const offsets = { wallMs: wallMs - atMs, nowMs: nowMs - atMs, settledMs: settledMs - atMs };
     // The peer moves to the end, so that the process that spoke last represents its server.
     this.peers.delete(peer);
-    this.peers.set(peer, [...earlier, { server, ...offsets }]);
+    this.peers.set(peer, [...earlier, { server, sentAtMs: wallMs, ...offsets }]);
     this.cachedRanking = null;
   }
 

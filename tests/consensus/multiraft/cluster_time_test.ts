@@ -87,6 +87,19 @@ Deno.test("cluster time: delayed pings and silent peers change nothing, and a co
   assertEquals(server.error, 2);
 });
 
+Deno.test("cluster time: a corrected clock forms no majority with the next wrong one", () => {
+  for (const isOwnWrong of [false, true]) {
+    const server = new Server();
+    server.hear("a", 2);
+    server.hear("b", 0);
+    server.elapsedMs += 1_000;
+    server.hear("a", 0);
+    if (isOwnWrong) server.errorHours = 2;
+    else server.hear("b", 2);
+    assertEquals([server.time.wallMs(), server.error], [server.trueMs, 0]);
+  }
+});
+
 Deno.test("cluster time: after a sleep, due times wait for a minute and expiry for an hour", () => {
   const server = new Server();
   const { time } = server;

@@ -18,6 +18,7 @@ import {
 import { STORE_PARTITION } from "../../../lib/queue/protocol/store.ts";
 import { restoreKeysMethod, saveKeysMethod } from "../../../lib/queue/protocol/store_backups.ts";
 import { cluster as statusOf } from "../manager/status_fixture.ts";
+import { post } from "../../../lib/verify/sim/deployment/http.ts";
 import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
@@ -201,6 +202,29 @@ Deno.test("clocks: the gateways of a server with a wrong clock use the time of t
     );
     assertEquals(others, []);
   }
+});
+
+Deno.test("clocks: a gateway that has just started waits briefly for the clocks of the others", async () => {
+  const { cluster, client, server } = await startServers(3);
+  const send = (json: string) =>
+    post(cluster.program.sockets, server.address, "/topics/mail/messages", {
+      json,
+      delay_seconds: 1,
+    });
+  const ran: string[] = [];
+  client.process("mail", { group: "g" }, (job) => void ran.push(job.text()));
+  await cluster.run(2_000);
+  restart(server, 2 * HOUR_MS);
+  const reconnect = cluster.deployment.links.isolate("s1", ["s2", "s3"]);
+  const sending = send("early");
+  await cluster.run(300);
+  reconnect();
+  assertEquals((await cluster.settle(sending)).status, 200);
+  await cluster.until("the job runs", () => ran.length > 0);
+  for (const machine of cluster.deployment.machines.slice(1)) machine.stop("kill");
+  restart(server, -2 * HOUR_MS);
+  const invalid = post(cluster.program.sockets, server.address, "/nothing", {});
+  assertEquals((await cluster.settle(invalid)).status, 404);
 });
 
 Deno.test("clocks: a schedule whose ticks were all sent early is reported", async () => {
