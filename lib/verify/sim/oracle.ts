@@ -243,15 +243,23 @@ export class GroupOracle {
 
   /**
    * Records that a replica was reopened, which resets its commit index and its applied index.
-   * Returns a description of the loss if the replica has lost a vote or entries that it had
-   * reported as durable. Returns null otherwise.
+   * Returns the result of {@link lostStateOf}.
    */
   recordReopened(id: ReplicaId, hardState: HardState, last: LogId): string | null {
-    const previous = this.observedStates.get(id);
+    const lostState = this.lostStateOf(id, hardState, last);
     this.acknowledgements.delete(id);
     // All entries of a newly opened log are durable. The oracle records this now, because `check`
     // skips a replica until that replica changes.
     this.observedStates.set(id, { commit: 0, applied: 0, term: hardState.term, synced: last });
+    return lostState;
+  }
+
+  /**
+   * Returns a description of the loss if a replica's log lacks a vote or entries that the replica
+   * had reported as durable. Returns null otherwise.
+   */
+  lostStateOf(id: ReplicaId, hardState: HardState, last: LogId): string | null {
+    const previous = this.observedStates.get(id);
     if (previous === undefined) return null;
     const { synced } = previous;
     if (last.term < synced.term || (last.term === synced.term && last.index < synced.index)) {

@@ -81,13 +81,15 @@ export class WatchedHost extends Host {
     const { incarnations } = this.watch;
     incarnations.set(group, (incarnations.get(group) ?? 0) + (isEmpty ? 1 : 0));
     if (isEmpty && rejoinFence !== undefined) oracle.recordRecreated(this.self);
-    const lostState = oracle.recordReopened(this.self, hardState, last);
+    const lostState = oracle.lostStateOf(this.self, hardState, last);
     if (lostState !== null) {
       // Corruption of the last record before a shutdown is indistinguishable from a write that was
       // never synced. The loss of the whole log, however, can be recognised.
       if (!isEmpty && this.watch.mayBeCorrupt(group)) throw new TrilogError("corrupt", lostState);
       oracle.recordViolation(lostState);
     }
+    // A refused log is not recorded, because a sole voter opens it again at its next start.
+    oracle.recordReopened(this.self, hardState, last);
     const machine = oracle.instrumentStateMachine(this.self, options.machine);
     const replica = super.open({ ...options, machine });
     oracle.instrumentReplica(replica, this.watch.clock);
