@@ -16,8 +16,15 @@ export const EXCUSES = {
     sentence: "Retention limits and compaction delete messages on purpose.",
   },
   deleted_topic: {
-    page: "guarantees.md",
-    sentence: "Messages for a deleted topic are dropped",
+    page: "streams/topics.md",
+    sentence: "A broker may accept further messages until it learns of the deletion, and deletes " +
+      "them with the topic.",
+  },
+  remembered_requests: {
+    page: "reference/limits.md",
+    sentence:
+      "Ids are forgotten after only 1 minute. If the table is still full, new requests get " +
+      "status 503",
   },
   stale_users: {
     page: "security.md",

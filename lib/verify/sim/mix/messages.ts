@@ -111,6 +111,15 @@ export class MessageLedger {
     return this.excuseForDeletion(message) ?? (isReplaced() ? "retention" : null);
   }
 
+  /** Returns the reason why a message may be stored twice, or null if it must be stored once. */
+  excuseForRepetition({ topic, mayRepeat }: Message): ExcuseName | null {
+    // A move task returns dead letters, whichever workload has sent them.
+    const mayHaveMoved = () =>
+      this.world.history.possibleCalls(["move"], null)
+        .some(({ subject, details }) => topic === subject || topic === details?.destination);
+    return mayRepeat ?? (mayHaveMoved() ? "sqs_move" : null);
+  }
+
   /** Returns whether a retention limit may have deleted a message that was sent at `sentAtMs`. */
   mayHaveExpired(topic: string, sentAtMs: number): boolean {
     const { clocks, nowMs } = this.world;
@@ -165,7 +174,7 @@ export class MessageLedger {
         judge.fail("A refused call has no effect", where());
       }
       if (places.length > 1) {
-        judge.requireExcuse(message.mayRepeat, "A message is stored once", where);
+        judge.requireExcuse(this.excuseForRepetition(message), "A message is stored once", where);
       }
       // The workload of a topic that deletes finished jobs checks that each job has run.
       if (outcome !== "done" || places.includes(place) || deletesFinished) continue;
@@ -182,7 +191,7 @@ export class MessageLedger {
     const numberOf = ({ id }: Message) => Number(id.slice(1));
     for (const message of messages.values()) {
       if (message?.topic !== topic || message.sender === null) continue;
-      if (message.call.outcome !== "done" || message.mayRepeat !== null) continue;
+      if (message.call.outcome !== "done" || this.excuseForRepetition(message) !== null) continue;
       const earlier = latest.get(message.sender) ?? message;
       this.world.judge.require(
         numberOf(earlier) <= numberOf(message),

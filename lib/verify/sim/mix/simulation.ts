@@ -4,6 +4,7 @@
  * pass.
  */
 
+import { limits } from "../../../base/limits.ts";
 import { Counts } from "../counts.ts";
 import { describe, healthPoll } from "../deployment/health.ts";
 import type { Scheduler } from "../scheduler.ts";
@@ -247,12 +248,15 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
   }
 
   private async requireProgress(when: string, withinMs: number): Promise<void> {
+    const startMs = this.world.nowMs;
     const probes = new Set(this.workloads.keys());
     for (const [name, workload] of this.workloads) {
       this.world.judge.watch(workload.probe().then(() => probes.delete(name)));
     }
     const promise = `New work progresses ${when}`;
-    const allowanceOf = (name: string) => this.workloads.get(name)!.probeAllowanceMs?.() ?? 0;
+    const allowanceOf = (name: string) =>
+      (this.workloads.get(name)!.probeAllowanceMs?.() ?? 0) +
+      (this.hasMetRequestLimit(startMs) ? limits.minRequestMemoryMs : 0);
     const describe = (name: string) => `the probe of ${name} has not ended`;
     const prompt = () => [...probes].filter((name) => allowanceOf(name) === 0).map(describe);
     const waitedMs = await this.poll(promise, prompt, withinMs);
@@ -260,6 +264,16 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     await this.poll(promise, () => [...probes].map(describe), withinMs + allowanceMs, waitedMs);
     const pending = () => [...this.workloads.values()].flatMap((workload) => workload.pending());
     await this.poll(`All work ends ${when}`, pending, 2 * PROGRESS_MS);
+  }
+
+  /** Returns whether a partition's table of request ids has been too full for a call since then. */
+  private hasMetRequestLimit(fromMs: number): boolean {
+    const { history, judge } = this.world;
+    const isFull = history.calls.some(({ endMs, error }) =>
+      endMs >= fromMs && error?.message.includes("must remember them")
+    );
+    if (isFull) judge.excuse("remembered_requests");
+    return isFull;
   }
 
   private async finish(

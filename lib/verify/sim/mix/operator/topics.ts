@@ -29,16 +29,27 @@ export async function createTopic({ operator }: MixWorld, topic: TopicPlan): Pro
 
 /**
  * Records that a call may delete all messages of a topic. A broker may accept further ones until it
- * learns of the deletion, but none may be lost once the topic has been created again.
+ * learns of the deletion. None may be lost once the topic exists again and the old one has no leader.
  */
 export function recordDeletion(world: MixWorld, topic: string, call: Call): void {
   const { history, deployment, scheduler } = world;
-  let absentUntilMs = 0;
+  const currentGroups = () =>
+    deployment.metadata?.topics.get(topic)?.partitions.map(({ raftGroupId }) => raftGroupId) ?? [];
+  const oldGroups = new Set(currentGroups());
+  const hasLeader = (raftGroupId: string) =>
+    deployment.brokers.some(({ running, broker }) => {
+      const hosted = running ? broker?.hosting.get(raftGroupId) : undefined;
+      // A restored cluster uses the same ids again.
+      return hosted?.manifest.topic === topic && hosted.partition?.replica.isLeader &&
+        !currentGroups().includes(raftGroupId);
+    });
+  let acceptsUntilMs = 0;
   let isReplaced = false;
   scheduler.afterEachStep(() => {
-    if (isReplaced || call.outcome !== "done") return;
-    isReplaced = deployment.metadata?.topics.has(topic) ?? false;
-    if (!isReplaced) absentUntilMs = world.nowMs;
+    if (call.outcome === "refused") return;
+    if (call.outcome !== "done") return currentGroups().forEach((id) => oldGroups.add(id));
+    isReplaced ||= currentGroups().length > 0;
+    if (!isReplaced || oldGroups.values().some(hasLeader)) acceptsUntilMs = world.nowMs;
   });
   const cause = {
     startMs: call.startMs,
@@ -46,7 +57,7 @@ export function recordDeletion(world: MixWorld, topic: string, call: Call): void
       return call.outcome;
     },
     get effectUntilMs() {
-      return Math.max(call.effectUntilMs, absentUntilMs);
+      return Math.max(call.effectUntilMs, acceptsUntilMs);
     },
   };
   history.losses.push({ excuse: "deleted_topic", topic, partition: null, fromMs: 0, cause });

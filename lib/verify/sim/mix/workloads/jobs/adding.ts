@@ -90,7 +90,8 @@ export class JobAdder {
       const copies = jobs.filter((job) => job.message === message);
       if (copies.length > 1) {
         const places = () => `${message.id} is at ${copies.map(({ address }) => address)}`;
-        world.judge.requireExcuse(message.mayRepeat, "A message is stored once", places);
+        const excuse = world.messages.excuseForRepetition(message);
+        world.judge.requireExcuse(excuse, "A message is stored once", places);
       }
       if (plan.id === undefined) continue;
       const others = jobs.filter((job) => job.plan?.id === plan.id && job.message !== message);

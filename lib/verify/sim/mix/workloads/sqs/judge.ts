@@ -50,13 +50,6 @@ export class SqsJudge {
         this.world.judge.excuse(this.excuseForAbsence(message, this.world.nowMs)!);
       }
     }
-    if (this.mayHaveMoved(Infinity)) {
-      // A move also returns the messages that other workloads have sent to a shared queue.
-      const { world: { messages }, settings: { queue, deadLetters } } = this;
-      for (const message of [...messages.sentTo(queue), ...messages.sentTo(deadLetters)]) {
-        message.mayRepeat ??= "sqs_move";
-      }
-    }
     if (this.settings.isFifo) this.checkOrder();
   }
 

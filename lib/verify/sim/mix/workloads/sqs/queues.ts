@@ -181,7 +181,8 @@ export class Queues {
   async move(session: Session, perSecond: number, cancelAfterMs: number | null): Promise<Call> {
     const { queue, deadLetters } = this.settings;
     const SourceArn = arnOf(deadLetters);
-    const options = (kind: string) => optionsOf(kind, deadLetters, "consume");
+    const options = (kind: string) =>
+      optionsOf(kind, deadLetters, "consume", { destination: queue });
     const start = await callSqs(session, "StartMessageMoveTask", options("move"), () => ({
       SourceArn,
       DestinationArn: arnOf(queue),

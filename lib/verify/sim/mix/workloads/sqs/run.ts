@@ -59,6 +59,7 @@ export class SqsRun implements RunningWorkload {
     while (!sent.some((message) => records.of(message).length > 0)) {
       const [call, [{ message }]] = await queues.send(this.session, queue, send);
       if (call.error?.code === "storage_full") return world.judge.excuse("sqs_deduplication_ids");
+      if (call.outcome === "done" && this.mayBeHeldBack()) return;
       sent.push(message);
       await this.createIfMissing(this.session, call);
       await world.sleep(RETRY_DELAY_MS);
@@ -66,6 +67,7 @@ export class SqsRun implements RunningWorkload {
   }
 
   pending(): string[] {
+    if (this.mayBeHeldBack()) return [];
     return this.judge.undelivered().map(({ id, topic }) => `${id} of ${topic} is not delivered`);
   }
 
@@ -74,10 +76,7 @@ export class SqsRun implements RunningWorkload {
     const { world, queues, settings: { queue, deadLetters } } = this;
     const hasForeign = world.messages.sentTo(queue)
       .some((message) => !this.records.sent.some((sent) => sent.message === message));
-    const mayBePostponed = hadLongOutage(world) &&
-      this.records.sent.some(({ message }) =>
-        world.messages.mayHaveExpired(queue, message.call.startMs)
-      );
+    const mayBePostponed = this.mayBePostponed();
     if (mayBePostponed) world.judge.excuse("postponed_expiry");
     for (const name of hasForeign || mayBePostponed ? [] : [queue, deadLetters]) {
       while ((await queues.counts(this.session, name))?.some((count) => count !== 0) ?? true) {
@@ -102,6 +101,22 @@ export class SqsRun implements RunningWorkload {
       () => `${queue} has ${counts!.join(", ")} visible, hidden and delayed messages`,
     );
     return counts;
+  }
+
+  private mayBePostponed(): boolean {
+    const { world, records, settings: { queue } } = this;
+    return hadLongOutage(world) &&
+      records.sent.some(({ message }) =>
+        world.messages.mayHaveExpired(queue, message.call.startMs)
+      );
+  }
+
+  /** Postponed messages can fill a table whose limit is lowered, which holds back the new ones. */
+  private mayBeHeldBack(): boolean {
+    const { judge, plan: { cluster } } = this.world;
+    const mayBeFull = cluster.limits?.tableSpans !== undefined && this.mayBePostponed();
+    if (mayBeFull) judge.excuse("postponed_expiry");
+    return mayBeFull;
   }
 
   /** No client can see which attributes the leaders apply. */

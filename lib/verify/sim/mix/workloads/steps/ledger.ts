@@ -140,19 +140,16 @@ export class StepLedger {
   callsFor({ name, plan, address, workflow }: JobLife, kind: string): Call[] {
     return this.world.history.calls.filter(({ subject, details = {}, ...call }) =>
       call.kind === kind && subject === plan.queue && call.effectUntilMs >= workflow.call.startMs &&
-      (details.filter !== undefined || details.job === name || details.address === address)
+      (details.filter !== undefined || details.job === name || details.address === address ||
+        // A delayed call by id finds the child that has taken that id.
+        (details.address === undefined && details.job === (plan.id ?? name)))
     );
   }
 
   /** Returns whether a job may have been cancelled. A filter that has failed may have had an effect. */
   mayBeCancelled(job: JobLife): boolean {
     const isPossible = ({ outcome, details }: Call) => outcome !== "refused" || details!.filter;
-    const { plan: { queue, id }, workflow } = job;
-    // A delayed cancellation by id finds the child that has taken that id.
-    const inheritsCall = id !== undefined &&
-      this.world.history.possibleCalls(["cancel_job"], queue, workflow.call.startMs)
-        .some(({ details }) => details!.id === id);
-    return this.callsFor(job, "cancel_job").some(isPossible) || inheritsCall ||
+    return this.callsFor(job, "cancel_job").some(isPossible) ||
       (job.parent !== null && (this.mayBeCancelled(job.parent) || this.mayHaveTimedOut(job)));
   }
 
