@@ -37,6 +37,8 @@ const SAMPLE_EVERY_MS = 20;
 const REFILL_EVERY_MS = 1_000;
 /** The share of the duration that follows the restart. */
 const SHARE_AFTER_RESTART = 0.2;
+/** A restarted server first replays its logs. */
+const RESUME_MS = 180_000;
 const SCOPE = ["systemd-run", "--user", "--scope", "--quiet"]
   .concat(`--property=MemoryMax=${LIMIT_MIB}M`, "--property=MemorySwapMax=0");
 
@@ -169,7 +171,12 @@ async function measure(harness: Harness, minutes: number): Promise<void> {
   await phase("the load", () => load.run(durationMs * (1 - SHARE_AFTER_RESTART)));
   await phase("a restart after kill -9, and the load", async () => {
     await server.kill();
+    const killedAtMs = nowMs();
     await server.start();
+    // Handlers that were running at the kill still end, so only a count that they cannot reach is new.
+    const resumedCount = load.completed + 2 * QUEUES;
+    await eventually("jobs after the restart", () => load.completed > resumedCount, RESUME_MS);
+    console.error(`Jobs ran again ${Math.round((nowMs() - killedAtMs) / 1_000)} s after the kill.`);
     return await load.run(durationMs * SHARE_AFTER_RESTART);
   });
   await Promise.all(workers.map((worker) => worker.stop()));
