@@ -42,9 +42,9 @@ export const sqsDeliveryMutants: readonly Mutant[] = [
     name: "sqs-retried-receive-revealed",
     file: "lib/queue/coordinator/sqs_queues/receive_attempts.ts",
     find: "this.supersede(known.requestId);\n    return this.responseOf(\n      known,\n" +
-      "      await this.hideAgain(group, known, messages, visibilityMs, known.requestId),",
+      "      await this.hideAgain(group, known, messages, () => visibilityMs, known.requestId),",
     put:
-      "return this.responseOf(known, await this.hideAgain(group, known, messages, visibilityMs),",
+      "return this.responseOf(known, await this.hideAgain(group, known, messages, () => visibilityMs),",
     breaks:
       "A server that has lost a response reveals the messages that the client's retry has got.",
     killers: ["tests/queue/sqs_queues/fifo_test.ts"],

@@ -59,6 +59,21 @@ for (const response of ["lost", "late"] as const) {
   });
 }
 
+sqsTest("a delayed copy of a receive does not undo an extension", async (sqs, other) => {
+  const QueueUrl = await withMessage(sqs);
+  const client = sqs["api"]["sqsClient"];
+  const send = client.partitionRequest.bind(client);
+  let sendCopy!: () => Promise<unknown>;
+  client.partitionRequest = (topic, partition, method, ...rest) => {
+    if (method === receiveMessagesMethod) sendCopy = () => send(topic, partition, method, ...rest);
+    return send(topic, partition, method, ...rest);
+  };
+  const [{ ReceiptHandle }] = await sqs.receive(QueueUrl, { VisibilityTimeout: 2 });
+  await other.ok("ChangeMessageVisibility", { QueueUrl, ReceiptHandle, VisibilityTimeout: 600 });
+  await sendCopy();
+  assertEquals(await other.bodies(QueueUrl, { WaitTimeSeconds: 5 }), []);
+});
+
 sqsTest("a send may be retried if its queue returns with fewer partitions", async (sqs, other) => {
   await sqs.cluster.createTopic("mail", 8);
   const QueueUrl = await sqs.create("mail");

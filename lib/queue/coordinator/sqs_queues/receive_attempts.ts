@@ -84,19 +84,20 @@ export class ReceiveAttempts {
     this.supersede(known.requestId);
     return this.responseOf(
       known,
-      await this.hideAgain(group, known, messages, visibilityMs, known.requestId),
+      await this.hideAgain(group, known, messages, () => visibilityMs, known.requestId),
     );
   }
 
   /**
    * Returns the messages that an earlier attempt of a request has hidden, or null if there are
-   * none or another request has got them since. They are hidden for the full time again.
+   * none or another request has got them since. They are hidden for at least the full time again,
+   * unless the request asks for no messages, which releases them.
    */
   async recover(
-    { group, requestId, visibilityMs }: PollRequest,
+    { group, requestId, visibilityMs, maxMessages }: PollRequest,
     attemptId: string | null,
   ): Promise<DeliveredMessage[] | null> {
-    const resumed = await this.resume(group, requestId, visibilityMs);
+    const resumed = await this.resume(group, requestId, visibilityMs, maxMessages === 0);
     if (resumed === null) return null;
     if (attemptId !== null) this.store(group, attemptId, resumed.attempt);
     return this.responseOf(resumed.attempt, resumed.messages);
@@ -107,6 +108,7 @@ export class ReceiveAttempts {
     group: string,
     requestId: string,
     visibilityMs: number,
+    isRelease = false,
   ): Promise<{ attempt: Attempt; messages: HiddenMessage[] } | null> {
     const { clock, partition: { machine, replica } } = this.context;
     const ranges = machine.recentReceives.of(requestId);
@@ -125,7 +127,11 @@ export class ReceiveAttempts {
     const messages = await this.read(attempt);
     if (messages === null || this.superseded.has(requestId)) return null;
     this.context.marks?.reach("sqs_lost_receive_resumed");
-    return { attempt, messages: await this.hideAgain(group, attempt, messages, visibilityMs) };
+    // This may be a delayed copy of a request whose client has extended the visibility since.
+    const remainingMs = ({ sharePartition, record }: HiddenMessage) =>
+      isRelease ? 0 : Math.ceil(dueTimeOf(sharePartition, record.offset) - replica.logTimeMs());
+    const hiddenMs = (message: HiddenMessage) => Math.max(visibilityMs, remainingMs(message));
+    return { attempt, messages: await this.hideAgain(group, attempt, messages, hiddenMs) };
   }
 
   private responseOf(
@@ -174,14 +180,14 @@ export class ReceiveAttempts {
     group: string,
     { picked }: Attempt,
     messages: readonly HiddenMessage[],
-    visibilityMs: number,
+    visibilityOf: (message: HiddenMessage) => number,
     supersedes: string | null = null,
   ): Promise<HiddenMessage[]> {
     const { partition: { replica }, coordinator: { sqs } } = this.context;
     // This is a receive, so the limit on the total of all extensions does not apply.
     const nowMs = replica.logTimeMs();
     const changes = messages.map((message) => (
-      { receipt: sqs.messageOf(message, nowMs).receipt, visibilityMs }
+      { receipt: sqs.messageOf(message, nowMs).receipt, visibilityMs: visibilityOf(message) }
     ));
     const results = await sqs.change(group, changes, supersedes);
     for (const message of picked) {
