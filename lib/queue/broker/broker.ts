@@ -438,7 +438,10 @@ export class Broker {
   async stop(): Promise<void> {
     if (this.stopping) return;
     this.stopBackgroundTasks();
-    await this.hosting.startPending();
+    // New replicas that cannot be synced are removed, and the next start creates them again.
+    await this.hosting.startPending().catch(({ message: reason }: Error) => {
+      this.options.logger.warn("cannot start new replicas before the shutdown", { reason });
+    });
     await this.process.transferLeaderships(2_000);
     for (const partition of this.hosting.served()) partition.wakeAll();
     this.process.host.stop();
