@@ -23,6 +23,8 @@ import { exceededShares } from "./budgets.ts";
 
 /** The time within which work must continue under a lasting fault, and `explain` must name it. */
 const LASTING_FAULT_MS = 30_000;
+/** The additional time for a backlog of dead letters, if a partition takes few requests a minute. */
+const THROTTLED_BACKLOG_MS = 10 * limits.minRequestMemoryMs;
 /** The time within which a server gives up its leaderships once it knows of its fault. */
 const TRANSFERS_MS = 5_000;
 /** The time within which a leader has learned of a budget, and all replicas have evicted. */
@@ -263,7 +265,8 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     const allowanceMs = Math.max(0, ...[...probes].map(allowanceOf));
     await this.poll(promise, () => [...probes].map(describe), withinMs + allowanceMs, waitedMs);
     const pending = () => [...this.workloads.values()].flatMap((workload) => workload.pending());
-    await this.poll(`All work ends ${when}`, pending, 2 * PROGRESS_MS);
+    const backlogMs = this.hasMetRequestLimit(startMs) ? THROTTLED_BACKLOG_MS : 0;
+    await this.poll(`All work ends ${when}`, pending, 2 * PROGRESS_MS + backlogMs);
   }
 
   /** Returns whether a partition's table of request ids has been too full for a call since then. */
