@@ -25,6 +25,15 @@ export const memoryMutants: readonly Mutant[] = [
     filter: "new budget",
   },
   {
+    name: "shares-are-divided-by-assignments",
+    file: "lib/queue/coordinator/service/leaderships.ts",
+    find: "options.clock, options.openCoordinatorPartitions",
+    put: "options.clock, options.coordinatorPartitions",
+    breaks: "A restarted broker evicts most results, and reads ahead far beyond its memory.",
+    killers,
+    filter: "heard from a manager",
+  },
+  {
     name: "leader-ignores-full-shares-of-followers",
     file: GROUP,
     find: " && !this.isUsedUp(share)) return;",

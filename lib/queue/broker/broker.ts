@@ -269,6 +269,7 @@ export class Broker {
       afterBackupDelay: this.options.afterBackupDelay,
       clusterLevel: () => this.knownLevel(),
       coordinatorPartitions: () => this.coordinatorPartitions(),
+      openCoordinatorPartitions: () => this.openCoordinatorPartitions(),
       coordinatorPartition: (raftGroupId, epoch) =>
         this.requireReplica(raftGroupId, epoch, CoordinatorPartition),
       rpc,
@@ -316,6 +317,13 @@ export class Broker {
       { length: COORDINATOR_PARTITIONS },
       (_, partition) => this.servedReplica(COORDINATOR_TOPIC, partition),
     ).filter((servedReplica) => servedReplica instanceof CoordinatorPartition);
+  }
+
+  /** A restarted broker serves its replicas before a manager has sent it their assignments. */
+  private openCoordinatorPartitions(): CoordinatorPartition[] {
+    const assigned = this.coordinatorPartitions();
+    if (assigned.length > 0) return assigned;
+    return [...this.hosting.served()].filter((served) => served instanceof CoordinatorPartition);
   }
 
   /**

@@ -67,6 +67,47 @@ Deno.test("a server opens more results than its new budget allows, and then evic
   assertEquals(await cluster.settle(jobs[39].result()), RESULT);
 });
 
+/** Restarts the broker while the manager is down, so that workers reach it before its assignments. */
+async function restartWithoutManager(cluster, machine) {
+  const [manager] = cluster.deployment.managers;
+  manager.stop("power");
+  machine.stop("power");
+  machine.start();
+  await cluster.run(15_000);
+  assertEquals(machine.broker.coordinatorPartitions(), []);
+  return [...machine.broker.coordinators.leaderships.all.values()].flatMap(({ work }) =>
+    work ?? []
+  );
+}
+
+Deno.test("a restarted broker keeps its results before it has heard from a manager", async () => {
+  const { cluster, client, machines: [machine], usedBytes, runJobs } = await start(
+    [MIB],
+    ["results"],
+  );
+  await runJobs("a", 10);
+  client.queue("a").process(() => RESULT);
+  await cluster.run(1_000);
+  const bytes = usedBytes(machine, "results");
+  assert(bytes > machine.budget.shareBytes("results") / 16);
+  assertEquals((await restartWithoutManager(cluster, machine)).length, 1);
+  assertEquals(usedBytes(machine, "results"), bytes);
+});
+
+Deno.test("a restarted broker divides the reading ahead before it has heard from a manager", async () => {
+  const { cluster, client, machines: [machine] } = await start([256 * MIB], ["read_ahead"]);
+  const queues = Array.from({ length: 8 }, (_, at) => client.queue(`q${at}`));
+  for (const queue of queues) {
+    await cluster.settle(queue.addMany(Array.from({ length: 100 }, (_, data) => ({ data }))));
+    queue.process(() => sleep(cluster.program.clock, 1_000));
+  }
+  await cluster.run(1_000);
+  const windowsOf = (coordinators) =>
+    new Set(coordinators.map(({ options }) => options.leaderLimits.maxWindowBytes));
+  const windowBytes = Math.floor(machine.budget.shareBytes("read_ahead") / queues.length / 4);
+  assertEquals(windowsOf(await restartWithoutManager(cluster, machine)), new Set([windowBytes]));
+});
+
 Deno.test("below feature level 5, results are omitted at the bound", async () => {
   const { machines: [machine], usedBytes, findings, runJobs } = await start(
     [MIB],

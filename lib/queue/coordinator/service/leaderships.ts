@@ -48,6 +48,8 @@ export interface CoordinatorServiceOptions {
   readonly clusterLevel: () => number | null;
   /** Returns the coordinator partitions that have a replica on this broker. */
   readonly coordinatorPartitions: () => Iterable<CoordinatorPartition>;
+  /** Like `coordinatorPartitions`, but it also knows them before the first assignments arrive. */
+  readonly openCoordinatorPartitions: () => Iterable<CoordinatorPartition>;
   /**
    * Returns the coordinator partition that a request addresses. Throws `unknown_group` if this
    * broker has no replica of it.
@@ -76,7 +78,7 @@ export class Leaderships {
 
   constructor(private readonly options: CoordinatorServiceOptions) {
     this.scanBudget = new ScanBudget(options.clock);
-    this.tableLimits = new TableLimits(options.clock, options.coordinatorPartitions);
+    this.tableLimits = new TableLimits(options.clock, options.openCoordinatorPartitions);
   }
 
   /**

@@ -67,7 +67,8 @@ export class TableLimits {
       .map((other) => this.measured(other).tables);
     const partOf = (name: ShareName) =>
       partOfShare(name, budget.shareBytes(name), others.map((tables) => tables[name] ?? 0));
-    const busyCount = hosted.filter(({ replica }) => replica.isLeader)
+    // After a restart the elections end one by one, and a window that has been read does not shrink.
+    const busyCount = hosted.filter(({ replica }) => replica.isLeader || !replica.raft.leader)
       .reduce((sum, led) => sum + this.measured(led).busyCount, 0);
     const cacheBytes = budget.shareBytes("read_ahead") / Math.max(1, busyCount);
     const maxWindowBytes = Math.max(MIN_WINDOW_BYTES, Math.floor(cacheBytes / WINDOWS_PER_CACHE));
