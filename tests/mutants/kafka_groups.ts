@@ -32,6 +32,14 @@ export const kafkaGroupMutants: readonly Mutant[] = [
     killers: [HEARTBEATS],
   },
   {
+    name: "disconnected-member-joins-late",
+    file: "lib/queue/kafka/groups/consumers.ts",
+    find: "if (context.peer.signal.aborted) return",
+    put: "if (false) return",
+    breaks: "A join that its client has abandoned keeps partitions from the group for 45 seconds.",
+    killers: [HEARTBEATS],
+  },
+  {
     name: "rejoining-member-keeps-partition",
     file: "lib/queue/coordinator/consumer_groups/classic_members.ts",
     find: "before?.get(raftGroupId) ?? nowMs",

@@ -371,6 +371,9 @@ export class ConsumerMembers {
     if (heartbeatRequest.memberEpoch !== JOIN_EPOCH && !isMember) return null;
     const refusal = isClassic(view) ? this.classicGroupRefusal(view, member, context) : null;
     if (refusal !== null) return refusal;
+    // Reading the group may take seconds, in which the client may have joined and left through
+    // another broker. A late join would keep partitions until its session expires.
+    if (context.peer.signal.aborted) return heartbeatError(kafkaError.coordinatorLoadInProgress);
     const strategy = strategyFor(heartbeatRequest, view);
     const instance = heartbeatRequest.instanceId ??
       view.members.find(({ id }) => id === member)?.instance ??

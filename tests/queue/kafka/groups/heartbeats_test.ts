@@ -83,6 +83,24 @@ async function afterLeave() {
   return { cluster, a };
 }
 
+Deno.test("a join that waits for a coordinator is dropped if its client disconnects", async () => {
+  const cluster = await GroupCluster.start(2);
+  const { time, coordinator: { machine } } = cluster;
+  const member = new Member(cluster, "b");
+  member.broker = time.deployment.brokers.findIndex((broker) => broker !== machine);
+  const connection = await cluster.connect(member.broker);
+  time.deployment.crash(machine, "kill", 1_000);
+  const abandoned = connection.call("ConsumerGroupHeartbeat", 1, {
+    ...{ groupId: "g", memberId: "a", memberEpoch: 0, instanceId: null, rackId: null },
+    ...{ serverAssignor: null, ...member.full([]) },
+  } as Heartbeat).catch(() => null);
+  await time.run(10);
+  connection.close();
+  assertEquals(await time.settle(abandoned), null);
+  await time.run(5_000);
+  assertEquals(await member.join(), [0, 1]);
+});
+
 Deno.test("an assignment is sent again until the member has its epoch, and for each full request", async () => {
   const { a } = await afterLeave();
   const previous = a.epoch;
