@@ -117,6 +117,11 @@ export const EXCUSES = {
     page: "reference/limits.md",
     sentence: "The least recently used idle ids are forgotten early.",
   },
+  fenced_producer: {
+    page: "guarantees.md",
+    sentence: "A delayed copy of the InitProducerId with which a producer starts _fences_ the " +
+      "running producer",
+  },
   partial_transaction: {
     page: "operations/lost-majority.md",
     sentence: "If the survivor has missed an abort, the producer's next commit may also deliver " +

@@ -117,8 +117,7 @@ export class KafkaTransactionalProducer {
       const startMs = world.nowMs;
       const { code, response: { producerId, producerEpoch } } = await session
         .callCoordinator(coordinator, "InitProducerId", 4, request, ({ errorCode }) => errorCode);
-      this.mayFenceItself ||= this.identity === NO_IDENTITY && !this.ledger.isUndisturbed &&
-        world.nowMs - startMs >= MIN_REQUEST_TIMEOUT_MS;
+      this.mayFenceItself ||= this.identity === NO_IDENTITY && this.mayHaveCopy(startMs);
       if (FENCED.includes(code)) this.checkFencing();
       // A producer can be fenced by its own late InitProducerId. The application then creates a new
       // producer.
@@ -318,9 +317,23 @@ export class KafkaTransactionalProducer {
     return code === kafkaError.none;
   }
 
+  /**
+   * Returns whether a call that has just ended may have left a copy of its request in the network.
+   * A broker whose connection to the coordinator is reset retries without waiting for a timeout.
+   */
+  private mayHaveCopy(startMs: number): boolean {
+    const { nowMs, history, deployment } = this.context.world;
+    if (nowMs - startMs >= MIN_REQUEST_TIMEOUT_MS) return !this.ledger.isUndisturbed;
+    return history.periodsBetween(["hold"], startMs, nowMs).some(({ subject, fromMs }) =>
+      fromMs >= startMs && deployment.machines.some(({ name }) => name === subject)
+    );
+  }
+
   /** A delayed copy of the InitProducerId that follows each abort must not fence librdkafka 2. */
   private checkFencing(): void {
-    const isExpected = !this.isLibrdkafka2 || this.mayFenceItself;
+    const { isLibrdkafka2, mayFenceItself, context: { world } } = this;
+    if (isLibrdkafka2 && mayFenceItself) world.judge.excuse("fenced_producer");
+    const isExpected = !isLibrdkafka2 || mayFenceItself;
     this.require(isExpected, "No producer is fenced without a cause", "is fenced");
   }
 
