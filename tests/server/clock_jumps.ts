@@ -19,6 +19,8 @@ export const HOUR_MS = 60 * MINUTE_MS;
 const LIFETIME_MS = 90 * MINUTE_MS;
 /** Due times are rounded up, and the segments of a topic span an eighth of its retention time. */
 const LATENESS_MS = 25 * MINUTE_MS;
+/** After skipped time, a broker deletes by age only once the managers have confirmed its settings. */
+const BEFORE_CHECK_MS = 8_000;
 const LARGE_TEXT = "x".repeat(900);
 
 const DISRUPTIONS = [
@@ -346,7 +348,7 @@ class JumpWorld {
       await this.elect(machines[2]);
     }
     for (const minutes of [66, 87, 105, 120, 128, 144, 162, 175, 240]) {
-      await this.passUntil(startMs + minutes * MINUTE_MS);
+      await this.passUntil(startMs + minutes * MINUTE_MS, BEFORE_CHECK_MS);
       await this.check();
     }
     assert(this.items.length === 0, `${this.items.map(({ name }) => name)} never ended`);
