@@ -59,7 +59,7 @@ Deno.test("the topics of an unfinished restore are closed to clients and retenti
   const worker = client.work("t", { group: "workers" });
   const job = worker.next();
   // The open topic rightly loses its old first message, so it is read between two rounds of retention.
-  await world.cluster.run(5_625);
+  await world.cluster.run(6_250);
 
   await world.settle(world.startRestore(file, ONE_BATCH).done);
   assertEquals(await world.values("t"), VALUES);
