@@ -476,9 +476,9 @@ const backup = { backupId: "b" };
 
 const backupRows: readonly Row[] = [
   row(CLUSTER, protocol.saveOffsetsMethod, { after: "", limit: 1 }),
-  row(CLUSTER, protocol.delayCommitsMethod, { ...backup, leaseMs: 1 }),
+  row(CLUSTER, protocol.delayCommitsMethod, { ...backup, leaseMs: 1, maxDelayMs: null }),
   row(CLUSTER, protocol.resumeCommitsMethod, backup),
-  row(CLUSTER, protocol.pauseOutboxMethod, { cutId: "c", leaseMs: 1 }),
+  row(CLUSTER, protocol.pauseOutboxMethod, { cutId: "c", leaseMs: 1, maxDelayMs: null }),
   row(CLUSTER, protocol.resumeOutboxMethod, { cutId: "c" }),
   row(CLUSTER, protocol.viewStepsMethod, { cutId: "c", groups: [] }),
   row(CLUSTER, protocol.readStepsViewMethod, { cutId: "c", index: 0, limit: 1 }),
@@ -506,7 +506,7 @@ const backupRows: readonly Row[] = [
     page: { ...protocol.EMPTY_STEPS, group: "restored", topic, number: 0 },
   }),
   row(CLUSTER, protocol.stageUsersMethod, { ...restore, users: [] }),
-  row(CLUSTER, protocol.openRestoreMethod, { ...restore, topics: 0, users: 0 }),
+  row(CLUSTER, protocol.openRestoreMethod, { ...restore, topics: 0, users: 0, routine: null }),
   row(CLUSTER, protocol.endRestoreMethod, restore),
 ];
 
