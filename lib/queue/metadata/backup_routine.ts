@@ -1,6 +1,6 @@
 /**
  * MACHINE. This module defines the commands that keep track of routine backups. The manager that
- * proposes one supplies its date, because the time of the log stands still after a wrong clock has
+ * proposes one supplies its date, because the log time does not advance after a wrong clock has
  * been corrected, which would hide an overdue backup.
  */
 

@@ -124,7 +124,9 @@ export class Scheduler {
       }
       this.stepCount += 1;
       if (this.stepCount - this.stepsBeforeInstant > MAX_STEPS_PER_INSTANT) {
-        throw new Error(`time stands still, because the event "${event.label}" repeats for ever`);
+        throw new Error(
+          `virtual time does not advance: the event "${event.label}" repeats for ever`,
+        );
       }
       this.trace.number(this.currentMs);
       this.trace.text(event.label);
