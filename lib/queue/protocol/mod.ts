@@ -17,6 +17,7 @@ export * from "./history.ts";
 export * from "./coordinators.ts";
 export * from "./dead_letters.ts";
 export * from "./delays.ts";
+export * from "./job_history.ts";
 export * from "./job_ids.ts";
 export * from "./job_messages.ts";
 export * from "./job_results.ts";
