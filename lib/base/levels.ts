@@ -163,6 +163,12 @@ export const TOPIC_DIRECTORY_LEVEL = FIFTH_LEVEL;
 export const KEPT_REQUESTS_LEVEL = FIFTH_LEVEL;
 /** A leader makes all replicas evict results, errors and senders to fit their memory. */
 export const MEMORY_BOUNDS_LEVEL = FIFTH_LEVEL;
+/** A work group may be fair to its keys, and may limit the concurrency and the rate of each. */
+export const PER_KEY_LEVEL = FIFTH_LEVEL;
+/** A new job of a work group may supersede the waiting job with its key. */
+export const DEBOUNCE_LEVEL = FIFTH_LEVEL;
+/** A work group may copy its finished jobs to a topic. */
+export const JOB_HISTORY_LEVEL = FIFTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 5;

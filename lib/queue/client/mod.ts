@@ -157,6 +157,7 @@ export type {
   JobCancelOptions,
   JobCounts,
   JobDetails,
+  JobFeatureOptions,
   JobFilter,
   JobGroupDescription,
   JobGroupOptions,
@@ -170,6 +171,15 @@ export type {
   JobState,
   JobWorker,
 } from "./jobs/job_types.ts";
+export type {
+  DebounceOptions,
+  DebounceSettings,
+  HistoryOptions,
+  HistorySettings,
+  KeyRate,
+  PerKeyOptions,
+  PerKeySettings,
+} from "./jobs/feature_types.ts";
 export type {
   KeyValueStore,
   KvChange,

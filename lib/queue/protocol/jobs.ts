@@ -5,13 +5,17 @@
 
 import * as t from "../../base/codec.ts";
 import {
+  DEBOUNCE_LEVEL,
   EARLY_DELIVERY_LEVEL,
+  JOB_HISTORY_LEVEL,
   JOB_MANAGEMENT_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
+  PER_KEY_LEVEL,
 } from "../../base/levels.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "./method.ts";
 import { PRIORITIES, settingsUpdate } from "./work.ts";
+import { debounceSetting, historySetting, perKeySetting } from "./work_features.ts";
 import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
 
 const MANAGE = { since: JOB_MANAGEMENT_LEVEL, act: "manage jobs" } as const;
@@ -152,6 +156,11 @@ export const changeJobsMethod = method(
   MANAGE,
 );
 
+/** Replaces a setting as a whole. A `value` of null removes it. */
+function replacement<T>(setting: t.Codec<T>): t.Codec<{ readonly value: T | null } | null> {
+  return t.nullable(t.record<{ value: T | null }>({ value: t.nullable(setting) }));
+}
+
 /** The limits to change. A null field leaves its limit unchanged. */
 const limitsUpdate = t.record({
   timeoutMs: t.nullable(t.whole),
@@ -165,6 +174,9 @@ const limitsUpdate = t.record({
   /** The topic of outcomes. An empty string removes it. */
   outcomes: t.since(JOB_STEPS_LEVEL, t.nullable(t.label), null),
   earlyDelivery: t.since(EARLY_DELIVERY_LEVEL, t.nullable(t.flag), null),
+  perKey: t.since(PER_KEY_LEVEL, replacement(perKeySetting), null),
+  debounce: t.since(DEBOUNCE_LEVEL, replacement(debounceSetting), null),
+  history: t.since(JOB_HISTORY_LEVEL, replacement(historySetting), null),
 });
 export type LimitsUpdate = t.Decoded<typeof limitsUpdate>;
 
@@ -177,6 +189,9 @@ export const UNCHANGED_LIMITS: LimitsUpdate = {
   steps: null,
   outcomes: null,
   earlyDelivery: null,
+  perKey: null,
+  debounce: null,
+  history: null,
 };
 
 /** Changes the settings of a group and adds topics to it. It creates the group if necessary. */

@@ -46,3 +46,4 @@ export * from "./maintenance.ts";
 export * from "./users.ts";
 export * from "./voters.ts";
 export * from "./work.ts";
+export * from "./work_features.ts";

@@ -7,14 +7,17 @@ import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
   COORDINATOR_LEVEL,
+  DEBOUNCE_LEVEL,
   EARLY_DELIVERY_LEVEL,
   JOB_COUNTS_LEVEL,
   JOB_ERRORS_LEVEL,
+  JOB_HISTORY_LEVEL,
   JOB_LIMITS_LEVEL,
   JOB_MANAGEMENT_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_SCAN_LEVEL,
   JOB_STEPS_LEVEL,
+  PER_KEY_LEVEL,
   SUSPECT_JOBS_LEVEL,
   WORKER_IDENTITY_LEVEL,
 } from "../../base/levels.ts";
@@ -29,6 +32,7 @@ import {
   withConclusive,
 } from "./method.ts";
 import { receiver } from "./partitions.ts";
+import { debounceSetting, historySetting, perKeySetting } from "./work_features.ts";
 
 /**
  * The header that holds the time before which a job must not be delivered, in milliseconds since
@@ -124,6 +128,10 @@ export const workSettings = t.record({
   outcomes: t.since(JOB_STEPS_LEVEL, t.nullable(t.name), null),
   /** Whether a first attempt may be sent to its worker before the delivery is committed. */
   earlyDelivery: t.since(EARLY_DELIVERY_LEVEL, t.flag, false),
+  /** The fairness and the limits for each key, or null. A group with them is not ordered. */
+  perKey: t.since(PER_KEY_LEVEL, t.nullable(perKeySetting), null),
+  debounce: t.since(DEBOUNCE_LEVEL, t.nullable(debounceSetting), null),
+  history: t.since(JOB_HISTORY_LEVEL, t.nullable(historySetting), null),
 });
 export type WorkSettings = t.Decoded<typeof workSettings>;
 

@@ -213,7 +213,7 @@ export class JobGroup {
     creation: { readonly ifMissing: boolean; readonly defaultKeepResultsMs: number },
   ): Promise<boolean> {
     const { client, group } = this;
-    const request = { group, ...settingsRequestOf(options), ...creation };
+    const request = { group, ...settingsRequestOf(group, options), ...creation };
     const existed = await this.exists();
     const send = (limits: typeof request.limits) =>
       callCoordinatorPartition(

@@ -3,6 +3,7 @@
 import { TrilogError } from "../../../base/errors.ts";
 import { JOB_STATES, type JobQuery, type LimitsUpdate } from "../../protocol/jobs.ts";
 import type { SettingsUpdate, WorkSettings } from "../../protocol/work.ts";
+import { FEATURE_NAMES, featureUpdatesOf } from "./feature_options.ts";
 import type { JobFilter, JobGroupOptions, JobGroupSettings } from "./job_types.ts";
 import { choiceOption, integerOption, nameOption } from "../options.ts";
 import { warnAboutUnknownFields } from "../warnings.ts";
@@ -11,13 +12,14 @@ const FILTER_NAMES = ["state", "topic", "error"];
 export const SETTING_NAMES: readonly string[] = [
   ...["topics", "retries", "backoffMs", "longestBackoffMs", "leaseMs", "deadLetters", "ordered"],
   ...["timeoutMs", "rate", "concurrency", "keepDeadMs", "keepResultsMs", "steps", "outcomes"],
-  "earlyDelivery",
+  ...["earlyDelivery", ...FEATURE_NAMES],
 ];
 /** No stored error is longer than this, so a longer text could match nothing. */
 const MAX_ERROR_CHARACTERS = 2_048;
 
 /** Returns the request fields that change a group's settings. Throws `invalid_argument`. */
 export function settingsRequestOf(
+  group: string,
   options: JobGroupOptions,
 ): { topics: readonly string[]; settings: SettingsUpdate; limits: LimitsUpdate } {
   requireKnownNames(options, SETTING_NAMES);
@@ -63,17 +65,28 @@ export function settingsRequestOf(
       steps,
       outcomes: outcomes === undefined ? null : outcomes ? nameOption("outcomes", outcomes) : "",
       earlyDelivery,
+      ...featureUpdatesOf(group, options),
     },
   };
 }
 
 /**
- * Returns the limits without the settings of feature level 4 that are switched off. A server of an
+ * Returns the limits without the settings of feature level 5 that are switched off. A server of an
  * earlier release does not know them, and has them switched off anyway.
  */
-export function limitsForEarlierServers(limits: LimitsUpdate): LimitsUpdate {
+export function limitsForFourthLevel(limits: LimitsUpdate): LimitsUpdate {
   return {
     ...limits,
+    perKey: limits.perKey?.value ? limits.perKey : null,
+    debounce: limits.debounce?.value ? limits.debounce : null,
+    history: limits.history?.value ? limits.history : null,
+  };
+}
+
+/** Returns the limits without the settings of feature levels 4 and 5 that are switched off. */
+export function limitsForEarlierServers(limits: LimitsUpdate): LimitsUpdate {
+  return {
+    ...limitsForFourthLevel(limits),
     keepResultsMs: limits.keepResultsMs || null,
     steps: limits.steps || null,
     outcomes: limits.outcomes || null,
@@ -100,6 +113,9 @@ export function publicSettingsOf(settings: WorkSettings): JobGroupSettings {
     steps: settings.steps,
     outcomes: settings.outcomes,
     earlyDelivery: settings.earlyDelivery,
+    ...settings.perKey && { perKey: { fair: true, ...settings.perKey } },
+    ...settings.debounce && { debounce: settings.debounce },
+    ...settings.history && { history: settings.history },
   };
 }
 

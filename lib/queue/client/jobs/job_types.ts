@@ -1,6 +1,14 @@
 /** This module declares the types with which applications inspect and manage jobs. */
 
 import type { RecordHeader } from "../../batch/batch_writer.ts";
+import type {
+  DebounceOptions,
+  DebounceSettings,
+  HistoryOptions,
+  HistorySettings,
+  PerKeyOptions,
+  PerKeySettings,
+} from "./feature_types.ts";
 
 /**
  * The state of a job that is not finished. A `delayed` job is scheduled for later or waits for a
@@ -192,11 +200,32 @@ export interface JobGroupSettings {
    * millisecond, but new jobs wait for three seconds after a failover.
    */
   readonly earlyDelivery: boolean;
+  /** The fairness and the limits for each key. It is absent if there are none. */
+  readonly perKey?: PerKeySettings;
+  /** The debouncing of jobs with the same key. It is absent if there is none. */
+  readonly debounce?: DebounceSettings;
+  /** The history of finished jobs. It is absent if there is none. */
+  readonly history?: HistorySettings;
+}
+
+/** The settings that are replaced as a whole, and that null removes. */
+export interface JobFeatureOptions {
+  /** Fairness and limits for each key. They cannot be combined with `ordered` or `debounce`. */
+  readonly perKey?: PerKeyOptions | null | undefined;
+  /** Makes only the last job of a burst with one key run. It switches `ordered` on. */
+  readonly debounce?: DebounceOptions | null | undefined;
+  /** Keeps finished jobs in a topic. `true` stands for the defaults, and `false` removes it. */
+  readonly history?: HistoryOptions | boolean | null | undefined;
 }
 
 /** The settings to change, and the topics to add. Omitted settings keep their values. */
 export type JobGroupOptions =
-  & { readonly [Name in keyof JobGroupSettings]?: JobGroupSettings[Name] | undefined }
+  & {
+    readonly [Name in keyof Omit<JobGroupSettings, keyof JobFeatureOptions>]?:
+      | JobGroupSettings[Name]
+      | undefined;
+  }
+  & JobFeatureOptions
   & { readonly topics?: readonly string[] | undefined };
 
 /** A worker that is connected to a group. */

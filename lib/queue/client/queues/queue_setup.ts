@@ -3,7 +3,7 @@
 import { sleep } from "../../../base/clock.ts";
 import { isCausedByClosedClient, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { isUnsupportedVersion } from "../../../base/levels.ts";
-import { configureWorkMethod, describeWorkMethod } from "../../protocol/mod.ts";
+import { configureWorkMethod, describeWorkMethod, topicsOfHistory } from "../../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import {
   callCoordinatorOf,
@@ -40,7 +40,7 @@ export class QueueSetup {
     private readonly settings: QueueSettings,
     private readonly partitions: number,
   ) {
-    this.request = settingsRequestOf({ ...settings, topics: [name] });
+    this.request = settingsRequestOf(name, { ...settings, topics: [name] });
   }
 
   /**
@@ -133,6 +133,15 @@ export class QueueSetup {
   private async createOutputTopics(): Promise<void> {
     for (const topic of [this.settings.deadLetters, this.settings.outcomes]) {
       if (topic) await this.client.createTopic(topic, { ifNotExists: true });
+    }
+    const history = this.request.limits.history?.value;
+    for (const topic of topicsOfHistory(history)) {
+      await this.client.createTopic(topic, {
+        partitions: 1,
+        retentionMs: history?.keepMs ?? 7 * 24 * 3_600_000,
+        retentionBytes: history?.keepBytes ?? 2 ** 30,
+        ifNotExists: true,
+      });
     }
   }
 

@@ -92,6 +92,9 @@ function requireProcessOptions(options: ProcessOptions): void {
     "steps",
     "outcomes",
     "earlyDelivery",
+    "perKey",
+    "debounce",
+    "history",
   ].find((name) => name in options);
   if (setting !== undefined) {
     const reason =

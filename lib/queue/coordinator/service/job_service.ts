@@ -5,10 +5,13 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import {
+  DEBOUNCE_LEVEL,
   EARLY_DELIVERY_LEVEL,
+  JOB_HISTORY_LEVEL,
   JOB_MANAGEMENT_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
+  PER_KEY_LEVEL,
 } from "../../../base/levels.ts";
 import { resolvesWithin } from "../../../base/retry.ts";
 import { formatJobAddress } from "../../client/jobs/job_address.ts";
@@ -164,13 +167,24 @@ async function tryToRefreshTopics({ clock, queue }: JobServiceOptions): Promise<
   await resolvesWithin(clock, REFRESH_MS, queue.latestMetadata(REFRESH_MS).catch(() => {}));
 }
 
-/** Returns a request without the settings for results, unless the cluster can store them. */
+/**
+ * Refuses the settings that the cluster cannot store, and returns a request without the default
+ * for results in that case.
+ */
 function atClusterLevel(
   { clusterLevel }: JobServiceOptions,
   { partition }: GroupCall,
   request: ConfigureRequest,
 ): ConfigureRequest {
   const level = clusterLevel();
+  const { perKey, debounce, history } = request.limits;
+  if (perKey?.value) {
+    requireClusterLevel(partition, level, PER_KEY_LEVEL, "use fairness or limits for each key");
+  }
+  if (debounce?.value) requireClusterLevel(partition, level, DEBOUNCE_LEVEL, "debounce jobs");
+  if (history?.value) {
+    requireClusterLevel(partition, level, JOB_HISTORY_LEVEL, "keep a history of jobs");
+  }
   if (Math.max(partition.replica.level, level ?? 0) >= JOB_RESULTS_LEVEL) return request;
   // While the level is unknown, the error is retryable.
   if (request.limits.keepResultsMs || (level === null && request.defaultKeepResultsMs > 0)) {

@@ -7,7 +7,12 @@ import { type Access, CLUSTER, type Principal } from "../../access/access.ts";
 import { topicsOrAny } from "../../access/group_visibility.ts";
 import type { WorkGroup } from "../machine.ts";
 import { mayChangeSettings } from "../work_groups/work_rules.ts";
-import type { ConfigureRequest, WorkRequest } from "../../protocol/mod.ts";
+import {
+  type ConfigureRequest,
+  type HistorySetting,
+  topicsOfHistory,
+  type WorkRequest,
+} from "../../protocol/mod.ts";
 
 /**
  * Checks the permissions of one caller for a group as it is at the time of each check. Each method throws the same errors as
@@ -58,12 +63,18 @@ export class WorkPermissions {
     if (topics.every((topic) => current.includes(topic))) return;
     this.requireDeadLetters(group.settings.deadLetters);
     this.requireDeadLetters(group.settings.outcomes);
+    this.requireHistory(group.settings.history);
     this.requireConsume(current);
   }
 
   /** Requires the permission for a topic to which the group sends dead letters or outcomes. */
   requireDeadLetters(topic: string | null): void {
     if (topic) this.access.authorize(this.principal, "produce", topic);
+  }
+
+  /** Requires the permission for the topics to which the group's jobs and log lines are copied. */
+  requireHistory(history: HistorySetting | null | undefined): void {
+    for (const topic of topicsOfHistory(history)) this.requireDeadLetters(topic);
   }
 
   requireToWork(request: WorkRequest): void {
@@ -94,6 +105,7 @@ export class WorkPermissions {
   /** Checks the permissions for changing the group's settings and adding topics to it. */
   requireToConfigure({ topics, settings, limits }: ConfigureRequest): void {
     this.requireDeadLetters(limits.outcomes);
+    this.requireHistory(limits.history?.value);
     if (topics.length === 0) this.requireOwnership();
     this.requireConsume([...topics, ...this.topics]);
     this.requireDeadLetters(settings.deadLetters);

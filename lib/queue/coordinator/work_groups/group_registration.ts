@@ -7,11 +7,13 @@ import { TrilogError } from "../../../base/errors.ts";
 import type { PartitionRef } from "../../protocol/mod.ts";
 import type { ConfigureRequest } from "../../protocol/jobs.ts";
 import { noSuchWorkGroup, type WorkRequest, type WorkSettings } from "../../protocol/work.ts";
+import { topicsOfHistory } from "../../protocol/work_features.ts";
 import type { CoordinatorCommand } from "../commands.ts";
 import { type Authorize, BY_SERVER, type GroupChanges } from "./group_changes.ts";
 import type { MessageSource } from "./message_source.ts";
 import type { CoordinatorLeadership } from "../leadership.ts";
 import type { WorkGroup } from "../machine.ts";
+import { featureConflict } from "./limits/feature_settings.ts";
 import { configuredSettings, withPause } from "./limits/group_settings.ts";
 import { areSame, DEFAULT_WORK_SETTINGS, mayChangeSettings, mergeSettings } from "./work_rules.ts";
 
@@ -51,7 +53,7 @@ export class GroupRegistration {
     const current = this.options.machine.group(name)?.settings;
     const isCheckDue = topics.some((topic) => this.isCheckDue(name, topic));
     if (current !== undefined && !mayChangeSettings(request) && !isCheckDue) {
-      return refuseOwnOutcomes(name, current, topics);
+      return refuseOwnOutput(name, current, topics);
     }
     await this.register(authorize, {
       name,
@@ -69,7 +71,11 @@ export class GroupRegistration {
       name,
       topics,
       position: "earliest",
-      namedTopics: [request.settings.deadLetters, request.limits.outcomes],
+      namedTopics: [
+        request.settings.deadLetters,
+        request.limits.outcomes,
+        ...topicsOfHistory(request.limits.history?.value),
+      ],
       // Unchanged settings are written too. The entry proves that this broker is still the leader,
       // and follows any earlier change whose outcome is unknown.
       settingsFor: (current) =>
@@ -155,7 +161,7 @@ export class GroupRegistration {
     const group = this.options.machine.group(name);
     const settings = settingsFor(group?.settings);
     const effective = settings ?? group!.settings;
-    refuseOwnOutcomes(name, effective, topics);
+    refuseOwnOutput(name, effective, topics);
     const added = partitions.filter(({ raftGroupId }) => !group?.sharePartitions.has(raftGroupId))
       .map((partition) => {
         // If the group already consumes the topic, an added partition contains only messages that
@@ -199,6 +205,8 @@ export class GroupRegistration {
       );
     }
     if (current !== undefined && areSame(current, requested)) return null;
+    const conflict = featureConflict(name, requested, topics);
+    if (conflict !== null) throw refusalError(name, conflict);
     if (current === undefined && this.options.machine.members.groups.has(name)) {
       throw refusalError(name, "it is a consumer group. Choose another name");
     }
@@ -217,9 +225,13 @@ function hasStartedOn({ sharePartitions, deletedTopics }: WorkGroup, topic: stri
     (deletedTopics ?? []).includes(topic);
 }
 
-function refuseOwnOutcomes(name: string, { outcomes }: WorkSettings, topics: readonly string[]) {
-  if (!outcomes || !topics.includes(outcomes)) return;
-  throw refusalError(name, `it would consume its own topic of outcomes ${outcomes}`);
+function refuseOwnOutput(name: string, settings: WorkSettings, topics: readonly string[]): void {
+  const { outcomes, history } = settings;
+  if (outcomes && topics.includes(outcomes)) {
+    throw refusalError(name, `it would consume its own topic of outcomes ${outcomes}`);
+  }
+  const own = history && topicsOfHistory(history).find((topic) => topics.includes(topic));
+  if (own) throw refusalError(name, `it would consume topic ${own} of its own history`);
 }
 
 function stepsInUseError(name: string): TrilogError {

@@ -29,6 +29,9 @@ export const DEFAULT_WORK_SETTINGS: WorkSettings = {
   steps: false,
   outcomes: null,
   earlyDelivery: false,
+  perKey: null,
+  debounce: null,
+  history: null,
 };
 
 /** Returns the current settings, overridden by those that a worker has specified. */

@@ -7,6 +7,7 @@ import type { ConfigureRequest } from "../../../protocol/jobs.ts";
 import { SQS_GROUP_PREFIX } from "../../../protocol/sqs.ts";
 import type { WorkSettings } from "../../../protocol/work.ts";
 import { mergeSettings } from "../work_rules.ts";
+import { featureConflict, withFeatures } from "./feature_settings.ts";
 
 export const MIN_LEASE_MS = 1_000;
 /** A group that gets steps keeps results for this long, unless it keeps some already. */
@@ -52,7 +53,7 @@ export function configuredSettings(
   if (limits.earlyDelivery && group.startsWith(SQS_GROUP_PREFIX)) {
     throw refusal("the receivers of SQS cannot take early deliveries");
   }
-  const settings = withStepSettings(request, topics, refusal, {
+  const withSteps = withStepSettings(request, topics, refusal, {
     ...merged,
     timeoutMs: timeoutMs ?? current.timeoutMs,
     keepDeadMs: keepDeadMs ?? current.keepDeadMs,
@@ -60,6 +61,9 @@ export function configuredSettings(
     keepResultsMs: keepResultsMs ?? current.keepResultsMs ?? (defaultKeepResultsMs || null),
     ...rate && { rateLimit: rate.limit, ratePeriodMs: rate.limit === 0 ? 0 : rate.periodMs },
   });
+  const settings = withFeatures(withSteps, request);
+  const conflict = featureConflict(group, settings, topics);
+  if (conflict !== null) throw refusal(conflict);
   if (concurrency === null) return settings;
   if (concurrency.limit === 0) return withoutSlots(settings);
   // An application that sets its limits at every start must not undo an operator's pause.
