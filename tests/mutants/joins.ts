@@ -140,4 +140,13 @@ export const joinMutants: readonly Mutant[] = [
     killers: ["tests/consensus/node/members_test.ts"],
     filter: "a removal that has begun",
   },
+  {
+    name: "refusal-of-forwarding-node-reaches-client",
+    file: "lib/consensus/node/context.ts",
+    find: '["superseded", "rolled_back"]',
+    put: "[]",
+    breaks: "The removal of a leader takes effect, but is reported as having failed.",
+    killers: [MEMBERS],
+    filter: "the removed leader forwards it",
+  },
 ];

@@ -1,11 +1,12 @@
 /**
  * This module defines the context that a node shares with its services, and how they find the
- * leader.
+ * leader and forward requests to it.
  */
 
 import type { Clock } from "../../base/clock.ts";
-import type { TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
+import type { Packable } from "../../base/msgpack.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import type { Caller } from "../net/rpc_client.ts";
 import type { ReplicaId } from "../raft/types.ts";
@@ -32,4 +33,24 @@ export function findLeader(
   const address = leader === null ? undefined : context.addressOf(leader);
   if (address === undefined) throw unavailable("no leader is known");
   return address;
+}
+
+/** The codes with which a leader refuses the connection of a node, whatever its request is. */
+const NODE_REFUSALS: readonly ErrorCode[] = ["superseded", "rolled_back"];
+
+/**
+ * Forwards a request to the leader. If the leader refuses this node, for example because it has just
+ * been removed, the error is retryable, because the client can still succeed through another node.
+ */
+export async function forwardToLeader(
+  { caller }: Pick<NodeContext, "caller">,
+  ...request: Parameters<Caller["call"]>
+): Promise<Packable> {
+  try {
+    return await caller.call(...request);
+  } catch (thrown) {
+    const { code, message } = toTrilogError(thrown);
+    if (!NODE_REFUSALS.includes(code)) throw thrown;
+    throw new TrilogError("unavailable", message, { cause: thrown });
+  }
 }

@@ -18,7 +18,7 @@ import type { Random } from "../../base/prng.ts";
 import { Retry, withTimeout } from "../../base/retry.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import { estimatedBytesOf, QueryRunner } from "./query_runner.ts";
-import type { NodeContext } from "./context.ts";
+import { forwardToLeader, type NodeContext } from "./context.ts";
 import {
   openedSession,
   openSessionCommand,
@@ -320,7 +320,7 @@ export class GroupService {
     }
     const deadlineMs = Math.min(ATTEMPT_MS, endMs - this.options.clock.monotonicMs());
     const params = proposeCodec.encode({ command });
-    return await this.options.caller.call(leader, PROPOSE_METHOD, params, { deadlineMs });
+    return await forwardToLeader(this.options, leader, PROPOSE_METHOD, params, { deadlineMs });
   }
 
   /**

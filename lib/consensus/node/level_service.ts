@@ -25,7 +25,7 @@ import type { ServerProcess } from "../multiraft/process.ts";
 import { raiseGroupLevel } from "../multiraft/raise_level.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import type { ReplicaId } from "../raft/types.ts";
-import { findLeader, type NodeContext } from "./context.ts";
+import { findLeader, forwardToLeader, type NodeContext } from "./context.ts";
 
 /**
  * The method that reads or raises the feature level. Every node serves it. A manager requires the
@@ -115,7 +115,9 @@ export class LevelService {
     }
     const { deadlineMs } = request;
     const params = levelRequestCodec.encode(request);
-    const response = await this.options.caller.call(leader, LEVEL_METHOD, params, { deadlineMs });
+    const response = await forwardToLeader(this.options, leader, LEVEL_METHOD, params, {
+      deadlineMs,
+    });
     return levelStateCodec.decode(response, "level");
   }
 

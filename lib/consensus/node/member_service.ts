@@ -11,7 +11,7 @@ import { RunningTime } from "../../base/running_time.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import type { Call } from "../net/rpc.ts";
 import { encodeMembership } from "../raft/membership.ts";
-import { findLeader, type NodeContext } from "./context.ts";
+import { findLeader, forwardToLeader, type NodeContext } from "./context.ts";
 import type { Invitations } from "./invitations.ts";
 import * as plan from "./member_plan.ts";
 import {
@@ -171,7 +171,7 @@ export class MemberService {
     const deadlineMs = Math.max(1, Math.floor(remainingMs - ROUND_TRIP_MS));
     const params = memberChangeCodec.encode({ ...change, deadlineMs });
     const options = { deadlineMs: deadlineMs + ROUND_TRIP_MS, signal };
-    const response = await this.options.caller.call(leader, MEMBER_METHOD, params, options);
+    const response = await forwardToLeader(this.options, leader, MEMBER_METHOD, params, options);
     return memberStateCodec.decode(response, "member state");
   }
 

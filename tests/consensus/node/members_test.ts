@@ -46,7 +46,7 @@ class MembershipCluster {
       ...{ clock, replica, logger: silentLogger },
       rules: { electionTimeoutMs: TIMING.electionTimeoutMs, takeoverMs: TAKEOVER_MS, growth },
       invitations: () => this.invitations(node),
-      caller: { call: (address, _, params) => this.call(address, params) },
+      caller: { call: (address, _, params) => this.call(node, address, params) },
       addressOf: (id) => replica()?.raft.membership.nodes[id]?.address,
       transferLeadership: () => transferLeaderships(node.host.replicas(), () => true),
     });
@@ -62,11 +62,16 @@ class MembershipCluster {
     return (this.cluster.replica(node).machine as SessionMachine).invitations;
   }
 
-  private async call(address: string, params: Packable): Promise<Packable> {
+  private async call(caller: Node, address: string, params: Packable): Promise<Packable> {
     const node = this.cluster.running.find((other) => other.address === address);
     await new Promise<void>((resolve) => this.cluster.scheduler.after(1, "call", resolve));
     if (node === undefined) throw new TrilogError("unavailable", "Cannot call: none is there");
-    return await this.services.get(node)!.serve(params, new AbortController());
+    const response = await this.services.get(node)!.serve(params, new AbortController());
+    // A real node closes the connections of a removed member, and refuses its next handshake.
+    if (this.cluster.replica(node).raft.membership.nodes[caller.id] === undefined) {
+      throw new TrilogError("superseded", `Cannot admit ${caller.id}: it was removed`);
+    }
+    return response;
   }
 
   /** Starts a node whose disk is empty. */
@@ -325,6 +330,12 @@ Deno.test("a removal that has begun is never reported as having failed", async (
   await members.cluster.until("it begins", () => !isMembershipStable(members.replica.status()));
   slow.process.pause();
   assertEquals((await members.cluster.settle(removal)).code, "outcome_unknown");
+});
+
+Deno.test("a removal succeeds although the removed leader forwards it and is then refused", async () => {
+  const members = await started();
+  const removal = { action: "remove", name: members.leader!.id } as const;
+  assertEquals(await members.change(removal, follower(members)), "removed");
 });
 
 Deno.test("a voter that is busy for a second does not have a removal refused", async () => {
