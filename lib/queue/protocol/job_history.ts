@@ -79,6 +79,11 @@ export interface EntrySummary {
   readonly endedAtMs: number;
   /** The log time of the ending. Unlike the date, it is the same in all copies of an entry. */
   readonly endedAtLogMs: number;
+  /**
+   * The sequence number of the job's result. A search compares it with the history's cursor, and
+   * recognises copies by it without remembering each entry that it has listed.
+   */
+  readonly sequence: number;
   /** The duration of the attempt that completed the job. */
   readonly runMs: number | null;
   readonly input: InputState;
@@ -103,6 +108,7 @@ export const entrySummary: t.Codec<EntrySummary> = t.record<EntrySummary>({
   enqueuedAtMs: t.nullable(date),
   endedAtMs: date,
   endedAtLogMs: t.whole,
+  sequence: t.whole,
   runMs: t.nullable(t.whole),
   input: t.word(...INPUT_STATES),
   details: t.word(...DETAILS_STATES),

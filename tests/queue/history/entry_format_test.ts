@@ -39,6 +39,7 @@ const ENTRY = {
     enqueuedAtMs: 1_000,
     endedAtMs: 3_000,
     endedAtLogMs: 3_001,
+    sequence: 1,
     runMs: 5,
     input: "kept",
     details: "kept",
