@@ -9,6 +9,7 @@ import { existsSync, walkSync } from "@std/fs";
 import { join } from "@std/path";
 import { WORKSPACE_VARIABLE } from "../runner/processes.ts";
 import { currentWorkspace } from "../runner/workspace.ts";
+import { pauseAtRandom } from "./random_pauses.ts";
 import { eventually, nowMs, TIMEOUT_MS } from "./waiting.ts";
 import { skipUnlessLinux } from "../runner/skipping.ts";
 
@@ -90,7 +91,7 @@ export class RunningProcess {
   private readonly child: Deno.ChildProcess;
   private readonly input: WritableStreamDefaultWriter<Uint8Array>;
   private readonly logs: Readonly<Record<StreamName, LineLog>>;
-  private stopped = false;
+  stopped = false;
   exited = false;
 
   constructor(command: string, readonly args: readonly string[]) {
@@ -101,6 +102,7 @@ export class RunningProcess {
     this.input = this.child.stdin.getWriter();
     this.logs = { stdout: new LineLog(this.child.stdout), stderr: new LineLog(this.child.stderr) };
     void this.child.status.then(() => this.exited = true);
+    void pauseAtRandom(this);
   }
 
   get pid(): number {
