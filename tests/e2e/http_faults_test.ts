@@ -1,5 +1,6 @@
 /** These tests check that HTTP clients neither lose nor duplicate messages while servers fail. */
 
+import { sweepSize } from "../runner/sweeps.ts";
 import { assert, assertEquals } from "@std/assert";
 import { RetryingClient, sendRequest } from "./http_client.ts";
 import { eventually, processes, sleep, startingWith } from "./harness.ts";
@@ -117,7 +118,10 @@ withWorkload.test("servers that are suspended for a while (SIGSTOP) lose and dup
 processes.test("a client with a short timeout that switches between managers sees each message once", async (harness) => {
   const cluster = await QueueCluster.started(harness, { http: true });
   await cluster.createTopic(topic, 2);
-  const messages = Array.from({ length: 250 }, (_, at) => `m${at}`);
+  const messages = Array.from(
+    { length: sweepSize({ sample: 80, full: 250 }) },
+    (_, at) => `m${at}`,
+  );
   await cluster.runOk(["produce", topic, "--batch-size", "1KiB"], `${messages.join("\n")}\n`);
   const managers = cluster.managers.map(({ http }) => http!);
   const { consumer_id } = await new RetryingClient(managers).sendWithRetries(

@@ -1,6 +1,7 @@
 /** These tests check that work continues, and that `explain` says why, while a link stays broken. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { IS_FULL_SWEEP, sweepCases } from "../runner/sweeps.ts";
 import { HalfBrokenWorld, LAYOUTS } from "./half_broken_world.ts";
 
 const FAULTS = {
@@ -59,7 +60,9 @@ const CASES = [
   ]],
 ];
 
-for (const [seed, [fault, description, endsOf]] of CASES.entries()) {
+const sampled = sweepCases([...CASES.entries()], ([seed]) => seed === 0 || seed === 3);
+
+for (const [seed, [fault, description, endsOf]] of sampled) {
   Deno.test(`work continues while the link of ${description} ${fault}`, async () => {
     const world = await HalfBrokenWorld.start(seed);
     await world.startWork();
@@ -82,6 +85,7 @@ Deno.test("work continues with broken links between separate managers and broker
   const leader = world.managersLeader;
   await checkBrokenLink(world, "drops packets", leader, "b1");
   assert(world.managersLeader !== leader);
+  if (!IS_FULL_SWEEP) return;
   await checkRepair(world);
   await checkBrokenLink(world, "drops packets", "b1", "b2");
 });

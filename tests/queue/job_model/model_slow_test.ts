@@ -15,7 +15,7 @@ for (const [name, scenario] of Object.entries(SCENARIOS)) {
   }
 }
 
-for (let seed = 2; seed <= sweepSize({ sample: 4, full: 9 }); seed += 1) {
+for (let seed = 2; seed <= sweepSize({ sample: 3, full: 9 }); seed += 1) {
   Deno.test(`the model of jobs: seed ${seed}`, async () => {
     assertEquals((await runSeed(seed)).report, "");
   });
@@ -33,7 +33,7 @@ for (let seed = 7; seed <= sweepSize({ sample: 9, full: 26 }); seed += 1) {
   });
 }
 
-for (let seed = 2; seed <= sweepSize({ sample: 3, full: 12 }); seed += 1) {
+for (let seed = 2; seed <= sweepSize({ sample: 2, full: 12 }); seed += 1) {
   Deno.test(`the model of jobs: seed ${seed} with results`, async () => {
     assertEquals((await runResultSeed(seed)).report, "");
   });

@@ -19,7 +19,7 @@ function seeds(count: number): number[] {
 }
 
 Deno.test("seeds keep every invariant, lose nothing and make progress after healing", async () => {
-  const count = sweepSize({ sample: 12, full: SEEDS });
+  const count = sweepSize({ sample: 6, full: SEEDS });
   await cleanSweep(
     seeds(SEEDS),
     count,
@@ -43,7 +43,7 @@ const OTHERS = [["kv", "reads"], ["queue", "quarantine"]] as const;
 
 for (const [system, fault] of OTHERS) {
   Deno.test(`seeds of ${system} keep every invariant and make progress after healing`, async () => {
-    const count = sweepSize({ sample: 3, full: OTHER_SEEDS });
+    const count = sweepSize({ sample: 2, full: OTHER_SEEDS });
     await cleanSweep(seeds(OTHER_SEEDS), count, { system }, ({ operations, faultsFired }, runs) => {
       const rare = Object.entries(operations).filter(([, count]) => count < runs);
       assertEquals(rare, [], "every kind of operation must really have happened");

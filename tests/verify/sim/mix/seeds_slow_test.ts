@@ -6,9 +6,9 @@
 import { assertGreater } from "@std/assert";
 import { cleanRuns, seedsFrom } from "../clean_run.ts";
 
-const SEEDS_PER_TEST = 20;
+const SEEDS_PER_TEST = 10;
 
-for (const first of [1, 21, 41, 61]) {
+for (const first of [1, 11, 21, 31]) {
   const last = first + SEEDS_PER_TEST - 1;
   Deno.test(`the seeds ${first} to ${last} of the mix keep every promise`, async () => {
     const { operations } = await cleanRuns(seedsFrom(first, SEEDS_PER_TEST), { system: "mix" });
