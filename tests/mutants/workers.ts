@@ -34,7 +34,7 @@ export const workerMutants: readonly Mutant[] = [
   {
     name: "queue-deletes-shared-group",
     file: "lib/queue/client/queues/queue.ts",
-    find: '    requireNoOtherTopic("delete", name, topics);\n',
+    find: '    this.setup.requireNoOtherTopic("delete", topics);\n',
     put: "",
     breaks: "Deleting a queue makes the finished jobs of another topic run again.",
     killers: ["tests/queue/results/queue_test.ts"],

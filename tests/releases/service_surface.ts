@@ -39,6 +39,7 @@ async function parametersOf(route: Route): Promise<string[]> {
   };
   const parameters = {
     text: giving("a"),
+    optionalText: giving(null),
     whole: giving(0),
     optionalWhole: giving(0),
     flag: giving(false),

@@ -87,6 +87,7 @@ interface Documented {
   readonly properties?: readonly Documented[];
   readonly methods?: readonly Documented[];
   readonly tsType?: unknown;
+  readonly extends?: unknown;
 }
 
 async function exportLines(source: string): Promise<string[]> {
@@ -109,13 +110,20 @@ async function declarationLines(source: string, path: string, module: string): P
   const [{ symbols }] = Object.values<{ symbols: readonly Documented[] }>(
     JSON.parse(printed).nodes,
   );
-  return symbols.flatMap((symbol) => [...symbolLines(symbol, module)]);
+  return symbols.flatMap((symbol) => [...symbolLines(symbol, module, symbols)]);
 }
 
-function* symbolLines(symbol: Documented, module: string): Generator<string> {
+function* symbolLines(
+  symbol: Documented,
+  module: string,
+  symbols: readonly Documented[],
+): Generator<string> {
   const path = `export ${module} ${symbol.name}`;
   yield path;
-  for (const { def } of symbol.declarations ?? []) {
+  const own = symbol.declarations ?? [];
+  // A class also offers the members that it inherits.
+  const parent = symbols.find(({ name }) => own.some(({ def }) => def?.extends === name));
+  for (const { def } of [...own, ...parent?.declarations ?? []]) {
     for (const member of [...def?.properties ?? [], ...def?.methods ?? []]) {
       if (member.accessibility !== undefined && member.accessibility !== "public") continue;
       yield `${path}.${member.name}`;

@@ -13,9 +13,10 @@ export const LIBRARIES: readonly Library[] = [
     sections: {
       "Connecting": "Client ClientOptions OpenTelemetryApi",
       "Queues":
-        "Queue QueueOptions ValueOptions QueueSettings AddOptions JobToAdd AddManyError QueueJob " +
+        "Queue BaseQueue QueueOptions ValueOptions QueueSettings AddOptions JobToAdd AddManyError QueueJob " +
         "QueueHandler QueueProcessOptions QueueSchedules QueueScheduleOptions StandardSchema " +
         "StandardSchemaResult StandardSchemaIssue Requeued QueueJobDetails QueueJobPage",
+      "Events": "EventTopic EventOptions Subscription SubscriptionOptions",
       "Steps, waits and children": "RunningStep StepContext SaveOptions MessageToSend " +
         "Stored JsonValue WaitForOptions ReceivedSignal SendOptions ChildJob " +
         "ChildrenOptions ChildOutcome ChildOutcomes ParentJob JobTimeline TimelineStep " +

@@ -13,6 +13,11 @@ import { settingsLines } from "./work_view.ts";
 
 export const setFlags = {
   topic: { type: "names", help: "topics to add to the group", completion: "topic" },
+  from: {
+    type: "choice",
+    choices: ["earliest", "latest"],
+    help: "where the group starts in a new topic (default for a new group: earliest)",
+  },
   timeout: { type: "duration", help: "fail an attempt that runs longer than this; 0 for no limit" },
   rate: {
     type: "string",
@@ -102,6 +107,7 @@ function optionsOf(flags: SetFlags): JobGroupOptions {
   const [backoffMs, longestBackoffMs] = backoff === undefined ? [] : backoffOf(backoff);
   return {
     topics: flags.topic,
+    from: flags.from,
     retries: flags.retries,
     backoffMs,
     longestBackoffMs,

@@ -35,6 +35,11 @@ const PAUSE_CHECK_INTERVAL_MS = 100;
 
 export const workFlags = {
   group: { type: "name", required: true, help: "work group to join; its workers share the jobs" },
+  from: {
+    type: "choice",
+    choices: ["earliest", "latest"],
+    help: "where the group starts in a new topic (default for a new group: earliest)",
+  },
   parallel: {
     type: "integer",
     min: 1,
@@ -187,6 +192,7 @@ function workOptions(flags: WorkFlags): WorkOptions {
     longestBackoffMs: longest,
     deadLetters,
     leaseMs: lease,
+    from: flags.from,
     ordered: ordered || undefined,
   };
   const definedSettings = Object.entries(settings).filter(([, value]) => value !== undefined);

@@ -6,6 +6,7 @@
 import { counted, groupedNumber, roundedDuration } from "../../base/units.ts";
 import { JOB_STATES } from "../../queue/protocol/jobs.ts";
 import { sqsGroupOf } from "../../queue/protocol/sqs.ts";
+import { eventOfGroup } from "../../queue/protocol/subscriptions.ts";
 import type { FindingDefinition } from "./catalog/definition.ts";
 import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import { clientCommand } from "./commands.ts";
@@ -154,6 +155,15 @@ function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null
         advice: "Start the program that receives from it. If it is a dead-letter queue, " +
           "StartMessageMoveTask moves its messages back. To see them",
         command: command(`job list ${group}`),
+      };
+    }
+    if (eventOfGroup(group) === topic) {
+      return {
+        ...codeAndLevel("jobs_no_worker"),
+        text: `Subscription ${group} has no worker, and ${jobs} in ${topic}`,
+        advice: "Start its worker. If it is no longer needed, remove it from the application and " +
+          "delete it, because the topic keeps every event for it until then",
+        command: command(`group delete ${group}`),
       };
     }
     return {

@@ -23,6 +23,8 @@ import type { PartitionPin, PartitionRequest, RequestOptions } from "./connectio
 import { BrokerProbes } from "./connection/broker_probes.ts";
 import { Consumer } from "./consumer/consumer.ts";
 import type { ConsumerOptions } from "./consumer/consumer_options.ts";
+import { EventTopic } from "./events/event.ts";
+import type { EventOptions } from "./events/event_types.ts";
 import { enqueueJob } from "./jobs/enqueue.ts";
 import type { Enqueued, EnqueueOptions } from "./jobs/enqueue_options.ts";
 import { GroupRequests } from "./consumer/group_requests.ts";
@@ -355,6 +357,17 @@ export class Client {
     options: QueueOptions<Input, Output, Data, Result> = {},
   ): Queue<Input, Output, Data, Result> {
     return new Queue(this, name, options);
+  }
+
+  /**
+   * Returns the event with a name, each of whose subscriptions gets a job for each publication. Give
+   * the type of its data as a type argument, or as a validator in the options.
+   */
+  event<Input = unknown, Data = Stored<Input>>(
+    name: string,
+    options: EventOptions<Input, Data> = {},
+  ): EventTopic<Input, Data> {
+    return new EventTopic(this, name, options);
   }
 
   /**

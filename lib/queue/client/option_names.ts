@@ -64,6 +64,7 @@ export const WORK_OPTIONS: FieldNames<WorkOptions> = {
   leaseMs: true,
   deadLetters: true,
   ordered: true,
+  from: true,
   prefetch: true,
   name: true,
   exactIntegers: true,

@@ -109,6 +109,7 @@ function optionsOf(input: Input<"PUT /groups/{group}">): JobGroupOptions {
   const { topics, retries, ordered, concurrency, rate } = input;
   return {
     topics,
+    from: input.start,
     retries,
     ordered,
     concurrency,

@@ -13,6 +13,7 @@ import {
   type Delivery,
   IDENTIFIED_PREFIX,
   identifiedWorkMethod,
+  type SettingsUpdate,
   UNCHANGED_SETTINGS,
   workMethod,
   type WorkRequest,
@@ -44,6 +45,7 @@ export function sendWorkRequest(
 ): Promise<WorkResponse> {
   const group = exchange.parameters.text("group");
   const topics = [topicOf(exchange)];
+  const begins = exchange.parameters.optionalText("start") as SettingsUpdate["begins"];
   const isIdentified = work.worker.startsWith(IDENTIFIED_PREFIX);
   const request = {
     results: [],
@@ -61,7 +63,7 @@ export function sendWorkRequest(
     topics,
     partitionRefs: null,
     fromEnd: false,
-    settings: UNCHANGED_SETTINGS,
+    settings: { ...UNCHANGED_SETTINGS, begins },
     maxBytes: MAX_RESPONSE_BYTES,
   };
   const bounds = { deadlineMs: exchange.remainingMs(), signal: exchange.signal };

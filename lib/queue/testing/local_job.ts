@@ -32,6 +32,8 @@ type DeliveryEnd = { readonly report: JobReport } | { readonly wait: StepCall };
 
 export interface LocalQueue {
   readonly name: string;
+  /** The topic, if it does not have the same name. */
+  readonly topic?: string;
   readonly declared: QueueOptions;
   readonly handler: Handler;
 }
@@ -114,7 +116,14 @@ export class LocalJob {
     const ended = new Promise<DeliveryEnd>((resolve) => end = resolve);
     const keepsResults = hasResults(declared);
     const job = new Job(
-      { ...this.content, topic: name, partition: 0, offset, timestampMs, attempt },
+      {
+        ...this.content,
+        topic: this.queue.topic ?? name,
+        partition: 0,
+        offset,
+        timestampMs,
+        attempt,
+      },
       { group: name, retries: declared.retries ?? DEFAULT_RETRIES, keepsResults, values: declared },
       (report) => Promise.resolve(end({ report })),
       (value) => history.progress.push(parsedJson(value, declared)),

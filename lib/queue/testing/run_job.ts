@@ -4,7 +4,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { encodeJob } from "../client/jobs/enqueue.ts";
 import { jsonOf, parsedJson, validated } from "../client/jobs/job_json.ts";
-import type { Queue, QueueHandler } from "../client/mod.ts";
+import type { BaseQueue, QueueHandler } from "../client/mod.ts";
 import { requireKnownOptions } from "../client/options.ts";
 import { warnAboutUnknownFields } from "../client/warnings.ts";
 import { problemOfStepName } from "../protocol/job_steps.ts";
@@ -12,12 +12,12 @@ import { hasResults, LocalJob, type LocalQueue, type Surroundings } from "./loca
 import type { JobRun, RunJobOptions } from "./run_types.ts";
 
 /**
- * Runs a job of a queue in this process, and resolves with what it has done. The queue's client is
- * not used. No time passes: retries and sleeps end at once, and so does a timeout if none of the
+ * Runs a job of a queue or a subscription in this process, and resolves with what it has done. The
+ * client is not used. No time passes: retries and sleeps end at once, and so does a timeout if none of the
  * wait's signals is given. As on a server, the handler starts again after each wait.
  */
 export async function runJob<Input, Output, Data, Result>(
-  queue: Queue<Input, Output, Data, Result>,
+  queue: BaseQueue<Input, Output, Data, Result>,
   handler: QueueHandler<NoInfer<Data>, NoInfer<Output>>,
   data: NoInfer<Input>,
   options: RunJobOptions = {},
@@ -33,7 +33,7 @@ export async function runJob<Input, Output, Data, Result>(
   for (const signal of signals) {
     warnAboutUnknownFields("option signals", signal, { name: true, value: true });
   }
-  const { name, declared } = queue;
+  const { name, declared, setup: { topic } } = queue;
   const text = jsonOf(data, "the job", undefined, declared);
   if (declared.input !== undefined) {
     await validated(declared.input, parsedJson(text, declared), "run a job with this input");
@@ -46,7 +46,7 @@ export async function runJob<Input, Output, Data, Result>(
     handlers: new Map(Object.entries({ [name]: handler, ...children })) as Surroundings["handlers"],
   };
   const { message } = encodeJob(text ?? "", addOptions, systemClock.wallMs());
-  const job = new LocalJob(surroundings, { name, declared, handler } as LocalQueue, message);
+  const job = new LocalJob(surroundings, { name, topic, declared, handler } as LocalQueue, message);
   job.record.preset("step", steps);
   job.record.preset("cursor", cursors);
   const run = await job.run();

@@ -4,10 +4,10 @@ import { sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import {
+  type BaseQueue,
   Client,
   type JobGroupSummary,
   type JobProcessor,
-  type Queue,
   type QueueHandler,
   type QueueProcessOptions,
 } from "../client/mod.ts";
@@ -77,7 +77,7 @@ export class TestServer {
 
   /** Like `queue.process`, but resolves when the worker is ready, and stops it with the server. */
   async work<Input, Output, Data, Result>(
-    queue: Queue<Input, Output, Data, Result>,
+    queue: BaseQueue<Input, Output, Data, Result>,
     handler: QueueHandler<NoInfer<Data>, NoInfer<Output>>,
     options: QueueProcessOptions<NoInfer<Data>> = {},
   ): Promise<JobProcessor> {

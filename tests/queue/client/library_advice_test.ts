@@ -18,7 +18,7 @@ const OTHER_TEXTS = [
   "lib/base/levels.ts: --raise",
   "lib/base/tls_rejection.ts: --tls-ca",
   "lib/queue/client/jobs/job_address.ts: --id",
-  "lib/queue/client/queues/queue.ts: --until-done",
+  "lib/queue/client/queues/queue_setup.ts: --until-done",
   "lib/queue/client/store/store_backup.ts: --without-keys",
   "lib/queue/protocol/work.ts: --drop",
 ];

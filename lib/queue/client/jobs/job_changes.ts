@@ -6,6 +6,7 @@ import {
   changeJobsMethod,
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,
+  describeWorkMethod,
   type ExpectedJobs,
   getJobMethod,
   type JobPosition,
@@ -18,6 +19,7 @@ import {
   selectJobsWithoutErrorsMethod,
   type WorkSummary,
 } from "../../protocol/mod.ts";
+import { eventOfGroup } from "../../protocol/subscriptions.ts";
 import type { PartitionRequest } from "../connection/access.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 import { formatJobAddress } from "./job_address.ts";
@@ -70,6 +72,7 @@ export class JobChange {
   /** For each other group, the number of the selected jobs that it has not finished. */
   private readonly unfinished = new Map<string, number>();
   private isCheckIncomplete = false;
+  private keepsIds = false;
 
   constructor(
     private readonly access: GroupAccess,
@@ -82,6 +85,7 @@ export class JobChange {
     const { access, action } = this;
     const requirePermission = () => access.call(changeJobsMethod, { action, jobs: [] });
     try {
+      if (action === "cancel") await this.protectOtherSubscriptions();
       if (isReference(jobs)) await this.changeReferenced(jobs);
       else await this.changeMatching(this.queryOf(jobs));
     } catch (thrown) {
@@ -115,6 +119,18 @@ export class JobChange {
     }
   }
 
+  /** An event that is published again under a freed id would reach the other subscriptions twice. */
+  private async protectOtherSubscriptions(): Promise<void> {
+    const { access, options } = this;
+    const event = eventOfGroup(access.group);
+    if (event === null) return;
+    const { lanes, settings } = await access.call(describeWorkMethod, {});
+    this.keepsIds = settings.begins !== null && lanes.some(({ topic }) => topic === event);
+    if (!this.keepsIds || !(options.freeId || options.freeFinishedId)) return;
+    const reason = "its other subscriptions would get the event twice. Publish it with another id";
+    throw invalid(`free an id of event ${event}`, reason);
+  }
+
   private queryOf(filter: JobFilter): Query {
     const { action } = this;
     const query = queryOf(filter);
@@ -132,7 +148,7 @@ export class JobChange {
   private async changeReferenced(reference: JobReference): Promise<void> {
     const { access, action, options } = this;
     const givenId = typeof reference === "string" ? null : reference.id;
-    const freesId = action === "cancel" && (options.freeId ?? givenId !== null);
+    const freesId = action === "cancel" && !this.keepsIds && (options.freeId ?? givenId !== null);
     const found = await Promise.all((await access.positionsOf(reference)).map(async (named) => (
       { ...named, job: (await access.call(getJobMethod, named.position)).job }
     )));
@@ -215,7 +231,7 @@ export class JobChange {
       const isFreed = await forget(address) || (idHolder !== undefined && await forget(idHolder));
       this.result.freedIds += Number(isFreed);
     }
-    if (this.options.onWarning === undefined) return;
+    if (this.options.onWarning === undefined || this.keepsIds) return;
     await this.checkOtherGroups(position).catch(() => this.isCheckIncomplete = true);
   }
 

@@ -12,6 +12,7 @@ const FILTER_NAMES = ["state", "topic", "error"];
 export const SETTING_NAMES: readonly string[] = [
   ...["topics", "retries", "backoffMs", "longestBackoffMs", "leaseMs", "deadLetters", "ordered"],
   ...["timeoutMs", "rate", "concurrency", "keepDeadMs", "keepResultsMs", "steps", "outcomes"],
+  "from",
   ...["earlyDelivery", ...FEATURE_NAMES],
 ];
 /** No stored error is longer than this, so a longer text could match nothing. */
@@ -49,7 +50,7 @@ export function settingsRequestOf(
         ? ""
         : nameOption("deadLetters", deadLetters),
       ordered,
-      begins: null,
+      begins: startOption(options.from),
     },
     limits: {
       timeoutMs: integer("timeoutMs", options.timeoutMs),
@@ -92,6 +93,11 @@ export function limitsForEarlierServers(limits: LimitsUpdate): LimitsUpdate {
     outcomes: limits.outcomes || null,
     earlyDelivery: limits.earlyDelivery || null,
   };
+}
+
+/** Validates the option `from` of a group or a worker, and returns it as the setting `begins`. */
+export function startOption(from: JobGroupOptions["from"]): SettingsUpdate["begins"] {
+  return from === undefined ? null : choiceOption("from", from, ["earliest", "latest"]);
 }
 
 /** Converts stored settings to the form that {@link settingsRequestOf} accepts. */

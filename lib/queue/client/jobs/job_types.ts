@@ -226,7 +226,11 @@ export type JobGroupOptions =
       | undefined;
   }
   & JobFeatureOptions
-  & { readonly topics?: readonly string[] | undefined };
+  & {
+    readonly topics?: readonly string[] | undefined;
+    /** Where the group starts in a topic that it does not have yet. A new group has `earliest`. */
+    readonly from?: "earliest" | "latest" | undefined;
+  };
 
 /** A worker that is connected to a group. */
 export interface JobWorker {

@@ -20,6 +20,10 @@ export function recordDeclaration(client: object, name: string, hasSteps: boolea
   if (queues.size < MAX_QUEUES && !queues.get(name)) queues.set(name, hasSteps);
 }
 
+export function isQueueDeclared(client: object, name: string): boolean {
+  return declaredQueues.get(client)?.has(name) ?? false;
+}
+
 /** Returns the warnings for the handler of a queue. */
 export function childQueueWarnings(client: object, parent: string, handler: object): string[] {
   const source = String(handler);

@@ -34,7 +34,9 @@ import type {
 import { isGroupGone } from "../jobs/work_group_deletion.ts";
 import { integerOption, nameOption, requireKnownOptions } from "../options.ts";
 import { AddManyError, checkingRequests, type RowSending, sendInChunks } from "./queue_batches.ts";
-import { QueueSetup, requireNoOtherTopic } from "./queue_setup.ts";
+import { requireNoEventNamed } from "../events/declarations.ts";
+import { encodeInput } from "./queue_input.ts";
+import { type EventSource, missingTopicError, QueueSetup } from "./queue_setup.ts";
 import type {
   AddOptions,
   JobToAdd,
@@ -52,7 +54,206 @@ import { startWorker } from "./queue_worker.ts";
 
 /** The options that the cluster does not store. */
 const PROGRAM_OPTIONS = ["input", "output", "invalidInputGraceMs", "partitions"];
-const QUEUE_SETTINGS = SETTING_NAMES.filter((name) => name !== "topics");
+export const QUEUE_SETTINGS = SETTING_NAMES.filter((name) => name !== "topics" && name !== "from");
+
+/** What a queue and a subscription share: the methods that run and manage their jobs. */
+export class BaseQueue<
+  Input = unknown,
+  Output = unknown,
+  Data = Stored<Input>,
+  Result = Stored<Output>,
+> {
+  /** The name of the work group. A queue's topic has it too, and a subscription's is `EVENT.NAME`. */
+  readonly name: string;
+  /** @internal */
+  readonly setup: QueueSetup;
+
+  /** @internal */
+  constructor(
+    /** @internal */
+    protected readonly client: QueueAccess,
+    name: string,
+    /** @internal */
+    protected readonly options: QueueOptions<Input, Output, Data, Result>,
+    source: EventSource | null,
+  ) {
+    this.name = nameOption("name", name);
+    requireKnownOptions(options, [...PROGRAM_OPTIONS, ...VALUE_OPTION_NAMES, ...QUEUE_SETTINGS]);
+    const { input, output, invalidInputGraceMs = 0, partitions = 1, ...others } = options;
+    const { exactIntegers, strictValues, ...settings } = others;
+    valueOptionsOf({ exactIntegers, strictValues });
+    validDelayMs("option invalidInputGraceMs", invalidInputGraceMs);
+    requireSchema("input", input);
+    requireSchema("output", output);
+    integerOption("partitions", partitions, 1);
+    this.setup = new QueueSetup(client, name, settings, partitions, source);
+  }
+
+  /** @internal */
+  get declared(): QueueOptions<Input, Output, Data, Result> {
+    return this.options;
+  }
+
+  /** Returns the handle of the job with an address, or of the newest job with an id. */
+  job(job: JobReference): JobHandle<Result> {
+    // A wait must not bring back a deleted queue, or a subscription, whose deletion spares the topic.
+    const createGroup = async () => {
+      if (this.setup.source !== null || await this.latestTopic() === null) return false;
+      this.setup.reset();
+      await this.setup.create();
+      return true;
+    };
+    return new JobHandle(this.sourceOf({ ...targetOf(job), createGroup }));
+  }
+
+  /**
+   * Starts a worker that calls `handler` for each job, and applies the queue's settings. A job with
+   * invalid input becomes dead at once, or after `invalidInputGraceMs`. Stop the worker before you
+   * close the client.
+   */
+  process(
+    handler: QueueHandler<Data, Output>,
+    options: QueueProcessOptions<Data> = {},
+  ): JobProcessor {
+    const { client, name, setup } = this;
+    return startWorker({ client, name, setup, options: this.options }, handler, options);
+  }
+
+  /** Returns the queue's settings, counts and workers. */
+  describe(): Promise<JobGroupDescription> {
+    return this.withGroup((group) => group.describe());
+  }
+
+  /** Returns the number of jobs in each state, and the queue's totals. */
+  counts(): Promise<JobCounts> {
+    return this.withGroup((group) => group.counts());
+  }
+
+  /** Returns percentiles of the waiting and running times, and the size of the stored results. */
+  statistics(): Promise<JobStatistics> {
+    return this.withGroup((group) => group.statistics());
+  }
+
+  /** Returns a page of unfinished jobs with their inputs and errors, ordered by address. */
+  async list(options: JobListOptions = {}): Promise<QueueJobPage<Stored<Input>>> {
+    const page = await this.withGroup((group) => group.list(options));
+    return { ...page, jobs: page.jobs.map((job) => this.withInput(job)) };
+  }
+
+  /** Returns a page of stored results, newest first. Their values are not validated. */
+  results(options: JobResultListOptions = {}): Promise<JobResultPage<Stored<Output>>> {
+    return this.withGroup((group) =>
+      group.results(options) as Promise<JobResultPage<Stored<Output>>>
+    );
+  }
+
+  /** Returns an unfinished job with its input and errors, or null if there is no such job. */
+  async get(job: JobReference): Promise<QueueJobDetails<Stored<Input>> | null> {
+    const details = await this.withGroup((group) => group.get(job));
+    return details && this.withInput(details);
+  }
+
+  /** Makes dead, delayed or suspended jobs ready now. See {@link JobGroup.retry}. */
+  retry(jobs: JobReference | JobFilter, options: JobRetryOptions = {}): Promise<number> {
+    return this.withGroup((group) => group.retry(jobs, options));
+  }
+
+  /** Finishes jobs without running them, and returns their number. See {@link JobGroup.cancel}. */
+  cancel(jobs: JobReference | JobFilter, options: JobCancelOptions = {}): Promise<number> {
+    return this.withGroup((group) => group.cancel(jobs, options));
+  }
+
+  /** Changes settings. A worker that starts later applies the settings of its own queue object again. */
+  async configure(settings: QueueSettings): Promise<void> {
+    requireKnownOptions(settings, QUEUE_SETTINGS);
+    await this.withGroup((group) => group.configure({ ...settings, topics: [this.setup.topic] }));
+  }
+
+  /** Stops the delivery of jobs. Running jobs continue, and new jobs can still be added. */
+  pause(): Promise<void> {
+    return this.withGroup((group) => group.pause());
+  }
+
+  /** Ends a pause. */
+  resume(): Promise<void> {
+    return this.withGroup((group) => group.resume());
+  }
+
+  /** The validator does not run, because a list must also show the jobs that it has made dead. */
+  private withInput(job: JobDetails): QueueJobDetails<Stored<Input>> {
+    return { ...job, data: inputOf(job.value, this.options) as Stored<Input> | undefined };
+  }
+
+  /** Runs a management call of the group. */
+  private withGroup<T>(run: (group: JobGroup) => Promise<T>): Promise<T> {
+    const read = (text: string | null) => parsedJson(text, this.options);
+    return this.withQueue(() => run(this.client.jobs(this.name).reading(read)));
+  }
+
+  /**
+   * Like {@link onceCreated}, but reports a full disk with its own code.
+   *
+   * @internal
+   */
+  protected withQueue<T>(run: () => Promise<T>): Promise<T> {
+    return this.onceCreated(run).catch((thrown) => {
+      throw thrown instanceof TrilogError ? unwrapDiskFull(thrown) : thrown;
+    });
+  }
+
+  /** Runs a request once the queue exists, and creates the queue again if it has been deleted. */
+  private async onceCreated<T>(run: () => Promise<T>): Promise<T> {
+    await this.setup.create();
+    try {
+      return await run();
+    } catch (thrown) {
+      const { code } = toTrilogError(thrown);
+      if (code !== "no_such_topic" && code !== "no_such_group") throw thrown;
+      this.setup.reset();
+      await this.setup.create();
+      return await run().catch((again) => this.explainMissingTopic(again));
+    }
+  }
+
+  /** The general advice would create a topic that keeps finished jobs for ever. */
+  private async explainMissingTopic(thrown: unknown): Promise<never> {
+    const { code } = toTrilogError(thrown);
+    if (code !== "no_such_topic" || await this.latestTopic() !== null) throw thrown;
+    throw missingTopicError(this.setup.label, this.setup.topic, thrown);
+  }
+
+  /**
+   * Returns the metadata of the queue's topic, or null if the topic does not exist.
+   *
+   * @internal
+   */
+  protected async latestTopic(): Promise<TopicMetadata | null> {
+    try {
+      await this.client.latestMetadata?.();
+      return await this.client.topic(this.setup.topic);
+    } catch (thrown) {
+      if (toTrilogError(thrown).code !== "no_such_topic") throw thrown;
+      return null;
+    }
+  }
+
+  /**
+   * Connects a handle to this queue and its validator.
+   *
+   * @internal
+   */
+  protected sourceOf(target: JobTarget): HandleSource<Result> {
+    const { client, name: group, options: { output } } = this;
+    return {
+      group,
+      client,
+      target,
+      reader: new JobStatusReader(client, group, target),
+      values: this.options,
+      decode: output && ((value) => validated(output, value, "use the result of the job")),
+    };
+  }
+}
 
 /**
  * A queue of jobs. Use `client.queue` to create it. Its name stands for an until-done topic and the
@@ -66,29 +267,19 @@ export class Queue<
   Output = unknown,
   Data = Stored<Input>,
   Result = Stored<Output>,
-> {
-  /** The name of the queue, its topic and its work group. */
-  readonly name: string;
+> extends BaseQueue<Input, Output, Data, Result> {
   /** The schedules that add jobs to this queue at the times of cron expressions. */
   readonly schedules: QueueSchedules<Input>;
-  private readonly setup: QueueSetup;
 
   /** @internal */
   constructor(
-    private readonly client: QueueAccess,
+    client: QueueAccess,
     name: string,
-    private readonly options: QueueOptions<Input, Output, Data, Result>,
+    options: QueueOptions<Input, Output, Data, Result>,
   ) {
-    this.name = nameOption("name", name);
-    requireKnownOptions(options, [...PROGRAM_OPTIONS, ...VALUE_OPTION_NAMES, ...QUEUE_SETTINGS]);
-    const { input, output, invalidInputGraceMs = 0, partitions = 1, ...others } = options;
-    const { exactIntegers, strictValues, ...settings } = others;
-    valueOptionsOf({ exactIntegers, strictValues });
-    validDelayMs("option invalidInputGraceMs", invalidInputGraceMs);
-    requireSchema("input", input);
-    requireSchema("output", output);
-    this.setup = new QueueSetup(client, name, settings, integerOption("partitions", partitions, 1));
-    recordDeclaration(client, name, settings.steps === true);
+    super(client, name, options, null);
+    requireNoEventNamed(client, name);
+    recordDeclaration(client, name, options.steps === true);
     const schedules = client.schedules(name);
     this.schedules = {
       set: async (schedule, given) => {
@@ -110,11 +301,6 @@ export class Queue<
       runNow: (schedule) => this.withQueue(() => schedules.runNow(schedule)),
       delete: (schedule) => this.withQueue(() => schedules.delete(schedule)),
     };
-  }
-
-  /** @internal */
-  get declared(): QueueOptions<Input, Output, Data, Result> {
-    return this.options;
   }
 
   /**
@@ -224,91 +410,6 @@ export class Queue<
     return new ChildJob({ queue, options, declared: this.options, create, reset, encode, decode });
   }
 
-  /** Returns the handle of the job with an address, or of the newest job with an id. */
-  job(job: JobReference): JobHandle<Result> {
-    // A wait must not bring back a queue that was deleted.
-    const createGroup = async () => {
-      if (await this.latestTopic() === null) return false;
-      this.setup.reset();
-      await this.setup.create();
-      return true;
-    };
-    return new JobHandle(this.sourceOf({ ...targetOf(job), createGroup }));
-  }
-
-  /**
-   * Starts a worker that calls `handler` for each job, and applies the queue's settings. A job with
-   * invalid input becomes dead at once, or after `invalidInputGraceMs`. Stop the worker before you
-   * close the client.
-   */
-  process(
-    handler: QueueHandler<Data, Output>,
-    options: QueueProcessOptions<Data> = {},
-  ): JobProcessor {
-    const { client, name, setup } = this;
-    return startWorker({ client, name, setup, options: this.options }, handler, options);
-  }
-
-  /** Returns the queue's settings, counts and workers. */
-  describe(): Promise<JobGroupDescription> {
-    return this.withGroup((group) => group.describe());
-  }
-
-  /** Returns the number of jobs in each state, and the queue's totals. */
-  counts(): Promise<JobCounts> {
-    return this.withGroup((group) => group.counts());
-  }
-
-  /** Returns percentiles of the waiting and running times, and the size of the stored results. */
-  statistics(): Promise<JobStatistics> {
-    return this.withGroup((group) => group.statistics());
-  }
-
-  /** Returns a page of unfinished jobs with their inputs and errors, ordered by address. */
-  async list(options: JobListOptions = {}): Promise<QueueJobPage<Stored<Input>>> {
-    const page = await this.withGroup((group) => group.list(options));
-    return { ...page, jobs: page.jobs.map((job) => this.withInput(job)) };
-  }
-
-  /** Returns a page of stored results, newest first. Their values are not validated. */
-  results(options: JobResultListOptions = {}): Promise<JobResultPage<Stored<Output>>> {
-    return this.withGroup((group) =>
-      group.results(options) as Promise<JobResultPage<Stored<Output>>>
-    );
-  }
-
-  /** Returns an unfinished job with its input and errors, or null if there is no such job. */
-  async get(job: JobReference): Promise<QueueJobDetails<Stored<Input>> | null> {
-    const details = await this.withGroup((group) => group.get(job));
-    return details && this.withInput(details);
-  }
-
-  /** Makes dead, delayed or suspended jobs ready now. See {@link JobGroup.retry}. */
-  retry(jobs: JobReference | JobFilter, options: JobRetryOptions = {}): Promise<number> {
-    return this.withGroup((group) => group.retry(jobs, options));
-  }
-
-  /** Finishes jobs without running them, and returns their number. See {@link JobGroup.cancel}. */
-  cancel(jobs: JobReference | JobFilter, options: JobCancelOptions = {}): Promise<number> {
-    return this.withGroup((group) => group.cancel(jobs, options));
-  }
-
-  /** Changes settings. A worker that starts later applies the settings of its own queue object again. */
-  async configure(settings: QueueSettings): Promise<void> {
-    requireKnownOptions(settings, QUEUE_SETTINGS);
-    await this.withGroup((group) => group.configure({ ...settings, topics: [this.name] }));
-  }
-
-  /** Stops the delivery of jobs. Running jobs continue, and new jobs can still be added. */
-  pause(): Promise<void> {
-    return this.withGroup((group) => group.pause());
-  }
-
-  /** Ends a pause. */
-  resume(): Promise<void> {
-    return this.withGroup((group) => group.resume());
-  }
-
   /**
    * Deletes the queue with its jobs, results and schedules, and returns whether it existed. Rejects
    * with `group_not_empty` while it has workers, and with `invalid_argument` if its work group also
@@ -322,7 +423,7 @@ export class Queue<
       return { workers: [], topics: [] };
     });
     // The finished jobs of the other topics would run again.
-    requireNoOtherTopic("delete", name, topics);
+    this.setup.requireNoOtherTopic("delete", topics);
     if (workers.length > 0) {
       const reason =
         "stop its workers first. A dead worker counts as running until its lease expires";
@@ -343,54 +444,9 @@ export class Queue<
     return hadGroup || hadTopic;
   }
 
-  /** Returns the JSON text of an input. An input of `undefined` is an empty message. */
-  private async encode(data: unknown, action: string): Promise<string> {
-    const text = jsonOf(data, "the job", undefined, this.options);
-    if (this.options.input !== undefined) {
-      await validated(this.options.input, parsedJson(text, this.options), action);
-    }
-    return text ?? "";
-  }
-
-  /** The validator does not run, because a list must also show the jobs that it has made dead. */
-  private withInput(job: JobDetails): QueueJobDetails<Stored<Input>> {
-    return { ...job, data: inputOf(job.value, this.options) as Stored<Input> | undefined };
-  }
-
-  /** Runs a management call of the group. */
-  private withGroup<T>(run: (group: JobGroup) => Promise<T>): Promise<T> {
-    const read = (text: string | null) => parsedJson(text, this.options);
-    return this.withQueue(() => run(this.client.jobs(this.name).reading(read)));
-  }
-
-  /** Like {@link onceCreated}, but reports a full disk with its own code. */
-  private withQueue<T>(run: () => Promise<T>): Promise<T> {
-    return this.onceCreated(run).catch((thrown) => {
-      throw thrown instanceof TrilogError ? unwrapDiskFull(thrown) : thrown;
-    });
-  }
-
-  /** Runs a request once the queue exists, and creates the queue again if it has been deleted. */
-  private async onceCreated<T>(run: () => Promise<T>): Promise<T> {
-    await this.setup.create();
-    try {
-      return await run();
-    } catch (thrown) {
-      const { code } = toTrilogError(thrown);
-      if (code !== "no_such_topic" && code !== "no_such_group") throw thrown;
-      this.setup.reset();
-      await this.setup.create();
-      return await run().catch((again) => this.explainMissingTopic(again));
-    }
-  }
-
-  /** The general advice would create a topic that keeps finished jobs for ever. */
-  private async explainMissingTopic(thrown: unknown): Promise<never> {
-    const { code } = toTrilogError(thrown);
-    if (code !== "no_such_topic" || await this.latestTopic() !== null) throw thrown;
-    const reason = "it has no topic, and creating one needs the admin permission. " +
-      `Run trilog topic create ${this.name} --until-done`;
-    throw new TrilogError(code, `Cannot use queue ${this.name}: ${reason}`, { cause: thrown });
+  /** Validates an input, and returns its JSON text. */
+  private encode(data: unknown, action: string): Promise<string> {
+    return encodeInput(data, this.options, action);
   }
 
   /** Returns a handle that can never refer to a job of a later topic with this name. */
@@ -411,29 +467,5 @@ export class Queue<
       formatJobAddress(job),
       duplicate,
     );
-  }
-
-  /** Returns the metadata of the queue's topic, or null if the topic does not exist. */
-  private async latestTopic(): Promise<TopicMetadata | null> {
-    try {
-      await this.client.latestMetadata?.();
-      return await this.client.topic(this.name);
-    } catch (thrown) {
-      if (toTrilogError(thrown).code !== "no_such_topic") throw thrown;
-      return null;
-    }
-  }
-
-  /** Connects a handle to this queue and its validator. */
-  private sourceOf(target: JobTarget): HandleSource<Result> {
-    const { client, name: group, options: { output } } = this;
-    return {
-      group,
-      client,
-      target,
-      reader: new JobStatusReader(client, group, target),
-      values: this.options,
-      decode: output && ((value) => validated(output, value, "use the result of the job")),
-    };
   }
 }

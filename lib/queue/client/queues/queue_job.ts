@@ -186,7 +186,10 @@ export class QueueJob<Data = unknown> {
    * @internal
    */
   private failWithoutSteps(): TrilogError {
-    const reason = `queue ${this.job.topic} does not have steps. Pass steps: true to client.queue`;
+    const { topic, groupName } = this.job;
+    const reason = groupName === topic
+      ? `queue ${topic} does not have steps. Pass steps: true to client.queue`
+      : `subscription ${groupName} does not have steps. Pass steps: true to event.subscription`;
     const message = `Cannot use steps, waits or messages: ${reason}`;
     const error = new TrilogError("invalid_argument", message);
     this.job.retry({ error }).catch(() => {});

@@ -1,4 +1,4 @@
-/** This module creates the topic and the work group that a queue's name stands for. */
+/** This module creates the topic and the work group of a queue or a subscription. */
 
 import { sleep } from "../../../base/clock.ts";
 import { isCausedByClosedClient, toTrilogError, TrilogError } from "../../../base/errors.ts";
@@ -20,16 +20,40 @@ export const DEFAULT_KEEP_RESULTS_MS = 3_600_000;
 const CONFIGURE_TIMEOUT_MS = 15_000;
 const RETRY_DELAY_MS = 1_000;
 
-/** Throws `invalid_argument` if the work group with the name of a queue reads another topic. */
-export function requireNoOtherTopic(action: string, name: string, topics: readonly string[]): void {
-  const other = topics.find((topic) => topic !== name);
-  if (other === undefined) return;
-  const reason = `work group ${name} reads topic ${other}, which is not part of the queue. ` +
-    "Choose another name, or use client.jobs for that group";
-  throw new TrilogError("invalid_argument", `Cannot ${action} queue ${name}: ${reason}`);
+/** The event whose topic a subscription reads. */
+export interface EventSource {
+  readonly event: string;
+  readonly from: "earliest" | "latest";
+}
+
+/** The general advice for a missing topic would create one that keeps finished jobs for ever. */
+export function missingTopicError(label: string, topic: string, cause: unknown): TrilogError {
+  const reason = "it has no topic, and creating one needs the admin permission. " +
+    `Run trilog topic create ${topic} --until-done`;
+  return new TrilogError("no_such_topic", `Cannot use ${label}: ${reason}`, { cause });
+}
+
+/** Returns the topics of a work group, or none if it does not exist or the user may not see it. */
+export function topicsOfGroup(client: QueueAccess, group: string): Promise<string[]> {
+  return callCoordinatorOf(client, group, describeWorkMethod, { group }, CONFIGURE_TIMEOUT_MS)
+    .then(({ lanes }) => lanes.map(({ topic }) => topic), (thrown) => {
+      const isUnknown = ["no_such_group", "not_authorized"].includes(toTrilogError(thrown).code);
+      if (isUnknown || isCoordinatorTopicMissing(thrown)) return [];
+      throw thrown;
+    });
+}
+
+/** Refuses an event with the name of a queue, whose deletion would delete the events too. */
+export async function requireNoQueue(client: QueueAccess, event: string): Promise<void> {
+  if (!(await topicsOfGroup(client, event)).includes(event)) return;
+  const reason = "a queue has this name. Choose another one";
+  throw new TrilogError("invalid_argument", `Cannot use event ${event}: ${reason}`);
 }
 
 export class QueueSetup {
+  readonly topic: string;
+  /** The subject of its errors, such as `queue mail`. */
+  readonly label: string;
   private readonly request: ReturnType<typeof settingsRequestOf>;
   private created: Promise<void> | null = null;
 
@@ -39,8 +63,15 @@ export class QueueSetup {
     private readonly name: string,
     private readonly settings: QueueSettings,
     private readonly partitions: number,
+    readonly source: EventSource | null,
   ) {
-    this.request = settingsRequestOf(name, { ...settings, topics: [name] });
+    this.topic = source?.event ?? name;
+    this.label = `${source === null ? "queue" : "subscription"} ${name}`;
+    this.request = settingsRequestOf(name, {
+      ...settings,
+      topics: [this.topic],
+      from: source?.from,
+    });
   }
 
   /**
@@ -52,6 +83,24 @@ export class QueueSetup {
       this.created = null;
       throw thrown;
     });
+  }
+
+  /** Like {@link create}, but always checks, and rejects if the user lacks a permission. */
+  async createOrFail(): Promise<void> {
+    await this.requireOwnGroup();
+    await this.createTopic();
+    await this.createOutputTopics();
+    await this.configure(true);
+  }
+
+  /** Throws `invalid_argument` if one of the work group's topics is not its own. */
+  requireNoOtherTopic(action: string, topics: readonly string[]): void {
+    const other = topics.find((topic) => topic !== this.topic);
+    if (other === undefined) return;
+    const whole = this.source === null ? "queue" : "event";
+    const reason = `work group ${this.name} reads topic ${other}, which is not part of the ` +
+      `${whole}. Choose another name, or use client.jobs for that group`;
+    throw new TrilogError("invalid_argument", `Cannot ${action} ${this.label}: ${reason}`);
   }
 
   /** Makes the next call of {@link create} check again, because the queue was deleted. */
@@ -81,7 +130,7 @@ export class QueueSetup {
         if (!mayNotCreate && !isOutage) throw error;
         if (!hasPrinted) {
           const awaited = mayNotCreate ? "a topic that it may not create" : "the cluster";
-          print(`The worker of queue ${this.name} is waiting for ${awaited}. ${error.message}`);
+          print(`The worker of ${this.label} is waiting for ${awaited}. ${error.message}`);
         }
         hasPrinted = true;
         await sleep(this.client.clock, RETRY_DELAY_MS);
@@ -91,16 +140,15 @@ export class QueueSetup {
 
   private async createMissing(): Promise<void> {
     try {
-      await this.requireOwnGroup();
-      await this.createTopic();
-      await this.createOutputTopics();
-      await this.configure(true);
+      await this.createOrFail();
     } catch (thrown) {
       const error = toTrilogError(thrown);
-      if (underlyingRefusal(error).code === "not_authorized" || isUnsupportedVersion(error)) return;
+      if (underlyingRefusal(error).code === "not_authorized") return;
+      // A subscription that is created later would miss the events until then.
+      if (isUnsupportedVersion(error) && this.source === null) return;
       if (error.code !== "outcome_unknown") throw thrown;
       // The caller's own request has not been sent, so the caller may safely repeat it.
-      const text = `Cannot create queue ${this.name}: ${error.message}`;
+      const text = `Cannot create ${this.label}: ${error.message}`;
       throw new TrilogError("unavailable", text, { cause: thrown });
     }
   }
@@ -110,24 +158,16 @@ export class QueueSetup {
    * change that group's settings, and would count and cancel its jobs.
    */
   private async requireOwnGroup(): Promise<void> {
-    const { client, name: group } = this;
-    const topics = await callCoordinatorOf(
-      client,
-      group,
-      describeWorkMethod,
-      { group },
-      CONFIGURE_TIMEOUT_MS,
-    ).then(({ lanes }) => lanes.map(({ topic }) => topic), (thrown) => {
-      const isUnknown = ["no_such_group", "not_authorized"].includes(toTrilogError(thrown).code);
-      if (isUnknown || isCoordinatorTopicMissing(thrown)) return [] as string[];
-      throw thrown;
-    });
-    if (!topics.includes(group)) requireNoOtherTopic("use", group, topics);
+    const topics = await topicsOfGroup(this.client, this.name);
+    if (topics.includes(this.topic)) return;
+    this.requireNoOtherTopic("use", topics);
+    // An existing subscription is not checked, so that a queue created by mistake stops nothing.
+    if (this.source !== null) await requireNoQueue(this.client, this.topic);
   }
 
   private async createTopic(): Promise<void> {
-    const { client, name, partitions } = this;
-    await client.createTopic(name, { partitions, untilDone: true, ifNotExists: true });
+    const { client, topic, partitions } = this;
+    await client.createTopic(topic, { partitions, untilDone: true, ifNotExists: true });
   }
 
   private async createOutputTopics(): Promise<void> {
@@ -164,7 +204,7 @@ export class QueueSetup {
     } catch (thrown) {
       // Below level 3, the worker's first request creates the group. It cannot set limits.
       const hasLimits = Object.values(limits).some((limit) => limit !== null);
-      if (hasLimits || !isUnsupportedVersion(thrown)) throw thrown;
+      if (hasLimits || this.source !== null || !isUnsupportedVersion(thrown)) throw thrown;
     }
   }
 
@@ -178,7 +218,7 @@ export class QueueSetup {
       configureWorkMethod,
       { group, ...fields },
       { deadlineMs: CONFIGURE_TIMEOUT_MS },
-      [group],
+      [this.topic],
     );
   }
 }

@@ -12,7 +12,7 @@ import type { ValueOptions } from "../values/value_options.ts";
  * The settings of a queue, which all of its workers share. `concurrency` limits the running jobs of
  * all workers together. `keepResultsMs` defaults to one hour.
  */
-export type QueueSettings = Omit<JobGroupOptions, "topics">;
+export type QueueSettings = Omit<JobGroupOptions, "topics" | "from">;
 
 /**
  * The options of a queue. Its settings apply when the queue is created, and whenever a worker starts.

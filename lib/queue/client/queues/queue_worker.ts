@@ -46,6 +46,7 @@ export function startWorker<Input, Output, Data, Result>(
     ...own,
     ...valueOptionsOf(queue),
     ...Object.fromEntries(WORK_SETTINGS.map((setting) => [setting, queue[setting]])),
+    from: setup.source?.from,
     deadLetters: queue.deadLetters === null ? "" : queue.deadLetters,
     onError: (error: Error, job: Job) => onError(error, viewOf(job)),
     onDead: onDead && ((error: Error, job: Job) => onDead(error, viewOf(job))),
@@ -60,7 +61,7 @@ export function startWorker<Input, Output, Data, Result>(
   const grace = new InvalidInputGrace(queue.invalidInputGraceMs ?? 0, client.clock, warn);
   return new JobProcessor(
     client,
-    [name],
+    [setup.topic],
     { ...Object.fromEntries(defined), group: name },
     runnerOf(queue, handler, grace),
     prepare,

@@ -200,6 +200,11 @@ export class Job {
     return idempotencyKeyOf(this.context.group, this);
   }
 
+  /** @internal */
+  get groupName(): string {
+    return this.context.group;
+  }
+
   /**
    * Aborts when work on the job should stop. The reason is a `TrilogError` with the code
    * `deadline_exceeded` after the group's timeout, `fenced` if the job was cancelled or its lease

@@ -35,6 +35,7 @@ import {
   coordinatorPartitionOf,
   isCoordinatorTopicMissing,
 } from "../connection/coordinators.ts";
+import { startOption } from "../jobs/job_group_options.ts";
 import { Job, type JobContext, type JobReport } from "./job.ts";
 import { JobProgress } from "./job_progress.ts";
 import { integerOption, labelOption, nameOption } from "../options.ts";
@@ -189,7 +190,7 @@ export class JobPrefetcher {
       leaseMs: optionalInteger("leaseMs", 1_000),
       deadLetters: options.deadLetters ?? null,
       ordered: options.ordered ?? null,
-      begins: null,
+      begins: startOption(options.from),
     };
     this.name = labelOption(
       "name",

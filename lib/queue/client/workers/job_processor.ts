@@ -60,6 +60,7 @@ const OPTION_NAMES: readonly (keyof ProcessOptions)[] = [
   "leaseMs",
   "deadLetters",
   "ordered",
+  "from",
   "prefetch",
   "name",
   "onError",

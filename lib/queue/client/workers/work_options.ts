@@ -33,6 +33,8 @@ export interface WorkOptions extends ValueOptions {
   readonly deadLetters?: string;
   /** Whether jobs with the same key run one at a time, in order. */
   readonly ordered?: boolean;
+  /** Where the group starts in a topic that it does not have yet. A new group has `earliest`. */
+  readonly from?: "earliest" | "latest";
   /**
    * The maximum number of jobs to prefetch. Prefetched jobs are unavailable to other workers.
    * With 0, the worker fetches only the jobs that it starts at once. Defaults to 1,000.

@@ -53,6 +53,12 @@ export class QueueMessages implements MessageSource {
     return partitions.map(({ partition, raftGroupId }) => ({ topic, partition, raftGroupId }));
   }
 
+  async refreshPartitions(topics: readonly string[]): Promise<void> {
+    // Only the topics that are already cached are refreshed.
+    await Promise.all(topics.map((topic) => this.partitions(topic)));
+    await this.queue.latestMetadata();
+  }
+
   offset({ topic, partition }: PartitionRef, at: "earliest" | "latest"): Promise<number> {
     return this.queue.offset(topic, partition, at);
   }

@@ -119,10 +119,15 @@ export class GroupRegistration {
     registration: Registration,
   ): Promise<WorkSettings | null> {
     const { name, topics, namedTopics } = registration;
-    const { messages, changes, clock, onConfigured } = this.options;
+    const { machine, messages, changes, clock, onConfigured } = this.options;
     const nowMs = clock.monotonicMs();
-    if (this.plan(registration, []).settings !== null) {
+    const { settings: planned } = this.plan(registration, []);
+    if (planned !== null) {
       await Promise.all(namedTopics.map((topic) => topic && messages.partitions(topic)));
+    }
+    // A partition that is missing here would later be read from its first message.
+    if (planned?.begins === "latest" && topics.length > 0 && machine.group(name) === undefined) {
+      await messages.refreshPartitions(topics);
     }
     const partitions = (await Promise.all(topics.map((topic) => messages.partitions(topic))))
       .flat();

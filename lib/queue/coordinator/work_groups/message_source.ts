@@ -29,6 +29,8 @@ export interface FetchedRanges {
 export interface MessageSource {
   /** Returns the partitions of a topic. Rejects with `no_such_topic`. */
   partitions(topic: string): Promise<readonly PartitionRef[]>;
+  /** Makes `partitions` return every partition that a topic had before this call. */
+  refreshPartitions(topics: readonly string[]): Promise<void>;
   offset(topicPartition: PartitionRef, at: "earliest" | "latest"): Promise<number>;
   /** At the end of the partition, a read waits for messages for `maxWaitMs`, or else a second. */
   read(topicPartition: PartitionRef, offset: number, maxWaitMs?: number): Promise<FetchedRecords>;

@@ -26,7 +26,7 @@ import {
   word,
 } from "../schema.ts";
 import { addressField, delay, jobAddress, jobId, priority, storedContent } from "./messages.ts";
-import { anyJson, idField } from "./workers.ts";
+import { anyJson, idField, start } from "./workers.ts";
 
 /** No stored error is longer than this. */
 const MAX_ERROR_CHARACTERS = 2_048;
@@ -201,6 +201,7 @@ export const GROUP_ROUTES = {
     path,
     takes: {
       topics: optional(list(topicName, limits.memberTopics, 0), "The topics to add to the group."),
+      start,
       ...allOptional(settings),
       if_missing: optional(flag, "If true, the settings of an existing group do not change."),
       default_keep_results_seconds: optional(

@@ -42,6 +42,12 @@ const MAX_HELD_JOBS = 10_000;
 /** The coordinator gets twice the number, which must be a safe integer too. */
 const MAX_SEQUENCE = 2 ** 52 - 1;
 
+/** Lenient routes ignore a parameter named `from`, so an earlier release would not refuse that name. */
+export const start = optional(
+  word("earliest", "latest"),
+  "Where the group starts if this request gives it a new topic. A subscription needs it in every request.",
+);
+
 const path = { topic: topicField, group: groupField };
 const jobName = matching(JOB_NAME, "the job field of a response from take");
 export const job = required(jobName, "The name that take returned for this delivery of the job.");
@@ -131,7 +137,7 @@ function aboutJobs<Item, Details extends Fields>(item: Schema<Item>, details: De
   );
   return {
     path,
-    takes: { job: optional(jobName, job.description), jobs, ...details },
+    takes: { job: optional(jobName, job.description), jobs, ...details, start },
     rules: { needsOneOf: ["job", "jobs"], excludes: { job: ["jobs"] } },
     answers: { results, ...death },
     failure: { results },
@@ -165,6 +171,7 @@ export const WORKER_ROUTES = {
         "The name of the worker in stored errors and in the group's list. The default is `http`.",
       ),
       ...identity,
+      start,
     },
     rules: { needs: { worker: "sequence", sequence: "worker", held: "worker" } },
     answers: {
