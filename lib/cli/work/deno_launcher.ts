@@ -8,7 +8,7 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { resolvesWithin } from "../../base/retry.ts";
 import { keepOnlyPermissions } from "../../terminal/deno_permissions.ts";
-import { CapturedOutput, copyStream, lineSplitter } from "./deno_output.ts";
+import { CapturedOutput, copyStream, lineSplitter, NEWLINE } from "./deno_output.ts";
 import { OrphanReaper } from "./deno_orphan_reaper.ts";
 import { killOtherGroupsOf, signalGroup } from "./deno_session.ts";
 import { startFailureReason } from "./deno_start_failure.ts";
@@ -21,7 +21,7 @@ const MIN_SIGNAL_STATUS = 128;
 /** How much of the end of a command's standard error is kept. */
 const ERROR_OUTPUT_BYTES = 4_096;
 /**
- * How long to wait for the rest of a failed command's standard error. The wait needs a limit,
+ * How long to wait for the rest of a command's standard error. The wait needs a limit,
  * because the pipe does not close if the command has left a process in the background.
  */
 const DRAIN_MS = 200;
@@ -55,7 +55,8 @@ export class DenoLauncher implements CommandLauncher {
     addEventListener("unload", this.killAll);
   }
 
-  start({ command, variables, input, captureBytes, onErrorLine }: LaunchRequest): LaunchedCommand {
+  start(request: LaunchRequest): LaunchedCommand {
+    const { command, variables, input, captureBytes, onErrorLine, awaitsErrorLines } = request;
     const child = spawn(command, variables, captureBytes === undefined ? "inherit" : "piped");
     const captured = captureBytes === undefined
       ? null
@@ -70,13 +71,16 @@ export class DenoLauncher implements CommandLauncher {
     const copy = copyStream(this.clock, child.stderr, Deno.stderr, (chunk) => {
       splitLines?.(chunk);
       errorOutput = concatBytes([errorOutput, chunk]).slice(-ERROR_OUTPUT_BYTES);
+    }).then(() => {
+      const isLineOpen = errorOutput.length > 0 && errorOutput.at(-1) !== NEWLINE;
+      if (isLineOpen) splitLines?.(Uint8Array.of(NEWLINE));
     }).catch(() => {}).finally(() => this.copies.delete(copy));
     this.copies.add(copy);
     const exited = child.status.then(async ({ code, signal }): Promise<CommandExit> => {
       this.running.delete(pid);
       this.watchdog?.remove(pid);
       this.reaper?.reap();
-      if (code !== 0) await resolvesWithin(this.clock, DRAIN_MS, copy);
+      if (code !== 0 || awaitsErrorLines) await resolvesWithin(this.clock, DRAIN_MS, copy);
       const output = await captured?.afterExit();
       return { status: signal === null ? code : Math.max(code, MIN_SIGNAL_STATUS), signal, output };
     });

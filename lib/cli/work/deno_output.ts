@@ -15,7 +15,7 @@ const QUIET_MS = 100;
 /** A process in the background may also keep writing, so the wait for silence needs a limit too. */
 const MAX_QUIET_CHECKS = 20;
 const MAX_LINE_BYTES = 4_096;
-const NEWLINE = 0x0a;
+export const NEWLINE = 0x0a;
 
 async function writeAll(clock: Clock, destination: Destination, chunk: Uint8Array): Promise<void> {
   for (let offset = 0; offset < chunk.length;) {

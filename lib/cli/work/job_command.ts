@@ -106,8 +106,11 @@ async function start(
   const input = lines ? concatBytes(values.flatMap((value) => [value, NEWLINE])) : values[0];
   const isCaptured = !lines && resultFormat !== "none" && jobs[0].needsResult;
   let hasWarned = false;
+  const awaitsErrorLines = jobs[0].isLogStored;
+  const log = awaitsErrorLines ? loggerOf(jobs) : null;
   const onErrorLine = (line: string) => {
     const progress = progressOf(line);
+    if (progress === undefined) log?.(line);
     try {
       if (progress !== undefined) jobs.forEach((job) => job.progress(progress));
     } catch (thrown) {
@@ -118,11 +121,28 @@ async function start(
   try {
     const variables = lines ? {} : variablesOf(jobs[0]);
     const captureBytes = isCaptured ? MAX_RESULT_BYTES : undefined;
-    return launcher.start({ command, variables, input, captureBytes, onErrorLine });
+    return launcher.start({
+      command,
+      variables,
+      input,
+      captureBytes,
+      onErrorLine,
+      awaitsErrorLines,
+    });
   } catch (thrown) {
     await Promise.all(jobs.map((job) => job.release()));
     throw thrown;
   }
+}
+
+/** The lines of a batch are stored once, because a batch may have thousands of jobs. */
+function loggerOf([first, ...others]: readonly Job[]): (line: string) => void {
+  return (line) => {
+    first.log(line);
+    for (const job of others.splice(0)) {
+      job.log(`[This attempt ran in a batch, whose lines are in the log of ${first.address}.]`);
+    }
+  };
 }
 
 function isTimeout(reason: TrilogError | null): boolean {

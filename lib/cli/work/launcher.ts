@@ -21,6 +21,8 @@ export interface LaunchRequest {
   readonly captureBytes?: number | undefined;
   /** Is called with the start of each line of standard error. */
   readonly onErrorLine?: (line: string) => void;
+  /** Whether a command that succeeds has exited only when its last lines have been read. */
+  readonly awaitsErrorLines?: boolean;
 }
 
 export interface CommandExit {

@@ -38,6 +38,8 @@ import { Locks } from "./store/locks.ts";
 import { OffsetRequests } from "./consumer/offset_requests.ts";
 import { LeaderWatch } from "./connection/leader_watch.ts";
 import { withLibraryAdvice } from "./library_advice.ts";
+import { LogWriter } from "./logs/log_writer.ts";
+import { printWarning } from "./system_stderr.ts";
 import { Managers, retryableIfWrongCluster } from "./connection/managers.ts";
 import { MetadataCache } from "./connection/metadata_cache.ts";
 import * as names from "./option_names.ts";
@@ -197,7 +199,11 @@ export class Client {
   /** @internal */
   readonly warn: ((line: string) => void) | undefined;
   /** @internal */
+  readonly logWriter: LogWriter;
+  /** @internal */
   readonly rpc: Caller;
+  /** Returns another client with the same options. */
+  private readonly duplicate: () => Client;
   /** The connections that this client owns, or null if it uses those of a server. */
   private readonly connections: RpcClient | null;
   private readonly routing: Routing;
@@ -243,6 +249,8 @@ export class Client {
     this.leaders = new LeaderWatch(this.clock, this.rpc, this.routing, probes);
     this.offsetRequests = new OffsetRequests(this.clock, this);
     this.groups = new GroupRequests(this.clock, this);
+    this.logWriter = new LogWriter(this, options.warn ?? printWarning);
+    this.duplicate = () => new Client(options);
     this.transactions = new Transactions(this);
     this.kv = new StoreRequests(new ClusterStoreBackend(this), this);
   }
@@ -341,8 +349,12 @@ export class Client {
     return this.locks.watch(name, options);
   }
 
-  /** Cancels all requests and closes all connections. Locks that are still held expire. */
+  /**
+   * Cancels all requests and closes all connections. Locks that are still held expire. Log lines
+   * of jobs that are not stored yet are still sent, for up to three seconds.
+   */
   close(): void {
+    this.logWriter.close(this.duplicate);
     this.locks.close();
     this.leaders.close();
     this.connections?.close();

@@ -265,6 +265,7 @@ export type {
   StandardSchemaResult,
 } from "./queues/standard_schema.ts";
 export type { DoneOptions, FailureOptions, Job, PauseOptions } from "./workers/job.ts";
+export type { JobLogLine } from "./logs/log_types.ts";
 export { PermanentError } from "./workers/job_errors.ts";
 export type {
   JobHandler,

@@ -5,3 +5,8 @@ import { printable } from "../../base/visible.ts";
 export function printWarning(line: string): void {
   console.error(`trilog: ${printable(line)}`);
 }
+
+/** Prints a line of a job whose group does not store lines. Stack traces may contain tabs. */
+export function printJobLine(line: string): void {
+  console.error("%s", printable(line, "\t"));
+}

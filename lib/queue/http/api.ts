@@ -11,6 +11,7 @@ import type { Exchange, Handlers, Queue, Route } from "./exchange.ts";
 import { resultHandlers } from "./result_routes.ts";
 import { stepHandlers } from "./step_routes.ts";
 import { groupHandlers } from "./group_routes.ts";
+import { jobLogHandlers } from "./job_log_routes.ts";
 import { type HttpResponse, success, text } from "./message.ts";
 import { messageHandlers } from "./message_routes.ts";
 import { type Observation, observationHandlers } from "./observation.ts";
@@ -61,6 +62,7 @@ const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
   "POST /topics/{topic}/groups/{group}/retry": BATCH,
   "POST /topics/{topic}/groups/{group}/release": BATCH,
   "POST /topics/{topic}/groups/{group}/reject": BATCH,
+  "POST /topics/{topic}/groups/{group}/log": BATCH,
   "POST /topics/{topic}/groups/{group}/step": BATCH,
   "POST /topics/{topic}/groups/{group}/save": BATCH,
   "POST /topics/{topic}/groups/{group}/wait": BATCH,
@@ -77,6 +79,7 @@ export class HttpApi extends HttpRouter {
       ...topicHandlers(queue),
       ...messageHandlers(queue),
       ...workHandlers(queue),
+      ...jobLogHandlers(queue),
       ...groupHandlers(queue),
       ...resultHandlers(queue),
       ...stepHandlers(queue),

@@ -7,6 +7,7 @@
 import type { Declaration } from "./declaration.ts";
 import { API_ROUTES, CLUSTER_ROUTES } from "./declarations/cluster.ts";
 import { GROUP_ROUTES } from "./declarations/groups.ts";
+import { JOB_LOG_ROUTES } from "./declarations/job_logs.ts";
 import { MESSAGE_ROUTES } from "./declarations/messages.ts";
 import { REGISTRATION_ROUTES } from "./declarations/registrations.ts";
 import { SCHEDULE_ROUTES } from "./declarations/schedules.ts";
@@ -22,7 +23,7 @@ export const SUBJECTS = {
   reference: API_ROUTES,
   topics: TOPIC_ROUTES,
   messages: MESSAGE_ROUTES,
-  workers: WORKER_ROUTES,
+  workers: { ...WORKER_ROUTES, ...JOB_LOG_ROUTES },
   groups: GROUP_ROUTES,
   results: RESULT_ROUTES,
   steps: STEP_ROUTES,
@@ -38,6 +39,7 @@ export const ROUTES = {
   ...TOPIC_ROUTES,
   ...MESSAGE_ROUTES,
   ...WORKER_ROUTES,
+  ...JOB_LOG_ROUTES,
   ...GROUP_ROUTES,
   ...RESULT_ROUTES,
   ...STEP_ROUTES,

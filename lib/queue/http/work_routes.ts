@@ -76,6 +76,7 @@ export function workHandlers(queue: Queue): Handlers<typeof WORKER_ROUTES> {
         lease_seconds: response.leaseMs / 1_000,
         timeout_seconds: response.timeoutMs / 1_000,
         keeps_results: response.keepsResults,
+        ...response.log !== null && { keeps_logs: true },
         ...response.highestSequence > 0 && { repeated: true },
         ...immediate !== null && { may_prefetch: response.mayPrefetch },
         ...response.jobs.some(({ steps }) => steps !== null) && { retries },
@@ -274,6 +275,7 @@ function fieldsOf(job: WorkJob, worker: string, group: string, retries: number):
     idempotency_key: idempotencyKeyOf(group, job),
     ...recordFields({ ...job, headers }),
     ...job.steps !== null && { steps: embedded(job.steps) },
+    ...job.isInWait && { in_wait: true },
     ...child && { parent: parentFields(child.link.parent) },
   };
 }

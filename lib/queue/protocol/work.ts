@@ -260,6 +260,8 @@ const job = t.record({
    * the group does not have steps.
    */
   steps: t.since(JOB_STEPS_LEVEL, t.nullable(t.text), null),
+  /** Whether an earlier run has begun a wait that is not among `steps` yet. */
+  isInWait: t.since(JOB_HISTORY_LEVEL, t.flag, false),
 }, {
   toList: (
     job,
@@ -276,6 +278,7 @@ const job = t.record({
     job.headers,
     job.isSuspect,
     job.steps,
+    job.isInWait,
   ],
   fromList: (values) => ({
     sharePartition: values[0],
@@ -290,6 +293,7 @@ const job = t.record({
     headers: values[9],
     isSuspect: values[10],
     steps: values[11],
+    isInWait: values[12],
   }),
 });
 export type WorkJob = t.Decoded<typeof job>;
@@ -384,6 +388,15 @@ export const workMethod = omittingLaterFields(method("groups.work", {
    * and otherwise 0. Only identified workers get it, because older clients cannot decode it.
    */
   highestSequence: t.since(WORKER_IDENTITY_LEVEL, t.whole, 0),
+  /** The topic for the log lines of `jobs`, and the Raft groups of their partitions, or null. */
+  log: t.since(
+    JOB_HISTORY_LEVEL,
+    t.nullable(t.record({
+      topic: t.name,
+      partitions: t.list(t.record({ sharePartition: t.whole, raftGroupId: t.token })),
+    })),
+    null,
+  ),
 }, WORK));
 export type WorkRequest = RequestOf<typeof workMethod>;
 export type WorkResponse = ResponseOf<typeof workMethod>;

@@ -13,12 +13,15 @@ import { stepKeyOf } from "../client/workers/idempotency_key.ts";
 import { Job, type JobReport } from "../client/workers/job.ts";
 import { asError, PermanentError, reportedErrorOf } from "../client/workers/job_errors.ts";
 import { parsedJson } from "../client/jobs/job_json.ts";
+import { AttemptLog } from "../client/logs/attempt_log.ts";
+import { LogLimit } from "../client/logs/log_limit.ts";
 import type { ValueOptions } from "../client/values/value_options.ts";
 import { JobSteps } from "../client/steps/job_steps.ts";
 import type { StepCall } from "../client/steps/step_host.ts";
 import { printWarning } from "../client/system_stderr.ts";
 import type { QueueHandler, QueueOptions } from "../client/queues/queue_types.ts";
 import { runnerOf } from "../client/queues/queue_worker.ts";
+import type { LogLine } from "../protocol/job_logs.ts";
 import type { SentMessage } from "../protocol/job_messages.ts";
 import type { StepResponse } from "../protocol/job_steps.ts";
 import { encodeChildHeader } from "../protocol/parent_link.ts";
@@ -70,6 +73,7 @@ export class LocalJob {
     waits: [] as JobRun["waits"][number][],
     messages: [] as SentJobMessage[],
     progress: [] as unknown[],
+    logs: [] as string[],
     children: [] as ChildRun[],
   };
   private attempt = 1;
@@ -127,6 +131,7 @@ export class LocalJob {
       { group: name, retries: declared.retries ?? DEFAULT_RETRIES, keepsResults, values: declared },
       (report) => Promise.resolve(end({ report })),
       (value) => history.progress.push(parsedJson(value, declared)),
+      { logOf: () => this.newLog(), isStored: () => true },
     );
     job.observer = {
       onError: (error) => history.errors.push(asError(error ?? "The handler gave no reason")),
@@ -150,6 +155,11 @@ export class LocalJob {
       },
     ).catch(() => {});
     return { job, ended };
+  }
+
+  private newLog(): AttemptLog {
+    const write = ({ text }: LogLine) => void this.history.logs.push(text);
+    return new AttemptLog(systemClock, () => new LogLimit(write));
   }
 
   private store(job: Job, call: StepCall, end: (how: DeliveryEnd) => void): StepResponse {

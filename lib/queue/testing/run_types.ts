@@ -49,6 +49,8 @@ export interface JobRun<Result = unknown> {
   readonly messages: readonly SentJobMessage[];
   /** The values that the handler has passed to `job.progress`. */
   readonly progress: readonly unknown[];
+  /** The lines of `job.log` that a history would have stored, oldest first. */
+  readonly logs: readonly string[];
   /** The children that the job has created. */
   readonly children: readonly ChildRun[];
 }

@@ -51,6 +51,7 @@ Deno.test("a run shows the steps, waits, messages, progress and children of a jo
       { topic: "log", key: null, value: "outside", headers: {} },
     ],
     progress: ["a", "a", "a"],
+    logs: [],
   });
   assertEquals([child.queue, child.data, child.result], ["packing", "tea", "box of TEA"]);
 

@@ -65,7 +65,7 @@ Deno.test("a retried request is answered with the current lease length", async (
     lost: [],
     timeoutMs: 0,
     mayPrefetch: true,
-    ...{ dead: null, keepsResults: false, retries: 12, refused: null, isEarly: false },
+    ...{ dead: null, keepsResults: false, retries: 12, refused: null, isEarly: false, log: null },
     highestSequence: 0,
   });
 });

@@ -108,6 +108,15 @@ export class QueueJob<Data = unknown> {
   }
 
   /**
+   * Adds a line to the job's log, from values such as `console.log` takes. It never throws or waits.
+   * If the queue has no history, the line is printed to the standard error. A handler with steps
+   * does not repeat the lines that precede a stored step.
+   */
+  log(...values: unknown[]): void {
+    this.job.log(...values);
+  }
+
+  /**
    * Runs `run` and stores its value, which is any JSON value of up to 64 KiB. Later attempts get that
    * value without running the function. The value has passed through JSON on the first run too. This
    * and the following methods need a queue with `steps: true`, and a name that is unique in the job.

@@ -19,7 +19,7 @@ import { MessageList, messageOf } from "./message_list.ts";
 import { MessageScopes, type Scope } from "./message_scopes.ts";
 import { RaceWatch } from "./race_watch.ts";
 import type { StepCall, StepHost } from "./step_host.ts";
-import { type DeliveredStep, invalidCall, StepNames } from "./step_names.ts";
+import { type DeliveredStep, type EndedStep, invalidCall, StepNames } from "./step_names.ts";
 import { StepOrder } from "./step_order.ts";
 import type {
   ChildOutcome,
@@ -83,6 +83,8 @@ export class JobSteps {
   /** The first mistake of usage. If a step may have made it, no running step can be trusted. */
   private mistake: { readonly error: Error; readonly mayBeInStep: boolean } | null = null;
   private isSuspended = false;
+  /** Whether the handler has yet to repeat the wait from which its job has woken. */
+  private hasOpenWait: boolean;
   private slowStepTimer: Timer | null = null;
   private endRun: (ending: Ending) => void = () => {};
 
@@ -91,6 +93,9 @@ export class JobSteps {
     const steps = parsedJson(delivered, host.values) as DeliveredStep[];
     this.names = new StepNames(steps);
     this.order = new StepOrder(host.clock, steps.length);
+    this.hasOpenWait = host.isInWait ?? false;
+    const replayed = steps.filter(({ kind }) => kind !== "cursor").length;
+    host.job.ownLog.beginReplay(replayed + (this.hasOpenWait ? 1 : 0));
     host.job.onInterrupted = () => {
       this.slowStepTimer?.cancel();
       this.scopes.discard();
@@ -184,9 +189,17 @@ export class JobSteps {
       if (ended !== undefined || typeof run === "function") return ended;
       throw invalidCall("run step", name, "its second argument is not a function");
     });
-    if (ended !== undefined) return await this.order.turnOf(ended.position).then(() => ended.value);
+    if (ended !== undefined) return await this.replay(ended);
+    this.host.job.ownLog.endReplay();
     const runAndStore = () => this.runAndStore(name, run, task);
     return await this.start(name, task, () => this.trace?.step(name, runAndStore) ?? runAndStore());
+  }
+
+  private replay({ position, value }: EndedStep): Promise<unknown> {
+    return this.order.turnOf(position).then(() => {
+      this.host.job.ownLog.recordReplayedStep();
+      return value;
+    });
   }
 
   private async runAndStore(name: string, run: (step: RunningStep) => unknown, task: Task) {
@@ -319,9 +332,9 @@ export class JobSteps {
     const isInStep = this.scopes.isCalledByStep;
     try {
       const ended = this.checked(() => this.claimWait(name, kind, isInStep));
-      if (ended !== undefined) {
-        return await this.order.turnOf(ended.position).then(() => ended.value);
-      }
+      if (ended !== undefined) return await this.replay(ended);
+      if (this.hasOpenWait) this.host.job.ownLog.recordReplayedStep();
+      this.hasOpenWait = false;
       return await this.beginWait({ ...this.checked(fieldsOf), kind, name }, children);
     } catch (thrown) {
       // Only a step must unwind. A rejection that the handler does not await would end the process.

@@ -13,6 +13,8 @@ export interface StepHost {
   readonly values?: ValueOptions | undefined;
   /** The attempt to which the steps belong. */
   readonly job: Job;
+  /** Whether an earlier run has begun a wait that has not ended. */
+  readonly isInWait?: boolean;
   /** Sends a call to the coordinator, and repeats it until it has a response. */
   readonly store: (call: StepCall) => Promise<StepResponse>;
   readonly warn: (line: string) => void;

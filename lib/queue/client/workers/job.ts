@@ -6,6 +6,7 @@ import type { RecordHeader } from "../../batch/batch_writer.ts";
 import { ID_HEADER } from "../../protocol/job_ids.ts";
 import { MAX_PROGRESS_BYTES, MAX_RESULT_BYTES } from "../../protocol/job_results.ts";
 import { idempotencyKeyOf } from "./idempotency_key.ts";
+import type { AttemptLog } from "../logs/attempt_log.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
 import { jsonOf } from "../jobs/job_json.ts";
 import { readJson } from "../values/json_values.ts";
@@ -68,6 +69,16 @@ export interface JobContext {
   readonly retries: number;
   readonly keepsResults: boolean;
   readonly values?: ValueOptions | undefined;
+}
+
+/**
+ * The logs of a worker's jobs.
+ *
+ * @internal
+ */
+export interface JobLogs {
+  logOf(job: DeliveredJob): AttemptLog;
+  isStored(job: DeliveredJob): boolean;
 }
 
 /** Is told about the failed attempts of jobs, with the value that describes the failure. */
@@ -149,6 +160,10 @@ export class Job {
    * @internal
    */
   view: unknown = null;
+  /**
+   * It is created on first use, because few jobs need it.
+   */
+  private attemptLog: AttemptLog | null = null;
   private reported: Promise<void> | null = null;
   /**
    * The controller of `signal`. It is created on first use, because creating it takes longer than
@@ -159,11 +174,13 @@ export class Job {
 
   /** @internal */
   constructor(
-    job: DeliveredJob,
+    private readonly delivered: DeliveredJob,
     private readonly context: JobContext,
-    private readonly report: (report: JobReport) => Promise<void>,
+    private readonly sendReport: (report: JobReport) => Promise<void>,
     private readonly reportProgress: (value: string) => void,
+    private readonly logs: JobLogs,
   ) {
+    const job = delivered;
     this.topic = job.topic;
     this.partition = job.partition;
     this.offset = job.offset;
@@ -277,6 +294,28 @@ export class Job {
   }
 
   /**
+   * Adds a line to the job's log, from values such as `console.log` takes. It never throws or waits.
+   * A line has up to 2 KiB, and an attempt keeps its first 48 KiB and its last 16 KiB. If the group
+   * has no history, the line is printed to the standard error.
+   */
+  log(...values: unknown[]): void {
+    this.ownLog.add(values, this.attempt);
+  }
+
+  /** @internal */
+  get ownLog(): AttemptLog {
+    if (this.attemptLog !== null) return this.attemptLog;
+    this.attemptLog = this.logs.logOf(this.delivered);
+    if (this.reported !== null) this.attemptLog.end();
+    return this.attemptLog;
+  }
+
+  /** @internal */
+  get isLogStored(): boolean {
+    return this.logs.isStored(this.delivered);
+  }
+
+  /**
    * Whether a value that the handler returned now would be stored.
    *
    * @internal
@@ -370,6 +409,7 @@ export class Job {
    */
   markSuspended(): void {
     this.reported ??= Promise.resolve();
+    this.attemptLog?.end();
     this.onEnded?.("suspend");
     this.onInterrupted?.();
     this.onSuspended?.();
@@ -392,6 +432,11 @@ export class Job {
     this.abort(reason);
     this.end("retry", { error: reason.message }, reason).catch(() => {});
     this.onTimeout?.();
+  }
+
+  private report(report: JobReport): Promise<void> {
+    this.attemptLog?.end();
+    return this.sendReport(report);
   }
 
   /** Reports an outcome other than `done`, unless one was reported already. */

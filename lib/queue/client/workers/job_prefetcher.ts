@@ -38,6 +38,7 @@ import {
 import { startOption } from "../jobs/job_group_options.ts";
 import { Job, type JobContext, type JobReport } from "./job.ts";
 import { JobProgress } from "./job_progress.ts";
+import { WorkerLogs } from "../logs/worker_logs.ts";
 import { integerOption, labelOption, nameOption } from "../options.ts";
 import { valueOptionsOf } from "../values/json_values.ts";
 import { JobSteps } from "../steps/job_steps.ts";
@@ -124,6 +125,7 @@ export class JobPrefetcher {
   private readonly runningJobs: RunningJobs;
   private readonly stepSender: StepSender;
   private readonly progress = new JobProgress();
+  private readonly logs: WorkerLogs;
   private isSendingProgress = false;
   private readonly context: { -readonly [Name in keyof JobContext]: JobContext[Name] };
   /** Whether the coordinator runs a release that knows results, progress and the times of jobs. */
@@ -176,6 +178,7 @@ export class JobPrefetcher {
     this.coordinatorPartition = coordinatorPartitionOf(options.group);
     this.runningJobs = new RunningJobs(access.clock);
     this.stepSender = new StepSender(access, options.group);
+    this.logs = new WorkerLogs(access, options.group);
     this.id = access.newRequestId();
     this.prefetch = integerOption("prefetch", options.prefetch ?? 1_000, 0);
     if (options.deadLetters) nameOption("deadLetters", options.deadLetters);
@@ -227,7 +230,7 @@ export class JobPrefetcher {
         return this.reportOutcome(delivered, report, startedMs, job);
       }, (value) => {
         if (this.leasedJobs.has(delivered)) this.progress.set(delivered, value);
-      });
+      }, this.logs);
       this.runningJobs.add(delivered, job, this.timeoutMs);
       if (delivered.steps !== null) job.steps = this.stepsOf(delivered, job);
       return job;
@@ -239,6 +242,7 @@ export class JobPrefetcher {
       clock: this.clock,
       values: this.context.values,
       job,
+      isInWait: delivered.isInWait,
       store: (call) => this.storeStep(delivered, job, call),
       warn: this.access.warn ?? printWarning,
     }, delivered.steps!);
@@ -278,6 +282,7 @@ export class JobPrefetcher {
     await this.leave();
     // A long poll may have received jobs just before the worker left. Report their release too.
     await this.flushOutcomes();
+    await this.access.logWriter?.flush();
   }
 
   /** Returns each started job once whose outcome a stop has failed to report. */
@@ -597,6 +602,7 @@ export class JobPrefetcher {
     this.knowsResults = retries !== null;
     this.context.retries = retries ?? this.context.retries;
     this.context.keepsResults = keepsResults;
+    this.logs.learnFrom(response);
     this.isConnected = true;
     this.leaseMs = leaseMs;
     this.timeoutMs = timeoutMs;

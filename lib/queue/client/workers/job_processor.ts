@@ -124,6 +124,7 @@ export class JobProcessor {
   readonly finished: Promise<void>;
   private readonly worker: Worker;
   private readonly clock: Clock;
+  private readonly logWriter: WorkAccess["logWriter"];
   private readonly handler: JobHandler;
   /** The jobs whose handlers are running, each with a function that ends the wait for it. */
   private readonly running = new Map<Job, () => void>();
@@ -161,6 +162,7 @@ export class JobProcessor {
     }
     const { clock, tracing } = access;
     this.clock = clock;
+    this.logWriter = access.logWriter;
     this.handler = tracing === undefined
       ? handler
       : (job) => tracing.process(job, options.group, () => handler(job));
@@ -219,6 +221,7 @@ export class JobProcessor {
       this.worker.announceUnreported(this.hasErrorCallback ? this.observer.onError : undefined);
       if (this.callbacks.size > 0) {
         await Promise.race([Promise.all(this.callbacks), this.graceEnd.promise]);
+        await this.logWriter?.flush();
       }
       for (const loop of loops) if (loop.status === "rejected") throw loop.reason;
     } catch (thrown) {

@@ -2,6 +2,7 @@
 
 import type { PartitionRequests } from "../connection/access.ts";
 import type { Managers } from "../connection/managers.ts";
+import type { LogWriter } from "../logs/log_writer.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 
@@ -51,6 +52,8 @@ export interface WorkAccess extends PartitionRequests {
   readonly managers: Managers;
   readonly newRequestId: () => string;
   readonly tracing?: Tracing | undefined;
+  /** @internal */
+  readonly logWriter?: LogWriter | undefined;
   /** Receives a worker's warnings instead of the standard error. */
   readonly warn?: ((line: string) => void) | undefined;
 }

@@ -83,6 +83,7 @@ const leasedJob = record("LeasedJob", {
   time: required(time, "The timestamp of the message."),
   ...deliveredContent,
   steps: optional(list(endedStep), "The steps and waits that have ended, if the group has steps."),
+  in_wait: optional(flag, "True if an earlier run has begun a wait that is not among `steps`."),
   parent: optional(parentJob, "The job that has created this one as its child."),
 });
 
@@ -179,6 +180,7 @@ export const WORKER_ROUTES = {
       lease_seconds: leaseSeconds,
       timeout_seconds: required(seconds(), "How long each job may run, or 0 without a limit."),
       keeps_results: required(flag, "Whether the group stores the `result` that done takes."),
+      keeps_logs: optional(flag, "True if there are jobs, and the group stores their log lines."),
       repeated: optional(
         flag,
         "True if the worker's last request had the same `sequence`. The jobs are then those of the first response that the worker still holds.",

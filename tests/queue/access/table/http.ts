@@ -145,6 +145,9 @@ const jobRows: readonly Row[] = [
   }, { note: "the topic of the job; also `consume` for the signal `trilog-wake`" }),
   stepRow("step", {}, "`produce` for the topics of its messages"),
   stepRow("save", {}),
+  row(INSPECT, "POST /topics/{topic}/groups/{group}/log", async (user) => {
+    return { group: await objects.workGroup(user), address: "orders/0/0", attempt: 1, lines: "a" };
+  }, { note: "`produce` for the topic of log lines" }),
   stepRow("wait", { seconds: 1 }, "`produce` and `inspect` for the topics of children"),
   groupRow("POST /groups/{group}/jobs/retry", { state: "dead" }),
   groupRow("POST /groups/{group}/jobs/cancel", { id: "welcome" }),

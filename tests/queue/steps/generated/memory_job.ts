@@ -4,6 +4,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { type Clock, sleep, type Timer } from "../../../../lib/base/clock.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { runnerOf } from "../../../../lib/queue/client/queues/queue_worker.ts";
+import { AttemptLog } from "../../../../lib/queue/client/logs/attempt_log.ts";
 import { JobSteps } from "../../../../lib/queue/client/steps/job_steps.ts";
 import { Job } from "../../../../lib/queue/client/workers/job.ts";
 import { Interpreter } from "./interpreter.ts";
@@ -116,7 +117,14 @@ export class MemoryJob {
       return Promise.resolve(resolve({ ...report, job }));
     };
     const context = { group: "q", retries: RETRIES, keepsResults: true };
-    const job = new Job({ ...CONTENT, headers: [], attempt: this.attempt }, context, end, () => {});
+    const logs = { logOf: () => new AttemptLog(null, null) };
+    const job = new Job(
+      { ...CONTENT, headers: [], attempt: this.attempt },
+      context,
+      end,
+      () => {},
+      logs,
+    );
     this.running = job;
     job.steps = new JobSteps({
       clock: this.clock,

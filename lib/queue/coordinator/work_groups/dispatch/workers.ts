@@ -95,7 +95,12 @@ export function workerKeyOf(group: string, id: string): string {
 }
 
 /** A job whose delivery id, attempt number and steps are filled in when its entry is committed. */
-export type AssignedJob = WorkJob & { delivery: number; attempt: number; steps: string | null };
+export type AssignedJob = WorkJob & {
+  delivery: number;
+  attempt: number;
+  steps: string | null;
+  isInWait: boolean;
+};
 
 export function jobOf(
   { number: sharePartition, topic, partition }: SharePartition,
@@ -116,6 +121,7 @@ export function jobOf(
     headers,
     isSuspect,
     steps: null,
+    isInWait: false,
   };
 }
 

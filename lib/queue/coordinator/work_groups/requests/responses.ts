@@ -1,6 +1,6 @@
 /** This module responds to the requests of workers, and records the leases that they receive. */
 
-import type { Delivery } from "../../../protocol/work.ts";
+import type { Delivery, WorkResponse } from "../../../protocol/work.ts";
 import { type GroupLimits, mayPrefetch } from "../limits/group_limits.ts";
 import type { RecentDeliveries, Worker, Workers } from "../dispatch/workers.ts";
 import { classesOfQueues } from "../table/job_states.ts";
@@ -76,6 +76,7 @@ export class Responses {
         if (existing?.state !== "leased" || existing.deliveryId !== job.delivery) continue;
         job.attempt = existing.attempts;
         job.steps = this.options.steps.deliveredSteps(group, job);
+        job.isInWait = job.steps !== null && this.options.steps.isInWait(job);
         jobs.push(job);
       }
       this.recordDeliveries(pending, nowMs);
@@ -132,7 +133,18 @@ export class Responses {
       refused: null,
       isEarly,
       highestSequence: 0,
+      log: this.logOf(settings.history?.logTopic ?? null, jobs),
     });
+  }
+
+  private logOf(topic: string | null, jobs: readonly Delivery[]): WorkResponse["log"] {
+    if (topic === null || jobs.length === 0) return null;
+    const numbers = new Set(jobs.map(({ sharePartition }) => sharePartition));
+    const partitions = [...numbers].flatMap((sharePartition) => {
+      const raftGroupId = this.options.machine.sharePartition(sharePartition)?.raftGroupId;
+      return raftGroupId === undefined ? [] : [{ sharePartition, raftGroupId }];
+    });
+    return { topic, partitions };
   }
 
   /** Returns the lease length for a response, and records that the worker has received it. */

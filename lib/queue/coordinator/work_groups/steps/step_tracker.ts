@@ -136,6 +136,10 @@ export class StepTracker {
       : null;
   }
 
+  isInWait({ sharePartition, offset }: Delivery): boolean {
+    return this.options.machine.records.get(sharePartition, offset)?.steps.some(isOpen) ?? false;
+  }
+
   /** Returns the producer's timestamp of a running job, or null if an earlier leader delivered it. */
   timestampOf(job: Delivery): number | null {
     return this.options.workers.leaseOf(job)?.timestampMs ?? null;

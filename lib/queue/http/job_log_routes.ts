@@ -1,0 +1,72 @@
+/**
+ * This module implements the HTTP route that stores the log lines of jobs. It takes addresses and
+ * not the names of deliveries, because the last lines of a job may arrive after its outcome.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { principalName } from "../access/access.ts";
+import { callCoordinatorOf } from "../client/connection/coordinators.ts";
+import { parseJobAddress } from "../client/jobs/job_address.ts";
+import { appendLogMessages } from "../client/logs/log_append.ts";
+import { LogLimit } from "../client/logs/log_limit.ts";
+import { linesOfText, logKeyOf, type LogLine } from "../protocol/job_logs.ts";
+import { describeWorkMethod } from "../protocol/mod.ts";
+import { callerClient } from "./caller_client.ts";
+import type { JOB_LOG_ROUTES } from "./declarations/job_logs.ts";
+import type { Handlers, Queue } from "./exchange.ts";
+import { RequestHash } from "./identities.ts";
+import { success } from "./message.ts";
+
+type GivenLine = string | { readonly text: string; readonly time_ms?: number };
+
+export function jobLogHandlers(queue: Queue): Handlers<typeof JOB_LOG_ROUTES> {
+  return {
+    async "POST /topics/{topic}/groups/{group}/log"(exchange, input) {
+      const { topic, group, address, attempt, lines, request_id } = input;
+      const items = input.jobs ?? [{ address: address!, attempt: attempt!, lines: lines! }];
+      const client = callerClient(queue, exchange);
+      const { settings } = await callCoordinatorOf(
+        client,
+        group,
+        describeWorkMethod,
+        { group },
+        exchange.remainingMs(),
+      );
+      const logTopic = settings.history?.logTopic ?? null;
+      if (logTopic === null) return success({ stored: false });
+      const { partitions } = await queue.recentTopic(topic);
+      // Programs that share a token may use the same request ids, so the content is hashed too.
+      const id = request_id === undefined
+        ? queue.newRequestId()
+        : new RequestHash(principalName(exchange.principal), request_id, JSON.stringify(items)).id;
+      const nowMs = Math.floor(queue.clock.wallMs());
+      const messages = items.map((item, index) => {
+        const job = parseJobAddress(item.address);
+        const raftGroupId = job.topic === topic && partitions[job.partition]?.raftGroupId;
+        if (!raftGroupId) {
+          const message = `Cannot log lines of job ${item.address}: it is not in topic ${topic}`;
+          throw new TrilogError("invalid_argument", message);
+        }
+        const key = logKeyOf({ ...job, group, raftGroupId });
+        return { key, id: `${id}.${index}`, lines: keptLines(item.lines, item.attempt, nowMs) };
+      });
+      await appendLogMessages(client, logTopic, messages, exchange.remainingMs());
+      return success({ stored: true });
+    },
+  };
+}
+
+function keptLines(
+  given: string | readonly GivenLine[],
+  attempt: number,
+  nowMs: number,
+): LogLine[] {
+  const kept: LogLine[] = [];
+  const limit = new LogLimit((line) => kept.push(line), false);
+  for (const line of typeof given === "string" ? [given] : given) {
+    const { text: whole, time_ms: atMs = nowMs } = typeof line === "string" ? { text: line } : line;
+    for (const text of linesOfText(whole)) limit.add({ atMs, attempt, text });
+  }
+  limit.end();
+  return kept;
+}
