@@ -50,10 +50,8 @@ export interface ServerOptions extends Omit<ProcessOptions, "disk" | "syncTimes"
   readonly managerSizes?: Pick<NodeOptions, "segmentBytes" | "spareBytes">;
   readonly broker:
     & Pick<BrokerOptions, "rack" | "segmentBytes" | "journalBytes" | "retentionEveryMs">
-    & Pick<
-      BrokerOptions,
-      "publicAddress" | "limits" | "memory" | "marks" | "afterRound" | "afterBackupDelay"
-    >
+    & Pick<BrokerOptions, "publicAddress" | "limits" | "memory">
+    & Pick<BrokerOptions, "marks" | "afterRound" | "observeRounds" | "afterBackupDelay">
     & KafkaSettings;
   /**
    * Starts serving HTTP on the port. It is injected because the simulator must handle requests on

@@ -266,6 +266,7 @@ export class Broker {
       limits: this.hosting.limits,
       marks: this.options.marks,
       afterRound: this.options.afterRound,
+      observeRounds: this.options.observeRounds,
       afterBackupDelay: this.options.afterBackupDelay,
       clusterLevel: () => this.knownLevel(),
       coordinatorPartitions: () => this.coordinatorPartitions(),
@@ -944,6 +945,7 @@ export interface BrokerOptions extends Omit<ProcessOptions, "addressesOf" | "onM
   readonly marks?: Marks | undefined;
   /** Called after each dispatch round. Simulations use it to check the coordinator's invariants. */
   readonly afterRound?: CoordinatorServiceOptions["afterRound"];
+  readonly observeRounds?: CoordinatorServiceOptions["observeRounds"];
   readonly afterBackupDelay?: CoordinatorServiceOptions["afterBackupDelay"];
   /** The interval between retention checks. The default is five seconds. */
   readonly retentionEveryMs?: number;

@@ -43,6 +43,7 @@ export interface CoordinatorServiceOptions {
   readonly rpc: Handlers<Call>;
   readonly limits: ServerLimits;
   readonly afterRound?: WorkGroupCoordinatorOptions["afterRound"];
+  readonly observeRounds?: WorkGroupCoordinatorOptions["observeRounds"];
   readonly afterBackupDelay?: ((delayMs: number) => void) | undefined;
   /** Returns the cluster's feature level, or null if it is not known yet. */
   readonly clusterLevel: () => number | null;
@@ -194,6 +195,7 @@ export class Leaderships {
       transport: outboxTransport(this.options.queue, coordinatorPartition),
       scanBudget: this.scanBudget,
       afterRound: this.options.afterRound,
+      observeRounds: this.options.observeRounds,
       level: () => replica.level,
       clusterLevel: () => this.options.clusterLevel() ?? replica.level,
       barrier: () => replica.mayReadLocally ? Promise.resolve() : replica.readBarrier(),

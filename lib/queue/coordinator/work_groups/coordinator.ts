@@ -81,7 +81,14 @@ export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
   readonly refreshLimits?: () => void;
   /** Called after each round that has been committed, while no other is running. */
   readonly afterRound?: ((coordinator: WorkGroupCoordinator) => void) | undefined;
+  /** Lets a simulation judge the rounds of a new coordinator. */
+  readonly observeRounds?:
+    | ((coordinator: WorkGroupCoordinator, options: this) => RoundObserver | undefined)
+    | undefined;
 }
+
+/** Gets a round before its entry is proposed. The result is called if the leader commits it. */
+export type RoundObserver = (round: Round) => () => void;
 
 /** Changes that the coordinator or an administrator makes, rather than a worker. */
 interface QueuedChange {
@@ -156,9 +163,11 @@ export class WorkGroupCoordinator {
   private readonly timeouts: JobTimeouts;
   private readonly bounds: TableBounds;
   private readonly checkTimer: PeriodicTask;
+  private readonly observer: RoundObserver | undefined;
 
   constructor(private readonly options: WorkGroupCoordinatorOptions) {
     const { workers, queues, recentDeliveries } = this;
+    this.observer = options.observeRounds?.(this, options);
     const shared = {
       ...options,
       workers,
@@ -481,19 +490,9 @@ export class WorkGroupCoordinator {
     if (!isPostponing) {
       this.deliver(round, queuedChanges.length === 0 ? this.early.availableId() : 0);
     }
+    const afterCommit = this.observer?.(round);
     try {
-      const failures = this.options.level() >= JOB_ERRORS_LEVEL ? changes.failures.encode() : null;
-      const receives = this.sqs.servedReceives();
-      const details = {
-        failures,
-        receives,
-        results: changes.results.encode(),
-        steps: changes.steps.encode(),
-        bounds: null,
-      };
-      const index = changes.isEmpty
-        ? 0
-        : await this.run({ kind: "work", sharePartitions: changes.encode(), ...details });
+      const index = changes.isEmpty ? 0 : await this.run(this.entryOf(changes));
       // Only the leader may renew leases. A round that writes no entry has not confirmed the
       // leadership, so it needs a read barrier.
       if (changes.isEmpty && requests.some(mentionsJobs)) await this.options.barrier();
@@ -508,7 +507,10 @@ export class WorkGroupCoordinator {
       this.results.waiters.onCommitted(changes);
       this.outbox.check();
       // The tables of a deposed leader may already show the entries of its successor.
-      if (this.options.afterRound && !this.options.isOver()) this.options.afterRound(this);
+      if (this.options.afterRound && !this.options.isOver()) {
+        afterCommit?.();
+        this.options.afterRound(this);
+      }
     } catch (thrown) {
       for (const { reject } of queuedChanges) reject(thrown);
       writes.onFailed(thrown);
@@ -519,6 +521,18 @@ export class WorkGroupCoordinator {
     }
     if (!changes.isEmpty) this.wake();
     if (this.isRequested) this.schedule();
+  }
+
+  private entryOf(changes: JobChanges): CoordinatorCommand {
+    return {
+      kind: "work",
+      sharePartitions: changes.encode(),
+      failures: this.options.level() >= JOB_ERRORS_LEVEL ? changes.failures.encode() : null,
+      receives: this.sqs.servedReceives(),
+      results: changes.results.encode(),
+      steps: changes.steps.encode(),
+      bounds: null,
+    };
   }
 
   private deliver(round: Round, earlyId: number): void {

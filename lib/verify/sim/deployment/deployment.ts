@@ -42,6 +42,7 @@ export class Deployment extends World<Machine> implements DeploymentContext {
   readonly marks = new Marks();
   /** Gets the time for which a backup has delayed a request at a coordinator. */
   afterBackupDelay: (machine: Machine, delayMs: number) => void = () => {};
+  observeRounds: DeploymentContext["observeRounds"] = () => undefined;
   /** The initial managers. */
   readonly managers: readonly (ManagerMachine | ServerMachine)[];
   /** The managers that are replacing, or have replaced, other managers. */

@@ -25,7 +25,11 @@ import { subDisk } from "../sub_disk.ts";
 import type { DeploymentOptions } from "./options.ts";
 import { type Oracles, WatchedHost } from "./watched_host.ts";
 import type { Marks } from "../../../base/marks.ts";
-import type { WorkGroupCoordinator } from "../../../queue/coordinator/work_groups/coordinator.ts";
+import type {
+  RoundObserver,
+  WorkGroupCoordinator,
+  WorkGroupCoordinatorOptions,
+} from "../../../queue/coordinator/work_groups/coordinator.ts";
 
 /** The name of the managers' Raft group. */
 export const METADATA_GROUP = "metadata";
@@ -40,6 +44,12 @@ export interface DeploymentContext extends MachineWorld<Machine> {
   afterBackupDelay(machine: Machine, delayMs: number): void;
   /** Called after each dispatch round of a machine. */
   checkCoordinator(machine: Machine, coordinator: WorkGroupCoordinator): void;
+  /** Called with each new coordinator of a machine. */
+  observeRounds(
+    machine: Machine,
+    coordinator: WorkGroupCoordinator,
+    options: WorkGroupCoordinatorOptions,
+  ): RoundObserver | undefined;
   /** The current managers, as an operator would list them on a command line. */
   readonly peers: readonly NodeInfo[];
   /**

@@ -19,7 +19,10 @@ import { subDisk } from "../sub_disk.ts";
 import { SimHttpAdapter } from "./http.ts";
 import { type DeploymentContext, identityFrom, Machine, type Program } from "./machine.ts";
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
-import type { WorkGroupCoordinator } from "../../../queue/coordinator/work_groups/coordinator.ts";
+import type {
+  WorkGroupCoordinator,
+  WorkGroupCoordinatorOptions,
+} from "../../../queue/coordinator/work_groups/coordinator.ts";
 import { MemoryBudget } from "../../../base/memory_budget.ts";
 import type { RuntimeMemory } from "../../../queue/broker/memory/process_guard.ts";
 
@@ -89,6 +92,8 @@ export class BrokerMachine extends Machine {
       marks: this.world.marks,
       afterRound: (coordinator: WorkGroupCoordinator) =>
         this.world.checkCoordinator(this, coordinator),
+      observeRounds: (coordinator: WorkGroupCoordinator, options: WorkGroupCoordinatorOptions) =>
+        this.world.observeRounds(this, coordinator, options),
       afterBackupDelay: (delayMs: number) => this.world.afterBackupDelay(this, delayMs),
       rack: this.rack,
       publicAddress: this.publicAddress,
