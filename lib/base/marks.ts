@@ -35,6 +35,7 @@ export const MARKS = {
   outbox_messages_dropped: "The outbox dropped messages because their topic was deleted.",
   outbox_messages_rerouted: "The outbox routed the messages for a deleted partition again.",
   notices_kept_for_backup: "Delivered notices stayed in the outbox during a backup.",
+  history_skipped: "A history gave up the entries of jobs that it could not copy.",
   dead_letter_delayed: "A dead letter could not be copied.",
   sqs_receive_repeated: "A receive was repeated through its attempt id.",
   sqs_lost_receive_resumed: "The messages of a lost receive or move were found again.",

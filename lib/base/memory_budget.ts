@@ -31,6 +31,11 @@ interface Share {
 export const MEMORY_SHARES = {
   results: { weight: 10, whenFull: "evict", holds: "results of jobs" },
   failures: { weight: 2, whenFull: "evict", holds: "errors of failed attempts" },
+  history_details: {
+    weight: 2,
+    whenFull: "cap",
+    holds: "errors and steps on their way to a history",
+  },
   senders: { weight: 6, whenFull: "evict", holds: "producers and request ids" },
   job_states: { weight: 8, whenFull: "wait", holds: "states of jobs" },
   job_records: { weight: 10, whenFull: "wait", holds: "steps and signals" },
@@ -43,7 +48,7 @@ export const MEMORY_SHARES = {
   entry_caches: { weight: 4, whenFull: "cap", holds: "log entries for lagging followers" },
   connections: { weight: 10, whenFull: "cap", holds: "buffers of connections" },
   buffer_pool: { weight: 4, whenFull: "cap", holds: "unused buffers" },
-  garbage: { weight: 20, whenFull: "cap", holds: "garbage, snapshots and batches in flight" },
+  garbage: { weight: 18, whenFull: "cap", holds: "garbage, snapshots and batches in flight" },
 } as const satisfies Readonly<Record<string, Share>>;
 
 export type ShareName = keyof typeof MEMORY_SHARES;

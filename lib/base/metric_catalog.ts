@@ -318,6 +318,25 @@ const JOB_METRICS = {
     "group",
     "cause",
   ),
+  trilog_jobs_history_lag_seconds: gauge(
+    "Time since the oldest job finished that is not in the group's history yet.",
+    "group",
+  ),
+  trilog_jobs_history_failing_seconds: gauge(
+    "Time for which nothing could be copied to the history. A failover resets it.",
+    "group",
+    "topic",
+    "code",
+  ),
+  trilog_jobs_history_skipped_total: counter(
+    "Finished jobs that lie in gaps of the history.",
+    "group",
+  ),
+  trilog_jobs_history_since_gap_seconds: gauge(
+    "Time since the last of those jobs finished. The reason is evicted, disk_full, stalled or deleted.",
+    "group",
+    "reason",
+  ),
   trilog_jobs_records_bytes: gauge("Size of the stored steps and signals of jobs.", "group"),
   trilog_jobs_dead_records_bytes: gauge("The part of that size which dead jobs hold.", "group"),
   trilog_jobs_records_limit_bytes: gauge(

@@ -18,6 +18,7 @@ import {
 } from "../../base/levels.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { partitionOffsets, partitionRef } from "../protocol/coordinators.ts";
+import { GAP_REASONS } from "../protocol/job_history.ts";
 import { failurePage } from "../protocol/jobs.ts";
 import { scheduleDefinition } from "../protocol/schedules.ts";
 import { moveTask } from "../protocol/sqs.ts";
@@ -26,6 +27,7 @@ import { decision, ended, producer } from "../protocol/transactions.ts";
 import { resetPartition, savedSharePartition, workSettings } from "../protocol/work.ts";
 import { servedReceive } from "./sqs_queues/recent_receives.ts";
 import { entryFailures } from "./work_groups/failures/failure_batch.ts";
+import { storedGap } from "./work_groups/history/history_cursor.ts";
 import { closedTopic } from "./work_groups/outbox/withheld_pages.ts";
 import { restoredResults } from "./work_groups/results/result_backups.ts";
 import { entryResults } from "./work_groups/results/result_batch.ts";
@@ -87,6 +89,17 @@ const commandTypes = {
   restore_results: defineCommand(150, { group: t.name, page: restoredResults }),
   /** Deletes the results that have expired (`retention_time.ts`). It requires feature level 4. */
   expire_results: defineCommand(149, { trustedMs: t.whole }),
+  /**
+   * Records that the results before the sequence number `next`, and a gap, have been appended to a
+   * group's history. This and the next command require feature level 5.
+   */
+  advance_history: defineCommand(173, { group: t.name, next: t.whole, gap: t.nullable(storedGap) }),
+  /** Gives up the entries of the results before `next`, so that the history gets a gap. */
+  skip_history: defineCommand(174, {
+    group: t.name,
+    next: t.whole,
+    reason: t.word(...GAP_REASONS),
+  }),
   /** Restores job records, and withholds messages for a closed topic. It requires feature level 4. */
   restore_steps: defineCommand(151, { topic: closedTopic, page: t.nullable(stepsPage) }),
   /**

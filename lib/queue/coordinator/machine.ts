@@ -13,6 +13,7 @@ import {
   COORDINATOR_LEVEL,
   FORMER_LEASE_LEVEL,
   JOB_ERRORS_LEVEL,
+  JOB_HISTORY_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
   levelOf,
@@ -29,6 +30,8 @@ import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state
 import type { Change } from "./work_groups/table/changes.ts";
 import { FailureLog } from "./work_groups/failures/failure_log.ts";
 import { recordFailures, restoreFailures } from "./work_groups/failures/failure_records.ts";
+import { DetailsBuffer, type DetailsPool } from "./work_groups/history/details_buffer.ts";
+import { hasRun, needsMessage } from "./work_groups/history/history_entries.ts";
 import { workSettings } from "../protocol/work.ts";
 import { catchRefusal } from "../partition/commands.ts";
 import { type CommandOf, type CoordinatorCommand, decodeCommand } from "./commands.ts";
@@ -68,6 +71,8 @@ export interface PartitionReaders {
   readonly offsets: readonly number[];
   /** The tables of the work groups, which finish messages in any order. */
   readonly tables: readonly WorkTable[];
+  /** The offsets of the finished jobs whose messages a history still needs, in any order. */
+  readonly uncopied?: readonly number[];
 }
 
 /** Returns the longest lease that a running job of the group may have. */
@@ -90,6 +95,7 @@ export class GroupMachine implements StateMachine {
   outbox: CoordinatorOutbox;
   moves = new MoveTable();
   readonly recentReceives = new RecentReceives();
+  readonly details: DetailsBuffer;
   /**
    * Counts the applied commands and restored snapshots. It is not part of the replicated state. The
    * leader's periodic checks skip what cannot have changed while it stays the same.
@@ -101,7 +107,8 @@ export class GroupMachine implements StateMachine {
   onDerivedChange: (sharePartition: number, change: Change) => void = () => {};
 
   /** The coordinators of this partition read their limits from here too. */
-  constructor(readonly limits: ServerLimits = DEFAULT_LIMITS) {
+  constructor(readonly limits: ServerLimits = DEFAULT_LIMITS, detailsPool?: DetailsPool) {
+    this.details = new DetailsBuffer(detailsPool);
     this.transactions = new TransactionTable(limits);
     this.schedules = new ScheduleTable(limits);
     this.failures = new FailureLog(limits);
@@ -149,9 +156,10 @@ export class GroupMachine implements StateMachine {
    * or null if there are no readers.
    */
   finishedOffset(raftGroupId: string): number | null {
-    const { offsets, tables } = this.readersOf(raftGroupId);
+    const { offsets, tables, uncopied = [] } = this.readersOf(raftGroupId);
     const firstOffsets = [...offsets, ...tables.map(({ first }) => first)];
-    return firstOffsets.length === 0 ? null : Math.min(...firstOffsets);
+    if (firstOffsets.length === 0) return null;
+    return uncopied.reduce((lowest, offset) => Math.min(lowest, offset), Math.min(...firstOffsets));
   }
 
   /**
@@ -173,7 +181,16 @@ export class GroupMachine implements StateMachine {
       ...consumers.map((consumer) => existing?.consumers.next(consumer) ?? 0),
       ...tables.includes(undefined) ? [0] : [],
     ];
-    return { offsets, tables: tables.filter((table) => table !== undefined) };
+    const uncopied = work.flatMap((group) => this.uncopiedOffsets(group, raftGroupId));
+    return { offsets, tables: tables.filter((table) => table !== undefined), uncopied };
+  }
+
+  private uncopiedOffsets(group: WorkGroup, raftGroupId: string): number[] {
+    const number = group.sharePartitions.get(raftGroupId)?.number;
+    return (this.results.of(group.name)?.uncopied() ?? []).filter((result) =>
+      result.sharePartition === number &&
+      needsMessage({ result, hasRun: hasRun(group, result, this.details) })
+    ).map(({ offset }) => offset);
   }
 
   /**
@@ -251,6 +268,9 @@ export class GroupMachine implements StateMachine {
     return () => {
       this.restoreState(state);
       Object.assign(this, tables);
+      this.details.restart(
+        this.results.withUnfinishedHistories().map(([name, one]) => [name, one.nextSequence]),
+      );
       this.revision += 1;
     };
   }
@@ -359,6 +379,11 @@ export class GroupMachine implements StateMachine {
         if (command.kind === "restore_results") this.restoreResults(command, timeMs);
         else this.results.expire({ ...command, logMs: timeMs }, (one) => this.keepResultsMs(one));
         return true;
+      case "advance_history":
+      case "skip_history":
+        if (levelOf(context) < JOB_HISTORY_LEVEL) return false;
+        this.moveCursor(command);
+        return true;
       case "restore_steps":
         if (levelOf(context) < JOB_STEPS_LEVEL) return false;
         restoreSteps(this, command.topic, command.page);
@@ -417,6 +442,7 @@ export class GroupMachine implements StateMachine {
       case "restore_lane":
         return this.restoreSharePartition(command);
       case "restore_jobs":
+        this.results.of(command.group)?.recordGap({ endedAtMs: timeMs, count: 0 }, "restored");
         return this.restoreJobs(command, levelOf(context));
       case "reset":
         return this.resetGroup(command, levelOf(context));
@@ -428,6 +454,7 @@ export class GroupMachine implements StateMachine {
         );
       case "delete_group":
         this.results.setKept(command.group, false);
+        this.details.forget(command.group);
         for (const sharePartition of this.sharePartitionsOf(command.group)) {
           this.removeSharePartition(sharePartition);
         }
@@ -480,7 +507,17 @@ export class GroupMachine implements StateMachine {
       return sharePartition?.group === group ? sharePartition.table : undefined;
     };
     restoreResults(results, tableOf, page, timeMs);
+    // The restored topic has the entries of these results, and their messages may be gone.
+    results.skipTo(results.nextSequence, "restored");
     this.evictResults(timeMs);
+  }
+
+  private moveCursor(command: CommandOf<"advance_history"> | CommandOf<"skip_history">): void {
+    const results = this.results.of(command.group);
+    if (!results?.cursor) return;
+    if (command.kind === "skip_history") results.skipTo(command.next, command.reason);
+    else results.advanceCursor(command.next, command.gap);
+    this.details.release(command.group, results.cursor.next);
   }
 
   private evictResults(timeMs: number, boundBytes = Infinity): void {
@@ -549,6 +586,8 @@ export class GroupMachine implements StateMachine {
       sharePartitions,
     });
     this.results.setKept(name, (settings.keepResultsMs ?? 0) > 0);
+    this.results.setHistory(name, Boolean(settings.history));
+    if (!settings.history) this.details.forget(name);
   }
 
   private lowerLongestLease(

@@ -16,6 +16,10 @@ import { MetricCollector } from "../../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
 import { type MemoryReport, WHOLE_PROCESS } from "../../../consensus/net/disk_report.ts";
 import type { ServedReplica } from "../../replica/served_replica.ts";
+import {
+  DetailsPool,
+  MAX_DETAILS_BYTES,
+} from "../../coordinator/work_groups/history/details_buffer.ts";
 import { ProcessGuard, type RuntimeMemory } from "./process_guard.ts";
 
 export interface MemoryOptions {
@@ -46,6 +50,7 @@ const REPORTED_SHARES: readonly ShareName[] = [
 
 export class BrokerMemory {
   readonly budget: MemoryBudget;
+  readonly detailsPool: DetailsPool;
   /** The size of the entries that one leader may cache for a lagging follower. */
   entryCacheBytes: number = limits.entryCacheBytes;
   /** The names of the shares that are used up, and `WHOLE_PROCESS` if the process is full. */
@@ -57,6 +62,8 @@ export class BrokerMemory {
   constructor(private readonly options: BrokerMemoryOptions) {
     const { budget = MemoryBudget.UNLIMITED, runtime } = options.memory ?? {};
     this.budget = budget;
+    const detailsBytes = Math.min(MAX_DETAILS_BYTES, budget.shareBytes("history_details"));
+    this.detailsPool = new DetailsPool(detailsBytes);
     this.guard = runtime ? new ProcessGuard(runtime, budget.bytes, options.clock) : null;
   }
 

@@ -120,7 +120,7 @@ function startOfItsKind(
       (machine) => openReplica(manifest, { machine, store, compaction: "previous" }, options),
     );
   }
-  const machine = new GroupMachine(options.limits);
+  const machine = new GroupMachine(options.limits, options.memory?.detailsPool);
   // A snapshot of the group state replaces the log entries before it.
   const storage = { machine, store, compaction: "previous", storesDueTimes: true } as const;
   const replica = openReplica(manifest, storage, options);

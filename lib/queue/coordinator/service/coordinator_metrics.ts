@@ -5,6 +5,7 @@ import type { MetricFamily } from "../../../base/metrics.ts";
 import { scheduleFamilies } from "../schedules/schedule_metrics.ts";
 import { type JobMetrics, workFamilies } from "../work_groups/job_metrics.ts";
 import { stepFamilies } from "../work_groups/steps/step_metrics.ts";
+import { historyFamilies } from "../work_groups/history/history_metrics.ts";
 import { resultFamilies } from "../work_groups/results/result_metrics.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import type { Leadership } from "./leaderships.ts";
@@ -26,6 +27,8 @@ export function coordinatorFamilies(
         letters: work.deadLetters.lagOf(group.name),
         statistics: work.results.statisticsOf(group.name),
         evictionCause: work.results.evictionCauseOf(group.name),
+        results: coordinatorPartition.machine.results.of(group.name),
+        historyFailure: work.history.failureOf(group.name),
         // Without a scan, which requires feature level 3, the counts omit most ready jobs.
         isScanned: coordinatorPartition.replica.level >= JOB_SCAN_LEVEL,
       }))
@@ -46,6 +49,7 @@ export function coordinatorFamilies(
     ...workFamilies(groups),
     ...jobMetrics.families(scanned),
     ...resultFamilies(scanned),
+    ...historyFamilies(scanned, nowMs),
     ...stepFamilies(led, nowMs),
   ];
 }

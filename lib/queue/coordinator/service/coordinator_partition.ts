@@ -30,6 +30,7 @@ export class CoordinatorPartition extends ServedReplica {
     return {
       results: results.bytes,
       failures: failures.bytes,
+      history_details: machine.details.bytes,
       job_states: spans * SPAN_BYTES,
       job_records: records.bytes,
       outbox: outbox.bytes,

@@ -16,7 +16,7 @@ import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
  * a table, because examining all of them could hold the event loop.
  */
 export function finishedRangesPage(
-  { offsets, tables }: PartitionReaders,
+  { offsets, tables, uncopied = [] }: PartitionReaders,
   from: number,
   to: number,
   pageSpans: number = DEFAULT_LIMITS.pageSpans,
@@ -24,13 +24,23 @@ export function finishedRangesPage(
   if (offsets.length + tables.length === 0) return { bounds: null, next: null };
   const end = offsets.reduce((lowest, offset) => Math.min(lowest, offset), to);
   let pageEnd = end;
-  let finished = new OffsetRanges().append(from, end);
+  let finished = rangesWithout(uncopied, from, end);
   for (const table of tables) {
     const page = finishedInTable(table, from, pageEnd, Math.ceil(pageSpans / tables.length));
     finished = finished.intersection(page.finished);
     pageEnd = page.end;
   }
   return { bounds: finished.bounds, next: pageEnd < end ? pageEnd : null };
+}
+
+function rangesWithout(excluded: readonly number[], from: number, to: number): OffsetRanges {
+  const ranges = new OffsetRanges();
+  let next = from;
+  for (const offset of new Float64Array(excluded).sort()) {
+    ranges.append(next, Math.min(offset, to));
+    next = Math.max(next, offset + 1);
+  }
+  return ranges.append(next, to);
 }
 
 /** Examines at most `maxSpans` spans. `end` is the offset at which it has stopped. */

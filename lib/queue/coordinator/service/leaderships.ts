@@ -25,6 +25,7 @@ import {
 } from "../../protocol/mod.ts";
 import type { Handlers } from "../../protocol/calls.ts";
 import { verifyPartition } from "./transaction_status.ts";
+import { historyTransport } from "./history_transport.ts";
 import { outboxTransport } from "./outbox_transport.ts";
 import { QueueMessages } from "./queue_messages.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
@@ -187,11 +188,13 @@ export class Leaderships {
   ): WorkGroupCoordinator {
     const { replica } = coordinatorPartition;
     const { limits, refresh } = this.tableLimits.budgetOf(coordinatorPartition);
+    const messages = new QueueMessages(this.options.queue, limits);
     const coordinator = new WorkGroupCoordinator({
       ...this.contextOf(coordinatorPartition, term),
       leaderLimits: limits,
       refreshLimits: refresh,
-      messages: new QueueMessages(this.options.queue, limits),
+      messages,
+      historyTransport: historyTransport(this.options.queue, messages),
       transport: outboxTransport(this.options.queue, coordinatorPartition),
       scanBudget: this.scanBudget,
       afterRound: this.options.afterRound,

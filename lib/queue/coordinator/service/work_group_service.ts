@@ -105,12 +105,16 @@ export class WorkGroupService {
       return { existed: await coordinator.delete(name, call.deadlineMs, authorize) };
     });
     this.options.handle(flushDeadLettersMethod, async (coordinatorPartition, { topic }) => {
-      const { deadLetters } = await this.options.coordinatorOf(coordinatorPartition);
+      const { deadLetters, history } = await this.options.coordinatorOf(coordinatorPartition);
       await coordinatorPartition.replica.readBarrier();
       const sharePartitions = coordinatorPartition.machine.list()
         .flatMap(({ sharePartitions }) => [...sharePartitions.values()])
         .filter((sharePartition) => sharePartition.topic === topic);
-      return { unsent: await deadLetters.flush(sharePartitions) };
+      const [unsent] = await Promise.all([
+        deadLetters.flush(sharePartitions),
+        history.flush(sharePartitions.map(({ group }) => group)),
+      ]);
+      return { unsent };
     }, "peers");
     this.options.handle(listWorkMethod, async (coordinatorPartition, _, call) => {
       const coordinator = await this.options.coordinatorOf(coordinatorPartition);

@@ -19,6 +19,8 @@ import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
 import { SqsDispatcher } from "../sqs_queues/sqs_dispatcher.ts";
 import { DeadLetters } from "./failures/dead_letters.ts";
 import { countFitting } from "./failures/failure_batch.ts";
+import { HistoryCopier } from "./history/history_copier.ts";
+import type { HistoryTransport } from "./history/history_writer.ts";
 import { GroupLimits } from "./limits/group_limits.ts";
 import { JobTimeouts } from "./failures/job_timeouts.ts";
 import { type Authorize, BY_SERVER, GroupChanges } from "./group_changes.ts";
@@ -61,6 +63,7 @@ import { TableBounds } from "./limits/table_bounds.ts";
 export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
   readonly transport: OutboxTransport;
+  readonly historyTransport: HistoryTransport;
   readonly scanBudget: ScanBudget;
   /** Returns the feature level of the coordinator partition. */
   readonly level: () => number;
@@ -125,6 +128,7 @@ export class WorkGroupCoordinator {
   });
   readonly registration: GroupRegistration;
   readonly deadLetters: DeadLetters;
+  readonly history: HistoryCopier;
   readonly sqs: SqsDispatcher;
   readonly results: ResultTracker;
   readonly steps: StepTracker;
@@ -204,7 +208,8 @@ export class WorkGroupCoordinator {
     const supply = this.thirdLevelSupply = new JobSupply(supplyOptions);
     this.sqs = new SqsDispatcher({ ...supplyOptions, supply, limits, results });
     this.deadLetters = new DeadLetters(shared);
-    const parts = { ...shared, recentDeliveries, early, limits, results, steps };
+    const history = this.history = new HistoryCopier(shared);
+    const parts = { ...shared, history, recentDeliveries, early, limits, results, steps };
     this.removals = new RemovalGuard({ ...parts, deadLetters: this.deadLetters, sqs: this.sqs });
     this.reports = new WorkerReports(parts);
     this.assignment = new JobAssignment({ ...parts, supply: () => this.supply });
@@ -229,6 +234,7 @@ export class WorkGroupCoordinator {
     return [
       this.registration,
       this.deadLetters,
+      this.history,
       this.limits,
       new LogTimeRecorder(this.options, () => this.writeEmptyEntry()),
       this.pauses,

@@ -4,6 +4,7 @@ import { TrilogError } from "../../../base/errors.ts";
 import { unsentLettersError } from "../../protocol/dead_letters.ts";
 import { type SqsDispatcher } from "../sqs_queues/sqs_dispatcher.ts";
 import { type DeadLetters } from "./failures/dead_letters.ts";
+import type { HistoryCopier } from "./history/history_copier.ts";
 import type { Workers } from "./dispatch/workers.ts";
 import { type EarlyDelivery } from "./dispatch/early_delivery.ts";
 import type { CoordinatorLeadership } from "../leadership.ts";
@@ -17,6 +18,7 @@ export interface RemovalGuardOptions extends CoordinatorLeadership {
   readonly early: EarlyDelivery;
   readonly steps: StepTracker;
   readonly deadLetters: DeadLetters;
+  readonly history: HistoryCopier;
   readonly sqs: SqsDispatcher;
 }
 
@@ -38,7 +40,10 @@ export class RemovalGuard {
     if (hold !== null) await hold;
     this.requireIdle(operation, group);
     if (operation === "reset") this.options.steps.requireNoBegunJobs(group, sharePartitions);
-    const unsent = await this.options.deadLetters.flush(sharePartitions);
+    const [unsent] = await Promise.all([
+      this.options.deadLetters.flush(sharePartitions),
+      this.options.history.flush([group]),
+    ]);
     const obstacle = unsent.find(({ state }) => state !== "missing");
     if (obstacle) throw unsentLettersError(`${operation} work group ${group}`, obstacle, timeoutMs);
     this.requireIdle(operation, group);

@@ -69,6 +69,7 @@ export class WorkEntry implements StepContext, ChangeContext {
 
   change(owner: SharePartition, kind: ChangeKind, offset: number, details?: Partial<Change>): void {
     const change = { kind, from: offset, to: offset + 1, delivery: 0, untilMs: 0, ...details };
+    this.recorder.keepRecords(owner, change);
     recordEndings(this, this, owner, change);
     this.recorder.recordDerived(owner, change);
     this.applyChange(owner, change);

@@ -19,6 +19,7 @@ const FILLING_WORKLOADS = ["jobs", "steps"];
 const HARMLESS_SHARES: readonly ShareName[] = [
   "results",
   "failures",
+  "history_details",
   "senders",
   "outbox",
   "open_ids",

@@ -7,6 +7,13 @@ import { binarySearch } from "../../../../base/binary_search.ts";
 import { utf8Length } from "../../../../base/bytes.ts";
 import * as t from "../../../../base/codec.ts";
 import { RESULT_OUTCOMES, resultFields } from "../../../protocol/job_results.ts";
+import type { GapReason } from "../../../protocol/job_history.ts";
+import {
+  type HistoryCursor,
+  type StoredGap,
+  withAppendedGap,
+  withLoss,
+} from "../history/history_cursor.ts";
 import { type IdentifiedJob, JobIndex, newestOf, RangeIndex } from "./job_index.ts";
 import type { OpenId } from "./result_batch.ts";
 import { assert } from "../../../../base/assert.ts";
@@ -44,6 +51,8 @@ export class GroupResults {
   evictedCount = 0;
   /** The log time of the last such eviction, or 0. */
   lastEvictionMs = 0;
+  /** How far the results have been copied, or null if the group has no history. */
+  cursor: HistoryCursor | null = null;
   jobCount = 0;
   bytes = 0;
   idBytes = 0;
@@ -68,6 +77,45 @@ export class GroupResults {
     return this.results.at(-1) ?? null;
   }
 
+  get oldestUncopied(): StoredResult | null {
+    return this.cursor && (this.oldestFirst(this.cursor.next).next().value ?? null);
+  }
+
+  /** Whether entries or a gap wait to be appended to the group's history. */
+  get hasUnfinishedHistory(): boolean {
+    const { cursor, newest } = this;
+    return cursor !== null && (cursor.gap !== null || (newest?.sequence ?? -1) >= cursor.next);
+  }
+
+  /** Returns the first `limit` results that the group's history still needs, oldest first. */
+  uncopied(limit = Infinity): StoredResult[] {
+    if (this.cursor === null) return [];
+    if (this.removedCount > 0) return this.oldestFirst(this.cursor.next).take(limit).toArray();
+    const from = this.positionOf(this.cursor.next);
+    return this.results.slice(from, from + limit) as StoredResult[];
+  }
+
+  /** Records that the results before `next`, and a gap, have been appended to the history. */
+  advanceCursor(next: number, appended: StoredGap | null): void {
+    if (this.cursor === null) return;
+    next = Math.max(this.cursor.next, Math.min(next, this.nextSequence));
+    this.cursor = { ...(appended ? withAppendedGap(this.cursor, appended) : this.cursor), next };
+  }
+
+  /** Moves the cursor to `next` without entries for the results before it. */
+  skipTo(next: number, reason: GapReason): void {
+    for (const result of this.oldestFirst(this.cursor?.next ?? Infinity)) {
+      if (result.sequence >= next) break;
+      this.recordGap(result, reason);
+    }
+    this.advanceCursor(next, null);
+  }
+
+  /** Records that jobs get no entry, if the group has a history. */
+  recordGap(ending: Pick<StoredResult, "endedAtMs" | "count">, reason: GapReason): void {
+    this.cursor &&= withLoss(this.cursor, ending, reason);
+  }
+
   /** Adds a result, whose sequence number must be at least {@link nextSequence}. */
   add(result: StoredResult): void {
     this.nextSequence = result.sequence + 1;
@@ -78,8 +126,9 @@ export class GroupResults {
     this.bytes += bytesOfResult(result);
   }
 
-  removeOldest(): void {
-    this.unlist(this.oldest!);
+  /** `reason` is that of the gap which the history gets if it has not copied the result. */
+  removeOldest(reason: GapReason): void {
+    this.unlist(this.oldest!, reason);
     this.results[this.head++] = null;
     this.compact();
   }
@@ -158,7 +207,7 @@ export class GroupResults {
       ...this.ranges.bySharePartition.get(sharePartition)?.toReversed() ?? [],
     ];
     if (results.length === 0) return;
-    for (const result of results) this.unlist(result);
+    for (const result of results) this.unlist(result, "deleted");
     this.removed.add(sharePartition);
     this.removedCount += results.length;
     for (; this.isRemoved(this.newest); this.removedCount -= 1) this.results.pop();
@@ -181,7 +230,8 @@ export class GroupResults {
     return binarySearch(head, results.length, (at) => results[at]!.sequence >= sequence);
   }
 
-  private unlist(result: StoredResult): void {
+  private unlist(result: StoredResult, reason: GapReason): void {
+    if (result.sequence >= (this.cursor?.next ?? Infinity)) this.recordGap(result, reason);
     if (result.count > 1) this.ranges.remove(result);
     else this.index.remove(result);
     this.jobCount -= result.count;

@@ -3,6 +3,9 @@
 import { binarySearch } from "../../../../base/binary_search.ts";
 import type { ResultOutcome } from "../../../protocol/job_results.ts";
 import type { FailureLog } from "../failures/failure_log.ts";
+import type { DetailsBuffer } from "../history/details_buffer.ts";
+import type { JobRecord } from "../steps/job_record.ts";
+import type { RecordTable } from "../steps/record_table.ts";
 import type { Change, ChangeKind } from "../table/changes.ts";
 import type { JobRange } from "../table/job_states.ts";
 import { type ChangeContext, changedJob } from "../table/transitions.ts";
@@ -20,6 +23,8 @@ interface SharePartition {
 export interface RecordedState {
   readonly results: ResultTable;
   readonly failures: FailureLog;
+  readonly records: RecordTable;
+  readonly details: DetailsBuffer;
   keepResultsMs(group: string): number;
   /** Called with each new result, before any eviction. It must not change the state. */
   onResult(result: StoredResult, isStored: boolean): void;
@@ -51,6 +56,8 @@ export class ResultRecorder {
   private readonly completions = new Map<number, Map<number, Completion>>();
   /** The sorted offsets of the jobs that have details, by share partition. */
   private readonly detailedOffsets = new Map<number, Float64Array>();
+  /** The records of the jobs that the current change may finish, by offset. */
+  private endingRecords: ReadonlyMap<number, JobRecord> | null = null;
   private singlesLeft = MAX_SINGLE_RESULTS;
 
   constructor(
@@ -89,6 +96,7 @@ export class ResultRecorder {
     );
     for (const openId of ids) results.addId(openId);
     for (const change of changes) {
+      this.keepRecords(sharePartition, change);
       observe?.(change);
       this.recordChange(results, sharePartition, change);
       apply(change);
@@ -98,6 +106,15 @@ export class ResultRecorder {
       const openId = results.idOf(number, offset);
       if (openId !== null && !isOpen(offset)) results.removeId(openId);
     }
+  }
+
+  /** Keeps the steps of jobs for their history. It must precede the deletion of their records. */
+  keepRecords({ group, number }: SharePartition, { kind, from, to }: Change): void {
+    const { results, records } = this.state;
+    const isNeeded = OUTCOMES[kind] && records.of(number) && results.of(group)?.cursor;
+    this.endingRecords = isNeeded
+      ? new Map(records.within(number, from, to).map((record) => [record.offset, record]))
+      : null;
   }
 
   /** Stores the results of a change that the entry causes without naming it, before it is applied. */
@@ -123,7 +140,8 @@ export class ResultRecorder {
     };
     for (const jobs of table.list(from, to)) {
       if (changedJob(jobs, change, this.context) === null) continue;
-      const isLongDead = kind === "drop" && jobs.diedAtMs <= oldestMs;
+      // A history is copied from the results, so it needs one even for a job that died long ago.
+      const isLongDead = kind === "drop" && jobs.diedAtMs <= oldestMs && results.cursor === null;
       record(jobs, isLongDead ? null : outcome);
     }
     const endsUnscannedJobs = (kind === "lose" || kind === "finish") && from <= table.next &&
@@ -213,6 +231,22 @@ export class ResultRecorder {
     const isStored = !completion?.isOmitted;
     if (isStored) results.add(result);
     else results.countEviction(1, result.endedAtMs);
+    if (!isStored) results.recordGap(result, "disk_full");
+    else if (results.cursor !== null) this.keepDetails(sharePartition, result);
     this.state.onResult(result, isStored);
+  }
+
+  private keepDetails(owner: SharePartition, { sequence, offset, count }: StoredResult): void {
+    const { details, failures } = this.state;
+    if (count > 1) {
+      // No job of a range has errors, but some may have had steps.
+      if (this.endingRecords?.size) details.add(owner.group, sequence, null);
+      return;
+    }
+    const errors = failures.of(owner, offset);
+    const record = this.endingRecords?.get(offset) ?? null;
+    if (errors.length > 0 || record !== null) {
+      details.add(owner.group, sequence, { errors, record });
+    }
   }
 }

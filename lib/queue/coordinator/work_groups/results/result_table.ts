@@ -6,9 +6,11 @@
 
 import { batched } from "../../../../base/batched.ts";
 import * as t from "../../../../base/codec.ts";
+import { JOB_HISTORY_LEVEL } from "../../../../base/levels.ts";
 import { mixOf } from "../../../../base/mix.ts";
 import type { Packable } from "../../../../base/msgpack.ts";
 import type { StateReader } from "../../../../consensus/multiraft/state_stream.ts";
+import { cursorAt, historyCursor } from "../history/history_cursor.ts";
 import { isOlderThan, type RetentionTime } from "../retention_time.ts";
 import { bytesOfId, bytesOfResult, GroupResults, storedResult } from "./group_results.ts";
 import { openId } from "./result_batch.ts";
@@ -21,6 +23,7 @@ const storedGroup = t.record({
   nextSequence: t.whole,
   evictedCount: t.whole,
   lastEvictionMs: t.whole,
+  cursor: t.since(JOB_HISTORY_LEVEL, t.nullable(historyCursor), null),
 });
 const storedResults = t.list(storedResult);
 const storedIds = t.list(openId);
@@ -64,6 +67,19 @@ export class ResultTable {
     else if (!this.groups.has(group)) this.groups.set(group, new GroupResults());
   }
 
+  /** Starts a history with the next result of a group, or ends it. */
+  setHistory(group: string, hasHistory: boolean): void {
+    const results = this.groups.get(group);
+    if (results === undefined) return;
+    results.cursor = hasHistory ? results.cursor ?? cursorAt(results.nextSequence) : null;
+  }
+
+  /** Returns the groups for whose histories entries or a gap wait, sorted by name. */
+  withUnfinishedHistories(): [string, GroupResults][] {
+    return this.groups.entries().filter(([, results]) => results.hasUnfinishedHistory).toArray()
+      .sort(([left], [right]) => left < right ? -1 : 1);
+  }
+
   /** Returns the log time before which no result expires. */
   earliestExpiryMs(keepMsOf: (group: string) => number): number {
     return this.groups.entries().reduce(
@@ -84,7 +100,7 @@ export class ResultTable {
     for (const [name, group] of this.groups) {
       const keepMs = keepMsOf(name);
       while (group.oldest !== null && isOlderThan(group.oldest.endedAtMs, keepMs, time)) {
-        group.removeOldest();
+        group.removeOldest("stalled");
       }
     }
   }
@@ -95,7 +111,7 @@ export class ResultTable {
       const [name, group] = this.largest();
       const { count, endedAtMs } = group.oldest!;
       if (endedAtMs + keepMsOf(name) > timeMs) group.countEviction(count, timeMs);
-      group.removeOldest();
+      group.removeOldest("evicted");
     }
   }
 
@@ -114,7 +130,10 @@ export class ResultTable {
   /** Returns a checksum, which is 0 for an empty table. */
   checksum(): number {
     return this.groups.values().reduce(
-      (sum, { nextSequence, bytes, idBytes }) => (sum + mixOf(nextSequence, bytes, idBytes)) >>> 0,
+      (sum, { nextSequence, bytes, idBytes, cursor }) => {
+        const copied = cursor ? mixOf(cursor.next, cursor.skippedJobs, cursor.gap?.toMs ?? 0) : 0;
+        return (sum + mixOf(nextSequence, bytes, idBytes) + copied) >>> 0;
+      },
       0,
     );
   }
@@ -123,8 +142,14 @@ export class ResultTable {
   freeze(): Iterable<Packable> {
     const groups = [...this.groups.keys()].sort().map((group) => {
       const stored = this.groups.get(group)!;
-      const { nextSequence, evictedCount, lastEvictionMs } = stored;
-      const header = storedGroup.encode({ group, nextSequence, evictedCount, lastEvictionMs });
+      const { nextSequence, evictedCount, lastEvictionMs, cursor } = stored;
+      const header = storedGroup.encode({
+        group,
+        nextSequence,
+        evictedCount,
+        lastEvictionMs,
+        cursor,
+      });
       return { header, results: stored.list(), ids: stored.listIds() };
     });
     return (function* () {
