@@ -33,7 +33,8 @@ export const LIBRARIES: readonly Library[] = [
       "Managing jobs": "JobGroup JobGroupOptions JobGroupSettings JobRate JobGroupSummary " +
         "JobGroupDescription JobWorker JobCounts JobState JobReference JobFilter JobListOptions " +
         "JobRetryOptions JobCancelOptions " +
-        "JobPage JobDetails JobAttempt JobAddress parseJobAddress formatJobAddress",
+        "JobPage JobDetails JobAttempt JobAddress parseJobAddress formatJobAddress " +
+        "JobKeyListOptions JobKeyList JobKeyCounts",
       "Producing messages": "Producer ProducerOptions OutgoingMessage OutgoingHeader " +
         "BytesOrText Delivered DeliveryCallback Acks Compression compressionCodes",
       "Consuming messages": "Consumer ConsumerOptions StopOptions Message MessageBatch " +

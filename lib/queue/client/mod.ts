@@ -171,6 +171,7 @@ export type {
   JobState,
   JobWorker,
 } from "./jobs/job_types.ts";
+export type { JobKeyCounts, JobKeyList, JobKeyListOptions } from "./jobs/job_keys.ts";
 export type {
   DebounceOptions,
   DebounceSettings,

@@ -96,7 +96,7 @@ export function requireKnownOptions(
   throw new TrilogError("invalid_argument", `Cannot use option ${visible(unknown)}: ${reason}`);
 }
 
-function invalidOption(name: string, value: unknown, expected: string): TrilogError {
+export function invalidOption(name: string, value: unknown, expected: string): TrilogError {
   return new TrilogError(
     "invalid_argument",
     `Cannot use option ${name}: ${JSON.stringify(value) ?? typeof value} is not ${expected}`,

@@ -19,6 +19,7 @@ export * from "./dead_letters.ts";
 export * from "./delays.ts";
 export * from "./job_history.ts";
 export * from "./job_ids.ts";
+export * from "./job_keys.ts";
 export * from "./job_messages.ts";
 export * from "./job_results.ts";
 export * from "./job_steps.ts";

@@ -47,6 +47,7 @@ import {
 } from "./job_group_options.ts";
 import { JobHandle } from "./job_handle.ts";
 import { findJobId, type JobIdAccess } from "./job_ids.ts";
+import { type JobKeyList, type JobKeyListOptions, listKeys } from "./job_keys.ts";
 import { type ListedResults, listResults, publicResultOf } from "./job_results.ts";
 import { JobStatusReader, targetOf } from "./job_status_reader.ts";
 import type { JobResultListOptions, JobResultPage, JobStatistics } from "./job_status_types.ts";
@@ -113,6 +114,11 @@ export class JobGroup {
   /** Returns the number of jobs in each state, and the group's totals. */
   async counts(): Promise<JobCounts> {
     return (await this.call(jobCountsMethod, {})).counts;
+  }
+
+  /** Returns the keys that have waiting or running jobs, with the most waiting jobs first. */
+  keys(options: JobKeyListOptions = {}): Promise<JobKeyList> {
+    return listKeys(this.access, options);
   }
 
   /**

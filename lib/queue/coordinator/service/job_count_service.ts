@@ -1,6 +1,9 @@
 /** This module serves the counts of jobs for the work groups that this broker coordinates. */
 
-import { JOB_COUNTS_LEVEL } from "../../../base/levels.ts";
+import { TrilogError } from "../../../base/errors.ts";
+import { JOB_COUNTS_LEVEL, PER_KEY_LEVEL } from "../../../base/levels.ts";
+import { groupedNumber } from "../../../base/units.ts";
+import { type ListedKeys, MAX_LISTED_KEYS } from "../../protocol/job_keys.ts";
 import {
   type GroupJobCounts,
   type JobCountsSummary,
@@ -9,6 +12,7 @@ import {
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import type { WorkGroup } from "../machine.ts";
 import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
+import { busiestKeys } from "../work_groups/keys/key_list.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 
 export interface JobCountContext {
@@ -43,6 +47,20 @@ export async function listJobCounts(
     workers: coordinator.workersOf(group.name).length,
     counts: coordinator.countsOf(group.name).counts,
   }));
+}
+
+/** Returns the keys of a group that have the most jobs. */
+export async function listKeys(
+  { partition, coordinator, clusterLevel }: JobCountContext,
+  { group, limit }: { readonly group: string; readonly limit: number },
+): Promise<ListedKeys> {
+  const action = "list the keys of jobs";
+  requireClusterLevel(partition, clusterLevel(), PER_KEY_LEVEL, action);
+  if (limit < 1 || limit > MAX_LISTED_KEYS) {
+    const reason = `the limit must be from 1 to ${groupedNumber(MAX_LISTED_KEYS)}, not ${limit}`;
+    throw new TrilogError("invalid_argument", `Cannot ${action}: ${reason}`);
+  }
+  return busiestKeys(await coordinator.countKeys(group), limit);
 }
 
 function topicsOf({ sharePartitions }: WorkGroup): string[] {

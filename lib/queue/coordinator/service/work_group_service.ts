@@ -18,6 +18,7 @@ import {
   identifiedWorkMethod,
   jobCountsMethod,
   listJobCountsMethod,
+  listKeysMethod,
   listWorkMethod,
   type Method,
   type RequestOf,
@@ -38,7 +39,7 @@ import {
   saveSharePartition,
   traceJob,
 } from "./work_service.ts";
-import { countJobs, listJobCounts } from "./job_count_service.ts";
+import { countJobs, listJobCounts, listKeys } from "./job_count_service.ts";
 import { withSpaceForReports } from "./step_space.ts";
 
 export interface WorkGroupServiceOptions extends StepServiceOptions {
@@ -137,6 +138,13 @@ export class WorkGroupService {
       permissions.requireToRead();
       return counts;
     }, "inspect");
+    this.handleGroup(listKeysMethod, async (group, request) => {
+      const { partition, coordinator } = group;
+      const keys = await listKeys({ partition, coordinator, clusterLevel }, request);
+      // The group may have gained a topic during the wait for its scan.
+      group.requireToConsume();
+      return keys;
+    });
     this.handleGroup(deadLetterLagMethod, ({ coordinator: { deadLetters }, name }) => ({
       partitions: deadLetters.lagOf(name),
     }), "inspect");

@@ -13,7 +13,12 @@ import { toTrilogError } from "../../../base/errors.ts";
 import { JOB_ERRORS_LEVEL, JOB_MANAGEMENT_LEVEL, JOB_SCAN_LEVEL } from "../../../base/levels.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
-import type { GroupJobCounts, WorkRequest, WorkResponse } from "../../protocol/work.ts";
+import {
+  type GroupJobCounts,
+  noSuchWorkGroup,
+  type WorkRequest,
+  type WorkResponse,
+} from "../../protocol/work.ts";
 import { type Change, type ChangeKind, JobChanges } from "./table/changes.ts";
 import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
 import { SqsDispatcher } from "../sqs_queues/sqs_dispatcher.ts";
@@ -58,6 +63,7 @@ import { RequestIntake } from "./requests/request_intake.ts";
 import { LONG_WAIT_MS, type PendingRequest, RequestQueues } from "./requests/request_queues.ts";
 import { Responses } from "./requests/responses.ts";
 import { mentionsJobs, WorkerReports } from "./requests/worker_reports.ts";
+import { type CountedKeys, sampleKeys } from "./keys/key_list.ts";
 import { TableBounds } from "./limits/table_bounds.ts";
 
 export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
@@ -382,6 +388,16 @@ export class WorkGroupCoordinator {
       counts: counted.length === 1 ? counts : jobCounts([one], nowMs, createdAtMs),
     }));
     return { counts, partitions };
+  }
+
+  /** Returns the waiting and running jobs of each key of a group. Rejects with `no_such_group`. */
+  async countKeys(name: string): Promise<CountedKeys> {
+    const { machine, messages, logTimeMs } = this.options;
+    const hasCaughtUp = await this.catchUp(name);
+    if (machine.group(name) === undefined) throw noSuchWorkGroup(name);
+    const isScanned = hasCaughtUp && this.countsOf(name).counts.unscanned === 0;
+    const counted = await sampleKeys(messages, machine.sharePartitionsOf(name), logTimeMs());
+    return { keys: counted.keys, isComplete: counted.isComplete && isScanned };
   }
 
   /**

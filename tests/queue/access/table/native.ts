@@ -280,6 +280,9 @@ const workGroupRows: readonly Row[] = [
   row(CONSUME, protocol.deleteWorkMethod, workGroup, { note: OWN_TOPICS }),
   row("consume *", protocol.deleteWorkMethod, settingsOnly, { note: "a group without topics" }),
   row(INSPECT, protocol.jobCountsMethod, workGroup, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.listKeysMethod, async (user) => ({ ...await workGroup(user), limit: 1 }), {
+    note: OWN_TOPICS,
+  }),
   row(INSPECT, protocol.deadLetterLagMethod, workGroup, { note: OWN_TOPICS }),
   row(INSPECT, protocol.listJobCountsMethod, workGroup, {
     note: OWN_TOPICS,

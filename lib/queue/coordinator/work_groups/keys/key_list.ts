@@ -1,0 +1,96 @@
+/**
+ * This module lists the keys of a group with their waiting and running jobs. A group without the
+ * setting `perKey` keeps no counts, so it reads the messages of a bounded number of jobs instead.
+ */
+
+import { BinaryHeap } from "@std/data-structures/binary-heap";
+import { limits } from "../../../../base/limits.ts";
+import type { OffsetRange } from "../../../batch/record_selection.ts";
+import { type ListedKeys, MAX_SAMPLED_JOBS } from "../../../protocol/job_keys.ts";
+import type { SharePartition } from "../../machine.ts";
+import type { MessageSource } from "../message_source.ts";
+import { type KeyName, keyNameOf, keyOfName } from "./key_names.ts";
+
+export interface CountedKey {
+  readonly name: KeyName;
+  waiting: number;
+  running: number;
+}
+
+export interface CountedKeys {
+  readonly keys: Iterable<CountedKey>;
+  readonly isComplete: boolean;
+}
+
+const MAX_SAMPLED_BYTES = 8 * 1024 * 1024;
+/** Each range may cost the broker a whole batch. */
+const MAX_SAMPLED_RANGES = 4_096;
+
+/** Returns the first `limit` keys, or fewer if they are so long that they would not fit a response. */
+export function busiestKeys({ keys, isComplete }: CountedKeys, limit: number): ListedKeys {
+  const kept = new BinaryHeap<CountedKey>((left, right) => byJobs(right, left));
+  let keyCount = 0;
+  for (const key of keys) {
+    keyCount += 1;
+    if (kept.length === limit && byJobs(key, kept.peek()!) > 0) continue;
+    kept.push(key);
+    if (kept.length > limit) kept.pop();
+  }
+  let bytes = 0;
+  const listed = Array.from({ length: kept.length }, () => kept.pop()!).reverse()
+    .filter(({ name }, at) => (bytes += name?.length ?? 0) <= limits.recordBytes || at === 0)
+    .map(({ name, waiting, running }) => ({ key: keyOfName(name), waiting, running }));
+  return { keys: listed, keyCount, isComplete };
+}
+
+function byJobs(left: CountedKey, right: CountedKey): number {
+  return right.waiting - left.waiting || right.running - left.running ||
+    (left.name === null || (right.name !== null && left.name < right.name) ? -1 : 1);
+}
+
+/** Counts the keys of the running jobs, and of the waiting jobs with the lowest offsets. */
+export async function sampleKeys(
+  messages: MessageSource,
+  sharePartitions: readonly SharePartition[],
+  nowMs: number,
+): Promise<CountedKeys> {
+  const busy = sharePartitions.filter(({ table }) => table.oldestOpen < table.next);
+  const keys = new Map<KeyName, CountedKey>();
+  let isComplete = true;
+  await Promise.all(busy.map(async (sharePartition) => {
+    const { running, ranges, isCut } = sampleOf(sharePartition, nowMs, busy.length);
+    if (ranges.length === 0) return;
+    const maxBytes = Math.ceil(MAX_SAMPLED_BYTES / busy.length);
+    const { records, readTo } = await messages.readRanges(sharePartition, ranges, maxBytes);
+    if (isCut || readTo < ranges.at(-1)!.to) isComplete = false;
+    for (const { key, offset } of records) {
+      const name = keyNameOf(key);
+      const counts = keys.getOrInsert(name, { name, waiting: 0, running: 0 });
+      counts[running.has(offset) ? "running" : "waiting"] += 1;
+    }
+  }));
+  return { keys: keys.values(), isComplete };
+}
+
+/** Selects the jobs of one partition, which gets one of `parts` equal parts of the sample. */
+function sampleOf({ table }: SharePartition, nowMs: number, parts: number) {
+  const ranges: OffsetRange[] = [];
+  const running = new Set<number>();
+  let room = Math.ceil(MAX_SAMPLED_JOBS / parts);
+  const sample = (isCut: boolean) => {
+    return { running, ranges: ranges.sort((left, right) => left.from - right.from), isCut };
+  };
+  const dueJobs = table.listIn(["waiting", "blocked"], 0, Infinity, nowMs);
+  for (const list of [table.listIn(["leased", "invisible"]), dueJobs]) {
+    for (const { from, to, state, dueAtMs } of list) {
+      if (room === 0 || ranges.length >= MAX_SAMPLED_RANGES / parts) return sample(true);
+      const end = Math.min(to, from + room);
+      ranges.push({ from, to: end });
+      room -= end - from;
+      const isRunning = state === "leased" || (state === "invisible" && dueAtMs > nowMs);
+      for (let offset = from; isRunning && offset < end; offset += 1) running.add(offset);
+      if (end < to) return sample(true);
+    }
+  }
+  return sample(false);
+}
