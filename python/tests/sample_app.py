@@ -23,6 +23,8 @@ def run(job):
     job.progress("started")
     if "pid" in job.data:
         return os.getpid()
+    if "log" in job.data:
+        job.log(job.data["log"])
     if "fail" in job.data:
         divide(job.data["fail"])
     if "hold_lock" in job.data:

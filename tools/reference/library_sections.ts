@@ -29,7 +29,7 @@ export const LIBRARIES: readonly Library[] = [
       "Enqueueing in a database transaction": "Relay RelayOptions OutboxQuery OutboxDialect " +
         "InvalidOutboxRow outboxSchema",
       "Running jobs": "Job JobHandler JobProcessor ProcessOptions WorkOptions Worker " +
-        "PermanentError DoneOptions PauseOptions FailureOptions StopProcessingOptions",
+        "JobLogLine PermanentError DoneOptions PauseOptions FailureOptions StopProcessingOptions",
       "Managing jobs": "JobGroup JobGroupOptions JobGroupSettings JobRate JobGroupSummary " +
         "JobGroupDescription JobWorker JobCounts JobState JobReference JobFilter JobListOptions " +
         "JobRetryOptions JobCancelOptions " +

@@ -4,7 +4,7 @@ from ._client import AsyncClient, Client
 from ._errors import PermanentError, Release, Retry, Suspended, TrilogError
 from ._handle import AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle
 from ._job import AsyncJob, Job
-from ._logs import JobLogFilter
+from ._logs import JobLogFilter, JobLogHandler
 from ._middleware import Middleware
 from ._options import AddOptions, Duration, Rate, SendOptions, Settings
 from ._queue import AddManyError, AsyncQueue, Queue
@@ -53,6 +53,7 @@ __all__ = [
     "JobFailedError",
     "JobHandle",
     "JobLogFilter",
+    "JobLogHandler",
     "JobResult",
     "JobStatus",
     "Message",

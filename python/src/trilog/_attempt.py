@@ -4,6 +4,7 @@ import threading
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
+from ._attempt_log import AttemptLog, Line
 from ._definition import Definition
 from ._errors import TrilogError
 from ._options import Fields
@@ -21,6 +22,8 @@ class Reporter(Protocol):
 
     def report_progress(self, attempt: "Attempt", value: object) -> None: ...
 
+    def report_line(self, address: str, line: Line) -> None: ...
+
     def is_stopping(self) -> bool: ...
 
 
@@ -34,6 +37,8 @@ class Attempt:
         self.name: str = job["job"]
         self.number: int = job["attempt"]
         self.is_last: bool = job["last_attempt"]
+        store = reporter.report_line if terms.get("keeps_logs") else None
+        self.log = AttemptLog(job["address"], store)
         self.started_at = 0.0
         #: The exceptions after which the job is retried. A Django task has its own.
         self.retry_for = queue.retry_for
@@ -79,6 +84,7 @@ class Attempt:
         if route in ("retry", "reject"):
             self.failure = cause
         try:
+            self.log.end()
             if route != "done" and self.on_interrupted is not None:
                 self.on_interrupted()
             if self.trace is not None:

@@ -11,6 +11,7 @@ from typing_extensions import TypeForm, Unpack
 
 from ._async_transport import AsyncTransport
 from ._attempt import Attempt
+from ._attempt_log import text_of
 from ._errors import TrilogError, invalid
 from ._json import as_json, convert, time_of
 from ._options import Duration, SendOptions
@@ -92,6 +93,15 @@ class BaseJob(Generic[Input]):
         plain = as_json(value, "report progress", _MAX_PROGRESS_BYTES)
         self._attempt.reporter.report_progress(self._attempt, plain)
 
+    def log(self, *values: object) -> None:
+        """Adds a line to the job's log, from values such as `print` takes. It never raises.
+
+        A line has up to 2 KiB, and an attempt keeps its first 48 KiB and its last 16 KiB. If the
+        queue has no history, the line is printed to the standard error. A handler with steps does
+        not repeat the lines that precede a stored step.
+        """
+        self._attempt.log.add(" ".join(map(text_of, values)), self._attempt.number)
+
     def saved(self, name: str, default: Any = None) -> Any:
         """Returns the value that this or an earlier attempt has last saved."""
         cursor = self._steps.saved(name)
@@ -143,8 +153,7 @@ class Job(BaseJob[Input]):
         The value has passed through JSON on the first run too. `output` converts it to a type.
         """
         if ended := self._steps.claim_step(name, run):
-            self._order.turn(ended.position)
-            value = ended.value
+            value = self._replayed(ended)
         else:
             with self._order.running() as begin_write, self._steps.running(name) as step:
                 operation = step.store(run(step.argument), output)
@@ -192,10 +201,14 @@ class Job(BaseJob[Input]):
     def _wait(self, wait: waits.Wait) -> Any:
         claimed = self._steps.claim_wait(wait)
         if isinstance(claimed, Ended):
-            self._order.turn(claimed.position)
-            return claimed.value
+            return self._replayed(claimed)
         with self._steps.waiting(wait.name), self._order.idle(for_wait=True):
             return self._run(self._steps.store_wait(wait, claimed))
+
+    def _replayed(self, ended: Ended) -> Any:
+        self._order.turn(ended.position)
+        self._attempt.log.record_replayed_step()
+        return ended.value
 
     def _call(self, handler: Callable[[Any], Any]) -> Any:
         """Runs the handler, and ends once it has nothing left to start."""
@@ -292,6 +305,7 @@ class AsyncJob(BaseJob[Input]):
         except asyncio.CancelledError:
             self._steps.names.release(name)
             raise
+        self._attempt.log.record_replayed_step()
         return ended.value
 
     async def _call(self, handler: Callable[[Any], Any]) -> Any:

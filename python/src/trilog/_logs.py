@@ -34,19 +34,52 @@ class JobLogFilter(logging.Filter):
         return True
 
 
+class JobLogHandler(logging.Handler):
+    """Adds each record to the log of the job whose handler or hook has written it.
+
+    It ignores records outside a job, and those of a queue without a history. A thread that a
+    handler starts itself needs `contextvars.copy_context().run` to belong to the job.
+    """
+
+    def __init__(self, level: int | str = logging.NOTSET) -> None:
+        super().__init__(level)
+        self.setFormatter(logging.Formatter("%(levelname)s %(name)s: %(message)s"))
+
+    def handle(self, record: logging.LogRecord) -> bool:
+        """Each attempt has its own lock, so jobs need not wait for that of the handler."""
+        attempt = running_attempt.get()
+        if attempt is None or not attempt.log.is_stored or not (passed := self.filter(record)):
+            return False
+        self.emit(passed if isinstance(passed, logging.LogRecord) else record)
+        return True
+
+    def emit(self, record: logging.LogRecord) -> None:
+        try:
+            if (attempt := running_attempt.get()) is not None:
+                attempt.log.add(self.format(record), attempt.number)
+        except Exception:
+            self.handleError(record)
+
+
 def enable_worker_log() -> None:
     """By default, `dictConfig` disables every logger that an earlier import has created."""
     logging.getLogger("trilog").disabled = False
 
 
 def log_to_stderr() -> None:
-    """This adds no handler if the application has configured logging."""
-    handlers = logging.getLogger("trilog").handlers
-    if all(isinstance(handler, logging.NullHandler) for handler in handlers):
+    """This adds no handler if the application has configured logging for more than its jobs."""
+    root, handlers = logging.getLogger(), logging.getLogger("trilog").handlers
+    if all(isinstance(handler, logging.NullHandler | JobLogHandler) for handler in handlers):
         stderr = logging.StreamHandler()
         stderr.addFilter(_is_not_on_stderr)
         form = "%(asctime)s %(levelname)s %(message)s"
-        logging.basicConfig(level=logging.INFO, format=form, handlers=[stderr])
+        if not root.handlers:
+            logging.basicConfig(level=logging.INFO, format=form, handlers=[stderr])
+        elif all(isinstance(handler, JobLogHandler) for handler in root.handlers):
+            stderr.setFormatter(logging.Formatter(form))
+            root.addHandler(stderr)
+            if root.level == logging.WARNING:
+                root.setLevel(logging.INFO)
     enable_worker_log()
 
 

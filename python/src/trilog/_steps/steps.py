@@ -61,6 +61,9 @@ class Steps:
         #: The first mistake of usage. If a step may have made it, no running step can be trusted.
         self._mistake: TrilogError | None = None
         self._may_mistake_be_in_step = False
+        #: Whether the handler has yet to repeat the wait from which its job has woken.
+        self._has_open_wait: bool = attempt.job.get("in_wait", False)
+        attempt.log.begin_replay(self.names.count + self._has_open_wait)
         attempt.on_interrupted = self.scopes.discard
 
     @property
@@ -130,6 +133,7 @@ class Steps:
     def running(self, name: str) -> Iterator["RunningStep"]:
         """Encloses the function of a step and the storing of its value."""
         trace = self._attempt.trace
+        self._attempt.log.end_replay()
         try:
             self._require_to_start(name)
             self._failed_during_wait.discard(name)
@@ -218,6 +222,9 @@ class Steps:
     def waiting(self, name: str) -> Iterator[None]:
         """Encloses a wait, from its call until its response."""
         self._wait_name = name
+        if self._has_open_wait:
+            self._has_open_wait = False
+            self._attempt.log.record_replayed_step()
         try:
             yield
         except BaseException:

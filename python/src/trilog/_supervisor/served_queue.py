@@ -7,6 +7,7 @@ from typing import Any
 from .._worker.options import WorkerOptions, default_name
 from .leases import Leases
 from .ledger import Ledger
+from .log_lines import LogLines
 from .polls import Polls
 from .preparation import prepare
 from .turns import Turns
@@ -34,6 +35,8 @@ class ServedQueue:
         self.polling = spawn(self._poll(leases, on_ready))
         self._renewing = spawn(self.ledger.renewals.run())
         self._reporting = spawn(self.ledger.reports.run())
+        self.log_lines = LogLines(leases)
+        self._logging = spawn(self.log_lines.run())
         self._reporting.add_done_callback(lambda _: self.wake())
         #: Ends after `stop`, once no process has the queue and all its outcomes are reported.
         self.ended = spawn(self._await_end())
@@ -64,7 +67,8 @@ class ServedQueue:
                 await self._changed.wait()
             if not self.polling.cancelled():
                 await self._polls.leave()
+            await self.log_lines.flush()
         finally:
             self._turns.forget(ledger)
-            for task in (self.polling, self._renewing, self._reporting):
+            for task in (self.polling, self._renewing, self._reporting, self._logging):
                 task.cancel()

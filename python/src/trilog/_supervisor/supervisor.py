@@ -63,6 +63,8 @@ class Supervisor:
             case "progress", number, name, value if assignments:
                 queue, assignment = assignments[number]
                 queue.ledger.set_progress(assignment, name, value)
+            case "line", number, address, line if assignments:
+                assignments[number][0].log_lines.add(address, line)
             case ("pong",):
                 process.is_responsive = True
                 for queue, _ in assignments or ():

@@ -5,6 +5,7 @@ import logging
 import os
 import socket
 import threading
+from collections import deque
 from collections.abc import Iterator
 
 from .protocol import READ_BYTES, Decoder, Message, encode
@@ -20,6 +21,7 @@ class Channel:
         connection.settimeout(None)
         self._connection = connection
         self._lock = threading.Lock()
+        self._unsent: deque[bytes] = deque()
         self._owner = os.getpid()
         self._has_warned = False
         _open_channels.add(self)
@@ -31,9 +33,18 @@ class Channel:
                 self._has_warned = True
                 log.warning("Cannot report progress or an outcome from a forked process")
             return
-        data = encode(message)
-        with self._lock, contextlib.suppress(OSError):
-            self._connection.sendall(data)
+        self._unsent.append(encode(message))
+        # A finalizer or a signal handler may log while its own thread holds the lock. A log line
+        # therefore never waits for the lock, whose holder sends it instead.
+        must_wait = message[0] != "line"
+        while (must_wait or self._unsent) and self._lock.acquire(must_wait):
+            must_wait = False
+            try:
+                while self._unsent:
+                    with contextlib.suppress(OSError):
+                        self._connection.sendall(self._unsent.popleft())
+            finally:
+                self._lock.release()
 
     def receive(self) -> Iterator[Message]:
         """Yields the messages until the supervisor ends."""

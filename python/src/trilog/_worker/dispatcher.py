@@ -9,6 +9,7 @@ from concurrent.futures import Future
 from typing import Any
 
 from .._attempt import Attempt
+from .._attempt_log import Line
 from .._clock import monotonic
 from .._definition import Definition
 from .._errors import Suspended, TrilogError
@@ -65,6 +66,9 @@ class Dispatcher:
 
     def report_progress(self, attempt: Attempt, value: object) -> None:
         self._tell("progress", attempt.name, value)
+
+    def report_line(self, address: str, line: Line) -> None:
+        self._tell("line", address, line)
 
     def add(self, jobs: list[Fields], terms: Fields) -> None:
         with self._lock:

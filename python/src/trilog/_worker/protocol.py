@@ -6,6 +6,7 @@ A handler process sends:
     signals(numbers), for those that the application handles
     hello(plans), or refused(code, message) if it cannot load its queues
     start(number, name, hard_limit), progress(number, name, value)
+    line(number, address, line), for a job that may have ended
     end(number, name, route, fields, run_seconds)
     returned(number, name), once no code of a job with a hard limit runs any more
     retire(reason), stop(abandon_polls_at), finished()

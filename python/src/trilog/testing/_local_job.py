@@ -13,6 +13,7 @@ from datetime import datetime, timezone
 from typing import Any
 
 from .._attempt import Attempt
+from .._attempt_log import Line
 from .._clock import monotonic
 from .._definition import Definition
 from .._errors import PermanentError, TrilogError, invalid
@@ -141,6 +142,9 @@ class LocalJob:
     def report_progress(self, attempt: Attempt, value: object) -> None:
         self.run.progress.append(value)
 
+    def report_line(self, address: str, line: Line) -> None:
+        self.run.logs.append(line.text)
+
     def store(self, name: str, kind: str, value: object) -> None:
         self._ended[name] = {"name": name, "kind": kind, "value": value}
         if kind in ("step", "cursor"):
@@ -165,7 +169,8 @@ class LocalJob:
         if has_steps:
             job["steps"] = json.loads(json.dumps(list(self._ended.values())))
         keeps_results = has_steps or settings.get("keep_results_seconds") != 0
-        return Delivery(self, job, {"retries": retries, "keeps_results": keeps_results})
+        terms = {"retries": retries, "keeps_results": keeps_results, "keeps_logs": True}
+        return Delivery(self, job, terms)
 
     def _end_wait(self, delivery: Delivery) -> Generator[Delivery, None, bool]:
         """Stores the answer of a wait, or returns False if it has none."""

@@ -64,3 +64,5 @@ class JobRun(Generic[Output]):
     messages: list[SentMessage] = field(default_factory=list)
     progress: list[Any] = field(default_factory=list)
     children: list["JobRun[Any]"] = field(default_factory=list)
+    #: The lines of `job.log` and of a `JobLogHandler` that a history would have stored.
+    logs: list[str] = field(default_factory=list)

@@ -1,0 +1,147 @@
+"""The log lines of one attempt. `lib/queue/client/logs` has the same rules for TypeScript."""
+
+import contextlib
+import os
+import re
+import sys
+import threading
+import time
+import traceback
+from collections import deque
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
+
+MAX_LINE_BYTES = 2 * 1024
+_HEAD_BYTES = 48 * 1024
+_TAIL_BYTES = 16 * 1024
+#: What a line counts in addition to its text, so that empty lines are limited too.
+_LINE_OVERHEAD_BYTES = 16
+_HEAD_FULL_NOTICE = "[This attempt has logged 48 KiB. Its last 16 KiB follow when it ends.]"
+_CONTROLS = re.compile("[\x00-\x08\x0a-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069]")
+
+
+class Line(NamedTuple):
+    attempt: int
+    time_ms: int
+    text: str
+
+    @property
+    def size(self) -> int:
+        return len(self.text.encode()) + _LINE_OVERHEAD_BYTES
+
+
+def text_of(value: object) -> str:
+    try:
+        if isinstance(value, BaseException):
+            return "".join(traceback.format_exception(value)).rstrip("\n")
+        return str(value)
+    except Exception:
+        return "[a value that cannot be converted to text]"
+
+
+def counted_lines(count: int) -> str:
+    return f"{count:,} line{'' if count == 1 else 's'}"
+
+
+def _lines_of(text: str) -> Iterator[str]:
+    for line in text.removesuffix("\n").split("\n"):
+        data = line.removesuffix("\r")[: MAX_LINE_BYTES + 1].encode(errors="backslashreplace")
+        if len(data) <= MAX_LINE_BYTES:
+            yield data.decode()
+        else:
+            yield data[: MAX_LINE_BYTES - len("…".encode())].decode(errors="ignore") + "…"
+
+
+class AttemptLog:
+    """It must not refer to its attempt, because a cycle would keep the handler's variables."""
+
+    def __init__(self, address: str, store: Callable[[str, Line], None] | None) -> None:
+        """Without `store`, the lines are printed."""
+        self._address = address
+        self._store = store
+        self._owner = os.getpid()
+        # A finalizer or a signal handler may log while its thread holds the lock.
+        self._lock = threading.RLock()
+        #: The number of steps and waits that earlier runs have reached, and this one has not.
+        self._steps_to_replay = 0
+        #: The lines since the last replayed step. They are repetitions if another one follows.
+        self._held: list[Line] = []
+        self._held_bytes = self._head_bytes = self._tail_bytes = self._omitted = self._last_ms = 0
+        self._tail: deque[Line] | None = None
+        self._has_ended = False
+
+    @property
+    def is_stored(self) -> bool:
+        """A forked process has no connection to the supervisor."""
+        return self._store is not None and os.getpid() == self._owner
+
+    def add(self, text: str, attempt: int) -> None:
+        if os.getpid() != self._owner:
+            # Another thread may have held the lock at the time of the fork.
+            return self._print(_lines_of(text))
+        with self._lock:
+            # Readers sort lines by time, so a clock that is set back must not reorder them.
+            self._last_ms = max(self._last_ms, int(time.time() * 1000))
+            for line in (Line(attempt, self._last_ms, one) for one in _lines_of(text)):
+                if not self._steps_to_replay:
+                    self._write(line)
+                    continue
+                self._held.append(line)
+                self._held_bytes += line.size
+                if self._held_bytes > _HEAD_BYTES:
+                    self.end_replay()
+
+    def begin_replay(self, steps: int) -> None:
+        self._steps_to_replay = steps
+
+    def record_replayed_step(self) -> None:
+        with self._lock:
+            if self._steps_to_replay:
+                self._steps_to_replay -= 1
+                self._held, self._held_bytes = [], 0
+
+    def end_replay(self) -> None:
+        """Is called when the handler does something new, even if it has skipped a stored step."""
+        with self._lock:
+            self._steps_to_replay, held, self._held = 0, self._held, []
+            for line in held:
+                self._write(line)
+
+    def end(self) -> None:
+        """Writes the tail. Later lines, such as those of `on_error`, are written while they fit."""
+        with self._lock:
+            self.end_replay()
+            self._has_ended = True
+            if not self._tail or self._store is None:
+                return
+            if self._omitted:
+                notice = f"[{counted_lines(self._omitted)} omitted.]"
+                self._tail.appendleft(self._tail[0]._replace(text=notice))
+            while self._tail:
+                self._store(self._address, self._tail.popleft())
+
+    def _write(self, line: Line) -> None:
+        if self._store is None:
+            return self._print(iter([line.text]))
+        if self._tail is None:
+            self._head_bytes += line.size
+            if self._head_bytes <= _HEAD_BYTES:
+                return self._store(self._address, line)
+            self._tail = deque()
+            if not self._has_ended:
+                self._store(self._address, line._replace(text=_HEAD_FULL_NOTICE))
+        self._tail_bytes += line.size
+        if not self._has_ended:
+            self._tail.append(line)
+            while self._tail_bytes > _TAIL_BYTES:
+                self._tail_bytes -= self._tail.popleft().size
+                self._omitted += 1
+        elif self._tail_bytes <= _TAIL_BYTES:
+            self._store(self._address, line)
+
+    def _print(self, texts: Iterator[str]) -> None:
+        for text in texts:
+            printable = _CONTROLS.sub(lambda match: f"\\u{{{ord(match[0]):x}}}", text)
+            # The stream may be closed or missing, or have an encoding that lacks a character.
+            with contextlib.suppress(Exception):
+                sys.stderr.write(f"{self._address}: {printable}\n")
