@@ -42,6 +42,7 @@ import {
   MAX_RESULT_BYTES,
   MAX_RESULT_DEPTH,
 } from "../../lib/queue/protocol/job_results.ts";
+import * as logs from "../../lib/queue/protocol/job_logs.ts";
 import { MAX_SENT_BYTES, MAX_SENT_MESSAGES } from "../../lib/queue/protocol/job_messages.ts";
 import * as steps from "../../lib/queue/protocol/job_steps.ts";
 import { MAX_LISTED_JOBS } from "../../lib/queue/protocol/jobs.ts";
@@ -256,6 +257,12 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "Progress of a job",
       `${size(MAX_PROGRESS_BYTES)} of JSON`,
       "The value is refused with `value_too_large`.",
+    ],
+    ["Log line of a job", size(logs.MAX_LINE_BYTES), "The line is shortened."],
+    [
+      "Log of one attempt",
+      `the first ${size(logs.LOG_HEAD_BYTES)} and the last ${size(logs.LOG_TAIL_BYTES)}`,
+      "A line says how many lines between them are omitted.",
     ],
     [
       "Results of all groups in one internal partition",

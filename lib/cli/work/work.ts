@@ -178,7 +178,6 @@ export async function runWorker(
   const counts = await workAll(client, worker, flags, limitedRunner, signal)
     .finally(() => outageReportTimer.cancel());
   await runner.flush?.();
-  await client.logWriter.flush();
   if (json) await terminal.print(JSON.stringify(counts));
   else printError(terminal, summaryOf(counts));
   return signal.aborted ? 130 : 0;

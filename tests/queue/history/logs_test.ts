@@ -1,6 +1,7 @@
 /** These tests check that workers store the log lines of jobs, and that logging never harms a job. */
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { runJobs } from "../../../lib/cli/work/job_command.ts";
 import { utf8Length } from "../../../lib/base/bytes.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import { parseJobAddress } from "../../../lib/queue/client/jobs/job_address.ts";
@@ -211,6 +212,22 @@ Deno.test("during an outage, a client keeps a bounded number of lines, and says 
     await writer.flush();
     assertStringIncludes(new TextDecoder().decode(lastBatch), "[20 lines could not be stored.]");
     assertEquals(warnings.length, 1);
+  }));
+
+Deno.test("a command's standard error is logged without its progress, and once for a batch", () =>
+  scenario(async ({ client }) => {
+    await client.queue("q", { history: true }).addMany([{ data: 1 }, { data: 2 }]);
+    const start = ({ onErrorLine }) => {
+      for (const line of ["one", "trilog-progress: 50", "two"]) onErrorLine(line);
+      return { exited: Promise.resolve({ status: 0, signal: null }) };
+    };
+    const worker = client.work("q", { group: "q" });
+    await runJobs(await worker.nextBatch(2), { launcher: { start }, command: ["c"], lines: true });
+    await worker.stop();
+    assertEquals([await textsOf(client), await textsOf(client, "q/0/1")], [
+      ["one", "two"],
+      ["[This attempt ran in a batch, whose lines are in the log of q/0/0.]"],
+    ]);
   }));
 
 Deno.test("an HTTP worker stores lines once, also after the outcome of its job", () =>
