@@ -21,6 +21,8 @@ export const MARKS = {
   revived_job_queued: "A revived job asked for its key again.",
   round_full_during_key_check: "A full round interrupted the check of keys.",
   order_ended_with_blocked_jobs: "A group ceased to be ordered while jobs were blocked.",
+  overdue_burst_kept: "A debounced job kept its place, because its burst had waited long enough.",
+  debounced_key_forgotten: "A leader had no room for the key of a debounced job.",
   child_promoted: "A child was moved ahead of the fresh jobs.",
   only_children_listed: "An ordered group at the limit of records listed only its children.",
   job_ended_before_delivery: "A due job had expired or lost its message.",

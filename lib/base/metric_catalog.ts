@@ -241,6 +241,10 @@ const JOB_METRICS = {
     ...QUEUE,
   ),
   trilog_jobs_cancelled_total: counter("Jobs that were cancelled.", ...QUEUE),
+  trilog_jobs_superseded_total: counter(
+    "Cancelled jobs that newer ones have superseded.",
+    ...QUEUE,
+  ),
   trilog_jobs_expired_total: counter("Jobs that expired before they ran.", ...QUEUE),
   trilog_jobs_lost_total: counter(
     "Jobs whose messages were deleted before they finished.",

@@ -95,6 +95,8 @@ export interface ServerLimits {
 export interface LeaderLimits extends ServerLimits {
   /** The memory that a read window may take after it has grown. By default only its ranges limit it. */
   readonly maxWindowBytes?: number;
+  /** The part of the memory budget for the keys of one debounced share partition. */
+  readonly debouncedKeysBytes?: number;
 }
 
 /** The limits of real servers. */

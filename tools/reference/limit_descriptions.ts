@@ -17,6 +17,10 @@ import { MAX_CONCURRENCY } from "../../lib/queue/client/workers/job_processor.ts
 import { MIN_LOCK_TTL_MS } from "../../lib/queue/client/store/lock_options.ts";
 import { MAX_ID_LENGTH } from "../../lib/queue/coordinator/service/transaction_service.ts";
 import { ID_EXPIRY_MS } from "../../lib/queue/coordinator/transactions/machine.ts";
+import {
+  BURST_BYTES,
+  MAX_BURSTS_BYTES,
+} from "../../lib/queue/coordinator/work_groups/dispatch/debouncer.ts";
 import { MAX_ERROR_BYTES } from "../../lib/queue/coordinator/work_groups/failures/failure_batch.ts";
 import { MAX_ATTEMPTS_PER_JOB } from "../../lib/queue/coordinator/work_groups/failures/failure_log.ts";
 import { MIN_LEASE_MS } from "../../lib/queue/coordinator/work_groups/limits/group_settings.ts";
@@ -230,6 +234,11 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "Jobs of one partition that wait for an earlier job with their key",
       count(DEFAULT_LIMITS.blockedJobs),
       "Later jobs wait, even if their keys are free.",
+    ],
+    [
+      "Keys of the waiting jobs of one debounced partition",
+      `${size(MAX_BURSTS_BYTES)}, at ${BURST_BYTES} bytes and twice its length for each key`,
+      "The jobs that have waited longest are no longer superseded, and run.",
     ],
     ["Stored error of an attempt", size(MAX_ERROR_BYTES), "The text is shortened."],
     [

@@ -13,6 +13,7 @@ import {
   resetGroup,
   type ResetTarget,
 } from "../../queue/client/consumer/group_offsets.ts";
+import { staleRetryWarning } from "../../queue/client/jobs/superseded.ts";
 import { deleteWork } from "../../queue/client/jobs/work_group_deletion.ts";
 import {
   describeWork,
@@ -35,7 +36,7 @@ import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { type QueueFlags, queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { right, tableLines } from "../../terminal/table.ts";
-import { printLines, printResult, printResults } from "../../terminal/terminal.ts";
+import { printError, printLines, printResult, printResults } from "../../terminal/terminal.ts";
 import { counted, groupedNumber, roundedDuration } from "../../base/units.ts";
 import { requirePosition } from "../shared/log_position.ts";
 import { lossText } from "../shared/reading_progress.ts";
@@ -190,6 +191,13 @@ export function deadJobs(
     if (jobs === null) throw noSuchWorkGroup(group);
     const outcomeText = flags.revive ? "waiting again" : "finished";
     await printResult(output, { group, jobs }, `${counted(jobs, "job")} ${outcomeText}`);
+    // The jobs have been revived, so a failure of this lookup must not fail the command.
+    const described = flags.revive && jobs > 0
+      ? await client.jobs(group).describe().catch(() => null)
+      : null;
+    if (described?.settings.debounce) {
+      printError(output.terminal, `warning: ${staleRetryWarning(group)}`);
+    }
     return 0;
   });
 }

@@ -103,8 +103,8 @@ function letterLagLine({ count, refused, lagMs, reason, ...partition }: LetterLa
 }
 
 function countLines(counts: JobCounts, hasSteps: boolean): string[] {
-  const { blocked, unscanned, oldestReadyAgeMs: ageMs } = counts;
-  const text = (...names: Exclude<keyof JobCounts, "oldestReadyAgeMs">[]) =>
+  const { blocked, unscanned, superseded = 0, oldestReadyAgeMs: ageMs } = counts;
+  const text = (...names: Exclude<keyof JobCounts, "oldestReadyAgeMs" | "superseded">[]) =>
     names.map((name) => `${groupedNumber(counts[name])} ${name}`);
   const states = [
     text("ready") + (ageMs === null ? "" : ` (the oldest for ${roundedDuration(ageMs)})`),
@@ -115,7 +115,8 @@ function countLines(counts: JobCounts, hasSteps: boolean): string[] {
   const totals = [
     ...text("completed"),
     counted(counts.failedAttempts, "failed attempt"),
-    ...text("cancelled", "expired"),
+    text("cancelled") + (superseded > 0 ? ` (${groupedNumber(superseded)} superseded)` : ""),
+    ...text("expired"),
   ];
   return [`jobs: ${states.join(", ")}`, `so far: ${totals.join(", ")}`];
 }

@@ -6,6 +6,7 @@ import { compactJson, optionalJsonText, serializeJson } from "../../base/json_te
 import { counted, formatDuration, roundedDuration } from "../../base/units.ts";
 import { printable } from "../../base/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
+import { successorOf, supersededFields } from "../../queue/client/jobs/superseded.ts";
 import { resultTextOf } from "../../queue/client/jobs/job_handle.ts";
 import type { JobStatusReader, StatusResponse } from "../../queue/client/jobs/job_status_reader.ts";
 import {
@@ -155,11 +156,13 @@ function resultObject(result: ListedResult): object {
     enqueuedAtMs,
     endedAtMs,
     runMs,
+    ...supersededFields(result),
   };
 }
 
 function resultRow(result: ListedResult, nowMs: number): (string | number)[] {
   const { id, outcome, count, attempts, value, error, endedAtMs, runMs } = result;
+  const successor = successorOf(result);
   return [
     formatJobAddress(result),
     count === 1 ? outcome : `${outcome} (${counted(count, "job")})`,
@@ -167,6 +170,6 @@ function resultRow(result: ListedResult, nowMs: number): (string | number)[] {
     `${roundedDuration(Math.max(0, nowMs - endedAtMs))} ago`,
     runMs === null ? "-" : formatDuration(runMs),
     id ?? "-",
-    cell(value ?? error?.message),
+    successor === null ? cell(value ?? error?.message) : `superseded by ${successor}`,
   ];
 }

@@ -6,6 +6,7 @@ import { counted, formatDuration, roundedDuration } from "../../base/units.ts";
 import { printable } from "../../base/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import type { JobAttempt, JobDetails } from "../../queue/client/jobs/job_types.ts";
+import { successorOf, supersededFields } from "../../queue/client/jobs/superseded.ts";
 import type { GroupJob, WireJobStatus } from "../../queue/protocol/mod.ts";
 import { PARENT_HEADER } from "../../queue/protocol/parent_link.ts";
 import { right, tableLines } from "../../terminal/table.ts";
@@ -107,6 +108,7 @@ export function statusObject(job: WireJobStatus): object {
     readyAtMs,
     endedAtMs,
     runMs,
+    ...supersededFields(job),
   };
 }
 
@@ -115,14 +117,18 @@ export function resultLines(job: WireJobStatus): string[] {
   const { state, attempts, runMs, error } = job;
   const fields = Object.entries({
     id: job.id,
+    successor: successorOf(job),
     enqueued: timeText(job.enqueuedAtMs),
     ended: timeText(job.endedAtMs),
     ran: runMs === null ? null : formatDuration(runMs),
   });
+  const detail = job.successor === null
+    ? counted(attempts, "attempt")
+    : "a newer job has superseded it";
   const value = job.value === null ? undefined : JSON.parse(job.value);
   const text = typeof value === "string" ? value : indentedJson(job.value ?? "");
   return [
-    `job ${formatJobAddress(job)} is ${state}: ${counted(attempts, "attempt")}`,
+    `job ${formatJobAddress(job)} is ${state}: ${detail}`,
     ...fields.flatMap(([name, text]) => text === null ? [] : printable(name.padEnd(10) + text)),
     ...value === undefined ? [] : ["", "result:", ...indented(text)],
     ...error === null ? [] : attemptLines(error),

@@ -9,6 +9,7 @@
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
+  DEBOUNCE_LEVEL,
   JOB_ERRORS_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
@@ -40,6 +41,8 @@ const startedPartition = t.record({
   raftGroupId: t.token,
   /** The offset of the group's first job. */
   offset: t.whole,
+  /** The jobs before this offset are never debounced. It also applies to an existing partition. */
+  backlogEnd: t.since(DEBOUNCE_LEVEL, t.whole, 0),
 });
 
 const sharePartitionChanges = t.record({
@@ -68,7 +71,7 @@ function defineCommand<T extends object>(code: number, fields: t.Fields<T>) {
 const commandTypes = {
   /** Creates a work group or changes its settings. */
   set_group: defineCommand(1, { group: t.name, settings: workSettings }),
-  /** Adds partitions to a work group. Partitions that the group already has are not changed. */
+  /** Adds partitions to a work group. Partitions that the group already has keep their jobs. */
   begin: defineCommand(2, { group: t.name, partitions: t.list(startedPartition) }),
   /**
    * Applies the job changes that the coordinator made in one pass over the workers' requests, for

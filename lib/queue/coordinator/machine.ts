@@ -431,14 +431,7 @@ export class GroupMachine implements StateMachine {
       case "lower_longest_lease":
         return this.lowerLongestLease(command, context);
       case "begin":
-        for (const { offset, ...topicPartition } of command.partitions) {
-          this.createSharePartition({
-            ...topicPartition,
-            group: command.group,
-            table: WorkTable.beginAt(offset, levelOf(context)),
-          });
-        }
-        return;
+        return this.begin(command, levelOf(context));
       case "restore_lane":
         return this.restoreSharePartition(command);
       case "restore_jobs":
@@ -640,6 +633,18 @@ export class GroupMachine implements StateMachine {
       group,
       table: existing?.table ?? WorkTable.of(page),
     });
+  }
+
+  private begin({ group, partitions }: CommandOf<"begin">, level: number): void {
+    for (const { offset, backlogEnd, ...topicPartition } of partitions) {
+      this.createSharePartition({
+        ...topicPartition,
+        group,
+        table: WorkTable.beginAt(offset, level),
+      });
+      const begun = this.groups.get(group)?.sharePartitions.get(topicPartition.raftGroupId);
+      begun?.table.extendBacklog(backlogEnd);
+    }
   }
 
   /** Creates a share partition, unless the group does not exist or already has it. */

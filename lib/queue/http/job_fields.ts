@@ -2,6 +2,7 @@
 
 import { optionalJsonText } from "../../base/json_text.ts";
 import { formatJobAddress } from "../client/jobs/job_address.ts";
+import { supersededFields } from "../client/jobs/superseded.ts";
 import type {
   JobAttempt,
   JobCounts,
@@ -35,6 +36,7 @@ export function countFields(counts: JobCounts): ValueOf<typeof jobCounts> {
     completed: counts.completed,
     failed_attempts: counts.failedAttempts,
     cancelled: counts.cancelled,
+    superseded: counts.superseded ?? 0,
     expired: counts.expired,
     lost: counts.lost,
   };
@@ -125,6 +127,7 @@ function endingFields(job: WireJobStatus | ListedResult) {
     enqueued_at: optionalTime(job.enqueuedAtMs),
     ended_at: optionalTime(job.endedAtMs),
     run_seconds: job.runMs === null ? null : job.runMs / 1_000,
+    ...supersededFields(job),
   };
 }
 

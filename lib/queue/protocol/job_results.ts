@@ -6,7 +6,7 @@
 import { utf8, utf8Length } from "../../base/bytes.ts";
 import * as t from "../../base/codec.ts";
 import { exceedsJsonLimits } from "../../base/json.ts";
-import { JOB_RESULTS_LEVEL } from "../../base/levels.ts";
+import { DEBOUNCE_LEVEL, JOB_RESULTS_LEVEL } from "../../base/levels.ts";
 import { failedAttempt, JOB_STATES } from "./jobs.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "./method.ts";
 
@@ -67,7 +67,7 @@ export function hasEnded(state: StatusState): boolean {
 
 // These types are written out, because the package's type declarations cannot be inferred.
 
-/** The decoded form of {@link resultFields}. */
+/** The decoded form of {@link resultFields} and {@link successorField}. */
 interface ResultDetails {
   readonly id: string | null;
   readonly attempts: number;
@@ -81,6 +81,7 @@ interface ResultDetails {
   } | null;
   readonly enqueuedAtMs: number | null;
   readonly runMs: number | null;
+  readonly successor: number | null;
 }
 
 /** The address of a job. With a Raft group id, it never refers to a later topic of that name. */
@@ -121,6 +122,13 @@ export const resultFields = {
   runMs: t.nullable(t.whole),
 } as const;
 
+/** The offset of the job that has superseded a cancelled one. Both are in the same partition. */
+export const successorField: t.Codec<number | null> = t.since(
+  DEBOUNCE_LEVEL,
+  t.nullable(t.whole),
+  null,
+);
+
 const addressFields = { topic: t.name, partition: t.whole, offset: t.whole } as const;
 
 export const pinnedAddress: t.Codec<PinnedAddress> = t.record({
@@ -140,6 +148,7 @@ const jobStatus: t.Codec<WireJobStatus> = t.record({
   endedAtMs: t.nullable(t.whole),
   /** A number that changes with the state, the attempts and the progress. */
   version: t.whole,
+  successor: successorField,
 });
 
 /** Returns the status of one job, which is named by its address or else by its id. */
@@ -171,6 +180,7 @@ const listedResult: t.Codec<ListedResult> = t.record({
   outcome: t.word(...RESULT_OUTCOMES),
   ...resultFields,
   endedAtMs: t.whole,
+  successor: successorField,
 });
 
 /** Returns a page of results, newest first. A page of large results may be shorter than `limit`. */
@@ -217,6 +227,7 @@ const savedResultFields = {
   outcome: t.word(...RESULT_OUTCOMES),
   endedAtMs: t.whole,
   ...resultFields,
+  successor: successorField,
 } as const;
 const savedIdFields = { offset: t.whole, id: t.text, enqueuedAtMs: t.nullable(t.whole) } as const;
 

@@ -152,6 +152,8 @@ export const changeJobsMethod = method(
     changed: t.whole,
     /** The number of jobs that were not cancelled because they are running in an ordered group. */
     refused: t.whole,
+    /** Whether dead jobs of a debounced group were retried, which may overwrite newer work. */
+    mayBeStale: t.since(DEBOUNCE_LEVEL, t.flag, false),
   },
   MANAGE,
 );

@@ -475,6 +475,8 @@ export const jobTotals = t.record({
   expired: t.whole,
   /** The log append time at which a job was last lost, or 0 if none was. */
   lastLossMs: t.whole,
+  /** The number of the cancelled jobs that newer ones have superseded. */
+  superseded: t.since(DEBOUNCE_LEVEL, t.whole, 0),
 });
 export type JobTotals = t.Decoded<typeof jobTotals>;
 
@@ -515,6 +517,8 @@ export const savedSharePartition = t.record({
   /** The jobs from `first` on, as runs with the same state. Later messages were never delivered. */
   jobs: t.list(savedJobs),
   totals: t.since(JOB_COUNTS_LEVEL, t.nullable(jobTotals), null),
+  /** The jobs before this offset are not debounced, because they are older than that setting. */
+  backlogEnd: t.since(DEBOUNCE_LEVEL, t.whole, 0),
 });
 export type SavedSharePartition = t.Decoded<typeof savedSharePartition>;
 
@@ -643,6 +647,8 @@ const jobCounts = t.record({
   lost: t.whole,
   /** The number of jobs that wait for a time, a signal or their children. It is not a total. */
   suspended: t.since(JOB_STEPS_LEVEL, t.whole, 0),
+  /** The total of the cancelled jobs that newer ones have superseded. */
+  superseded: t.since(DEBOUNCE_LEVEL, t.whole, 0),
 });
 export type JobCounts = t.Decoded<typeof jobCounts>;
 

@@ -36,6 +36,7 @@ def _unscanned_status(address: str) -> Fields:
     """Returns the response for a stored job whose group does not exist yet."""
     absent = dict.fromkeys(field.name for field in dataclasses.fields(JobStatus))
     job = {**absent, "address": address, "state": "unscanned", "ended": False, "attempts": 0}
+    job["superseded"] = False
     return {"job": job, "keeps_results": True, "version": 0}
 
 

@@ -62,6 +62,10 @@ class JobStatus(Generic[Result_co]):
     ready_at: datetime | None
     ended_at: datetime | None
     run_seconds: float | None
+    #: Whether the job is cancelled because a newer job of a debounced queue has replaced it.
+    superseded: bool = False
+    #: The address of that newer job, which may have been superseded in turn.
+    successor: str | None = None
 
 
 class JobFailedError(TrilogError):
@@ -69,6 +73,8 @@ class JobFailedError(TrilogError):
 
     def __init__(self, status: JobStatus[Any]) -> None:
         reason = f"it is {status.state}"
+        if status.superseded:
+            reason = f"it was superseded by job {status.successor}. Wait for that job instead"
         if status.error is not None:
             reason += f". Its last error was: {status.error.message}"
         super().__init__("job_failed", f"Cannot get the result of job {status.address}: {reason}")
@@ -76,6 +82,8 @@ class JobFailedError(TrilogError):
         self.state = status.state
         self.attempts = status.attempts
         self.last_error = status.error
+        self.superseded = status.superseded
+        self.successor = status.successor
 
 
 @dataclass(frozen=True)
@@ -93,6 +101,10 @@ class JobResult:
     enqueued_at: datetime | None
     ended_at: datetime | None
     run_seconds: float | None
+    #: Whether the job is cancelled because a newer job of a debounced queue has replaced it.
+    superseded: bool = False
+    #: The address of that newer job, which may have been superseded in turn.
+    successor: str | None = None
 
 
 @dataclass(frozen=True)
@@ -134,6 +146,8 @@ class Counts:
     cancelled: int
     expired: int
     lost: int
+    #: The cancelled jobs that newer jobs of a debounced queue have replaced.
+    superseded: int = 0
 
 
 @dataclass(frozen=True)

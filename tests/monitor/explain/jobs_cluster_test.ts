@@ -137,7 +137,7 @@ Deno.test("the metrics count every state, and a dead job is reported until it is
       unscanned: 0,
     },
     ...{ completed_total: 1, failed_attempts_total: 2 },
-    ...{ cancelled_total: 0, expired_total: 0, lost_total: 0 },
+    ...{ cancelled_total: 0, superseded_total: 0, expired_total: 0, lost_total: 0 },
     ...{ oldest_ready_seconds: 0, stuck_key_seconds: 0, full_partitions: 0, workers: 1, paused: 0 },
   });
   assertStringIncludes((await texts(world)).join(), "Group g has 1 dead job in jobs");

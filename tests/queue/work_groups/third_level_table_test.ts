@@ -139,7 +139,8 @@ Deno.test("after any changes, counts match the jobs, and snapshots and backups k
     }
   }
   assertEquals(seen.size, STATES.length - 1);
-  assertNotEquals(Math.min(...Object.values(table.totals)), 0);
+  const { superseded: _, ...thirdLevelTotals } = table.totals;
+  assertNotEquals(Math.min(...Object.values(thirdLevelTotals)), 0);
 });
 
 Deno.test("the jump of a recovery is not counted as unscanned, but the queue does not look empty", () => {

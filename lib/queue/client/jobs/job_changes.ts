@@ -28,6 +28,7 @@ import { queryOf } from "./job_group_options.ts";
 import { forgetJobId, type JobIdAccess } from "./job_ids.ts";
 import { isValidJobId } from "./job_message.ts";
 import type { JobCancelOptions, JobFilter, JobReference } from "./job_types.ts";
+import { staleRetryWarning } from "./superseded.ts";
 import { flagOption, requireKnownOptions } from "../options.ts";
 
 export type JobAction = "retry" | "cancel";
@@ -73,6 +74,7 @@ export class JobChange {
   private readonly unfinished = new Map<string, number>();
   private isCheckIncomplete = false;
   private keepsIds = false;
+  private mayBeStale = false;
 
   constructor(
     private readonly access: GroupAccess,
@@ -96,6 +98,7 @@ export class JobChange {
     // A caller that may only inspect jobs is refused even if none matches.
     if (this.result.count === 0) await requirePermission();
     this.warnAboutOtherGroups();
+    if (this.mayBeStale) this.options.onWarning?.(staleRetryWarning(access.group));
     return this.result;
   }
 
@@ -213,6 +216,7 @@ export class JobChange {
     if (jobs.length === 0) return { changed: 0, refused: 0 };
     const counts = await this.access.call(changeJobsMethod, { action: this.action, jobs });
     this.result.count += counts.changed;
+    this.mayBeStale ||= counts.mayBeStale;
     return counts;
   }
 

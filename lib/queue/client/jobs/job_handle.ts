@@ -18,6 +18,7 @@ import {
 } from "./job_status_reader.ts";
 import type { JobStatus, JobStatusState, JobWaitOptions } from "./job_status_types.ts";
 import type { JobAttempt } from "./job_types.ts";
+import { successorOf, supersededFields } from "./superseded.ts";
 import { numberOption, requireKnownOptions } from "../options.ts";
 import type { JobTimeline } from "../steps/step_types.ts";
 import type { ValueOptions } from "../values/value_options.ts";
@@ -40,11 +41,18 @@ export class JobFailedError extends TrilogError {
   readonly attempts: number;
   /** The last failed attempt, or null if none is stored. */
   readonly lastError: JobAttempt | null;
+  /** Whether the job is `cancelled` because a newer job of a debounced queue has replaced it. */
+  readonly superseded: boolean;
+  /** The address of that newer job, or null. */
+  readonly successor: string | null;
 
   /** @internal */
   constructor(job: WireJobStatus) {
     const { state, attempts, error } = job;
-    const ending = FAILURES[state] ?? `it is dead after ${counted(attempts, "attempt")}`;
+    const successor = successorOf(job);
+    const ending = successor === null
+      ? FAILURES[state] ?? `it is dead after ${counted(attempts, "attempt")}`
+      : `it was superseded by job ${successor}. Wait for that job instead`;
     const reason = error === null
       ? ending
       : `${ending}. Its last error was: ${printable(error.message)}`;
@@ -53,6 +61,8 @@ export class JobFailedError extends TrilogError {
     this.state = state as JobFailedError["state"];
     this.attempts = attempts;
     this.lastError = error;
+    this.superseded = successor !== null;
+    this.successor = successor;
   }
 }
 
@@ -161,6 +171,7 @@ export class JobHandle<Result = unknown> {
       readyAtMs,
       endedAtMs,
       runMs,
+      ...supersededFields(job),
     };
   }
 

@@ -12,6 +12,7 @@ import { formatJobAddress } from "./job_address.ts";
 import type { GroupAccess } from "./job_changes.ts";
 import type { JsonReader } from "./job_json.ts";
 import type { JobResult, JobResultListOptions } from "./job_status_types.ts";
+import { supersededFields } from "./superseded.ts";
 import { choiceOption, integerOption, requireKnownOptions } from "../options.ts";
 
 const DEFAULT_PAGE_RESULTS = 100;
@@ -48,5 +49,16 @@ export function publicResultOf(listed: ListedResult, read: JsonReader): JobResul
   const { id, outcome: state, count, attempts, error, enqueuedAtMs, endedAtMs, runMs } = listed;
   const address = formatJobAddress(listed);
   const result = read(listed.value);
-  return { address, id, state, count, attempts, result, error, enqueuedAtMs, endedAtMs, runMs };
+  const times = { enqueuedAtMs, endedAtMs, runMs };
+  return {
+    address,
+    id,
+    state,
+    count,
+    attempts,
+    result,
+    error,
+    ...times,
+    ...supersededFields(listed),
+  };
 }

@@ -316,6 +316,7 @@ function unscannedStatus(address: PinnedAddress, id: string | null): WireJobStat
     error: null,
     progress: null,
     runMs: null,
+    successor: null,
     enqueuedAtMs: null,
     readyAtMs: null,
     endedAtMs: null,

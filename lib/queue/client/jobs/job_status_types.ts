@@ -39,6 +39,10 @@ export interface JobStatus<Result = unknown> {
   readonly endedAtMs: number | null;
   /** The duration of the attempt that completed the job, or null. */
   readonly runMs: number | null;
+  /** It is present if the job is `cancelled` because a newer job of a debounced queue replaced it. */
+  readonly superseded?: true;
+  /** The address of that newer job, which may have been superseded in turn. */
+  readonly successor?: string;
 }
 
 /** The options for waiting for a job. */

@@ -41,6 +41,8 @@ export interface JobCounts {
   readonly failedAttempts: number;
   /** The total of the cancelled jobs. */
   readonly cancelled: number;
+  /** The total of the cancelled jobs that newer jobs of a debounced queue have replaced. */
+  readonly superseded?: number;
   /** The total of the jobs that expired before they could run. */
   readonly expired: number;
   /** The number of jobs whose messages retention deleted before they were finished. */

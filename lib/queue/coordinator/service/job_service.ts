@@ -254,7 +254,7 @@ async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobs
   }
   const hold = coordinator.early.briefEndOfHold(name, `${request.action} jobs`);
   if (hold !== null) await hold;
-  let counts = { changed: 0, refused: 0 };
+  let counts = { changed: 0, refused: 0, mayBeStale: false };
   await coordinator.changeInRound((changes) => {
     counts = applyAction(machine.group(name)!, request, replica.logTimeMs(), changes);
   }, group.checkOf(() => group.requireToConsume()));

@@ -23,6 +23,8 @@ interface Measurement {
   readonly tables: TableBytes;
   /** The number of share partitions with unfinished jobs, each of which has a message cache. */
   readonly busyCount: number;
+  /** The number of share partitions whose groups are debounced. */
+  readonly debouncedCount: number;
 }
 
 /** The limits of one leader. `refresh` changes `limits` in place, because many parts refer to it. */
@@ -68,8 +70,11 @@ export class TableLimits {
     const partOf = (name: ShareName) =>
       partOfShare(name, budget.shareBytes(name), others.map((tables) => tables[name] ?? 0));
     // After a restart the elections end one by one, and a window that has been read does not shrink.
-    const busyCount = hosted.filter(({ replica }) => replica.isLeader || !replica.raft.leader)
-      .reduce((sum, led) => sum + this.measured(led).busyCount, 0);
+    const led = hosted.filter(({ replica }) => replica.isLeader || !replica.raft.leader)
+      .map((one) => this.measured(one));
+    const busyCount = led.reduce((sum, one) => sum + one.busyCount, 0);
+    const debouncedCount = led.reduce((sum, one) => sum + one.debouncedCount, 0);
+    const keysBytes = budget.shareBytes("debounced_keys") / Math.max(1, debouncedCount);
     const cacheBytes = budget.shareBytes("read_ahead") / Math.max(1, busyCount);
     const maxWindowBytes = Math.max(MIN_WINDOW_BYTES, Math.floor(cacheBytes / WINDOWS_PER_CACHE));
     return {
@@ -79,6 +84,7 @@ export class TableLimits {
       jobRecordsBytes: Math.min(limits.jobRecordsBytes, partOf("job_records")),
       outboxBytes: Math.min(limits.outboxBytes, partOf("outbox")),
       groupsBytes: Math.min(limits.groupsBytes, budget.shareBytes("groups")),
+      debouncedKeysBytes: keysBytes,
       scanBytes: Math.min(limits.scanBytes, maxWindowBytes),
       windowBytes: Math.min(limits.windowBytes, maxWindowBytes),
       maxWindowBytes,
@@ -93,7 +99,12 @@ export class TableLimits {
     if (last && (last.revision === revision || atMs - last.atMs < REUSE_MS)) return last;
     const busyCount = machine.allSharePartitions()
       .reduce((count, { table }) => count + Number(table.first < table.next), 0);
-    const measurement = { atMs, revision, tables: partition.tableBytes(), busyCount };
+    let debouncedCount = 0;
+    for (const { settings, sharePartitions } of machine.list()) {
+      if (settings.debounce) debouncedCount += sharePartitions.size;
+    }
+    const tables = partition.tableBytes();
+    const measurement = { atMs, revision, tables, busyCount, debouncedCount };
     this.measurements.set(partition, measurement);
     return measurement;
   }

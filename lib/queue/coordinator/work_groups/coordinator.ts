@@ -309,6 +309,7 @@ export class WorkGroupCoordinator {
     const partitions = supply.currentPartitions();
     workers.checkInvariants();
     for (const { order } of partitions) order?.checkInvariants();
+    for (const { debouncer } of partitions) debouncer?.checkInvariants();
     (this.withheldGroups ??= new WithheldGroupsCheck(machine, limits)).check(partitions);
     return checkTables(machine);
   }

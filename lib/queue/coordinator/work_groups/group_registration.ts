@@ -11,7 +11,7 @@ import { topicsOfHistory } from "../../protocol/work_features.ts";
 import type { CoordinatorCommand } from "../commands.ts";
 import { type Authorize, BY_SERVER, type GroupChanges } from "./group_changes.ts";
 import type { MessageSource } from "./message_source.ts";
-import type { CoordinatorLeadership } from "../leadership.ts";
+import { type CoordinatorLeadership, isTopicDeletedError } from "../leadership.ts";
 import type { WorkGroup } from "../machine.ts";
 import { featureConflict } from "./limits/feature_settings.ts";
 import { configuredSettings, withPause } from "./limits/group_settings.ts";
@@ -40,6 +40,7 @@ interface Registration {
 }
 
 const TOPIC_CHECK_INTERVAL_MS = 5_000;
+const NO_BACKLOGS: ReadonlyMap<string, number> = new Map();
 
 export class GroupRegistration {
   /** The time of the last check, by group and topic. */
@@ -139,6 +140,8 @@ export class GroupRegistration {
         ),
       ),
     );
+    const { debounce } = expected.settings ?? this.options.machine.group(name)?.settings ?? {};
+    const backlogEnds = debounce ? await this.backlogEnds(name, expected.added) : NO_BACKLOGS;
     let written: WorkSettings | null = null;
     if (expected.settings !== null || expected.added.length > 0) {
       await changes.change(name, authorize, () => {
@@ -146,11 +149,21 @@ export class GroupRegistration {
         written = settings;
         const begun = added.map(({ position, ...partition }) => {
           const offset = offsets.get(`${partition.raftGroupId} ${position}`);
-          if (offset !== undefined) return { ...partition, offset };
+          const backlogEnd = backlogEnds.get(partition.raftGroupId) ?? 0;
+          if (offset !== undefined) return { ...partition, offset, backlogEnd };
           const reason = "another request has just changed it; try again";
           throw new TrilogError("unavailable", `Cannot configure group ${name}: ${reason}`);
         });
         const commands: CoordinatorCommand[] = [];
+        const backlogs = this.options.machine.sharePartitionsOf(name).flatMap(
+          ({ topic, partition, raftGroupId }) => {
+            const backlogEnd = backlogEnds.get(raftGroupId);
+            return backlogEnd ? [{ topic, partition, raftGroupId, offset: 0, backlogEnd }] : [];
+          },
+        );
+        if (backlogs.length > 0) {
+          commands.push({ kind: "begin", group: name, partitions: backlogs });
+        }
         if (settings !== null) commands.push({ kind: "set_group", group: name, settings });
         if (begun.length > 0) commands.push({ kind: "begin", group: name, partitions: begun });
         return commands;
@@ -159,6 +172,28 @@ export class GroupRegistration {
     if (written !== null) onConfigured(name);
     for (const topic of topics) this.checkedMs.getOrInsert(name, new Map()).set(topic, nowMs);
     return written;
+  }
+
+  /**
+   * Returns the end offsets of the partitions that a group begins to debounce, by Raft group id. The
+   * scan may be far behind them, and the jobs before them were added in the belief that all would run.
+   */
+  private async backlogEnds(
+    name: string,
+    added: readonly PartitionRef[],
+  ): Promise<ReadonlyMap<string, number>> {
+    const { machine, messages } = this.options;
+    const group = machine.group(name);
+    const partitions = group?.settings.debounce
+      ? added.filter(({ topic }) => !hasStartedOn(group, topic))
+      : [...machine.sharePartitionsOf(name), ...added];
+    const endOf = (one: PartitionRef) =>
+      messages.offset(one, "latest").catch((thrown) => {
+        if (!isTopicDeletedError(thrown)) throw thrown;
+        return 0;
+      });
+    const ends = await Promise.all(partitions.map(endOf));
+    return new Map(partitions.map(({ raftGroupId }, at) => [raftGroupId, ends[at]]));
   }
 
   /** Returns the settings to write and the partitions to add, for the group as it is now. */

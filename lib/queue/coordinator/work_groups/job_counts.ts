@@ -51,6 +51,7 @@ export function jobCounts(
     expired: sum(({ totals }) => totals.expired),
     lost: sum((table) => table.lost),
     suspended,
+    superseded: sum(({ totals }) => totals.superseded),
   };
 }
 

@@ -73,6 +73,7 @@ const VALUES: readonly (readonly [MetricWith<QueueLabels>, (queue: Queue) => num
   ["trilog_jobs_completed_total", (queue) => queue.sum("completed")],
   ["trilog_jobs_failed_attempts_total", (queue) => queue.sum("failedAttempts")],
   ["trilog_jobs_cancelled_total", (queue) => queue.sum("cancelled")],
+  ["trilog_jobs_superseded_total", (queue) => queue.sum("superseded")],
   ["trilog_jobs_expired_total", (queue) => queue.sum("expired")],
   ["trilog_jobs_lost_total", (queue) => queue.sum("lost")],
   ["trilog_jobs_since_death_seconds", (queue) => queue.sinceDeath],

@@ -243,7 +243,7 @@ export function applyAction(
 ): ResponseOf<typeof changeJobsMethod> {
   // The numbers are looked up within the group, because the caller is authorized only for it.
   const tables = new Map(sharePartitions.values().map(({ number, table }) => [number, table]));
-  const counts = { changed: 0, refused: 0 };
+  const counts = { changed: 0, refused: 0, mayBeStale: false };
   for (const expected of expectedJobs) {
     const { sharePartition } = expected;
     for (const jobs of tables.get(sharePartition)?.list(expected.from, expected.to) ?? []) {
@@ -258,6 +258,7 @@ export function applyAction(
       counts[isRefused ? "refused" : "changed"] += jobs.to - jobs.from;
       if (!isRefused) changes.add(sharePartition, kind, jobs.from, jobs.to);
       if (kind === "revive") blockRevived(settings, sharePartition, jobs, changes);
+      if (kind === "revive" && settings.debounce) counts.mayBeStale = true;
     }
   }
   return counts;

@@ -23,6 +23,7 @@ import { releaseTopics } from "./steps/restored_steps.ts";
 import type { EntrySteps } from "./steps/step_batch.ts";
 import { hasSteps, isUnfinished, type StepContext, type StepState } from "./steps/step_context.ts";
 import { applySignal, applyWrite, prolongWaits } from "./steps/step_writes.ts";
+import { maySupersede } from "./superseding.ts";
 import { type Change, type ChangeKind, decodeChanges } from "./table/changes.ts";
 import type { ChangeContext } from "./table/transitions.ts";
 
@@ -89,7 +90,13 @@ export class WorkEntry implements StepContext, ChangeContext {
     const observe = hasSteps(this.state, owner.group)
       ? (change: Change) => recordEndings(this, this, owner, change)
       : undefined;
-    this.recorder.record(owner, changes, (change) => this.applyChange(owner, change), observe);
+    // The filter is lazy, so that each change is checked after those before it have been applied.
+    const allowed = changes.some(({ kind }) => kind === "supersede")
+      ? changes.values().filter((one) =>
+        one.kind !== "supersede" || maySupersede(this.state, owner, one)
+      )
+      : changes;
+    this.recorder.record(owner, allowed, (change) => this.applyChange(owner, change), observe);
   }
 
   private applyChange(owner: SharePartition, change: Change): void {

@@ -49,6 +49,7 @@ export const jobCounts = record("JobCounts", {
   completed: required(whole, "The total number of completed jobs."),
   failed_attempts: required(whole, "The total number of failed attempts."),
   cancelled: required(whole, "The total number of cancelled jobs."),
+  superseded: required(whole, "The number of the cancelled jobs that newer ones have replaced."),
   expired: required(whole, "The total number of jobs that expired before they ran."),
   lost: required(whole, "The total number of unfinished jobs that retention has deleted."),
 });

@@ -21,6 +21,11 @@ const common = {
   enqueued_at: required(nullable(time), "The time at which the job was added, if it is known."),
   ended_at: required(nullable(time), "The time at which the job finished or died."),
   run_seconds: required(nullable(seconds()), "The duration of the attempt that completed the job."),
+  superseded: optional(
+    flag,
+    "It is true if a newer job has replaced this cancelled one, or else absent.",
+  ),
+  successor: optional(text, "The address of the job that has superseded this one."),
 };
 
 export const jobStatus = record("JobStatus", {

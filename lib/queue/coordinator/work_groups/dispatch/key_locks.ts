@@ -16,7 +16,11 @@ interface KeyLock {
   blocked: number[];
   /** The index of the first entry of `blocked` that has not had its turn. */
   at: number;
+  /** The length of `blocked` at which it is next searched for finished jobs. */
+  pruneAt: number;
 }
+
+const MIN_PRUNED_LENGTH = 256;
 
 export class KeyLocks {
   private readonly locks = new Map<string, KeyLock>();
@@ -41,6 +45,24 @@ export class KeyLocks {
     if (isFree) this.hold(offset, lock);
     else lock.blocked.push(offset);
     return isFree;
+  }
+
+  /**
+   * Removes the finished jobs from the waiters of a key if their number has doubled, and returns
+   * them. In a debounced group, any number of them can collect behind one holder.
+   */
+  prune(key: Uint8Array, isFinished: (offset: number) => boolean): readonly number[] {
+    const lock = this.locks.get(hexOf(key));
+    if (lock === undefined || lock.blocked.length < lock.pruneAt) return [];
+    const { waiting = [], finished = [] } = Object.groupBy(
+      lock.blocked.slice(lock.at),
+      (offset) => isFinished(offset) ? "finished" : "waiting",
+    );
+    for (const offset of finished) this.forgetReturning(lock, offset);
+    lock.blocked = waiting;
+    lock.at = 0;
+    lock.pruneAt = Math.max(MIN_PRUNED_LENGTH, 2 * waiting.length);
+    return finished;
   }
 
   /** Like {@link acquire}, for a job that has run before. See {@link preferReturning}. */
@@ -186,7 +208,10 @@ export class KeyLocks {
     const name = hexOf(key);
     let lock = this.locks.get(name);
     if (lock === undefined) {
-      this.locks.set(name, lock = { name, holders: 0, lastHolder: 0, blocked: [], at: 0 });
+      this.locks.set(
+        name,
+        lock = { name, holders: 0, lastHolder: 0, blocked: [], at: 0, pruneAt: MIN_PRUNED_LENGTH },
+      );
     }
     return lock;
   }

@@ -244,7 +244,18 @@ export class OrderedJobs {
     if (this.followers.has(offset)) return false;
     // A revived job precedes the fresh jobs with its key that have not asked for the lock yet.
     const message = this.revived.length > 0 ? null : this.messageAt(offset, round);
-    return message === null ? null : this.locks.acquire(offset, keyOf(message));
+    if (message === null) return null;
+    const key = keyOf(message);
+    const isHolder = this.locks.acquire(offset, key);
+    if (!isHolder && this.sharePartition.table.totals.superseded > 0) this.pruneWaiters(key!);
+    return isHolder;
+  }
+
+  private pruneWaiters(key: Uint8Array): void {
+    const { table } = this.sharePartition;
+    const isFinished = (offset: number) =>
+      offset < table.next && (table.at(offset)?.state ?? "finished") === "finished";
+    for (const offset of this.locks.prune(key, isFinished)) this.followers.delete(offset);
   }
 
   /** Returns the message of a job, or null if the round is full or the message must be read. */

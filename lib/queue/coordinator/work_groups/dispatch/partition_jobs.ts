@@ -15,6 +15,7 @@ import type { RecordTable } from "../steps/record_table.ts";
 import type { Change } from "../table/changes.ts";
 import { ChildKeys } from "./child_keys.ts";
 import { ChildPromotion } from "./child_promotion.ts";
+import { Debouncer } from "./debouncer.ts";
 import { DueJobs } from "./due_jobs.ts";
 import { expiryOf, postpone } from "./expiry.ts";
 import {
@@ -65,6 +66,8 @@ export class PartitionJobs {
   private readonly readAhead: ReadAhead;
   private readonly cache: MessageCache;
   readonly order: OrderedJobs | null;
+  /** Every ordered group has one, because it may become debounced at any time. */
+  readonly debouncer: Debouncer | null;
   /** Whether the fresh queue holds only children and the jobs that they wait for in this round. */
   listsOnlyChildren = false;
   /** The number of rounds that have listed the due jobs of this partition. */
@@ -81,11 +84,15 @@ export class PartitionJobs {
     this.cache = new MessageCache(options.limits);
     this.order = ordered ? new OrderedJobs(sharePartition, this.cache, options) : null;
     this.childKeys = new ChildKeys({ ...options, holderOf: (key) => this.order!.holderOf(key) });
+    this.debouncer = ordered
+      ? new Debouncer({ ...options, holderOf: (key) => this.order!.holderOf(key) })
+      : null;
     this.promotion = new ChildPromotion(options);
     const isFifoQueue = ordered && sharePartition.group === sqsGroupOf(sharePartition.topic);
     this.scan = new PartitionScan({
       ...options,
       fifo: isFifoQueue ? new FifoDueTimes(sharePartition) : undefined,
+      debouncer: this.debouncer,
       isInUse: () => this.isInUse,
       cache: (fetched) => (ordered || this.isInUse) && this.readAhead.addScanned(fetched),
       onChild: (offset, priority, hasKey) => this.promotion.add(offset, priority, hasKey),
@@ -152,6 +159,7 @@ export class PartitionJobs {
     if (this.requestedIn === round) return;
     this.requestedIn = round;
     this.recordRequest();
+    this.debouncer?.recordRequest(round);
     this.scan.wake();
     this.prepare(round);
   }
@@ -159,6 +167,7 @@ export class PartitionJobs {
   /** Records the changes that need no request, and starts the reads for the next rounds. */
   close(round: Round): void {
     this.prepare(round);
+    this.debouncer?.close(round);
     this.promotion.promote(round);
     const isRequested = this.requestedIn === round;
     this.readAhead.evict();
@@ -211,6 +220,7 @@ export class PartitionJobs {
 
   onCommitted(change: Change): void {
     this.order?.onCommitted(change);
+    this.debouncer?.onCommitted(change);
   }
 
   /** Continues the work that waits for time to pass. */
@@ -247,6 +257,9 @@ export class PartitionJobs {
     scan.admit(round, (offset, priority) => {
       fresh[PRIORITIES.indexOf(priority)].append(offset, round);
     });
+    if (this.debouncer?.pendingChanges) {
+      fresh[0].replace(this.debouncer.withoutSuperseded(fresh[0].remaining()), round);
+    }
     this.listsOnlyChildren = false;
     if (!isListing) return;
     this.listingCount += 1;

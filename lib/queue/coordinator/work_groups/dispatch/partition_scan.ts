@@ -16,6 +16,7 @@ import { childHeaderIn } from "../../../protocol/parent_link.ts";
 import type { JobPriority, WorkSettings } from "../../../protocol/work.ts";
 import type { SharePartition } from "../../machine.ts";
 import type { FifoDueTimes } from "../../sqs_queues/fifo_due_times.ts";
+import type { Debouncer } from "./debouncer.ts";
 import { expiryOf } from "./expiry.ts";
 import { notBeforeOf, priorityOf } from "./job_headers.ts";
 import { classesOf, classesOfQueues } from "../table/job_states.ts";
@@ -39,6 +40,8 @@ export interface PartitionScanOptions {
   readonly settings: () => WorkSettings | undefined;
   /** Orders the due times if the group is that of an SQS FIFO queue. */
   readonly fifo?: FifoDueTimes | undefined;
+  /** Chooses the due times and supersedes jobs if the group is debounced. */
+  readonly debouncer?: Debouncer | null;
   /** Returns whether a worker has recently asked for jobs of the partition. */
   readonly isInUse: () => boolean;
   /** Returns whether any job of the group waits for children. */
@@ -206,11 +209,12 @@ export class PartitionScan {
     const recordsIds = results.of(group) && results.hasRoomForScannedIds(round.limits);
     if (recordsIds === false) round.marks?.reach("scan_omitted_ids");
     const hasSteps = this.options.settings()?.steps;
+    const { fifo, debouncer } = this.options;
     // In a full table, the due jobs of a round get one priority and one time, and so share a span.
     const sharesSpans = table.isFull;
     let sharedReadyMs: number | undefined;
     for (const { records } = page.fetched; page.at < records.length; page.at += 1) {
-      if (isFull(round)) return;
+      if (isFull(round, debouncer?.pendingChanges)) return;
       const record = records[page.at];
       const { offset } = record;
       if (offset < this.admittedTo) continue;
@@ -224,7 +228,8 @@ export class PartitionScan {
         : sharesSpans
         ? sharedReadyMs ??= readyMs
         : Math.max(readyMs, wholeSeconds(notBeforeMs));
-      const untilMs = this.options.fifo?.dueTimeOf(record, ownDueMs, nowMs) ?? ownDueMs;
+      const untilMs = fifo?.dueTimeOf(record, ownDueMs, nowMs) ??
+        debouncer?.admit(record, ownDueMs, round) ?? ownDueMs;
       changes.add(number, "admit", offset, offset + 1, { untilMs, priority });
       if (recordsIds) changes.results.addId(number, record);
       if (hasSteps) this.admitChild(record, priority, round);
@@ -359,8 +364,11 @@ export class PartitionScan {
   }
 
   private pauseIfIdle(): void {
-    const { clock, isInUse } = this.options;
-    if (!isInUse()) this.pausedUntilMs = clock.monotonicMs() + IDLE_PAUSE_MS;
+    const { clock, isInUse, debouncer } = this.options;
+    // A job that the scan sees late could not supersede its predecessor before a worker comes.
+    if (!isInUse() && !debouncer?.hasBursts) {
+      this.pausedUntilMs = clock.monotonicMs() + IDLE_PAUSE_MS;
+    }
   }
 }
 

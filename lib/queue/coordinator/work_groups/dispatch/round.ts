@@ -33,9 +33,10 @@ export interface JobRequest {
   earlyId?: number;
 }
 
-/** A full round leaves scanning and key checks to the next round. */
-export function isFull({ changes, limits }: Round): boolean {
-  return changes.size >= limits.roundChanges || changes.results.isFull || changes.steps.isFull;
+/** A full round leaves scanning and key checks to the next round. `pendingChanges` are yet to be added. */
+export function isFull({ changes, limits }: Round, pendingChanges = 0): boolean {
+  return changes.size + pendingChanges >= limits.roundChanges || changes.results.isFull ||
+    changes.steps.isFull;
 }
 
 /**

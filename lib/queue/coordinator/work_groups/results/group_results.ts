@@ -6,7 +6,7 @@
 import { binarySearch } from "../../../../base/binary_search.ts";
 import { utf8Length } from "../../../../base/bytes.ts";
 import * as t from "../../../../base/codec.ts";
-import { RESULT_OUTCOMES, resultFields } from "../../../protocol/job_results.ts";
+import { RESULT_OUTCOMES, resultFields, successorField } from "../../../protocol/job_results.ts";
 import type { GapReason } from "../../../protocol/job_history.ts";
 import {
   type HistoryCursor,
@@ -28,6 +28,7 @@ export const storedResult = t.record({
   /** The log time of the entry that finished the job. */
   endedAtMs: t.whole,
   ...resultFields,
+  successor: successorField,
 });
 export type StoredResult = t.Decoded<typeof storedResult>;
 

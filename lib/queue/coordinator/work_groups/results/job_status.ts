@@ -45,6 +45,7 @@ export function statusWith(address: Address, details: Details): WireJobStatus {
     error: null,
     enqueuedAtMs: null,
     runMs: null,
+    successor: null,
     readyAtMs: null,
     endedAtMs: null,
     ...details,
@@ -99,9 +100,9 @@ export function datesOf({ time, nowMs }: StatusContext, { endedAtMs, error }: St
 }
 
 function fieldsOf(context: StatusContext, topic: string, result: StoredResult) {
-  const { attempts, value, enqueuedAtMs, runMs } = result;
+  const { attempts, value, enqueuedAtMs, runMs, successor } = result;
   const id = context.maySeeIds(topic) ? result.id : null;
-  return { id, attempts, value, enqueuedAtMs, runMs, ...datesOf(context, result) };
+  return { id, attempts, value, enqueuedAtMs, runMs, successor, ...datesOf(context, result) };
 }
 
 export function listResults(

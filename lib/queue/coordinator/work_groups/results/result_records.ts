@@ -30,13 +30,14 @@ export interface RecordedState {
   onResult(result: StoredResult, isStored: boolean): void;
 }
 
-type EndedJobs = Pick<JobRange, "from" | "to" | "attempts">;
+type EndedJobs = Pick<JobRange, "from" | "to" | "attempts"> & Pick<Change, "successor">;
 
 /** The kinds of changes that finish jobs. An offset that is passed has no job, and so no result. */
 const OUTCOMES: { readonly [Kind in ChangeKind]?: ResultOutcome | null } = {
   finish: "done",
   complete: "done",
   cancel: "cancelled",
+  supersede: "cancelled",
   expire: "expired",
   lose: "lost",
   drop: "dead",
@@ -82,7 +83,7 @@ export class ResultRecorder {
    */
   record(
     sharePartition: SharePartition,
-    changes: readonly Change[],
+    changes: readonly Change[] | IteratorObject<Change>,
     apply: (change: Change) => void,
     observe?: (change: Change) => void,
   ): void {
@@ -129,7 +130,7 @@ export class ResultRecorder {
   }
 
   private recordChange(results: GroupResults, sharePartition: SharePartition, change: Change) {
-    const { kind, from, to } = change;
+    const { kind, from, to, successor } = change;
     const outcome = OUTCOMES[kind];
     if (outcome === undefined) return;
     const { group, table } = sharePartition;
@@ -142,7 +143,7 @@ export class ResultRecorder {
       if (changedJob(jobs, change, this.context) === null) continue;
       // A history is copied from the results, so it needs one even for a job that died long ago.
       const isLongDead = kind === "drop" && jobs.diedAtMs <= oldestMs && results.cursor === null;
-      record(jobs, isLongDead ? null : outcome);
+      record(successor === undefined ? jobs : { ...jobs, successor }, isLongDead ? null : outcome);
     }
     const endsUnscannedJobs = (kind === "lose" || kind === "finish") && from <= table.next &&
       to > table.next;
@@ -184,12 +185,13 @@ export class ResultRecorder {
   private recordJobs(
     results: GroupResults,
     sharePartition: SharePartition,
-    { from, to, attempts }: EndedJobs,
+    jobs: EndedJobs,
     singles: Iterable<number>,
     outcome: ResultOutcome | null,
   ): void {
+    const { from, to, attempts, successor = null } = jobs;
     const add = (offset: number, count: number) =>
-      this.addResult(results, sharePartition, { offset, count, attempts }, outcome);
+      this.addResult(results, sharePartition, { offset, count, attempts, successor }, outcome);
     let next = from;
     for (const offset of singles) {
       if (offset > next) add(next, offset - next);
@@ -202,7 +204,10 @@ export class ResultRecorder {
   private addResult(
     results: GroupResults,
     sharePartition: SharePartition,
-    { offset, count, attempts }: Pick<StoredResult, "offset" | "count" | "attempts">,
+    { offset, count, attempts, successor }: Pick<
+      StoredResult,
+      "offset" | "count" | "attempts" | "successor"
+    >,
     outcome: ResultOutcome | null,
   ): void {
     const { number } = sharePartition;
@@ -227,6 +232,7 @@ export class ResultRecorder {
       error: failed ?? null,
       enqueuedAtMs: openId?.enqueuedAtMs ?? completion?.enqueuedAtMs ?? null,
       runMs: completion?.runMs ?? null,
+      successor,
     };
     const isStored = !completion?.isOmitted;
     if (isStored) results.add(result);

@@ -29,6 +29,8 @@ interface Ending {
   readonly count: number;
   readonly attempts: number;
   readonly value: string | null;
+  /** The offset of the job that has superseded this one. */
+  readonly successor?: number | undefined;
 }
 
 const ENDINGS: { readonly [Kind in Change["kind"]]?: ResultOutcome } = {
@@ -38,6 +40,7 @@ const ENDINGS: { readonly [Kind in Change["kind"]]?: ResultOutcome } = {
   give_up: "dead",
   drop: "dead",
   cancel: "cancelled",
+  supersede: "cancelled",
   expire: "expired",
   lose: "lost",
   pass: "lost",
@@ -62,7 +65,7 @@ export function recordEndings(
     if (changedJob(jobs, change, entry) === null) continue;
     // A dead job has reported its ending, and removing it from the list is no further one.
     const wasDead = jobs.state === "dead" || jobs.state === "copied";
-    if (!wasDead) reportAll(context, entry, owner, jobs, state);
+    if (!wasDead) reportAll(context, entry, owner, jobs, state, change.successor);
     if (!isDeath) deleteRecords(context.state, owner, jobs.from, jobs.to, cancelsDead);
   }
   if ((kind !== "lose" && kind !== "pass") || from > table.next || to <= table.next) return;
@@ -79,6 +82,7 @@ function reportAll(
   owner: SharePartition,
   { from, to, attempts, deliveryId }: JobRange,
   state: ResultOutcome,
+  successor: number | undefined,
 ): void {
   const { failures, records, outbox } = context.state;
   const { number, group } = owner;
@@ -87,7 +91,7 @@ function reportAll(
     const value = isDone ? entry.valueOf(number, offset) : null;
     const error = isDone ? null : failures.of(owner, offset).at(-1)?.message ?? null;
     if (isDone) sendAll(context, group, entry.messagesOf(number, offset, deliveryId));
-    sendOutcome(context, owner, { state, offset, count: 1, attempts, value }, error);
+    sendOutcome(context, owner, { state, offset, count: 1, attempts, value, successor }, error);
     const link = records.get(number, offset)?.link;
     if (!link) continue;
     const start = error?.slice(0, CHILD_ERROR_CHARACTERS).toWellFormed() ?? null;
@@ -100,14 +104,25 @@ function reportAll(
 function sendOutcome(
   { state: machine, timeMs }: StepContext,
   { group, number, topic, partition }: SharePartition,
-  { state, offset, count, attempts, value }: Ending,
+  { state, offset, count, attempts, value, successor }: Ending,
   error: string | null,
 ): void {
   const outcomes = machine.group(group)!.settings.outcomes;
   if (outcomes === null) return;
   const address = `${topic}/${partition}/${offset}`;
   const id = machine.results.of(group)?.idOf(number, offset)?.id ?? null;
-  const fields = { group, address, id, state, count, attempts, error, ended_at_ms: timeMs };
+  const fields = {
+    group,
+    address,
+    id,
+    state,
+    count,
+    attempts,
+    error,
+    ended_at_ms: timeMs,
+    ...successor !== undefined &&
+      { superseded: true, successor: `${topic}/${partition}/${successor}` },
+  };
   // The result is inserted as text, so that its numbers keep their digits.
   const json = `${JSON.stringify(fields).slice(0, -1)},"result":${value ?? "null"}}`;
   const content = { key: utf8(id ?? address), value: utf8(json), headers: [] };

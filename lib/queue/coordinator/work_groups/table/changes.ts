@@ -7,6 +7,7 @@
 import { TrilogError } from "../../../../base/errors.ts";
 import {
   BACKDATED_STATE_LEVEL,
+  DEBOUNCE_LEVEL,
   HIGHEST_LEVEL,
   JOB_SCAN_LEVEL,
   KEY_CLAIMS_LEVEL,
@@ -92,6 +93,8 @@ const codes = {
   early_lease: 28,
   /** Suspended jobs and their waits get a later deadline. It requires feature level 5. */
   prolong_wait: 40,
+  /** A job that has not started is cancelled in favour of a later one. It requires feature level 5. */
+  supersede: 45,
 } as const;
 export type ChangeKind = keyof typeof codes;
 const kinds = new Map(Object.entries(codes).map(([kind, code]) => [code as number, kind]));
@@ -114,6 +117,8 @@ export interface Change {
   readonly untilMs: LogMs;
   /** The priority of the jobs. Only `admit` has one. */
   readonly priority?: JobPriority | undefined;
+  /** The offset of the job that takes the place of this one. Only `supersede` has one. */
+  readonly successor?: number | undefined;
 }
 
 /**
@@ -141,17 +146,18 @@ export class JobChanges {
     to: number,
     details: Partial<Change> = {},
   ): void {
-    const { delivery = 0, untilMs = 0, priority } = details;
+    const { delivery = 0, untilMs = 0, priority, successor } = details;
     let changes = this.sharePartitions.get(sharePartition);
     if (changes === undefined) this.sharePartitions.set(sharePartition, changes = []);
     const last = changes.at(-1);
-    const isContiguous = last?.to === from && last.kind === kind &&
+    const isContiguous = last?.to === from && last.kind === kind && successor === undefined &&
       last.delivery === delivery && last.untilMs === untilMs && last.priority === priority;
     if (isContiguous) {
       last.to = to;
       return;
     }
-    changes.push({ kind, from, to, delivery, untilMs, priority });
+    const change = { kind, from, to, delivery, untilMs, priority };
+    changes.push(successor === undefined ? change : { ...change, successor });
     this.size += 1;
   }
 
@@ -170,7 +176,7 @@ export function encodeChanges(changes: readonly Change[]): Uint8Array {
   const bytes = new Uint8Array(changes.length * MAX_CHANGE_BYTES);
   let at = 0;
   const previous = { to: 0, delivery: 0, untilMs: 0 };
-  for (const { kind, from, to, delivery, untilMs, priority = "normal" } of changes) {
+  for (const { kind, from, to, delivery, untilMs, priority = "normal", successor } of changes) {
     bytes[at] = codes[kind];
     at = writeVarlong(bytes, at + 1, from - previous.to);
     at = writeVarlong(bytes, at, to - from);
@@ -184,6 +190,7 @@ export function encodeChanges(changes: readonly Change[]): Uint8Array {
       previous.untilMs = untilMs;
     }
     if (kind === "admit") bytes[at++] = PRIORITIES.indexOf(priority);
+    if (kind === "supersede") at = writeVarlong(bytes, at, successor! - to);
   }
   return bytes.slice(0, at);
 }
@@ -207,7 +214,16 @@ export function decodeChanges(bytes: Uint8Array, level: number = HIGHEST_LEVEL):
     const untilMs = hasTime(kind) ? previous.untilMs += reader.varlong() : 0;
     const isRange = from >= 0 && from < to && Number.isSafeInteger(to);
     if (!isRange || delivery < 0 || untilMs < 0) throw malformed("a number is out of range");
-    if (kind !== "admit") changes.push({ kind, from, to, delivery, untilMs });
+    if (kind === "supersede") {
+      changes.push({
+        kind,
+        from,
+        to,
+        delivery,
+        untilMs,
+        successor: readSuccessor(reader, from, to),
+      });
+    } else if (kind !== "admit") changes.push({ kind, from, to, delivery, untilMs });
     else changes.push({ kind, from, to, delivery, untilMs, priority: readPriority(reader) });
   }
   return changes;
@@ -215,6 +231,7 @@ export function decodeChanges(bytes: Uint8Array, level: number = HIGHEST_LEVEL):
 
 function levelOfKind(kind: ChangeKind): number {
   if (kind === "prolong_wait") return BACKDATED_STATE_LEVEL;
+  if (kind === "supersede") return DEBOUNCE_LEVEL;
   if (codes[kind] >= codes.mark_delivered) return KEY_CLAIMS_LEVEL;
   return codes[kind] >= codes.admit ? JOB_SCAN_LEVEL : 0;
 }
@@ -223,6 +240,12 @@ function readPriority(reader: VarintReader): JobPriority {
   const priority = PRIORITIES.at(reader.byte());
   if (priority === undefined) throw malformed("a priority is unknown");
   return priority;
+}
+
+function readSuccessor(reader: VarintReader, from: number, to: number): number {
+  const successor = to + reader.varlong();
+  if (to === from + 1 && successor >= to && Number.isSafeInteger(successor)) return successor;
+  throw malformed("a successor is out of range");
 }
 
 function hasDeliveryId(kind: ChangeKind): boolean {

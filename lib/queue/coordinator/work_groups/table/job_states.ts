@@ -83,6 +83,11 @@ export const NEW_JOB: JobProperties = {
   wasDelivered: false,
 };
 
+/** Returns whether a job waits for its first delivery. */
+export function isUnstarted({ state, wasDelivered }: JobProperties): boolean {
+  return (state === "waiting" || state === "blocked") && !wasDelivered;
+}
+
 // From its lowest bit on, a tag holds the state, the priority, three flags and the attempts.
 const STATE_BITS = 0b111;
 const PRIORITY_SHIFT = 3;

@@ -7,6 +7,7 @@ import { type HasFeatureLevel, JOB_SCAN_LEVEL, levelOf } from "../../../../base/
 import type { LogMs } from "../../../../base/time_kinds.ts";
 import type { Change } from "./changes.ts";
 import {
+  isUnstarted,
   type JobProperties,
   type JobRange,
   type JobState,
@@ -75,6 +76,8 @@ export function changedJob(
       return state === "copied" ? FINISHED : null;
     case "expire":
       return isAvailable || state === "blocked" ? FINISHED : null;
+    case "supersede":
+      return isUnstarted(job) ? FINISHED : null;
     case "hide":
       return isExpectedAndDue ? moved(job, "invisible", attempts + 1, newDueTime) : null;
     case "extend":

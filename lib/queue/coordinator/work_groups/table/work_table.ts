@@ -10,6 +10,7 @@
 
 import * as t from "../../../../base/codec.ts";
 import {
+  DEBOUNCE_LEVEL,
   JOB_COUNTS_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_SCAN_LEVEL,
@@ -62,6 +63,7 @@ const NO_TOTALS: JobTotals = {
   cancelled: 0,
   expired: 0,
   lastLossMs: 0,
+  superseded: 0,
 };
 /** These kinds also apply to offsets that were not scanned, if those directly follow the table. */
 const EXTENDING_KINDS: ReadonlySet<ChangeKind> = new Set(
@@ -93,6 +95,7 @@ export class WorkTable {
   private deadLetterPartitionCount: number;
   private touchedEnd: number;
   private hasAllDeliveries: boolean;
+  private backlogEndOffset: number;
 
   private constructor(stored: StoredTable) {
     this.jobs = new SpanMap(stored.first, CLASS_OF_TAG);
@@ -101,21 +104,29 @@ export class WorkTable {
     }
     this.finishedCount = stored.finished;
     this.lostCount = stored.lost;
-    this.totalCounts = { ...stored.totals ?? NO_TOTALS };
+    this.totalCounts = { ...NO_TOTALS, ...stored.totals };
     this.deadLetterPartitionCount = stored.deadLetterPartitions;
     this.touchedEnd = this.next - stored.untouched;
     this.hasAllDeliveries = stored.recordsAllDeliveries;
+    this.backlogEndOffset = stored.backlogEnd;
   }
 
   /** Returns an empty table for a share partition that is created at a feature level. */
   static beginAt(first: number, level = 0): WorkTable {
-    const table = WorkTable.of({ first, finished: 0, lost: 0, jobs: [], totals: null });
+    const table = WorkTable.of({
+      first,
+      finished: 0,
+      lost: 0,
+      jobs: [],
+      totals: null,
+      backlogEnd: 0,
+    });
     table.hasAllDeliveries = level >= KEY_CLAIMS_LEVEL;
     return table;
   }
 
   /** Returns a table with the state from a backup. */
-  static of({ first, finished, lost, jobs, totals }: SavedTable): WorkTable {
+  static of({ first, finished, lost, jobs, totals, backlogEnd = 0 }: SavedTable): WorkTable {
     const empty = { jobs: new Uint8Array(), deadLetterPartitions: 0, untouched: 0 };
     const table = new WorkTable({
       ...empty,
@@ -123,6 +134,7 @@ export class WorkTable {
       finished,
       lost,
       totals,
+      backlogEnd,
       recordsAllDeliveries: false,
     });
     table.extend(jobs);
@@ -151,7 +163,8 @@ export class WorkTable {
       savedJobsOf(jobs, keepsClaims)
     );
     const totals = this.storedTotals();
-    return { first, finished: this.finishedCount, lost: this.lost, jobs, totals };
+    const { finishedCount: finished, lost, backlogEnd } = this;
+    return { first, finished, lost, jobs, totals, backlogEnd };
   }
 
   /** The offset before which all jobs are finished, and no copied job is still listed. */
@@ -175,6 +188,15 @@ export class WorkTable {
   /** Whether every delivered job is flagged as such. Feature level 2 does not flag released jobs. */
   get recordsAllDeliveries(): boolean {
     return this.hasAllDeliveries;
+  }
+
+  /** The end of the partition when the group began to debounce it. Earlier jobs are not debounced. */
+  get backlogEnd(): number {
+    return this.backlogEndOffset;
+  }
+
+  extendBacklog(end: number): void {
+    this.backlogEndOffset = Math.max(this.backlogEndOffset, end);
   }
 
   get lost(): number {
@@ -358,11 +380,13 @@ export class WorkTable {
   /** Returns the numbers that every job change affects, for the checksum of the state. */
   checkedValues(): number[] {
     const counts = STATES.map((state) => this.count(state));
+    const { superseded, ...totals } = this.totals;
     const added = [
       ...counts.splice(SECOND_LEVEL_STATES),
       this.next - this.touchedTo,
-      ...Object.values(this.totals),
+      ...Object.values(totals),
       ...this.hasAllDeliveries ? [1] : [],
+      ...superseded + this.backlogEnd > 0 ? [superseded, this.backlogEnd] : [],
     ];
     // At feature level 2 the added values are all 0, and older builds do not include them.
     return [this.first, this.next, ...counts, ...added.some((value) => value > 0) ? added : []];
@@ -382,6 +406,7 @@ export class WorkTable {
       deadLetterPartitions,
       ...added,
       recordsAllDeliveries,
+      backlogEnd: this.backlogEnd,
     });
   }
 
@@ -418,7 +443,9 @@ export class WorkTable {
     const totals = this.totalCounts;
     const isFailure = kind === "retry" || kind === "reject";
     if (isFailure && levelOf(context) >= JOB_COUNTS_LEVEL) totals.failedAttempts += count;
-    if (kind === "cancel") totals.cancelled += count;
+    const isCancellation = kind === "cancel" || kind === "supersede";
+    if (isCancellation) totals.cancelled += count;
+    if (kind === "supersede") totals.superseded += count;
     if (kind === "expire") totals.expired += count;
     // A copied job was counted as finished when it was copied, but a late report may complete it.
     if (state === "copied" && kind === "finish" && levelOf(context) >= JOB_RESULTS_LEVEL) {
@@ -427,7 +454,7 @@ export class WorkTable {
     if (state === "copied") return;
     if (kind === "lose") this.lostCount += count;
     if (kind === "lose" && levelOf(context) >= JOB_COUNTS_LEVEL) totals.lastLossMs = context.timeMs;
-    const isUncompleted = kind === "cancel" || kind === "expire" || kind === "copy";
+    const isUncompleted = isCancellation || kind === "expire" || kind === "copy";
     if (isUncompleted) totals.uncompleted += count;
     if (isUncompleted || kind === "finish" || kind === "complete") this.finishedCount += count;
   }
@@ -444,6 +471,7 @@ const storedTable = t.extended(
     untouched: t.since(JOB_SCAN_LEVEL, t.whole, 0),
     totals: t.since(JOB_COUNTS_LEVEL, t.nullable(jobTotals), null),
     recordsAllDeliveries: t.since(KEY_CLAIMS_LEVEL, t.flag, false),
+    backlogEnd: t.since(DEBOUNCE_LEVEL, t.whole, 0),
   }),
   { fields: 4, added: [0] },
 );

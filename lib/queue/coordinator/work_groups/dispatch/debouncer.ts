@@ -1,0 +1,218 @@
+/**
+ * PURE. This module debounces the jobs of one share partition. It remembers the newest job of each
+ * key that has not started, lets the next job with that key supersede it, and chooses due times.
+ *
+ * Nothing here is replicated. A job that is not remembered runs although a newer one follows, so
+ * forgetting costs an extra run and never loses one.
+ */
+
+import { assert } from "../../../../base/assert.ts";
+import { hexOf } from "../../../../base/bytes.ts";
+import { DEBOUNCE_LEVEL } from "../../../../base/levels.ts";
+import type { LeaderLimits } from "../../../../base/server_limits.ts";
+import type { LogMs } from "../../../../base/time_kinds.ts";
+import type { BatchRecord } from "../../../batch/batch_reader.ts";
+import type { OffsetRange } from "../../../batch/record_selection.ts";
+import { childHeaderIn } from "../../../protocol/parent_link.ts";
+import { EXPIRES_HEADER, NOT_BEFORE_HEADER, type WorkSettings } from "../../../protocol/work.ts";
+import type { DebounceSetting } from "../../../protocol/work_features.ts";
+import type { SharePartition } from "../../machine.ts";
+import type { RecordTable } from "../steps/record_table.ts";
+import type { Change } from "../table/changes.ts";
+import { isUnstarted } from "../table/job_states.ts";
+import { roundedDueTime } from "../work_rules.ts";
+import { timeIn } from "./job_headers.ts";
+import type { Round } from "./round.ts";
+
+export interface DebouncerOptions {
+  readonly sharePartition: SharePartition;
+  readonly limits: LeaderLimits;
+  readonly level: () => number;
+  readonly settings: () => WorkSettings | undefined;
+  readonly recordTable: () => RecordTable;
+  /** Returns the job that holds the lock of a hexadecimal key, or null if the lock is free. */
+  readonly holderOf: (key: string) => number | null;
+}
+
+/** A series of jobs with one key, each of which has superseded the one before it. */
+interface Burst {
+  /** The key in hexadecimal. */
+  readonly key: string;
+  beganAtMs: LogMs;
+  /** The newest job, with the time of its admission and the due time that it was given. */
+  offset: number;
+  admittedAtMs: LogMs;
+  dueAtMs: LogMs;
+}
+
+/** A burst and its entries in both maps take about this much memory, in addition to its key. */
+export const BURST_BYTES = 200;
+/** The memory that the bursts of one share partition may take, even with an ample budget. */
+export const MAX_BURSTS_BYTES: number = 32 * 1024 * 1024;
+
+/** If the longest wait is 0, a job in a backlog is still superseded for this long. */
+const DEFAULT_PATIENCE_MS = 60_000;
+
+export class Debouncer {
+  /** The bursts by key. The one whose newest job is oldest comes first. */
+  private readonly bursts = new Map<string, Burst>();
+  /** The bursts by their newest jobs, and by the jobs that the current round supersedes. */
+  private readonly byOffset = new Map<number, Burst>();
+  /** The successor of each job that the current round supersedes, in the order of admission. */
+  private readonly successors = new Map<number, number>();
+  private bytes = 0;
+  /** The log time of the last round in which a worker has asked for jobs of this partition. */
+  private requestedAtMs = -Infinity;
+
+  constructor(private readonly options: DebouncerOptions) {}
+
+  get hasBursts(): boolean {
+    return this.bursts.size > 0;
+  }
+
+  /** The number of changes that {@link close} will add to the current round. */
+  get pendingChanges(): number {
+    return this.successors.size;
+  }
+
+  recordRequest({ nowMs }: Round): void {
+    this.requestedAtMs = nowMs;
+  }
+
+  /** Returns the due time of a job that a round admits. `ownDueMs` is that without debouncing. */
+  admit(record: BatchRecord, ownDueMs: LogMs, round: Round): LogMs {
+    const setting = this.options.settings()?.debounce;
+    if (record.key === null || (!setting && !this.hasBursts)) return ownDueMs;
+    const key = hexOf(record.key);
+    const previous = this.bursts.get(key);
+    if (!setting || !this.isPlain(record)) {
+      // The job would otherwise overtake the earlier one that waits for its quiet time.
+      return Math.max(ownDueMs, previous === undefined ? 0 : this.dueTimeOf(previous));
+    }
+    const { offset } = record;
+    const { nowMs } = round;
+    if (previous !== undefined) this.unlist(previous);
+    const supersedes = previous !== undefined && this.maySupersede(previous, setting, round);
+    if (supersedes) this.successors.set(previous.offset, offset);
+    else if (previous !== undefined) this.byOffset.delete(previous.offset);
+    const burst = supersedes
+      ? previous
+      : { key, beganAtMs: nowMs, offset, admittedAtMs: nowMs, dueAtMs: 0 };
+    const deadlineMs = Math.floor(burst.beganAtMs + setting.longestMs);
+    burst.offset = offset;
+    burst.admittedAtMs = nowMs;
+    burst.dueAtMs = setting.quietMs === 0
+      ? ownDueMs
+      : Math.min(roundedDueTime(nowMs, setting.quietMs), deadlineMs);
+    this.bursts.set(key, burst);
+    this.byOffset.set(offset, burst);
+    this.bytes += bytesOf(burst);
+    return burst.dueAtMs;
+  }
+
+  /** Returns some jobs without those that the current round both admits and supersedes. */
+  withoutSuperseded(ranges: Iterable<OffsetRange>): OffsetRange[] {
+    const { next } = this.options.sharePartition.table;
+    const kept: OffsetRange[] = [];
+    for (const { from, to } of ranges) {
+      let start = from;
+      for (let offset = Math.max(from, next); offset < to; offset += 1) {
+        if (!this.successors.has(offset)) continue;
+        if (start < offset) kept.push({ from: start, to: offset });
+        start = offset + 1;
+      }
+      if (start < to) kept.push({ from: start, to });
+    }
+    return kept;
+  }
+
+  /**
+   * Records the changes of a round. It must be called after the round has chosen its deliveries, so
+   * that a job that goes to a worker is running when the state machine comes to supersede it.
+   */
+  close({ changes, marks }: Round): void {
+    const { limits, sharePartition: { number } } = this.options;
+    for (const [offset, successor] of this.successors) {
+      changes.add(number, "supersede", offset, offset + 1, { successor });
+    }
+    this.successors.clear();
+    const maxBytes = Math.min(MAX_BURSTS_BYTES, limits.debouncedKeysBytes ?? Infinity);
+    if (this.bytes <= maxBytes) return;
+    marks?.reach("debounced_key_forgotten");
+    for (const burst of this.bursts.values()) {
+      if (this.bytes <= maxBytes) break;
+      this.unlist(burst);
+      this.byOffset.delete(burst.offset);
+    }
+  }
+
+  /** Forgets the jobs that a committed change has started or ended. */
+  onCommitted({ kind, from, to }: Change): void {
+    if (this.byOffset.size === 0 || kind === "admit" || kind === "block") return;
+    const { table } = this.options.sharePartition;
+    const offsets = to - from < this.byOffset.size
+      ? Array.from({ length: to - from }, (_, at) => from + at)
+      : [...this.byOffset.keys()].filter((offset) => offset >= from && offset < to);
+    for (const offset of offsets) {
+      const burst = this.byOffset.get(offset);
+      if (burst === undefined) continue;
+      const job = table.at(offset);
+      if (burst.offset === offset && job !== null && isUnstarted(job)) continue;
+      this.byOffset.delete(offset);
+      if (burst.offset === offset) this.unlist(burst);
+      // The job has escaped its successor, with which a new burst has therefore begun.
+      else if (job !== null && job.state !== "finished") burst.beganAtMs = burst.admittedAtMs;
+    }
+  }
+
+  /** Throws an `AssertionError` unless exactly the newest jobs of the bursts are remembered. */
+  checkInvariants(): void {
+    const { group, table } = this.options.sharePartition;
+    assert(this.byOffset.size === this.bursts.size, `each burst of ${group} has one job`);
+    let bytes = 0;
+    for (const burst of this.bursts.values()) {
+      const job = table.at(burst.offset);
+      assert(job !== null && isUnstarted(job), `the job of a burst of ${group} has not started`);
+      bytes += bytesOf(burst);
+    }
+    assert(bytes === this.bytes, "the size of the bursts is their sum");
+  }
+
+  /** A job with a schedule or a parent of its own is not the same work as the others of its key. */
+  private isPlain(record: BatchRecord): boolean {
+    const { level, recordTable, sharePartition: { group, number, table } } = this.options;
+    return level() >= DEBOUNCE_LEVEL && record.offset >= table.backlogEnd &&
+      !timeIn(record, NOT_BEFORE_HEADER) && !timeIn(record, EXPIRES_HEADER) &&
+      childHeaderIn(record.headers, group) === null &&
+      recordTable().get(number, record.offset) === undefined;
+  }
+
+  private maySupersede(burst: Burst, setting: DebounceSetting, { nowMs, marks }: Round): boolean {
+    const { holderOf, recordTable, sharePartition: { number, table } } = this.options;
+    const { key, offset, beganAtMs } = burst;
+    if (offset < table.backlogEnd || recordTable().get(number, offset) !== undefined) return false;
+    if (offset >= table.next) return true;
+    // A successor joins the end of the queue, so a key with frequent jobs would never reach the
+    // front of a backlog. A job that only waits for a worker keeps its place once its time is up.
+    const keepsPlace =
+      nowMs + setting.quietMs > beganAtMs + (setting.longestMs || DEFAULT_PATIENCE_MS) &&
+      this.requestedAtMs >= Math.max(this.dueTimeOf(burst), burst.admittedAtMs) &&
+      (holderOf(key) ?? offset) === offset;
+    if (keepsPlace) marks?.reach("overdue_burst_kept");
+    return !keepsPlace;
+  }
+
+  /** The table knows better, because an operator may have made the job due at once. */
+  private dueTimeOf({ offset, dueAtMs }: Burst): LogMs {
+    return this.options.sharePartition.table.at(offset)?.dueAtMs ?? dueAtMs;
+  }
+
+  private unlist(burst: Burst): void {
+    this.bursts.delete(burst.key);
+    this.bytes -= bytesOf(burst);
+  }
+}
+
+function bytesOf({ key }: Burst): number {
+  return BURST_BYTES + key.length;
+}
