@@ -75,3 +75,15 @@ def declare(name: str, kind: type[T] | None = None) -> trilog.Queue[T, Any]:
 def has_other_types(job: trilog.Job[bytes]) -> int:
     assert_type(job.step("maybe", lambda _: None, output=Order | None), Order | None)
     return 1
+
+
+paid = trilog.Client().event("paid", input=Order)
+receipt = paid.subscription("receipt", output=int, steps=True, start="earliest")
+assert_type(receipt, trilog.Subscription[Order, int])
+assert_type(receipt.job(id="order-42").result(), int)
+assert_type(
+    trilog.AsyncClient().event("paid", input=int | str).subscription("stock"),
+    trilog.AsyncSubscription[int | str, Any],
+)
+paid.publish("not an order")  # type: ignore[arg-type]
+receipt.add(1)  # type: ignore[attr-defined]

@@ -2,6 +2,14 @@
 
 from ._client import AsyncClient, Client
 from ._errors import PermanentError, Release, Retry, Suspended, TrilogError
+from ._event import (
+    AsyncEvent,
+    AsyncSubscription,
+    Event,
+    Published,
+    Subscription,
+    SubscriptionOptions,
+)
 from ._handle import AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle
 from ._job import AsyncJob, Job
 from ._logs import JobLogFilter, JobLogHandler
@@ -37,17 +45,20 @@ __all__ = [
     "AsyncAddedJob",
     "AsyncClient",
     "AsyncConsumer",
+    "AsyncEvent",
     "AsyncJob",
     "AsyncJobHandle",
     "AsyncProducer",
     "AsyncQueue",
     "AsyncSchedules",
+    "AsyncSubscription",
     "Child",
     "ChildOutcome",
     "Client",
     "Consumer",
     "Counts",
     "Duration",
+    "Event",
     "FailedAttempt",
     "Job",
     "JobFailedError",
@@ -64,6 +75,7 @@ __all__ = [
     "Percentiles",
     "PermanentError",
     "Producer",
+    "Published",
     "Queue",
     "Rate",
     "Release",
@@ -76,6 +88,8 @@ __all__ = [
     "Signal",
     "Statistics",
     "Step",
+    "Subscription",
+    "SubscriptionOptions",
     "Suspended",
     "TrilogError",
     "Worker",

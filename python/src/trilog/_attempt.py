@@ -66,7 +66,7 @@ class Attempt:
 
             with self._lock:
                 if self.end_reason is None:
-                    self.trace = AttemptTrace(self.queue.name, self.job)
+                    self.trace = AttemptTrace(self.queue.topic, self.queue.name, self.job)
 
     def end(
         self,

@@ -8,6 +8,7 @@ from typing_extensions import Self, TypeForm, Unpack
 from ._async_transport import AsyncTransport
 from ._connection import ClientOptions, connection_of
 from ._definition import Definition
+from ._event import AsyncEvent, Declarations, Event, EventDefinition
 from ._invalid_input import InvalidInputGrace
 from ._middleware import DeclaredMiddleware, Middleware, declare_middleware
 from ._options import Duration, Settings, fields_of
@@ -20,6 +21,7 @@ from ._transport import Transport
 class _BaseClient:
     def __init__(self) -> None:
         self._middleware: list[Middleware] = []
+        self._declarations = Declarations()
 
     def middleware(self, function: DeclaredMiddleware, /) -> DeclaredMiddleware:
         """Like `Queue.middleware`, for all queues of this client. It encloses their own."""
@@ -89,7 +91,36 @@ class Client(_BaseClient):
         definition.client_middleware = self._middleware
         definition.invalid_input = InvalidInputGrace(invalid_input_grace)
         definition.strict_values = strict_values
+        self._declarations.add_queue(name)
         return Queue(self._transport, definition)
+
+    @overload
+    def event(
+        self,
+        name: str,
+        *,
+        input: type[Input] | None = None,
+        partitions: int = 1,
+        strict_values: bool = False,
+    ) -> Event[Input]: ...
+    @overload
+    def event(
+        self,
+        name: str,
+        *,
+        input: TypeForm[Input] = ...,
+        partitions: int = 1,
+        strict_values: bool = False,
+    ) -> Event[Input]: ...
+    def event(
+        self, name: str, *, input: Any = None, partitions: int = 1, strict_values: bool = False
+    ) -> Event[Any]:
+        """Declares an event. Each of its subscriptions gets a job with data of type `input`."""
+        definition = EventDefinition(self._transport.connection, name, input, None, partitions, {})
+        definition.subscriptions = self._declarations.add_event(name)
+        definition.client_middleware = self._middleware
+        definition.strict_values = strict_values
+        return Event(self._transport, definition)
 
     def register_producer(self, topic: str) -> Producer:
         """Registers a producer, and creates the topic if it does not exist."""
@@ -168,7 +199,36 @@ class AsyncClient(_BaseClient):
         definition.client_middleware = self._middleware
         definition.invalid_input = InvalidInputGrace(invalid_input_grace)
         definition.strict_values = strict_values
+        self._declarations.add_queue(name)
         return AsyncQueue(self._transport, definition)
+
+    @overload
+    def event(
+        self,
+        name: str,
+        *,
+        input: type[Input] | None = None,
+        partitions: int = 1,
+        strict_values: bool = False,
+    ) -> AsyncEvent[Input]: ...
+    @overload
+    def event(
+        self,
+        name: str,
+        *,
+        input: TypeForm[Input] = ...,
+        partitions: int = 1,
+        strict_values: bool = False,
+    ) -> AsyncEvent[Input]: ...
+    def event(
+        self, name: str, *, input: Any = None, partitions: int = 1, strict_values: bool = False
+    ) -> AsyncEvent[Any]:
+        """See `Client.event`."""
+        definition = EventDefinition(self._transport.connection, name, input, None, partitions, {})
+        definition.subscriptions = self._declarations.add_event(name)
+        definition.client_middleware = self._middleware
+        definition.strict_values = strict_values
+        return AsyncEvent(self._transport, definition)
 
     async def register_producer(self, topic: str) -> AsyncProducer:
         """See `Client.register_producer`."""

@@ -1,4 +1,4 @@
-"""What a program has declared about a queue, and the creation of its topic and work group."""
+"""What a program has declared about a queue or a subscription, and the creation of its parts."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -39,6 +39,17 @@ class Definition:
     #: The cluster on which the queue is known to exist. Each test may have its own.
     created_on: Connection | None = None
     strict_values: bool = False
+    #: For a subscription, the event whose topic it reads, and where it starts in that topic.
+    event: str | None = None
+    start: str | None = None
+
+    @property
+    def topic(self) -> str:
+        return self.event or self.name
+
+    @property
+    def label(self) -> str:
+        return f"{'subscription' if self.event else 'queue'} {self.name}"
 
     @property
     def values(self) -> Values:
@@ -56,10 +67,14 @@ class Definition:
         return path_of("groups", self.name, *segments)
 
     def topic_path(self, *segments: str) -> str:
-        return path_of("topics", self.name, *segments)
+        return path_of("topics", self.topic, *segments)
 
     def work_path(self, route: str) -> str:
         return self.topic_path("groups", self.name, route)
+
+    def lease_path(self, route: str) -> str:
+        """Any request about leases creates a deleted group again, so each names its start."""
+        return self.work_path(route) + (f"?start={self.start}" if self.start else "")
 
     def encode(self, data: object, action: str) -> str:
         return self.values.input_text(data, self.input, action)
@@ -72,67 +87,95 @@ class Definition:
         except TrilogError as error:
             if error.code not in ("no_such_topic", "no_such_group"):
                 raise
-        self.is_created = False
+        self.reset()
         yield from self.create()
         try:
             return (yield request)
         except TrilogError as error:
-            if error.code != "no_such_topic" or f"topic create {self.name}" not in str(error):
+            if error.code != "no_such_topic" or f"topic create {self.topic}" not in str(error):
                 raise
-            if (yield from topic_exists(self.name)):
+            if (yield from topic_exists(self.topic)):
                 raise
             # The general advice would create a topic that keeps finished jobs for ever.
             reason = "it has no topic, and creating one needs the admin permission"
-            advice = f"Run trilog topic create {self.name} --until-done"
-            message = f"Cannot use queue {self.name}: {reason}. {advice}"
+            advice = f"Run trilog topic create {self.topic} --until-done"
+            message = f"Cannot use {self.label}: {reason}. {advice}"
             raise TrilogError(error.code, message, error.response) from error
+
+    def reset(self) -> None:
+        """Makes the next call of `create` check again, because something was deleted."""
+        self.is_created = False
 
     def create(self) -> Operation[None]:
         """Creates what is missing and what the user may create. It changes no settings."""
         if self.is_created:
             return
         try:
-            if not (yield from self.has_own_group()):
-                yield from self.create_topics()
-                yield self.configuration(if_missing=True)
-            elif not (yield from topic_exists(self.name)):
-                yield from self.create_topics()
+            yield from self.create_or_fail()
         except TrilogError as error:
             if is_outage(error) and error.code != "disk_full":
                 # The caller's own request has not been sent, so the caller may safely repeat it.
-                message = f"Cannot create queue {self.name}: {error}"
+                message = f"Cannot create {self.label}: {error}"
                 raise TrilogError("unavailable", message) from error
             if error.code != "not_authorized":
                 raise
         self.is_created = True
 
+    def create_or_fail(self) -> Operation[None]:
+        """Like `create`, but always checks, and raises if the user lacks a permission."""
+        # A subscription must join a topic that was created again before its events are deleted.
+        if not (yield from self.has_own_group()) or self.event:
+            yield from self.create_topics()
+            yield self.configuration(if_missing=True)
+        elif not (yield from topic_exists(self.topic)):
+            yield from self.create_topics()
+
     def has_own_group(self) -> Operation[bool]:
         """Refuses to take over a group that another application runs on other topics."""
-        try:
-            topics = (yield Request("GET", self.group_path()))["topics"]
-        except TrilogError as error:
-            if error.code not in ("no_such_group", "not_authorized"):
-                raise
-            return False
-        if self.name not in topics:
-            self.require_no_other_topic("use", topics)
-        return self.name in topics
+        topics = yield from topics_of_group(self.name)
+        if self.topic in topics:
+            return True
+        self.require_no_other_topic("use", topics)
+        # An existing subscription is not checked, so that a queue created by mistake stops nothing.
+        if self.event:
+            yield from require_no_queue(self.event)
+        return False
 
     def require_no_other_topic(self, action: str, topics: list[str]) -> None:
-        for other in set(topics) - {self.name}:
-            reason = f"its work group reads topic {other}, which is not part of the queue"
-            raise invalid(f"{action} queue {self.name}", reason)
+        for other in set(topics) - {self.topic}:
+            whole = "event" if self.event else "queue"
+            reason = f"its work group reads topic {other}, which is not part of the {whole}"
+            raise invalid(f"{action} {self.label}", reason)
 
     def create_topics(self) -> Operation[None]:
-        yield from _create_topic(self.name, number_of_partitions=self.partitions, until_done=True)
+        yield from _create_topic(self.topic, number_of_partitions=self.partitions, until_done=True)
         for setting in ("dead_letters", "outcomes"):
             if self.settings.get(setting):
                 yield from _create_topic(self.settings[setting])
 
     def configuration(self, *, if_missing: bool) -> Request:
         creation = {"if_missing": if_missing, "default_keep_results_seconds": DEFAULT_KEEP_RESULTS}
-        fields = {**self.settings, **creation, "topics": [self.name]}
+        fields = {**self.settings, **creation, "topics": [self.topic]}
+        if self.start:
+            fields["start"] = self.start
         return Request("PUT", self.group_path(), fields)
+
+
+def topics_of_group(group: str) -> Operation[list[str]]:
+    """Returns no topics if the group does not exist, or if the user may not see it."""
+    try:
+        topics: list[str] = (yield Request("GET", path_of("groups", group)))["topics"]
+    except TrilogError as error:
+        if error.code not in ("no_such_group", "not_authorized"):
+            raise
+        return []
+    return topics
+
+
+def require_no_queue(event: str) -> Operation[None]:
+    """Refuses an event with the name of a queue, whose deletion would delete the events too."""
+    if event in (yield from topics_of_group(event)):
+        raise invalid(f"use event {event}", "a queue has this name. Choose another one")
 
 
 def topic_exists(name: str) -> Operation[bool]:

@@ -153,9 +153,9 @@ class _Handle:
         try:
             return (yield request)
         except TrilogError as error:
-            if error.code != "no_such_group":
+            if error.code != "no_such_group" or self._queue.event:
                 raise
-        # Reading a job must not bring back a queue that was deleted.
+        # Reading a job must not bring back a queue or a subscription that was deleted.
         if not (yield from topic_exists(self._queue.name)):
             reason = f"queue {self._queue.name} does not exist"
             raise TrilogError("no_such_job", f"Cannot find the job: {reason}")

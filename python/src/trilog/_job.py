@@ -118,7 +118,7 @@ class BaseJob(Generic[Input]):
     @property
     def _steps(self) -> Steps:
         if self._own_steps is None:
-            reason = f"queue {self._attempt.queue.name} does not have steps. Pass steps=True to it"
+            reason = f"{self._attempt.queue.label} does not have steps. Pass steps=True to it"
             self._missing_steps = invalid("use steps, waits or messages", reason)
             raise self._missing_steps
         return self._own_steps

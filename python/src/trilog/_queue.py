@@ -87,7 +87,7 @@ def checked_exceptions(option: str, given: RetryFor) -> tuple[type[BaseException
 
 
 class BaseQueue(Generic[Input, Output]):
-    """What both forms of a queue share."""
+    """What both forms of a queue and of a subscription share."""
 
     def __init__(self, definition: Definition) -> None:
         self._definition = definition
@@ -120,7 +120,7 @@ class BaseQueue(Generic[Input, Output]):
         retried = checked_exceptions("retry_for", retry_for)
 
         def declare(handler: Declared, /) -> Declared:
-            action = f"declare a handler of queue {self.name}"
+            action = f"declare a handler of {self._definition.label}"
             if not callable(handler):
                 raise invalid(action, "it is not a function")
             if self._definition.handler is not None:
@@ -154,7 +154,7 @@ class BaseQueue(Generic[Input, Output]):
         return self._declare_hook("on_dead", function)
 
     def _declare_hook(self, name: str, function: Hook) -> Hook:
-        action = f"declare {name} of queue {self.name}"
+        action = f"declare {name} of {self._definition.label}"
         if not callable(function):
             raise invalid(action, "it is not a function")
         if name in self._definition.hooks:
@@ -162,67 +162,8 @@ class BaseQueue(Generic[Input, Output]):
         self._definition.hooks[name] = function
         return function
 
-    def child(self, data: Input, **options: Unpack[SendOptions]) -> Child[Output]:
-        """Describes a job of this queue for `job.children`. This queue needs `steps=True` too."""
-        text = self._definition.encode(data, f"create a child in queue {self.name} with this input")
-        message = {"topic": self.name, **message_of(text, options, SendOptions)}
-        return Child(self._definition, message)
-
     def _message(self, job: NewJob[Input], action: str) -> Fields:
         return message_of(self._definition.encode(job.data, action), job.options, AddOptions)
-
-    def _send(self, fields: Fields) -> Operation[Fields]:
-        path = self._definition.topic_path("messages")
-        return self._definition.send(Request("POST", path, {**fields, **request_id()}))
-
-    def _add(self, job: NewJob[Input]) -> Operation[Fields]:
-        message = self._message(job, "add a job with this input")
-        if not self._definition.connection.is_traced:
-            return (yield from self._store(message))
-        from . import _tracing
-
-        with _tracing.sending(self.name, [message]) as span:
-            stored = yield from self._store(message)
-            _tracing.describe_job(span, stored)
-            span.set_attribute("messaging.trilog.duplicate", stored["duplicate"])
-            return stored
-
-    def _store(self, message: Fields) -> Operation[Fields]:
-        return {**(yield from self._send(message)), "id": message.get("id")}
-
-    def _add_many(
-        self, jobs: Iterable[Input | NewJob[Input]], handle_of: Callable[[Fields], Any]
-    ) -> Operation[list[Any]]:
-        messages = [
-            self._message(job if isinstance(job, NewJob) else NewJob(job), f"add job number {at}")
-            for at, job in enumerate(jobs)
-        ]
-        if not messages or not self._definition.connection.is_traced:
-            return (yield from self._store_many(messages, handle_of))
-        from . import _tracing
-
-        with _tracing.sending(self.name, messages) as span:
-            span.set_attribute("messaging.batch.message_count", len(messages))
-            return (yield from self._store_many(messages, handle_of))
-
-    def _store_many(
-        self, messages: list[Fields], handle_of: Callable[[Fields], Any]
-    ) -> Operation[list[Any]]:
-        added: list[Any] = []
-        for batch in batches(messages, lambda message: len(str(message)), _BATCH_CHARACTERS):
-            failure = None
-            try:
-                response = yield from self._send({"messages": batch})
-            except TrilogError as error:
-                failure, response = error, error.response
-            for message, result in zip(batch, response.get("results", []), strict=False):
-                is_stored = result["status"] == "success"
-                added.append(handle_of({**result, "id": message.get("id")}) if is_stored else None)
-            if failure is not None and not any(added):
-                raise failure
-            if failure is not None:
-                raise AddManyError(failure, added + [None] * (len(messages) - len(added)))
-        return added
 
     def _manage(self, method: str, *path: str, fields: Fields | None = None) -> Operation[Fields]:
         return self._definition.send(Request(method, self._definition.group_path(*path), fields))
@@ -286,7 +227,74 @@ class BaseQueue(Generic[Input, Output]):
         return int(response["count"])
 
     def _configure(self, settings: Settings) -> Operation[Fields]:
-        return self._manage("PUT", fields={**fields_of(settings, Settings), "topics": [self.name]})
+        definition = self._definition
+        fields = {**fields_of(settings, Settings), "topics": [definition.topic]}
+        if definition.start:
+            fields["start"] = definition.start
+        return self._manage("PUT", fields=fields)
+
+
+class AddableQueue(BaseQueue[Input, Output]):
+    """What both forms of a queue have, and a subscription lacks."""
+
+    def child(self, data: Input, **options: Unpack[SendOptions]) -> Child[Output]:
+        """Describes a job of this queue for `job.children`. This queue needs `steps=True` too."""
+        text = self._definition.encode(data, f"create a child in queue {self.name} with this input")
+        message = {"topic": self.name, **message_of(text, options, SendOptions)}
+        return Child(self._definition, message)
+
+    def _send(self, fields: Fields) -> Operation[Fields]:
+        path = self._definition.topic_path("messages")
+        return self._definition.send(Request("POST", path, {**fields, **request_id()}))
+
+    def _add(self, job: NewJob[Input]) -> Operation[Fields]:
+        message = self._message(job, "add a job with this input")
+        if not self._definition.connection.is_traced:
+            return (yield from self._store(message))
+        from . import _tracing
+
+        with _tracing.sending(self.name, [message]) as span:
+            stored = yield from self._store(message)
+            _tracing.describe_job(span, stored)
+            span.set_attribute("messaging.trilog.duplicate", stored["duplicate"])
+            return stored
+
+    def _store(self, message: Fields) -> Operation[Fields]:
+        return {**(yield from self._send(message)), "id": message.get("id")}
+
+    def _add_many(
+        self, jobs: Iterable[Input | NewJob[Input]], handle_of: Callable[[Fields], Any]
+    ) -> Operation[list[Any]]:
+        messages = [
+            self._message(job if isinstance(job, NewJob) else NewJob(job), f"add job number {at}")
+            for at, job in enumerate(jobs)
+        ]
+        if not messages or not self._definition.connection.is_traced:
+            return (yield from self._store_many(messages, handle_of))
+        from . import _tracing
+
+        with _tracing.sending(self.name, messages) as span:
+            span.set_attribute("messaging.batch.message_count", len(messages))
+            return (yield from self._store_many(messages, handle_of))
+
+    def _store_many(
+        self, messages: list[Fields], handle_of: Callable[[Fields], Any]
+    ) -> Operation[list[Any]]:
+        added: list[Any] = []
+        for batch in batches(messages, lambda message: len(str(message)), _BATCH_CHARACTERS):
+            failure = None
+            try:
+                response = yield from self._send({"messages": batch})
+            except TrilogError as error:
+                failure, response = error, error.response
+            for message, result in zip(batch, response.get("results", []), strict=False):
+                is_stored = result["status"] == "success"
+                added.append(handle_of({**result, "id": message.get("id")}) if is_stored else None)
+            if failure is not None and not any(added):
+                raise failure
+            if failure is not None:
+                raise AddManyError(failure, added + [None] * (len(messages) - len(added)))
+        return added
 
     def _delete(self) -> Operation[bool]:
         queue = self._definition
@@ -330,22 +338,13 @@ def _log_warnings(response: Fields) -> None:
         log.warning("%s", warning)
 
 
-class Queue(BaseQueue[Input, Output]):
-    """A queue of jobs, which is created on first use. Use `Client.queue` to declare it."""
+class ManagedQueue(BaseQueue[Input, Output]):
+    """The blocking methods that a queue and a subscription share."""
 
     def __init__(self, transport: Transport, definition: Definition) -> None:
         super().__init__(definition)
         self._transport = transport
         self._run = transport.run
-        self.schedules: Schedules[Input] = Schedules(transport, definition)
-
-    def add(self, data: Input, **options: Unpack[AddOptions]) -> AddedJob[Output]:
-        """Adds a job, and returns when it is durable."""
-        return self._added(self._run(self._add(NewJob(data, **options))))
-
-    def add_many(self, jobs: Iterable[Input | NewJob[Input]]) -> builtins.list[AddedJob[Output]]:
-        """Adds jobs in few requests. If only some are stored, it raises `AddManyError`."""
-        return self._run(self._add_many(jobs, self._added))
 
     def job(self, address: str | None = None, *, id: str | None = None) -> JobHandle[Output]:
         """Returns the handle of the job with an address, or of the newest job with an id."""
@@ -398,6 +397,22 @@ class Queue(BaseQueue[Input, Output]):
         """Ends a pause."""
         self._run(self._manage("POST", "resume"))
 
+
+class Queue(ManagedQueue[Input, Output], AddableQueue[Input, Output]):
+    """A queue of jobs, which is created on first use. Use `Client.queue` to declare it."""
+
+    def __init__(self, transport: Transport, definition: Definition) -> None:
+        super().__init__(transport, definition)
+        self.schedules: Schedules[Input] = Schedules(transport, definition)
+
+    def add(self, data: Input, **options: Unpack[AddOptions]) -> AddedJob[Output]:
+        """Adds a job, and returns when it is durable."""
+        return self._added(self._run(self._add(NewJob(data, **options))))
+
+    def add_many(self, jobs: Iterable[Input | NewJob[Input]]) -> builtins.list[AddedJob[Output]]:
+        """Adds jobs in few requests. If only some are stored, it raises `AddManyError`."""
+        return self._run(self._add_many(jobs, self._added))
+
     def delete(self) -> bool:
         """Deletes the queue with its jobs, results and schedules. Returns whether it existed."""
         return self._run(self._delete())
@@ -406,24 +421,13 @@ class Queue(BaseQueue[Input, Output]):
         return AddedJob(self._transport, self._definition, stored)
 
 
-class AsyncQueue(BaseQueue[Input, Output]):
-    """The asyncio form of `Queue`. Use `AsyncClient.queue` to declare it."""
+class AsyncManagedQueue(BaseQueue[Input, Output]):
+    """The asyncio form of `ManagedQueue`."""
 
     def __init__(self, transport: AsyncTransport, definition: Definition) -> None:
         super().__init__(definition)
         self._transport = transport
         self._run = transport.run
-        self.schedules: AsyncSchedules[Input] = AsyncSchedules(transport, definition)
-
-    async def add(self, data: Input, **options: Unpack[AddOptions]) -> AsyncAddedJob[Output]:
-        """See `Queue.add`."""
-        return self._added(await self._run(self._add(NewJob(data, **options))))
-
-    async def add_many(
-        self, jobs: Iterable[Input | NewJob[Input]]
-    ) -> builtins.list[AsyncAddedJob[Output]]:
-        """See `Queue.add_many`."""
-        return await self._run(self._add_many(jobs, self._added))
 
     def job(self, address: str | None = None, *, id: str | None = None) -> AsyncJobHandle[Output]:
         """See `Queue.job`."""
@@ -478,6 +482,24 @@ class AsyncQueue(BaseQueue[Input, Output]):
     async def resume(self) -> None:
         """See `Queue.resume`."""
         await self._run(self._manage("POST", "resume"))
+
+
+class AsyncQueue(AsyncManagedQueue[Input, Output], AddableQueue[Input, Output]):
+    """The asyncio form of `Queue`. Use `AsyncClient.queue` to declare it."""
+
+    def __init__(self, transport: AsyncTransport, definition: Definition) -> None:
+        super().__init__(transport, definition)
+        self.schedules: AsyncSchedules[Input] = AsyncSchedules(transport, definition)
+
+    async def add(self, data: Input, **options: Unpack[AddOptions]) -> AsyncAddedJob[Output]:
+        """See `Queue.add`."""
+        return self._added(await self._run(self._add(NewJob(data, **options))))
+
+    async def add_many(
+        self, jobs: Iterable[Input | NewJob[Input]]
+    ) -> builtins.list[AsyncAddedJob[Output]]:
+        """See `Queue.add_many`."""
+        return await self._run(self._add_many(jobs, self._added))
 
     async def delete(self) -> bool:
         """See `Queue.delete`."""

@@ -52,11 +52,11 @@ def describe_job(span: Span, job: Fields) -> None:
 class AttemptTrace:
     """The span of one run of a handler. It stays active in the context that creates it."""
 
-    def __init__(self, queue: str, job: Fields) -> None:
+    def __init__(self, topic: str, group: str, job: Fields) -> None:
         parent = _extract(job)
-        self._span = _start("process", queue, SpanKind.CONSUMER, parent, _links_to(parent))
+        self._span = _start("process", topic, SpanKind.CONSUMER, parent, _links_to(parent))
         describe_job(self._span, job)
-        self._span.set_attribute("messaging.consumer.group.name", queue)
+        self._span.set_attribute("messaging.consumer.group.name", group)
         self._span.set_attribute("messaging.trilog.attempt", job["attempt"])
         self._context = trace.set_span_in_context(self._span, parent)
         context.attach(self._context)

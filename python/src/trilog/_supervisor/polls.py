@@ -90,8 +90,8 @@ class Polls:
                 raise
             self._failed_polls += 1
             if self._failed_polls == 2 and not self._is_stopping:
-                name = self._leases.queue.name
-                self._leases.warn(f"The worker of queue {name} waits for the cluster. {error}")
+                label = self._leases.queue.label
+                self._leases.warn(f"The worker of {label} waits for the cluster. {error}")
             return
         finally:
             self._is_polling = False
@@ -126,7 +126,7 @@ class Polls:
             fields = self._identity.next_request(demand, self._leases.names)
             return fields
 
-        path = self._leases.queue.work_path("take")
+        path = self._leases.queue.lease_path("take")
         limit = response_timeout or RESPONSE_TIMEOUT + wait_seconds
         request = Request(
             "POST", path, fields, limit, _OUTAGE_SECONDS / 2, is_obsolete, next_fields=after_failure

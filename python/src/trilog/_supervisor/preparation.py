@@ -26,6 +26,6 @@ async def prepare(leases: Leases) -> None:
                 raise
             if not has_warned:
                 awaited = "a topic that it may not create" if may_not_create else "the cluster"
-                leases.warn(f"The worker of queue {queue.name} waits for {awaited}. {error}")
+                leases.warn(f"The worker of {queue.label} waits for {awaited}. {error}")
             has_warned = True
         await asyncio.sleep(_RETRY_SECONDS)

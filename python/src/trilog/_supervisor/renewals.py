@@ -54,7 +54,7 @@ class Renewals:
         # A server that hangs must leave time to renew the lease through another one.
         limit = min(RESPONSE_TIMEOUT, max(1, leases.seconds / 4))
         request = Request(
-            "POST", leases.queue.work_path("renew"), {"jobs": items}, limit, limit * 4
+            "POST", leases.queue.lease_path("renew"), {"jobs": items}, limit, limit * 4
         )
         try:
             response = await leases.transport.send(request)

@@ -94,7 +94,7 @@ class Reports:
         self._pass_on({**response, **refusal})
 
     async def _send(self, route: str, fields: Fields) -> Fields:
-        path, limit = self._leases.queue.work_path(route), _MAX_INTERNAL_ERRORS
+        path, limit = self._leases.queue.lease_path(route), _MAX_INTERNAL_ERRORS
         request = Request("POST", path, fields, timeout=math.inf, max_internal_errors=limit)
         return await self._leases.transport.send(request)
 

@@ -84,7 +84,7 @@ class Supervisor:
         for number, plan in enumerate(plans):
             bare = plan.queue
             declaration = repr(
-                (_key_of(bare.connection), bare.name, bare.partitions, bare.settings)
+                (_key_of(bare.connection), bare.name, bare.start, bare.partitions, bare.settings)
             )
             occurrences[declaration] += 1
             key = declaration, occurrences[declaration]
@@ -109,7 +109,7 @@ class Supervisor:
         text = f"is ready, with a concurrency of {plan.concurrency}"
         if self._options.processes > 1:
             text += f" in each of {self._options.processes} processes"
-        self.log.write(logging.INFO, f"The worker of queue {plan.queue.name} {text}")
+        self.log.write(logging.INFO, f"The worker of {plan.queue.label} {text}")
         if all(queue.is_ready for queue in self._declared.values()):
             for process in self._assignments:
                 process.link.send("ready")

@@ -39,7 +39,7 @@ class Host:
         for queue in queues:
             if queue.handler is None:
                 reason = "it has no handler. Declare one with its decorator `handler`"
-                raise invalid(f"start a worker of queue {queue.name}", reason)
+                raise invalid(f"start a worker of {queue.label}", reason)
             warn_about_child_queues(queue)
         self._queues = queues
         self._options = options

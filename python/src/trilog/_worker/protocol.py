@@ -61,9 +61,10 @@ class Plan:
         if connection.tls_ca and connection.tls_ca != "system":
             # The application may have changed its directory, and the supervisor has not.
             connection = dataclasses.replace(connection, tls_ca=os.path.abspath(connection.tls_ca))
-        declared = [queue.name, queue.partitions, queue.settings]
-        name, partitions, settings = json.loads(dumps(declared, "start the worker"))
+        declared = [queue.name, queue.partitions, queue.settings, queue.event, queue.start]
+        name, partitions, settings, event, start = json.loads(dumps(declared, "start the worker"))
         bare = Definition(connection, name, None, None, partitions, settings)
+        bare.event, bare.start = event, start
         return cls(bare, concurrency, bool(queue.hooks))
 
 

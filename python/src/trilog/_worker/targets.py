@@ -1,10 +1,11 @@
-"""Loads the queues that the arguments `MODULE[:QUEUE]` of the worker command name."""
+"""Loads the queues and subscriptions that the worker command's `MODULE[:QUEUE]` name."""
 
 import importlib
 from types import ModuleType
 from typing import Any
 
 from .._errors import invalid
+from .._event import BaseEvent
 from .._queue import BaseQueue
 
 
@@ -28,11 +29,19 @@ def _queues_of(target: str) -> list[BaseQueue[Any, Any]]:
     queues = {key: value for key, value in vars(module).items() if isinstance(value, BaseQueue)}
     if not name:
         handled = [queue for queue in queues.values() if queue._definition.handler is not None]
+        for value in list(vars(module).values()):
+            if isinstance(value, BaseEvent):
+                handled += value._handled_subscriptions()
         if not handled:
             reason = "it has no queue with a handler. Name the module that declares the handlers"
             raise invalid(action, reason)
         return handled
     queue = getattr(module, name, None)
+    if isinstance(queue, BaseEvent):
+        if not (handled := queue._handled_subscriptions()):
+            reason = "no subscription of it has a handler. Also name the modules that declare them"
+            raise invalid(action, reason)
+        return handled
     if not isinstance(queue, BaseQueue):
         raise invalid(action, f"it is not a queue. The module has {', '.join(queues) or 'none'}")
     return [queue]

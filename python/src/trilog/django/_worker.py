@@ -13,7 +13,7 @@ from django.db import connections
 from django.utils.module_loading import autodiscover_modules
 
 from .._errors import invalid
-from .._queue import BaseQueue
+from .._queue import AddableQueue, BaseQueue
 from .._worker import targets
 from ..outbox import Relay
 from ._connections import declare_clean_up
@@ -21,7 +21,7 @@ from ._queues import task_queues, trilog_backends
 
 
 def add_queue_arguments(parser: argparse.ArgumentParser) -> None:
-    native = "native queues, as for python -m trilog worker"
+    native = "native queues and events, as for python -m trilog worker"
     parser.add_argument("targets", nargs="*", metavar="MODULE[:QUEUE]", help=native)
     tasks = "a queue of tasks; may be repeated (all of them, unless any queue is named)"
     parser.add_argument("--queue", action="append", default=[], metavar="NAME", help=tasks)
@@ -52,8 +52,9 @@ def load(choice: str) -> list[BaseQueue[Any, Any]]:
 
 def _start_relays(queues: list[BaseQueue[Any, Any]]) -> None:
     """The row of a task has its backend's `unique_for`, which must not apply to native queues."""
+    relayed = [queue for queue in queues if isinstance(queue, AddableQueue)]
     for alias in {backend.declared.outbox for backend in trilog_backends()}:
-        if alias is not None:
-            relay = Relay(functools.partial(connections.__getitem__, alias), queues)
+        if alias is not None and relayed:
+            relay = Relay(functools.partial(connections.__getitem__, alias), relayed)
             relay.start()
             atexit.register(relay.stop)

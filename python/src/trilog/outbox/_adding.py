@@ -10,7 +10,7 @@ from typing_extensions import Unpack
 from .._definition import Definition
 from .._errors import invalid
 from .._options import AddOptions, Fields, Priority, message_of
-from .._queue import BaseQueue
+from .._queue import AddableQueue
 from .._records import Input
 from ._rows import job_id_of, options_of
 from ._schema import DEFAULT_TABLE
@@ -19,7 +19,7 @@ from ._table import Table
 
 def add(
     connection: Any,
-    queue: BaseQueue[Input, Any],
+    queue: AddableQueue[Input, Any],
     data: Input,
     *,
     table: str = DEFAULT_TABLE,
@@ -30,7 +30,7 @@ def add(
     `connection` is a connection of DB-API or Django, or a session or connection of SQLAlchemy. The
     call neither commits nor contacts the cluster. The options are those of `Queue.add`.
     """
-    if not isinstance(queue, BaseQueue):
+    if not isinstance(queue, AddableQueue):
         raise invalid("add a job to the outbox", "pass a queue that client.queue has returned")
     text = queue._definition.encode(data, "add a job with this input")
     message, row_id = message_of(text, options, AddOptions), str(uuid.uuid4())
@@ -43,7 +43,7 @@ def add(
 
 async def add_async(
     session: Any,
-    queue: BaseQueue[Input, Any],
+    queue: AddableQueue[Input, Any],
     data: Input,
     *,
     table: str = DEFAULT_TABLE,

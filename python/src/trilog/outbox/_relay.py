@@ -12,7 +12,7 @@ from typing_extensions import Self
 from .._errors import TrilogError, invalid
 from .._logs import enable_worker_log
 from .._options import Duration, seconds_of
-from .._queue import BaseQueue
+from .._queue import AddableQueue
 from ._database import Database
 from ._mover import MAX_READ_AGE_SECONDS, Mover
 from ._schema import DEFAULT_TABLE, checked_table
@@ -49,7 +49,7 @@ class Relay:
     def __init__(
         self,
         connect: Callable[[], Any],
-        queues: Iterable[BaseQueue[Any, Any]],
+        queues: Iterable[AddableQueue[Any, Any]],
         *,
         table: str = DEFAULT_TABLE,
         poll: Duration = 0.5,
@@ -58,7 +58,7 @@ class Relay:
         given = list(queues)
         if not callable(connect) or hasattr(connect, "cursor"):
             raise invalid("start a relay", "pass a function that opens a connection")
-        if not given or not all(isinstance(queue, BaseQueue) for queue in given):
+        if not given or not all(isinstance(queue, AddableQueue) for queue in given):
             raise invalid("start a relay", "pass a list of queues that client.queue has returned")
         if (interval := seconds_of("poll", poll)) == 0:
             raise invalid("use option poll", "it is 0")

@@ -94,7 +94,7 @@ class LocalJob:
         self._ended: dict[str, Fields] = {}
         self._sizes: dict[str, int] = {}
         self._outcome: Fields = {}
-        address = f"{queue.name}/0/{next(_offsets)}"
+        address = f"{queue.topic}/0/{next(_offsets)}"
         self._job: Fields = {
             **{"id": None, "key": None, "idempotency_key": uuid.uuid4().hex, **job},
             **{"job": address, "address": address, "message": job["text"]},

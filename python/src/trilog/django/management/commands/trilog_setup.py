@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
+from django.utils.module_loading import autodiscover_modules
 
 from ...._connection import MAX_TIMEOUT
 from ...._definition import Definition
@@ -15,12 +16,14 @@ from ..._worker import add_queue_arguments, chosen_queues
 
 
 class Command(BaseCommand):
-    help = "Creates the queues that are missing, and applies their settings."
+    help = "Creates the queues and subscriptions that are missing, and applies their settings."
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         add_queue_arguments(parser)
 
     def handle(self, *args: Any, **flags: Any) -> None:
+        # Any application may declare subscriptions there.
+        autodiscover_modules("tasks")
         try:
             for queue in chosen_queues(flags["queue"], flags["targets"]):
                 # A backend's own timeout is too short for the first elections of a new cluster.
@@ -28,7 +31,8 @@ class Command(BaseCommand):
                 existed = transport.run(_set_up(queue._definition))
                 transport.close()
                 if flags["verbosity"] > 0:
-                    self.stdout.write(f"{'Updated' if existed else 'Created'} queue {queue.name}")
+                    label = queue._definition.label
+                    self.stdout.write(f"{'Updated' if existed else 'Created'} {label}")
         except TrilogError as error:
             raise CommandError(f"{error} ({error.code})") from error
 

@@ -1,0 +1,309 @@
+"""The event, which is a topic, and its subscriptions, each of which is a work group on it."""
+
+import re
+from dataclasses import dataclass, field
+from typing import Any, Generic, Literal, TypeVar, overload
+
+from typing_extensions import TypeForm, Unpack
+
+from ._async_transport import AsyncTransport
+from ._definition import Definition, require_no_queue, topics_of_group
+from ._errors import TrilogError, invalid
+from ._invalid_input import InvalidInputGrace
+from ._options import AddOptions, Duration, Fields, Settings, fields_of, message_of
+from ._queue import AsyncManagedQueue, BaseQueue, ManagedQueue
+from ._records import Input, Output
+from ._requests import Operation, Request, request_id
+from ._transport import Transport
+
+Start = Literal["latest", "earliest"]
+Declared = TypeVar("Declared", bound=BaseQueue[Any, Any])
+
+#: A program may declare a queue for each of its customers, so only this many are remembered.
+_MAX_QUEUES = 1_000
+
+
+class SubscriptionOptions(Settings, total=False):
+    """The settings of a subscription, and the options that the cluster does not store."""
+
+    #: With "earliest", a new subscription also gets the events that the topic still has.
+    start: Start
+    invalid_input_grace: Duration
+
+
+@dataclass(frozen=True)
+class Published:
+    """An event that is stored."""
+
+    #: `topic/partition/offset`, which names the event's job in each subscription.
+    address: str
+    #: Whether an event with the same id already existed, in which case this is that event.
+    duplicate: bool
+
+
+@dataclass
+class _Subscriptions:
+    #: What `publish` creates, by the names of the groups.
+    definitions: dict[str, Definition] = field(default_factory=dict)
+    #: What a worker of the event may run.
+    objects: list[BaseQueue[Any, Any]] = field(default_factory=list)
+
+
+class Declarations:
+    """The names that one client has declared. Two modules need not share an event's object."""
+
+    def __init__(self) -> None:
+        self._queues: set[str] = set()
+        self._events: dict[str, _Subscriptions] = {}
+
+    def add_queue(self, name: str) -> None:
+        if name in self._events:
+            raise invalid(f"use queue {name}", "an event has this name. Choose another one")
+        if len(self._queues) < _MAX_QUEUES:
+            self._queues.add(name)
+
+    def add_event(self, name: str) -> _Subscriptions:
+        _require_name("event", name)
+        if name in self._queues:
+            raise invalid(f"use event {name}", "a queue has this name. Choose another one")
+        if f"{name}.".startswith("sqs."):
+            reason = "the groups of SQS queues begin with sqs and a dot. Choose another name"
+            raise invalid(f"use event {name}", reason)
+        return self._events.setdefault(name, _Subscriptions())
+
+
+def _require_name(kind: str, name: object) -> None:
+    if not isinstance(name, str) or not re.fullmatch(r"[A-Za-z0-9._-]{1,249}", name):
+        reason = "a name has 1 to 249 letters, digits, dots, underscores and dashes"
+        raise invalid(f"use {kind} {name!r}", reason)
+
+
+@dataclass
+class EventDefinition(Definition):
+    """An event has a topic, and no group of its own."""
+
+    subscriptions: _Subscriptions = field(default_factory=_Subscriptions)
+
+    @property
+    def label(self) -> str:
+        return f"event {self.name}"
+
+    def create(self) -> Operation[None]:
+        yield from super().create()
+        for subscription in list(self.subscriptions.definitions.values()):
+            yield from subscription.create()
+
+    def reset(self) -> None:
+        for definition in (self, *self.subscriptions.definitions.values()):
+            definition.is_created = False
+
+    def create_or_fail(self) -> Operation[None]:
+        return self.create_topics()
+
+
+class BaseEvent(Generic[Input]):
+    """What both forms of an event share."""
+
+    def __init__(self, definition: EventDefinition) -> None:
+        self._definition = definition
+        self.name = definition.name
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.name}>"
+
+    def _define(self, name: str, output: Any, options: SubscriptionOptions) -> Definition:
+        _require_name("subscription", name)
+        if "." in name:
+            reason = "its name contains a dot, so it could be that of another event's subscription"
+            raise invalid(f"use subscription {name}", reason)
+        event, group, settings = self._definition, f"{self.name}.{name}", {**options}
+        _require_name("subscription", group)
+        start: Any = settings.pop("start", "latest")
+        grace: Any = settings.pop("invalid_input_grace", 0)
+        if start not in ("latest", "earliest"):
+            raise invalid("use option start", 'it is neither "latest" nor "earliest"')
+        fields = fields_of(settings, Settings)
+        own = Definition(event.connection, group, event.input, output, event.partitions, fields)
+        own.event, own.start, own.invalid_input = self.name, start, InvalidInputGrace(grace)
+        own.client_middleware, own.strict_values = event.client_middleware, event.strict_values
+        return own
+
+    def _declare(self, subscription: Declared) -> Declared:
+        declared = self._definition.subscriptions
+        declared.definitions.setdefault(subscription.name, subscription._definition)
+        # A program may declare a subscription again for each call that manages it.
+        declared.objects = [
+            *(
+                other
+                for other in declared.objects
+                if other.name != subscription.name or other._definition.handler is not None
+            ),
+            subscription,
+        ]
+        return subscription
+
+    def _handled_subscriptions(self) -> list[BaseQueue[Any, Any]]:
+        objects = self._definition.subscriptions.objects
+        return [one for one in objects if one._definition.handler is not None]
+
+    def _create(self) -> Operation[None]:
+        yield from require_no_queue(self.name)
+        yield from self._definition.create_or_fail()
+        for subscription in list(self._definition.subscriptions.definitions.values()):
+            yield from subscription.create_or_fail()
+
+    def _publish(self, data: object, options: AddOptions) -> Operation[Published]:
+        text = self._definition.encode(data, "publish an event with this data")
+        message = message_of(text, options, AddOptions)
+        if not self._definition.connection.is_traced:
+            stored = yield from self._store(message)
+            return Published(stored["address"], stored["duplicate"])
+        from . import _tracing
+
+        with _tracing.sending(self.name, [message]) as span:
+            stored = yield from self._store(message)
+            _tracing.describe_job(span, {**stored, "id": message.get("id")})
+            span.set_attribute("messaging.trilog.duplicate", stored["duplicate"])
+            return Published(stored["address"], stored["duplicate"])
+
+    def _store(self, message: Fields) -> Operation[Fields]:
+        path = self._definition.topic_path("messages")
+        return self._definition.send(Request("POST", path, {**message, **request_id()}))
+
+
+def _delete(subscription: Definition, event: EventDefinition) -> Operation[bool]:
+    topics = yield from topics_of_group(subscription.name)
+    subscription.require_no_other_topic("delete", topics)
+    existed = True
+    try:
+        yield Request("DELETE", subscription.group_path())
+    except TrilogError as error:
+        if error.code != "no_such_group":
+            raise
+        # The repetition of a request whose response was lost finds nothing to delete.
+        existed = bool(topics)
+    event.subscriptions.definitions.pop(subscription.name, None)
+    subscription.is_created = False
+    return existed
+
+
+class Subscription(ManagedQueue[Input, Output]):
+    """One handler of an event. Use `Event.subscription` to declare it.
+
+    It has a job for each published event, with its own attempts, steps and result. Its `cancel`
+    never frees the id of an event.
+    """
+
+    def __init__(
+        self, transport: Transport, definition: Definition, event: EventDefinition
+    ) -> None:
+        super().__init__(transport, definition)
+        self._event = event
+
+    def create(self) -> None:
+        """Creates the subscription and its topic if they are missing, or raises the refusal."""
+        self._run(self._definition.create_or_fail())
+
+    def delete(self) -> bool:
+        """Deletes the subscription with its jobs and results. Returns whether it existed.
+
+        The event and its other subscriptions remain, and `publish` no longer creates this one.
+        """
+        return self._run(_delete(self._definition, self._event))
+
+
+class AsyncSubscription(AsyncManagedQueue[Input, Output]):
+    """The asyncio form of `Subscription`. Use `AsyncEvent.subscription` to declare it."""
+
+    def __init__(
+        self, transport: AsyncTransport, definition: Definition, event: EventDefinition
+    ) -> None:
+        super().__init__(transport, definition)
+        self._event = event
+
+    async def create(self) -> None:
+        """See `Subscription.create`."""
+        await self._run(self._definition.create_or_fail())
+
+    async def delete(self) -> bool:
+        """See `Subscription.delete`."""
+        return await self._run(_delete(self._definition, self._event))
+
+
+class Event(BaseEvent[Input]):
+    """A kind of event, whose topic is created on first use. Use `Client.event` to declare it."""
+
+    def __init__(self, transport: Transport, definition: EventDefinition) -> None:
+        super().__init__(definition)
+        self._transport = transport
+
+    @overload
+    def subscription(
+        self,
+        name: str,
+        *,
+        output: type[Output] | None = None,
+        **options: Unpack[SubscriptionOptions],
+    ) -> Subscription[Input, Output]: ...
+    @overload
+    def subscription(
+        self, name: str, *, output: TypeForm[Output] = ..., **options: Unpack[SubscriptionOptions]
+    ) -> Subscription[Input, Output]: ...
+    def subscription(
+        self, name: str, *, output: Any = None, **options: Unpack[SubscriptionOptions]
+    ) -> Subscription[Input, Any]:
+        """Declares a subscription, which is the work group `EVENT.NAME`. Its name has no dot.
+
+        It is created by `create`, by this client's next `publish`, or by its first worker.
+        """
+        definition = self._define(name, output, options)
+        return self._declare(Subscription(self._transport, definition, self._definition))
+
+    def create(self) -> None:
+        """Creates the topic and the subscriptions that this client has declared, if missing.
+
+        It raises `not_authorized` if the user lacks a permission for that, which `publish` ignores.
+        """
+        self._transport.run(self._create())
+
+    def publish(self, data: Input, **options: Unpack[AddOptions]) -> Published:
+        """Stores an event once for all subscriptions, and returns when it is durable.
+
+        It first creates the subscriptions that this client has declared.
+        """
+        return self._transport.run(self._publish(data, options))
+
+
+class AsyncEvent(BaseEvent[Input]):
+    """The asyncio form of `Event`. Use `AsyncClient.event` to declare it."""
+
+    def __init__(self, transport: AsyncTransport, definition: EventDefinition) -> None:
+        super().__init__(definition)
+        self._transport = transport
+
+    @overload
+    def subscription(
+        self,
+        name: str,
+        *,
+        output: type[Output] | None = None,
+        **options: Unpack[SubscriptionOptions],
+    ) -> AsyncSubscription[Input, Output]: ...
+    @overload
+    def subscription(
+        self, name: str, *, output: TypeForm[Output] = ..., **options: Unpack[SubscriptionOptions]
+    ) -> AsyncSubscription[Input, Output]: ...
+    def subscription(
+        self, name: str, *, output: Any = None, **options: Unpack[SubscriptionOptions]
+    ) -> AsyncSubscription[Input, Any]:
+        """See `Event.subscription`."""
+        definition = self._define(name, output, options)
+        return self._declare(AsyncSubscription(self._transport, definition, self._definition))
+
+    async def create(self) -> None:
+        """See `Event.create`."""
+        await self._transport.run(self._create())
+
+    async def publish(self, data: Input, **options: Unpack[AddOptions]) -> Published:
+        """See `Event.publish`."""
+        return await self._transport.run(self._publish(data, options))
