@@ -166,7 +166,10 @@ export class BaseQueue<
   /** Changes settings. A worker that starts later applies the settings of its own queue object again. */
   async configure(settings: QueueSettings): Promise<void> {
     requireKnownOptions(settings, QUEUE_SETTINGS);
-    await this.withGroup((group) => group.configure({ ...settings, topics: [this.setup.topic] }));
+    // The call creates the group if it has been deleted meanwhile.
+    const { topic, source } = this.setup;
+    const options = { ...settings, topics: [topic], from: source?.from };
+    await this.withGroup((group) => group.configure(options));
   }
 
   /** Stops the delivery of jobs. Running jobs continue, and new jobs can still be added. */

@@ -15,6 +15,7 @@ import { ACCOUNT_COMMANDS } from "./operator/accounts.ts";
 import { SERVER_COMMANDS } from "./operator/servers.ts";
 import { TOPIC_COMMANDS } from "./operator/topics.ts";
 import type { AnyAction, AnyWorkload } from "./workload.ts";
+import { events } from "./workloads/events/mod.ts";
 import { jobs } from "./workloads/jobs/mod.ts";
 import { locks } from "./workloads/locks/mod.ts";
 import { relay } from "./workloads/relay/mod.ts";
@@ -45,6 +46,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   steps,
   schedules,
   relay,
+  events,
 ];
 
 export const SHARED_ACTIONS: Readonly<Record<string, AnyAction>> = {

@@ -1,0 +1,228 @@
+/** This module runs the publishers and the workers of the workload `events`. */
+
+import type { EventTopic } from "../../../../../queue/client/events/event.ts";
+import { PermanentError } from "../../../../../queue/client/workers/job_errors.ts";
+import type { Call } from "../../history.ts";
+import type { Message } from "../../messages.ts";
+import type { WorkloadPlan } from "../../plan.ts";
+import type { Program } from "../../programs.ts";
+import type { Session } from "../../session.ts";
+import type { RunningWorkload } from "../../workload.ts";
+import type { MixWorld } from "../../world.ts";
+import { backlogOf } from "../steps/backlog.ts";
+import { EVENT, excuseForRepetition, SubscriptionLedger, type SubscriptionPlan } from "./ledger.ts";
+
+/** Ids outlast every sleep of the machines and every jump of their clocks. */
+const UNIQUE_FOR_MS = 365 * 86_400_000;
+const RESTART_MS = 500;
+const SETTINGS = { retries: 100, backoffMs: 100, longestBackoffMs: 500, leaseMs: 3_000 };
+
+export type Via = "library" | "http";
+/** What creates a subscription: a deployment's call, the next publication, or its first worker. */
+export type Creator = Via | "publisher" | "worker";
+
+export interface Settings {
+  readonly partitions: number;
+  readonly subscriptions: readonly SubscriptionPlan[];
+  readonly frontEnds: readonly Via[];
+}
+
+export class RunningEvents implements RunningWorkload {
+  private readonly subscriptions: SubscriptionLedger[];
+  private readonly workers = new Map<SubscriptionLedger, Program>();
+  private readonly declaredByPublisher = new Set<SubscriptionLedger>();
+  private readonly events = new WeakMap<Session, EventTopic>();
+
+  constructor(readonly world: MixWorld, private readonly plan: WorkloadPlan<Settings>) {
+    this.subscriptions = plan.settings.subscriptions
+      .map((one) => new SubscriptionLedger(world, one));
+  }
+
+  /** The event has no subscription until an action creates one. */
+  setUp(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  async probe(): Promise<void> {
+    const { world, subscriptions } = this;
+    await Promise.all(subscriptions.map(async (_, at) => {
+      while ((await this.subscribe(at, "library", 0) as Call).outcome !== "done") {
+        await world.sleep(300);
+      }
+    }));
+    for (;; await world.sleep(300)) {
+      const { value: event } = await this.publish("library", null);
+      if (event === undefined) continue;
+      const hasEnded = () =>
+        subscriptions.every((one) => one.hasReceived(event)) || this.pending().length === 0;
+      while (!hasEnded()) await world.sleep(200);
+      return;
+    }
+  }
+
+  pending(): string[] {
+    return [...this.workers.keys()]
+      .flatMap(({ group }) => backlogOf(this.world.deployment, group, EVENT))
+      .filter((reason) => !reason.endsWith("dead jobs"));
+  }
+
+  /** The ledger of messages then requires each event to be stored once, however often it was sent. */
+  audit(): Promise<void> {
+    const { world } = this;
+    for (const one of world.messages.sentTo(EVENT)) one.mayRepeat = excuseForRepetition(world, one);
+    for (const subscription of this.subscriptions) subscription.audit();
+    return Promise.resolve();
+  }
+
+  /** Adds a subscription to the application, and starts its worker after `workerAfterMs`. */
+  async subscribe(at: number, creator: Creator, workerAfterMs: number): Promise<Call | void> {
+    const { world, session } = this;
+    const ledger = this.subscriptions[at];
+    ledger.declaredMs = Math.min(ledger.declaredMs, world.nowMs);
+    world.judge.watch(world.sleepUnlessHealed(workerAfterMs).then(() => this.startWorker(ledger)));
+    if (creator === "publisher") this.declaredByPublisher.add(ledger);
+    if (creator === "publisher" || creator === "worker") return;
+    const description = { kind: "subscribe", subject: ledger.group, via: creator };
+    const fields = { topics: [EVENT], start: ledger.plan.from, if_missing: true };
+    const call = await session.call<unknown>(
+      description,
+      () =>
+        creator === "http"
+          ? session.http(`PUT /groups/${ledger.group}`, fields)
+          : this.subscriptionOf(session, ledger).create(),
+    );
+    if (call.outcome === "done") ledger.creations.push(call);
+    return call;
+  }
+
+  /** `rejectedBy` names the subscription whose handler rejects the event the first time. */
+  async publish(via: Via, rejectedBy: string | null): Promise<Call<Message>> {
+    const { world, session } = this;
+    const declared = via === "library" ? [...this.declaredByPublisher] : [];
+    for (const ledger of declared) this.subscriptionOf(session, ledger);
+    const needs = [["produce", EVENT]] as const;
+    const call = await session.call({ kind: "send", subject: EVENT, via, needs }, async (call) => {
+      const event = world.messages.create(EVENT, call, { data: rejectedBy });
+      await this.send(session, via, event);
+      return event;
+    });
+    if (call.outcome !== "done") return call;
+    world.operations.add("acknowledged");
+    // A publisher remembers its first attempt, and ignores a missing permission.
+    if (world.plan.users.length > 0) return call;
+    for (const { creations, declaredMs } of declared) {
+      creations.push({ startMs: declaredMs, endMs: call.startMs });
+    }
+    return call;
+  }
+
+  publishAgain(number: number, via: Via): Promise<Call> | false {
+    const { session } = this;
+    const event = this.pick(number);
+    if (event === undefined) return false;
+    const description = { kind: "publish_again", subject: EVENT, via, details: { id: event.id } };
+    return session.call(description, () => this.send(session, via, event));
+  }
+
+  /** Cancels the job of one event by its id, or else all ready jobs. */
+  cancel(at: number, number: number | null, via: Via): Promise<Call> | false {
+    const id = number === null ? null : this.pick(number)?.id;
+    if (id === undefined) return false;
+    const selection = id === null ? { state: "ready" as const } : { id };
+    return this.manage(
+      at,
+      "cancel_event",
+      { id },
+      (session, ledger) =>
+        via === "http"
+          ? session.http(`POST /groups/${ledger.group}/jobs/cancel`, selection)
+          : this.subscriptionOf(session, ledger).cancel(selection),
+    );
+  }
+
+  retryDeadJobs(at: number): Promise<Call> | false {
+    return this.manage(
+      at,
+      "retry_events",
+      {},
+      (session, ledger) => this.subscriptionOf(session, ledger).retry({ state: "dead" }),
+    );
+  }
+
+  /** With `stopForMs`, its worker is stopped first. Otherwise only a silent worker allows this. */
+  delete(at: number, stopForMs: number | null): Promise<Call> | false {
+    return this.manage(at, "delete_subscription", {}, async (session, ledger) => {
+      if (stopForMs !== null) await this.workers.get(ledger)?.stop(stopForMs);
+      return await this.subscriptionOf(session, ledger).delete();
+    });
+  }
+
+  private get session(): Session {
+    return this.world.session(this.plan.user);
+  }
+
+  private manage(
+    at: number,
+    kind: string,
+    details: Readonly<Record<string, unknown>>,
+    perform: (session: Session, ledger: SubscriptionLedger) => Promise<unknown>,
+  ): Promise<Call> | false {
+    const { session } = this;
+    const ledger = this.subscriptions[at];
+    if (ledger.declaredMs === Infinity) return false;
+    return session.call({ kind, subject: ledger.group, details }, () => perform(session, ledger));
+  }
+
+  /** Returns an acknowledged event, counted from the newest. */
+  private pick(number: number): Message | undefined {
+    const events = this.world.messages.sentTo(EVENT).filter(({ call }) => call.outcome === "done");
+    return events.at(-1 - number % events.length);
+  }
+
+  private send(session: Session, via: Via, { id, body }: Message): Promise<unknown> {
+    if (via === "library") {
+      return this.eventOf(session).publish(JSON.parse(body), { id, uniqueForMs: UNIQUE_FOR_MS });
+    }
+    const fields = { text: body, id, unique_for_seconds: UNIQUE_FOR_MS / 1_000 };
+    return session.http(`POST /topics/${EVENT}/messages`, fields);
+  }
+
+  private eventOf(session: Session): EventTopic {
+    const { partitions } = this.plan.settings;
+    const declare = () => session.client.event(EVENT, { partitions });
+    return this.events.getOrInsertComputed(session, declare);
+  }
+
+  private subscriptionOf(session: Session, { plan: { name, from } }: SubscriptionLedger) {
+    return this.eventOf(session).subscription(name, { ...SETTINGS, from });
+  }
+
+  private startWorker(ledger: SubscriptionLedger): void {
+    if (this.workers.has(ledger)) return;
+    const { user } = this.plan;
+    const launch = (session: Session) => this.launch(session, ledger);
+    const name = `${ledger.plan.name}-subscriber`;
+    this.workers.set(ledger, this.world.startProgram({ name, user, role: "worker", launch }));
+  }
+
+  private launch(session: Session, ledger: SubscriptionLedger) {
+    const { world, world: { nowMs: startMs } } = this;
+    const worker = this.subscriptionOf(session, ledger).process(({ data }) => {
+      const event = world.messages.identify(JSON.stringify(data));
+      if (event?.topic !== EVENT) return;
+      const isRejected = event.data === ledger.plan.name && !ledger.hasReceived(event);
+      ledger.recordDelivery(event, !isRejected);
+      // A stack would make the size of the report depend on the path of the source.
+      if (isRejected) throw Object.assign(new PermanentError("planned"), { stack: undefined });
+    }, { prefetch: 10, onError: () => {} });
+    worker.ready.then(() => ledger.creations.push({ startMs, endMs: world.nowMs }), () => {});
+    worker.finished.catch(({ code, message }) => {
+      const isExplained = ["not_authorized", "unauthorized"].includes(code) ||
+        world.history.losses.length > 0;
+      world.judge.require(isExplained, "A worker outlasts every fault", () => message);
+      const program = this.workers.get(ledger)!;
+      if (program.session === session) program.kill(RESTART_MS);
+    });
+    return worker;
+  }
+}
