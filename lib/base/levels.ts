@@ -169,6 +169,8 @@ export const PER_KEY_LEVEL = FIFTH_LEVEL;
 export const DEBOUNCE_LEVEL = FIFTH_LEVEL;
 /** A work group may copy its finished jobs to a topic. */
 export const JOB_HISTORY_LEVEL = FIFTH_LEVEL;
+/** Brokers and coordinators search for jobs. */
+export const JOB_SEARCH_LEVEL = FIFTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 5;

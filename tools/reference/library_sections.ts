@@ -24,6 +24,9 @@ export const LIBRARIES: readonly Library[] = [
       "Results and progress": "JobHandle AddedJob JobWaitOptions JobStatus JobStatusState " +
         "JobOutcome JobFailedError JobResult JobResultListOptions JobResultPage JobStatistics " +
         "JobPercentiles",
+      "Searching for jobs":
+        "JobSearchFilter JobSearchOptions JobSearchPage FoundJob FoundJobState " +
+        "FoundInput JobSearchOmission JobSearchOmissionKind",
       "Topics": "CreateTopicOptions AlterTopicOptions TopicDetails",
       "Adding jobs": "EnqueueOptions Enqueued Schedules ScheduleOptions Schedule ScheduleRun",
       "Enqueueing in a database transaction": "Relay RelayOptions OutboxQuery OutboxDialect " +

@@ -97,6 +97,15 @@ export function recordsOf(batch: Uint8Array): Generator<BatchRecord, void, undef
   return recordsIn(openRecords(batch, header), header, readHeaders);
 }
 
+/** Like {@link recordsOf}, for a batch whose records the caller has decompressed. */
+export function decodedRecordsOf(
+  header: BatchHeader,
+  records: Uint8Array,
+): Generator<BatchRecord, void, undefined> {
+  checkCount(header.count, records.length);
+  return recordsIn(new VarintReader(records, 0, records.length), header, readHeaders);
+}
+
 /** Yields the records of one batch with their headers still encoded. */
 export function recordsAsStored(batch: Uint8Array): Generator<StoredRecord, void, undefined> {
   const header = readBatchHeader(batch);

@@ -111,6 +111,9 @@ import { CoordinatorPartition } from "../coordinator/service/coordinator_partiti
 import { ServedReplica } from "../replica/served_replica.ts";
 import { forwardedOffsets } from "./compat/offset_forwarding.ts";
 import { offsetsForMigration, unmigratedOffsets } from "./compat/offset_migration.ts";
+import { searchMethod } from "../protocol/search.ts";
+import { SearchTurns } from "../replica/search_turns.ts";
+import { searchPartition } from "./search/partition_search.ts";
 import { fetchRanges } from "./fetch/range_fetching.ts";
 import { raiseLevel, requireLevel } from "./feature_level.ts";
 import type { StoreHosting } from "./replicas/store_hosting.ts";
@@ -493,6 +496,12 @@ export class Broker {
       this.metrics.recordFetch(response.batches);
       return response;
     });
+    const turns = new SearchTurns(this.clock);
+    this.handle(
+      searchMethod,
+      "consume",
+      (partition, request, call) => searchPartition(partition, request, turns, call.signal),
+    );
   }
 
   /**

@@ -65,6 +65,8 @@ import {
   ROUTE_RETRY_DELAY_MS,
   Routing,
 } from "./connection/routing.ts";
+import { publicPageOf, searchJobs } from "./search/job_search.ts";
+import type { JobSearchOptions, JobSearchPage } from "./search/search_types.ts";
 import type { Schedules } from "./jobs/schedule_options.ts";
 import { TopicSchedules } from "./jobs/schedules.ts";
 import type { OpenTelemetryApi } from "./tracing/open_telemetry.ts";
@@ -504,6 +506,15 @@ export class Client {
   /** Returns the work groups whose topics the caller may consume, with their counts of jobs. */
   jobGroups(): Promise<JobGroupSummary[]> {
     return listJobGroups(this);
+  }
+
+  /**
+   * Returns a page of the jobs that match a filter, newest first, from all queues and work groups that
+   * the caller may read. A page may be short or empty, so continue until `next` is null. Its
+   * `omissions` say what could not be searched.
+   */
+  async searchJobs(options: JobSearchOptions = {}): Promise<JobSearchPage> {
+    return publicPageOf(await searchJobs(this, null, options));
   }
 
   /** Creates a reader for one partition, starting at a given offset. */

@@ -222,6 +222,16 @@ export type {
   JobStatusState,
   JobWaitOptions,
 } from "./jobs/job_status_types.ts";
+export type {
+  FoundInput,
+  FoundJob,
+  FoundJobState,
+  JobSearchFilter,
+  JobSearchOmission,
+  JobSearchOmissionKind,
+  JobSearchOptions,
+  JobSearchPage,
+} from "./search/search_types.ts";
 export type { ChildJob, ChildOutcomes } from "./steps/child_job.ts";
 export type {
   ChildOutcome,

@@ -221,6 +221,12 @@ export class PartitionMachine implements StateMachine {
     return index === null ? null : this.index.runLocation(this.index.offsetFrom(index));
   }
 
+  /** Returns an offset from which on all messages are later than `timestampMs`, if timestamps ascend. */
+  searchEnd(timestampMs: number): number {
+    const index = this.timeIndex.searchEnd(timestampMs);
+    return index === null ? this.endOffset : this.index.offsetFrom(index);
+  }
+
   /** The latest producer timestamp in milliseconds since 1970, or 0 if no message is retained. */
   get latestTimestampMs(): number {
     return [...this.index.compactedBatches].reduce(

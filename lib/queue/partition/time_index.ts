@@ -66,6 +66,15 @@ export class TimeIndex {
     return point === undefined ? null : Math.max(point.index, from);
   }
 
+  /**
+   * Returns the log index from which on all messages are later than `timestampMs`, or null if there
+   * is none. It assumes that timestamps ascend, but tolerates single ones that are too high.
+   */
+  searchEnd(timestampMs: number): number | null {
+    const last = this.points.findLastIndex(({ maxTimestampMs }) => maxTimestampMs <= timestampMs);
+    return this.points[last + 2]?.index ?? null;
+  }
+
   store(): Packable {
     return storedPoints.encode(this.points);
   }

@@ -64,6 +64,8 @@ import type {
   JobReference,
   JobRetryOptions,
 } from "./job_types.ts";
+import { publicPageOf, type SearchedJobs, searchJobs } from "../search/job_search.ts";
+import type { JobSearchOptions, JobSearchPage } from "../search/search_types.ts";
 import { deleteWork } from "./work_group_deletion.ts";
 import { integerOption, nameOption } from "../options.ts";
 
@@ -147,6 +149,16 @@ export class JobGroup {
       if (found !== null) return (await readDetails(this.client, [found], this.read))[0];
     }
     return null;
+  }
+
+  /** Like `client.searchJobs`, for this group. It rejects if a server that it needs is unavailable. */
+  async search(options: JobSearchOptions = {}): Promise<JobSearchPage> {
+    return publicPageOf(await this.searchedJobs(options));
+  }
+
+  /** @internal */
+  searchedJobs(options: JobSearchOptions): Promise<SearchedJobs> {
+    return searchJobs(this.client, this.group, options);
   }
 
   /** Returns the handle through which to read the state, the progress and the result of a job. */

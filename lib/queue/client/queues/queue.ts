@@ -31,6 +31,8 @@ import type {
   JobReference,
   JobRetryOptions,
 } from "../jobs/job_types.ts";
+import { publicPageOf } from "../search/job_search.ts";
+import type { JobSearchOptions, JobSearchPage } from "../search/search_types.ts";
 import { isGroupGone } from "../jobs/work_group_deletion.ts";
 import { integerOption, nameOption, requireKnownOptions } from "../options.ts";
 import { AddManyError, checkingRequests, type RowSending, sendInChunks } from "./queue_batches.ts";
@@ -138,6 +140,16 @@ export class BaseQueue<
   async list(options: JobListOptions = {}): Promise<QueueJobPage<Stored<Input>>> {
     const page = await this.withGroup((group) => group.list(options));
     return { ...page, jobs: page.jobs.map((job) => this.withInput(job)) };
+  }
+
+  /**
+   * Returns a page of the jobs that match a filter, newest first, whether they are finished or not. A
+   * page may be short or empty, so continue until `next` is null.
+   */
+  async search(
+    options: JobSearchOptions = {},
+  ): Promise<JobSearchPage<Stored<Input>, Stored<Output>>> {
+    return publicPageOf(await this.withGroup((group) => group.searchedJobs(options)), this.options);
   }
 
   /** Returns a page of stored results, newest first. Their values are not validated. */

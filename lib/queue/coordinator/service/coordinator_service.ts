@@ -22,6 +22,7 @@ import { type AllowedCallers, serve } from "../../protocol/calls.ts";
 import { serveCoordinatorBackups } from "./backup_service.ts";
 import { followAllTopics } from "./added_partitions.ts";
 import type { JobServiceOptions } from "./group_call.ts";
+import { serveSearch } from "../search/search_service.ts";
 import { serveJobs } from "./job_service.ts";
 import { SentMessages } from "./sent_messages.ts";
 import { serveStepBackups } from "./step_backup_service.ts";
@@ -89,6 +90,7 @@ export class CoordinatorService {
     };
     new WorkGroupService(jobOptions).serve();
     serveJobs(jobOptions);
+    serveSearch(jobOptions);
     serveSteps(jobOptions);
     this.serveBackups(jobOptions);
     serveStepBackups(jobOptions);

@@ -41,7 +41,7 @@ interface Match {
 }
 
 /** For each state that users see, the stored states that such a job can have. */
-const STORED_STATES: Readonly<Record<VisibleState | "any", readonly JobState[]>> = {
+export const STORED_STATES: Readonly<Record<VisibleState | "any", readonly JobState[]>> = {
   ready: ["waiting", "invisible"],
   delayed: ["waiting"],
   blocked: ["blocked"],

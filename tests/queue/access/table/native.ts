@@ -309,7 +309,23 @@ const unchangedGroup = {
   ...{ ifMissing: false, defaultKeepResultsMs: 0 },
 };
 
+const searchRequest = async (user: UserSession) => ({
+  ...await workGroup(user),
+  filter: protocol.ANY_JOB,
+  before: 1,
+  from: 0,
+  limit: 1,
+  partitionId: "p/1/0",
+  nextSequence: null,
+  evictedResults: 0,
+});
+
 const jobRows: readonly Row[] = [
+  row(CONSUME, protocol.beginSearchMethod, workGroup, {
+    note: "without a group, it also names the groups that the user may only inspect",
+  }),
+  row(CONSUME, protocol.searchUnfinishedMethod, searchRequest, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.searchResultsMethod, searchRequest, { note: OWN_TOPICS }),
   row(INSPECT, protocol.listJobsMethod, jobRequest, { note: OWN_TOPICS }),
   row(INSPECT, protocol.getJobMethod, jobRequest, { note: OWN_TOPICS }),
   row(INSPECT, protocol.jobStatusMethod, async (user) => ({
@@ -410,6 +426,13 @@ const partitionRows: readonly Row[] = [
   row(CONSUME, protocol.fetchWithoutZstdMethod, {
     ...{ offset: 0, maxBytes: 1, minBytes: 0, maxWaitMs: 0 },
     isolation: "committed",
+  }),
+  row(CONSUME, protocol.searchMethod, {
+    ranges: [{ from: 0, to: 1 }],
+    filter: protocol.ANY_JOB,
+    history: null,
+    textMatches: [],
+    limit: 1,
   }),
   row(CONSUME, protocol.fetchRangesMethod, { ranges: [{ from: 0, to: 1 }], maxBytes: 1 }),
   {

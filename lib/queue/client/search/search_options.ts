@@ -1,0 +1,61 @@
+/** This module validates the options of a search, and converts them to the protocol's form. */
+
+import { utf8 } from "../../../base/bytes.ts";
+import { TrilogError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits.ts";
+import { STATUS_STATES } from "../../protocol/job_results.ts";
+import { MAX_FOUND_JOBS, type SearchFilter } from "../../protocol/search.ts";
+import { requireValidFilter } from "../../protocol/search_matching.ts";
+import { parseJobAddress } from "../jobs/job_address.ts";
+import { choiceOption, integerOption, requireKnownOptions } from "../options.ts";
+import type { FoundJobState, JobSearchOptions } from "./search_types.ts";
+
+export const FILTER_NAMES = ["address", "idPrefix", "key", "state", "text", "since", "until"];
+export const SEARCHED_STATES = STATUS_STATES.filter((state) =>
+  state !== "forgotten"
+) as FoundJobState[];
+export const DEFAULT_FOUND_JOBS = 100;
+
+export interface SearchQuery {
+  readonly filter: SearchFilter;
+  readonly after: string | null;
+  readonly limit: number;
+}
+
+/** Throws `invalid_argument`. An empty text or beginning of an id is no condition. */
+export function searchQueryOf(options: JobSearchOptions): SearchQuery {
+  requireKnownOptions(options, [...FILTER_NAMES, "after", "limit"]);
+  const { address, idPrefix, key, state, text, since, until } = options;
+  const { after = null, limit = DEFAULT_FOUND_JOBS } = options;
+  if (integerOption("limit", limit, 1) > MAX_FOUND_JOBS) {
+    throw invalid("limit", `a page holds at most ${MAX_FOUND_JOBS} jobs, not ${limit}`);
+  }
+  const filter = {
+    address: address === undefined ? null : parseJobAddress(address),
+    idPrefix: textOption("idPrefix", idPrefix) || null,
+    key: key === undefined ? null : key instanceof Uint8Array ? key : utf8(textOption("key", key)),
+    state: state === undefined ? null : choiceOption("state", state, SEARCHED_STATES),
+    text: textOption("text", text) || null,
+    sinceMs: since === undefined ? null : Math.ceil(timeOption("since", since)),
+    untilMs: until === undefined ? null : Math.floor(timeOption("until", until)),
+  };
+  requireValidFilter(filter);
+  return { filter, after, limit };
+}
+
+function textOption(name: string, value = ""): string {
+  if (typeof value === "string" && value.isWellFormed()) return value;
+  throw invalid(name, "it is not valid text");
+}
+
+function timeOption(name: string, value: Date | number): number {
+  const timeMs = value instanceof Date ? value.getTime() : value;
+  if (typeof timeMs === "number" && !Number.isNaN(timeMs)) {
+    return Math.max(0, Math.min(timeMs, limits.timestampMs));
+  }
+  throw invalid(name, "it is neither a valid Date nor a time in milliseconds since 1970");
+}
+
+function invalid(name: string, reason: string): TrilogError {
+  return new TrilogError("invalid_argument", `Cannot use option ${name}: ${reason}`);
+}

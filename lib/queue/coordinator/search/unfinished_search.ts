@@ -1,0 +1,249 @@
+/**
+ * This module searches the jobs of a share partition that were unfinished when a search began. The
+ * coordinator knows their states and errors, and lets the partition's leader search their messages.
+ * A job that has finished since then is still found here, because the search does not read its entry.
+ */
+
+import type { OffsetRange } from "../../batch/record_selection.ts";
+import { RESULT_OUTCOMES } from "../../protocol/job_results.ts";
+import type { RequestOf } from "../../protocol/method.ts";
+import {
+  type FoundJobs,
+  type FoundMessage,
+  MAX_SEARCHED_RANGES,
+  NEWEST,
+  type SearchResponse,
+  type searchUnfinishedMethod,
+} from "../../protocol/search.ts";
+import type { JobMatcher } from "../../protocol/search_matching.ts";
+import type { SharePartition } from "../machine.ts";
+import { STORED_STATES, visibleStateOf } from "../work_groups/job_search.ts";
+import type { StoredResult } from "../work_groups/results/group_results.ts";
+import {
+  factsAt,
+  FoundJobList,
+  type GroupSearch,
+  JOB_BYTES,
+  lacksErrors,
+  matchesWithoutMessage,
+  type SearchedContext,
+  STEP_TEXT_BYTES,
+  textBytesOf,
+  withMessage,
+} from "./group_search.ts";
+
+type Request = RequestOf<typeof searchUnfinishedMethod>;
+
+/** The number of spans of the table after which a request takes no further ones. */
+const MAX_SPANS = 2_000;
+
+/** The jobs that one request examines. */
+interface Candidates {
+  /** No other job between this offset and the request's `before` can match. */
+  readonly from: number;
+  readonly ranges: OffsetRange[];
+  readonly textMatches: number[];
+  /** The jobs that may have had the text in errors that are gone. */
+  readonly undecided: number[];
+  readonly isLast: boolean;
+}
+
+export async function searchUnfinished(search: GroupSearch, request: Request): Promise<FoundJobs> {
+  const { matcher, limit } = search;
+  const found = new FoundJobList(limit);
+  const ownerIn = ({ group }: SearchedContext) => group.sharePartitions.get(request.partitionId);
+  const deleted = () => {
+    found.isIncomplete = true;
+    return found.response(search.current(), { next: null, reachedMs: null, searchedBytes: 0 });
+  };
+  const first = await search.step((context) => {
+    const owner = ownerIn(context);
+    return owner && { owner, candidates: candidatesOf(context, owner, matcher, request) };
+  });
+  if (first === undefined) return deleted();
+  const { from, ranges, textMatches, undecided, isLast } = first.candidates;
+  const { filter } = matcher;
+  const searched = await search.searchMessages(first.owner, { ranges, filter, textMatches, limit });
+  return await search.step((context) => {
+    const owner = ownerIn(context);
+    if (owner === undefined) return deleted();
+    const { reachedMs, searchedBytes } = searched;
+    const end = collect(context, owner, matcher, searched, found);
+    const listed = new Set(found.jobs.map(({ offset }) => offset));
+    found.isIncomplete ||= (hasLostResults(context, request) && mayMatchFinished(matcher)) ||
+      undecided.some((offset) => offset >= (end ?? searched.next ?? 0) && !listed.has(offset));
+    return found.response(context, {
+      next: end ?? searched.next ?? (isLast ? null : from),
+      reachedMs: end === null ? reachedMs : found.jobs.at(-1)?.timeMs ?? null,
+      searchedBytes: searchedBytes + JOB_BYTES * MAX_SPANS * Number(!isLast),
+    });
+  });
+}
+
+function mayMatchFinished({ filter: { state } }: JobMatcher): boolean {
+  return state === null || RESULT_OUTCOMES.some((outcome) => outcome === state);
+}
+
+/** Returns whether the result of a job that has finished during the search may be gone. */
+function hasLostResults({ results }: SearchedContext, { nextSequence, evictedResults }: Request) {
+  if (nextSequence === null) return false;
+  if (results === undefined) return true;
+  const oldest = results.oldest?.sequence ?? results.nextSequence;
+  // A result for which there was no room has had no sequence number.
+  return oldest > nextSequence ||
+    (oldest === nextSequence && results.evictedCount > evictedResults);
+}
+
+function candidatesOf(
+  context: SearchedContext,
+  owner: SharePartition,
+  matcher: JobMatcher,
+  request: Request,
+): Candidates {
+  const { address, state } = matcher.filter;
+  const { table } = owner;
+  const lowest = address?.offset ?? 0;
+  const to = Math.min(request.before, address === null ? NEWEST : address.offset + 1);
+  const late = lateResults(context, owner, matcher, request.nextSequence, { from: lowest, to });
+  const spans = newestSpans(context, owner, matcher, { from: lowest, to });
+  const ranges = [
+    ...spans.ranges,
+    ...late.map(({ offset, count }) => ({ from: offset, to: offset + count })),
+  ];
+  if (state === null || state === "unscanned") ranges.push({ from: table.next, to });
+  const merged = mergedRanges(ranges, spans.from, to);
+  const rangesFrom = merged.at(-MAX_SEARCHED_RANGES - 1)?.to ?? spans.from;
+  const { from, ...details } = matcher.filter.text === null
+    ? { from: rangesFrom, textMatches: [], undecided: [] }
+    : matchingDetails(context, owner, matcher, late, { from: rangesFrom, to });
+  return { from, ranges: mergedRanges(merged, from, to), ...details, isLast: from <= lowest };
+}
+
+/** Returns the results of the jobs in a range that have finished since the search began. */
+function lateResults(
+  { results }: SearchedContext,
+  { number }: SharePartition,
+  matcher: JobMatcher,
+  nextSequence: number | null,
+  { from, to }: OffsetRange,
+): StoredResult[] {
+  if (results === undefined || !mayMatchFinished(matcher)) return [];
+  return results.oldestFirst(nextSequence ?? 0).filter((one) =>
+    one.sharePartition === number && one.offset < to && one.offset + one.count > from &&
+    matcher.hasState(one.outcome) && (one.id === null || matcher.hasId(one.id))
+  ).toArray();
+}
+
+/**
+ * Returns the unfinished jobs at the end of a range. A table is only read forwards, so this reads
+ * windows that widen while they hold few spans.
+ */
+function newestSpans(
+  { nowMs }: SearchedContext,
+  { table }: SharePartition,
+  { filter: { state } }: JobMatcher,
+  range: OffsetRange,
+): { readonly from: number; readonly ranges: OffsetRange[] } {
+  const states = STORED_STATES[(state ?? "any") as keyof typeof STORED_STATES] ?? [];
+  const lowest = Math.max(range.from, table.first);
+  const ranges: OffsetRange[] = [];
+  let to = Math.min(range.to, table.next);
+  for (let width = MAX_SPANS, examined = 0; to > lowest && examined < MAX_SPANS;) {
+    const from = Math.max(lowest, to - width);
+    const spans = table.listIn(states, from, to).take(MAX_SPANS + 1).toArray();
+    if (spans.length > MAX_SPANS) {
+      width = Math.max(MAX_SPANS, Math.ceil((to - from) / 4));
+      continue;
+    }
+    ranges.push(...spans.filter((jobs) => state === null || visibleStateOf(jobs, nowMs) === state));
+    examined += spans.length;
+    [to, width] = [from, 2 * width];
+  }
+  return { from: to > lowest ? to : range.from, ranges };
+}
+
+/** Returns the union of some ranges within [from, to), in ascending order. */
+export function mergedRanges(ranges: readonly OffsetRange[], from = 0, to = NEWEST): OffsetRange[] {
+  const merged: { from: number; to: number }[] = [];
+  for (const range of ranges.toSorted((left, right) => left.from - right.from)) {
+    const part = { from: Math.max(range.from, from), to: Math.min(range.to, to) };
+    const last = merged.at(-1);
+    if (part.from >= part.to) continue;
+    if (last === undefined || last.to < part.from) merged.push(part);
+    else last.to = Math.max(last.to, part.to);
+  }
+  return merged;
+}
+
+/**
+ * Finds the jobs at the end of a range whose errors or results have the text. `from` is the offset at
+ * which one step's worth of texts was used up.
+ */
+function matchingDetails(
+  context: SearchedContext,
+  owner: SharePartition,
+  matcher: JobMatcher,
+  late: readonly StoredResult[],
+  range: OffsetRange,
+): Pick<Candidates, "from" | "textMatches" | "undecided"> {
+  const detailed = late.filter(({ count }) => count === 1).map(({ offset }) => offset);
+  const offsets = Float64Array.from([
+    ...context.failures.offsetsOf(owner, range.from),
+    ...detailed,
+  ]);
+  const [textMatches, undecided]: number[][] = [[], []];
+  let [bytes, from] = [0, range.to];
+  for (const offset of offsets.sort().reverse()) {
+    if (offset >= from || offset < range.from) continue;
+    if (bytes >= STEP_TEXT_BYTES || textMatches.length === MAX_SEARCHED_RANGES) {
+      return { from, textMatches, undecided };
+    }
+    const facts = factsAt(context, owner, offset);
+    const { result = null, errors = [] } = facts ?? {};
+    if (matcher.hasTextInDetails(result, errors)) textMatches.push(offset);
+    else if (facts !== null && lacksErrors(facts)) undecided.push(offset);
+    bytes += textBytesOf(result, errors);
+    from = offset;
+  }
+  return { from: range.from, textMatches, undecided };
+}
+
+/** Adds the matching jobs to `found`. Returns the offset at which it has stopped early, or null. */
+function collect(
+  context: SearchedContext,
+  owner: SharePartition,
+  matcher: JobMatcher,
+  searched: SearchResponse,
+  found: FoundJobList,
+): number | null {
+  let bytes = 0;
+  for (const { offset, message } of descending(searched, owner.table.next)) {
+    if (found.isFull || bytes >= STEP_TEXT_BYTES) return offset + 1;
+    const facts = factsAt(context, owner, offset);
+    bytes += message === null ? textBytesOf(facts?.result ?? null, facts?.errors ?? []) : 0;
+    if (facts === null || !matcher.hasState(facts.state)) continue;
+    const job = withMessage(facts, message);
+    const timeMs = job.enqueuedAtMs ?? job.endedAtMs ?? job.readyAtMs ?? 0;
+    if (message === null && !matcher.hasTime(timeMs)) continue;
+    const matches = message !== null || matchesWithoutMessage(matcher, facts);
+    if (matches) found.add({ ...job, position: offset, timeMs });
+    found.isIncomplete ||= matches === null;
+  }
+  return null;
+}
+
+/** Yields the found messages and the scanned offsets that have no message, by descending offset. */
+function* descending(
+  { messages, absent }: SearchResponse,
+  scannedTo: number,
+): Generator<{ offset: number; message: FoundMessage | null }, void, void> {
+  let at = 0;
+  for (const { from, to } of [...absent, { from: 0, to: 0 }]) {
+    for (; at < messages.length && messages[at].offset >= to; at += 1) {
+      yield { offset: messages[at].offset, message: messages[at] };
+    }
+    for (let offset = Math.min(to, scannedTo) - 1; offset >= from; offset -= 1) {
+      yield { offset, message: null };
+    }
+  }
+}

@@ -1,0 +1,226 @@
+/** These tests search for jobs through the library, in a cluster on virtual time. */
+
+import { assert, assertEquals } from "@std/assert";
+import { utf8 } from "../../../lib/base/bytes.ts";
+import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
+import { PermanentError } from "../../../lib/queue/client/mod.ts";
+import { encodeGap } from "../../../lib/queue/protocol/job_history.ts";
+import { awaitHistory, text } from "../history/stored_history.ts";
+import { failure, scenario } from "../results/scenario.ts";
+import { allPages, idsUpTo, runAll, searchOf } from "./pages.ts";
+
+const hasEntries = (count: number) => ({ entries }) => entries.length >= count;
+const kindsOf = ({ omissions }) => omissions.map(({ queue, kind }) => `${queue} ${kind}`);
+
+Deno.test("each filter finds jobs in every state, with and without a history", () =>
+  scenario(async ({ client, wait }) => {
+    for (const history of [true, undefined]) {
+      const queue = client.queue(history ? "kept" : "plain", { history, backoffMs: 10 });
+      const search = searchOf(queue);
+      const add = (id: string, options = {}) => queue.add({ to: `${id}@Shop` }, { id, ...options });
+      const worker = queue.process(async (job) => {
+        if (job.id === "order-dead") throw new PermanentError("card Declined");
+        if (job.id === "order-running") await wait(20_000);
+        if (job.attempt === 1) throw new Error("first Timeout");
+        return { receipt: "R-7" };
+      }, { concurrency: 5 });
+      const done = await add("order-done", { key: "tenant" });
+      await done.result();
+      await wait(1_000);
+      const betweenMs = client.clock.wallMs();
+      for (const id of ["order-dead", "order-running"]) await add(id);
+      await add("later", { delayMs: 3_600_000, key: "tenant" });
+      await wait(1_000);
+      await queue.pause();
+      await add("order-ready");
+      const all = await search({ limit: 2 });
+      assertEquals(all.jobs.map(({ id, state }) => `${id} ${state}`), [
+        "order-ready ready",
+        "later delayed",
+        "order-running running",
+        "order-dead dead",
+        "order-done done",
+      ]);
+      assertEquals(kindsOf(all), history ? [] : ["plain no_history"]);
+      assert(all.pages[0].searchedBackToMs <= all.jobs[1].timeMs);
+      const { data, key, result, attempts, errors, input } = all.jobs[4];
+      assertEquals([data, text(key), result], [{ to: "order-done@Shop" }, "tenant", {
+        receipt: "R-7",
+      }]);
+      assertEquals([attempts, errors.length, input], [2, history ? 1 : 0, "kept"]);
+      const expected = [
+        [{ address: done.address }, ["order-done"]],
+        [{ address: all.jobs[1].address }, ["later"]],
+        [{ idPrefix: "order-d" }, ["order-dead", "order-done"]],
+        [{ idPrefix: "rder" }, []],
+        [{ key: "tenant" }, ["later", "order-done"]],
+        [{ key: "tenant", state: "done" }, ["order-done"]],
+        [{ state: "dead" }, ["order-dead"]],
+        [{ state: "running" }, ["order-running"]],
+        [{ text: "READY@shop" }, ["order-ready"]],
+        [{ text: "declined" }, ["order-dead"]],
+        [{ text: "declined", key: "tenant" }, []],
+        [{ text: "r-7" }, ["order-done"]],
+        [{ text: "first timeout" }, history ? ["order-done"] : []],
+        [{ until: new Date(betweenMs - 500) }, ["order-done"]],
+        [{ since: betweenMs - 500, idPrefix: "order-d" }, ["order-dead"]],
+      ];
+      for (const [filter, ids] of expected) {
+        assertEquals((await search(filter)).ids, ids, JSON.stringify(filter));
+      }
+      await worker.stop();
+    }
+    const everywhere = await allPages((page) => client.searchJobs(page), {
+      idPrefix: "order-d",
+      limit: 1,
+    });
+    assertEquals(everywhere.jobs.map(({ queue, id }) => `${queue} ${id}`), [
+      "plain order-dead",
+      "plain order-done",
+      "kept order-dead",
+      "kept order-done",
+    ]);
+  }));
+
+Deno.test("text is found in any case, escaped or not, and in every kind of batch", () =>
+  scenario(async ({ client }) => {
+    const queue = client.queue("q", { history: true });
+    await queue.counts();
+    const value = String
+      .raw`{"name": "M\u00fcller \ud83d\ude00", "path": "a\/b", "say": "\"ΟΔΟΣ\"", "c": "Cafe` +
+      '\u0301"}';
+    const codecs = ["none", "gzip", "snappy", "lz4", "zstd"];
+    for (const compression of codecs) {
+      const producer = client.producer({ compression });
+      await Promise.all(
+        [value, `"${"other ".repeat(200)}"`].map((one) => producer.send("q", { value: one })),
+      );
+      await producer.stop();
+    }
+    const check = async () => {
+      for (const text of ["MÜLLER", "müller 😀", "a/b", '"οδος"', "οδοσ", "café", "m\\u00fc"]) {
+        assertEquals((await searchOf(queue)({ text })).jobs.length, codecs.length, text);
+      }
+      assertEquals((await searchOf(queue)({ text: "muller" })).jobs, []);
+    };
+    await check();
+    const worker = queue.process(() => {});
+    await awaitHistory(client, hasEntries(2 * codecs.length));
+    await worker.stop();
+    await check();
+  }));
+
+Deno.test("jobs that finish between two pages are listed once", () =>
+  scenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { history: true, partitions: 2 });
+    await runAll(queue, idsUpTo(30, "old"));
+    await queue.addMany(idsUpTo(30, "new").map((id) => ({ data: id, id })));
+    let worker;
+    const { ids, omissions } = await searchOf(queue)({ limit: 7 }, async () => {
+      worker ??= queue.process(() => wait(100));
+      await wait(700);
+    });
+    await worker.stop();
+    assertEquals(ids.toSorted(), [...idsUpTo(30, "old"), ...idsUpTo(30, "new")].sort());
+    assertEquals(omissions, []);
+  }));
+
+Deno.test("copies of entries are listed once, gaps are reported, and other messages are ignored", () =>
+  scenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { history: true });
+    await runAll(queue, idsUpTo(20));
+    await awaitHistory(client, hasEntries(20));
+    await wait(1_000);
+    const reader = client.reader("q.history", 0, { from: 0 });
+    const stored = [];
+    for await (const message of reader) if (stored.push(message) === 20) break;
+    const gap = encodeGap({ group: "q", fromMs: 1_000, toMs: 2_000, reason: "disk_full" });
+    const forged = { value: utf8("job-1"), headers: [{ key: "trilog-history", value: utf8("x") }] };
+    const producer = client.producer();
+    // A new leader repeats the last entries, and the request of an old one arrives late.
+    for (
+      const { key, value, headers, timestampMs } of [
+        ...stored.slice(12),
+        ...stored.slice(5, 15),
+        gap,
+        forged,
+      ]
+    ) {
+      await producer.send("q.history", { key, value, headers, timestampMs });
+    }
+    await producer.stop();
+    for (const limit of [1, 3, 100]) {
+      const all = await searchOf(queue)({ limit });
+      assertEquals([all.ids.toSorted(), kindsOf(all)], [idsUpTo(20).sort(), ["q gap"]]);
+      const some = await searchOf(queue)({ limit, idPrefix: "job-1" });
+      assertEquals([some.ids.length, new Set(some.ids).size], [11, 11]);
+    }
+    assertEquals(kindsOf(await searchOf(queue)({ idPrefix: "none" })), ["q gap"]);
+    assertEquals(kindsOf(await searchOf(queue)({ since: 3_000 })), []);
+  }));
+
+Deno.test("a search says what retention has removed", () =>
+  scenario(async ({ client, wait }) => {
+    const jobs = idsUpTo(60).map((id) => ({ id, data: id.padEnd(20_000, " ") }));
+    const kept = client.queue("kept", { history: true });
+    await kept.counts();
+    await client.alterTopic("kept.history", { retentionBytes: 300_000 });
+    const plain = client.queue("plain");
+    for (const job of jobs) await runAll(kept, [job]);
+    await runAll(plain, jobs);
+    await runAll(plain, ["last"]);
+    await wait(10_000);
+    const all = await searchOf(kept)();
+    assert(all.ids.length < 60);
+    assertEquals([all.ids, kindsOf(all)], [idsUpTo(60).reverse().slice(0, all.ids.length), [
+      "kept removed",
+    ]]);
+    assertEquals(all.omissions[0].toMs, all.jobs.at(-1).timeMs);
+    assertEquals(kindsOf(await searchOf(kept)({ since: all.jobs[1].timeMs })), []);
+    const [first] = (await searchOf(plain)({ idPrefix: "job-0" })).jobs;
+    assertEquals([first.state, first.input, first.result], ["done", "missing", "ok"]);
+    assertEquals(kindsOf(await searchOf(plain)({ text: "  " })), [
+      "plain removed",
+      "plain no_history",
+    ]);
+  }));
+
+Deno.test("large inputs and scattered jobs fill several short pages", () =>
+  scenario(async ({ client }) => {
+    const queue = client.queue("q");
+    await queue.addMany(
+      idsUpTo(3_000).map((id, at) => ({ data: at, id, delayMs: at % 2 * 3_600_000 })),
+    );
+    for (const id of idsUpTo(5, "large")) await queue.add(`${"x".repeat(900_000)} needle`, { id });
+    await queue.add(1, { id: "small" });
+    const delayed = await searchOf(queue)({ state: "delayed", limit: 1_000 });
+    assertEquals(delayed.ids, idsUpTo(3_000).filter((_, at) => at % 2).reverse());
+    const large = await searchOf(queue)({ text: "needle" });
+    assertEquals(large.ids, idsUpTo(5, "large").reverse());
+    assertEquals([large.jobs[0].input, large.jobs[0].data], ["shortened", undefined]);
+  }));
+
+Deno.test("invalid searches and older clusters get clear refusals", async () => {
+  await scenario(async ({ client }) => {
+    assertEquals(await client.searchJobs(), {
+      jobs: [],
+      omissions: [],
+      searchedBackToMs: null,
+      next: null,
+    });
+    await failure(client.jobs("none").search(), "no_such_group");
+    const queue = client.queue("q");
+    await queue.addMany([{ data: 1 }, { data: 2 }]);
+    const { next } = await queue.search({ limit: 1 });
+    await failure(queue.search({ after: next, text: "1" }), "invalid_argument", "other conditions");
+    await failure(queue.search({ after: "x" }), "invalid_argument", "not the value of next");
+    const invalid = [{ id: "a" }, { state: "failed" }, { since: "today" }, { limit: 1_001 }];
+    for (const options of [...invalid, { text: "x".repeat(1_025) }, { since: 2, until: 1 }]) {
+      await failure(queue.search(options), "invalid_argument");
+    }
+  });
+  await scenario(async ({ client }) => {
+    await client.queue("q").add(1);
+    await failure(client.searchJobs(), "unsupported_version", "search for jobs");
+  }, FOURTH_LEVEL);
+});
