@@ -171,6 +171,8 @@ export const DEBOUNCE_LEVEL = FIFTH_LEVEL;
 export const JOB_HISTORY_LEVEL = FIFTH_LEVEL;
 /** Brokers and coordinators search for jobs. */
 export const JOB_SEARCH_LEVEL = FIFTH_LEVEL;
+/** A coordinator finds the jobs that have a key. */
+export const KEY_FILTER_LEVEL = FIFTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 5;

@@ -1,14 +1,14 @@
 /** This module implements `trilog group set`, `pause` and `resume`, which configure work groups. */
 
-import { TrilogError } from "../../base/errors.ts";
-import { parseDuration, withoutSeparators } from "../../base/units.ts";
-import type { JobGroupOptions, JobRate } from "../../queue/client/jobs/job_types.ts";
+import type { JobGroupOptions } from "../../queue/client/jobs/job_types.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { type QueueFlags, queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
-import { printResult } from "../../terminal/terminal.ts";
+import { printError, printResult } from "../../terminal/terminal.ts";
 import { backoffOf } from "../shared/backoff_flag.ts";
 import { withClient } from "../shared/queue_client.ts";
+import { featureFlags, featureOptionsOf, requireNoFeatureConflict } from "./feature_flags.ts";
+import { concurrencyOf, conflict, rateOf } from "./setting_values.ts";
 import { settingsLines } from "./work_view.ts";
 
 export const setFlags = {
@@ -62,6 +62,7 @@ export const setFlags = {
   clearOutcomes: { type: "boolean", help: "stop sending the outcomes of jobs to a topic" },
   earlyDelivery: { type: "boolean", help: "start first attempts before their delivery is stored" },
   noEarlyDelivery: { type: "boolean", help: "start every attempt after its delivery is stored" },
+  ...featureFlags,
   ...queueFlags,
 } as const;
 
@@ -71,8 +72,13 @@ export function setGroup(
   { flags, args: { group }, ...output }: Invocation<SetFlags, RequiredArgs<"group">>,
 ): Promise<number> {
   const options = optionsOf(flags);
+  requireNoFeatureConflict(flags);
   return withClient(flags, async (client) => {
-    const created = await client.jobs(group).configure(options);
+    const created = await client.jobs(group).register(
+      { ...options, ...await featureOptionsOf(flags, client.jobs(group)) },
+      { ifMissing: false, defaultKeepResultsMs: 0 },
+      (warning) => printError(output.terminal, `warning: ${warning}`),
+    );
     const { topics, settings, isPaused } = await client.jobs(group).describe();
     const title = `${created ? "created" : "changed"} work group ${group}, ` +
       (topics.length === 0 ? "which has no topics yet" : `which consumes ${topics.join(", ")}`);
@@ -115,42 +121,14 @@ function optionsOf(flags: SetFlags): JobGroupOptions {
     deadLetters: clearDeadLetters ? null : deadLetters,
     ordered: ordered || unordered ? ordered : undefined,
     timeoutMs: flags.timeout,
-    rate: rate === undefined ? undefined : rateOf(rate),
-    concurrency: concurrency === undefined ? undefined : concurrencyOf(concurrency),
+    rate: rate === undefined ? undefined : rateOf("--rate", rate),
+    concurrency: concurrency === undefined
+      ? undefined
+      : concurrencyOf("--concurrency", concurrency),
     keepDeadMs: flags.keepDead,
     keepResultsMs: flags.keepResults,
     steps: steps || noSteps ? steps : undefined,
     outcomes: clearOutcomes ? null : outcomes,
     earlyDelivery: earlyDelivery || noEarlyDelivery ? earlyDelivery : undefined,
   };
-}
-
-function rateOf(text: string): JobRate | null {
-  if (text === "unlimited") return null;
-  const [count, period = "", ...extraParts] = text.split("/");
-  const limit = wholeNumberOf(count);
-  // A unit without a number, as in 100/s, means one of that unit.
-  const periodMs = parseDuration(/^\d/.test(period) ? period : `1${period}`);
-  if (limit && periodMs && extraParts.length === 0) return { limit, periodMs };
-  throw unusable("--rate", text, 'a number of jobs and a time, such as 100/1s, or "unlimited"');
-}
-
-function concurrencyOf(text: string): number | null {
-  const limit = wholeNumberOf(text);
-  if (limit !== null || text === "unlimited") return limit;
-  throw unusable("--concurrency", text, 'a whole number or "unlimited"');
-}
-
-function wholeNumberOf(text: string): number | null {
-  const digits = withoutSeparators(text);
-  return /^\d{1,15}$/.test(digits) ? Number(digits) : null;
-}
-
-function unusable(flag: string, text: string, expected: string): TrilogError {
-  const message = `Cannot use ${flag} ${JSON.stringify(text)}: expected ${expected}`;
-  return new TrilogError("usage", message);
-}
-
-function conflict(flag: string, other: string): TrilogError {
-  return new TrilogError("usage", `Cannot configure group: give either ${flag} or ${other}`);
 }

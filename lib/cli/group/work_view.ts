@@ -15,7 +15,13 @@ import {
 } from "../../queue/protocol/mod.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 import { right, tableLines } from "../../terminal/table.ts";
-import { counted, formatDuration, groupedNumber, roundedDuration } from "../../base/units.ts";
+import {
+  counted,
+  formatDuration,
+  formatSize,
+  groupedNumber,
+  roundedDuration,
+} from "../../base/units.ts";
 
 /**
  * Returns the description of a work group. A job is *open* until it is finished or dead. `ageMs` is
@@ -91,8 +97,30 @@ export function settingsLines(group: string, settings: JobGroupSettings): string
   return [
     settingsText,
     ...limits.length > 0 ? [`limits: ${limits.join(", ")}`] : [],
+    ...featureLines(settings),
     ...concurrency === 0 ? [`the group is paused (trilog group resume ${group})`] : [],
   ];
+}
+
+function featureLines({ perKey, debounce, history }: JobGroupSettings): string[] {
+  const keyLimits = perKey && [
+    "fair turns",
+    perKey.concurrency && `concurrency ${perKey.concurrency}`,
+    perKey.rate && `rate ${perKey.rate.limit}/${formatDuration(perKey.rate.periodMs)}`,
+  ];
+  const waits = debounce && [
+    `quiet time ${formatDuration(debounce.quietMs)}`,
+    `longest wait ${formatDuration(debounce.longestMs)}`,
+  ];
+  const kept = history && [
+    `topic ${history.topic}`,
+    history.logTopic && `log lines in ${history.logTopic}`,
+    !history.inputs && "without inputs",
+    history.keepMs && `kept for ${formatDuration(history.keepMs)}`,
+    history.keepBytes && `up to ${formatSize(history.keepBytes)}`,
+  ];
+  return Object.entries({ "for each key": keyLimits, debounce: waits, history: kept })
+    .flatMap(([title, parts]) => parts ? [`${title}: ${parts.filter(Boolean).join(", ")}`] : []);
 }
 
 function letterLagLine({ count, refused, lagMs, reason, ...partition }: LetterLag): string {

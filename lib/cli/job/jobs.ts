@@ -32,6 +32,7 @@ const filterFlags = {
   state: { type: "choice", choices: JOB_STATES, help: "only jobs in this state" },
   topic: { type: "name", help: "only jobs of this topic", completion: "topic" },
   error: { type: "string", help: "only jobs with an error that contains this text, ignoring case" },
+  key: { type: "string", help: "only jobs with this key" },
 } as const;
 
 export const listFlags = {
@@ -62,20 +63,24 @@ export const cancelFlags = { ...idFlag, ...filterFlags, ...idOutcomeFlags, ...re
 
 type ChangeInvocation = Invocation<FlagValues<typeof retryFlags>, JobArgs>;
 
+function filterOf({ state, topic, error, key }: FlagValues<typeof filterFlags>): JobFilter {
+  return { state, topic, error, ...key !== undefined && { key } };
+}
+
 export function listJobs(
   { flags, args: { group }, terminal, json }: Invocation<
     FlagValues<typeof listFlags>,
     RequiredArgs<"group">
   >,
 ): Promise<number> {
-  const { state, topic, error } = flags;
+  const filter = filterOf(flags);
   const onWarning = (warning: string) => printError(terminal, `warning: ${warning}`);
   return withClient(flags, async (client) => {
     const rows = [];
     let { after, limit: remaining } = flags;
     do {
       const limit = Math.min(remaining, MAX_LISTED_JOBS);
-      const options = { state, topic, error, after, limit, onWarning };
+      const options = { ...filter, after, limit, onWarning };
       const { jobs, next } = await client.jobs(group).reading(optionalJsonText).list(options);
       if (json) await printLines(terminal, jobs.map((job) => serializeJson(jobObject(job))));
       else rows.push(...jobs.map((job) => jobRow(job, client.clock.wallMs())));
@@ -155,10 +160,13 @@ function changeJobs(
   { flags, args: { group, address }, ...output }: ChangeInvocation,
   idOptions: JobCancelOptions = {},
 ): Promise<number> {
-  const { id, state, topic, error } = flags;
-  const filter: JobFilter = { state, topic, error };
-  if ([address, id, state ?? topic ?? error].filter((given) => given !== undefined).length !== 1) {
-    const choices = "an address, or --id, or a filter (--state, --topic, --error)";
+  const { id, state, topic, error, key } = flags;
+  const filter = filterOf(flags);
+  if (
+    [address, id, state ?? topic ?? error ?? key].filter((given) => given !== undefined).length !==
+      1
+  ) {
+    const choices = "an address, or --id, or a filter (--state, --topic, --error, --key)";
     throw usageError(`${action} jobs`, choices, group);
   }
   const reference = address ?? (id === undefined ? null : { id });

@@ -37,6 +37,10 @@ type RouteFlags = Omit<Route, "method" | "path" | "run">;
 const BATCH: RouteFlags = { maxValues: limits.httpJsonValues };
 /** A bulk action sends one request for each page of jobs, and each of them has its own timeout. */
 const BULK: RouteFlags = { extraMs: () => limits.callMs - limits.responseMs };
+/** A filter by key reads the messages of all jobs that meet the other conditions. */
+const BULK_WITH_KEY: RouteFlags = {
+  extraMs: (parameters) => parameters.optionalText("key") === null ? 0 : BULK.extraMs!(parameters),
+};
 
 const LONG_POLL: RouteFlags = {
   extraMs: (parameters) => longPollMs(parameters.optionalWhole("wait_seconds") ?? 0),
@@ -57,6 +61,7 @@ const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
   "PUT /kv/{key}": BATCH,
   "POST /topics/{topic}/groups/{group}/take": { ...LONG_POLL, ...BATCH },
   "GET /groups/{group}/job": LONG_POLL,
+  "GET /groups/{group}/jobs": BULK_WITH_KEY,
   "POST /topics/{topic}/groups/{group}/renew": BATCH,
   "POST /topics/{topic}/groups/{group}/done": BATCH,
   "POST /topics/{topic}/groups/{group}/retry": BATCH,

@@ -1,10 +1,12 @@
 /** This module implements the HTTP routes that manage work groups and their jobs. */
 
+import { equalBytes } from "../../base/bytes.ts";
 import { optionalJsonText, serializeJson } from "../../base/json_text.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { formatJobAddress, parseJobAddress } from "../client/jobs/job_address.ts";
 import type { JobAction } from "../client/jobs/job_changes.ts";
 import { JobGroup, listJobGroups } from "../client/jobs/job_group.ts";
+import { keyOf } from "../client/jobs/job_group_options.ts";
 import type {
   JobDetails,
   JobFilter,
@@ -45,11 +47,13 @@ export function groupHandlers(queue: Queue): Handlers<typeof GROUP_ROUTES> {
     },
     async "PUT /groups/{group}"(exchange, input) {
       const jobs = jobsOf(exchange, input.group);
+      const warnings: string[] = [];
       const created = await jobs.register(optionsOf(input), {
         ifMissing: input.if_missing ?? false,
         defaultKeepResultsMs: optionalMs(input.default_keep_results_seconds) ?? 0,
-      });
-      return success({ created, ...groupFields(await jobs.describe()) });
+      }, (warning) => warnings.push(warning));
+      const description = groupFields(await jobs.describe());
+      return success({ created, ...description, ...warningFields(warnings) });
     },
     async "DELETE /groups/{group}"(exchange, { group }) {
       if (!await jobsOf(exchange, group).delete()) throw noSuchWorkGroup(group);
@@ -106,7 +110,7 @@ function warningFields(warnings: readonly string[]): JsonFields {
 }
 
 function optionsOf(input: Input<"PUT /groups/{group}">): JobGroupOptions {
-  const { topics, retries, ordered, concurrency, rate } = input;
+  const { topics, retries, ordered, concurrency, per_key: perKey, debounce, history } = input;
   return {
     topics,
     from: input.start,
@@ -118,19 +122,36 @@ function optionsOf(input: Input<"PUT /groups/{group}">): JobGroupOptions {
     leaseMs: optionalMs(input.lease_seconds),
     deadLetters: input.dead_letters,
     timeoutMs: optionalMs(input.timeout_seconds),
-    rate: rate && { limit: rate.limit, periodMs: millisecondsOf(rate.period_seconds) },
+    rate: rateOf(input.rate),
     keepDeadMs: optionalMs(input.keep_dead_seconds),
     keepResultsMs: optionalMs(input.keep_results_seconds),
     steps: input.steps,
     outcomes: input.outcomes,
     earlyDelivery: input.early_delivery,
+    perKey: perKey && { ...perKey, rate: rateOf(perKey.rate) },
+    debounce: debounce && {
+      quietMs: millisecondsOf(debounce.quiet_seconds),
+      longestMs: optionalMs(debounce.longest_seconds),
+    },
+    history: history && {
+      topic: history.topic,
+      logTopic: history.log_topic,
+      inputs: history.inputs,
+      keepMs: optionalMs(history.keep_seconds ?? undefined),
+      keepBytes: history.keep_bytes,
+    },
   };
 }
 
+function rateOf(rate: Input<"PUT /groups/{group}">["rate"]): JobGroupOptions["rate"] {
+  return rate && { limit: rate.limit, periodMs: millisecondsOf(rate.period_seconds) };
+}
+
 function selectionOf(
-  { address, id, state, topic, error }: Input<"POST /groups/{group}/jobs/cancel">,
+  { address, id, state, topic, error, key }: Input<"POST /groups/{group}/jobs/cancel">,
 ): JobReference | JobFilter {
-  return address ?? (id === undefined ? { state, topic, error } : { id });
+  const filter = { state, topic, error, ...key !== undefined && { key } };
+  return address ?? (id === undefined ? filter : { id });
 }
 
 /** Applies the conditions of a list to the one job that has the requested id. */
@@ -143,7 +164,9 @@ function matches(job: JobDetails, conditions: JobFilter & { readonly after?: str
   const hasError = error === undefined ||
     job.errors.flatMap(({ message, stack }) => [message, stack ?? ""])
       .some((text) => text.toLowerCase().includes(error.toLowerCase()));
-  return state === job.state && topic === position.topic && isAfterStart && hasError;
+  const key = keyOf(conditions);
+  const hasKey = key === null || (job.key !== null && equalBytes(job.key, key));
+  return state === job.state && topic === position.topic && isAfterStart && hasError && hasKey;
 }
 
 function pageResponse(page: JobPage, more: JsonFields = {}): HttpResponse {

@@ -8,6 +8,7 @@ import type {
   JobCounts,
   JobDetails,
   JobGroupDescription,
+  JobRate,
 } from "../client/jobs/job_types.ts";
 import type { Schedule } from "../client/jobs/schedule_options.ts";
 import { hasEnded, type ListedResult, type WireJobStatus } from "../protocol/mod.ts";
@@ -44,7 +45,7 @@ export function countFields(counts: JobCounts): ValueOf<typeof jobCounts> {
 
 export function groupFields(description: JobGroupDescription): ValuesOf<typeof groupDetails> {
   const { group, topics, isPaused, counts, settings, workers } = description;
-  const { rate } = settings;
+  const { rate, perKey = null, debounce = null, history = null } = settings;
   return {
     group,
     topics,
@@ -58,13 +59,23 @@ export function groupFields(description: JobGroupDescription): ValuesOf<typeof g
       dead_letters: settings.deadLetters,
       ordered: settings.ordered,
       timeout_seconds: settings.timeoutMs / 1_000,
-      rate: rate && { limit: rate.limit, period_seconds: rate.periodMs / 1_000 },
+      rate: rateFields(rate),
       concurrency: settings.concurrency,
       keep_dead_seconds: settings.keepDeadMs / 1_000,
       keep_results_seconds: settings.keepResultsMs / 1_000,
       steps: settings.steps,
       outcomes: settings.outcomes,
       early_delivery: settings.earlyDelivery,
+      per_key: perKey && { ...perKey, rate: rateFields(perKey.rate) },
+      debounce: debounce &&
+        { quiet_seconds: debounce.quietMs / 1_000, longest_seconds: debounce.longestMs / 1_000 },
+      history: history && {
+        topic: history.topic,
+        log_topic: history.logTopic,
+        inputs: history.inputs,
+        keep_seconds: history.keepMs && history.keepMs / 1_000,
+        keep_bytes: history.keepBytes,
+      },
     },
     workers: workers.map(({ worker, client, host, jobs, oldestMs, lastHeardMs }) => ({
       worker,
@@ -75,6 +86,10 @@ export function groupFields(description: JobGroupDescription): ValuesOf<typeof g
       last_heard_seconds: lastHeardMs / 1_000,
     })),
   };
+}
+
+function rateFields(rate: JobRate | null) {
+  return rate && { limit: rate.limit, period_seconds: rate.periodMs / 1_000 };
 }
 
 /** `job` must come from a group that reads JSON as text. */

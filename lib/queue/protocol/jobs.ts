@@ -23,7 +23,7 @@ const MANAGE = { since: JOB_MANAGEMENT_LEVEL, act: "manage jobs" } as const;
 /** The states in which users see a job that is not finished. */
 export const JOB_STATES = ["ready", "delayed", "blocked", "running", "suspended", "dead"] as const;
 /** A client of an earlier release sees a suspended job as delayed. */
-const jobState: t.Codec<typeof JOB_STATES[number]> = {
+export const jobState: t.Codec<typeof JOB_STATES[number]> = {
   decode: t.word(...JOB_STATES).decode,
   encode(state, level = Infinity, onOmitted) {
     if (state !== "suspended" || level >= JOB_STEPS_LEVEL) return state;
@@ -55,7 +55,7 @@ export const failedAttempt = t.record({
 export type FailedAttempt = t.Decoded<typeof failedAttempt>;
 
 /** A job without its message, which clients read from the partition. */
-const listedJob = t.record({
+export const listedJob = t.record({
   ...positionFields,
   raftGroupId: t.token,
   sharePartition: t.whole,
@@ -108,7 +108,7 @@ export const getJobMethod = readMethod(
 );
 
 /** The jobs at the offsets [from, to), and the state in which the caller has seen them. */
-const expectedJobs = t.record({
+export const expectedJobs = t.record({
   sharePartition: t.whole,
   from: t.whole,
   to: t.whole,

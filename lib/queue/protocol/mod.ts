@@ -24,6 +24,7 @@ export * from "./job_messages.ts";
 export * from "./job_results.ts";
 export * from "./job_steps.ts";
 export * from "./jobs.ts";
+export * from "./jobs_by_key.ts";
 export * from "./kafka_groups.ts";
 export * from "./membership.ts";
 export * from "./metadata.ts";

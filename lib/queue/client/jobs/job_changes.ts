@@ -24,15 +24,23 @@ import type { PartitionRequest } from "../connection/access.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 import { formatJobAddress } from "./job_address.ts";
 import { readDetails } from "./job_details.ts";
-import { queryOf } from "./job_group_options.ts";
+import { keyOf, queryOf } from "./job_group_options.ts";
 import { forgetJobId, type JobIdAccess } from "./job_ids.ts";
 import { isValidJobId } from "./job_message.ts";
 import type { JobCancelOptions, JobFilter, JobReference } from "./job_types.ts";
 import { staleRetryWarning } from "./superseded.ts";
+import { KeySelection } from "./key_selection.ts";
+import { printWarning } from "../system_stderr.ts";
 import { flagOption, requireKnownOptions } from "../options.ts";
 
 export type JobAction = "retry" | "cancel";
 type Query = Omit<JobQuery, "after">;
+
+/** The conditions of a filter. Other requests find the jobs if it has a key. */
+interface Conditions {
+  readonly query: Query;
+  readonly key: Uint8Array | null;
+}
 
 /** One work group, as its `JobGroup` reaches it. */
 export interface GroupAccess {
@@ -59,6 +67,7 @@ export interface JobChangeResult {
 }
 
 const RETRIED_STATES: readonly Query["state"][] = ["dead", "delayed", "suspended"];
+const VERBS = { retry: "retried", cancel: "cancelled" } as const;
 const RETRY_OPTIONS = ["includeMissingErrors", "onWarning"];
 const CANCEL_OPTIONS = [...RETRY_OPTIONS, "freeId", "freeFinishedId"];
 /** The number of jobs that are cancelled at a time if their ids are freed. */
@@ -73,6 +82,8 @@ export class JobChange {
   /** For each other group, the number of the selected jobs that it has not finished. */
   private readonly unfinished = new Map<string, number>();
   private isCheckIncomplete = false;
+  /** The number of jobs that were not cancelled because they run in an ordered group. */
+  private refused = 0;
   private keepsIds = false;
   private mayBeStale = false;
 
@@ -89,11 +100,11 @@ export class JobChange {
     try {
       if (action === "cancel") await this.protectOtherSubscriptions();
       if (isReference(jobs)) await this.changeReferenced(jobs);
-      else await this.changeMatching(this.queryOf(jobs));
+      else await this.changeMatching(this.conditionsOf(jobs));
     } catch (thrown) {
       // The search for the jobs needs less than the change, so its refusal names the wrong grant.
       if (toTrilogError(thrown).code === "not_authorized") await requirePermission();
-      throw thrown;
+      throw !isReference(jobs) && jobs.key !== undefined ? this.withCount(thrown) : thrown;
     }
     // A caller that may only inspect jobs is refused even if none matches.
     if (this.result.count === 0) await requirePermission();
@@ -134,17 +145,30 @@ export class JobChange {
     throw invalid(`free an id of event ${event}`, reason);
   }
 
-  private queryOf(filter: JobFilter): Query {
+  /** Adds to an error how many jobs were changed before it. */
+  private withCount(thrown: unknown): unknown {
+    const { count } = this.result;
+    if (count === 0) return thrown;
+    const { code, message } = toTrilogError(thrown);
+    const done = `At least ${counted(count, "job")} had been ${VERBS[this.action]} before that`;
+    return new TrilogError(code, `${message}. ${done}`, { cause: thrown });
+  }
+
+  private conditionsOf(filter: JobFilter): Conditions {
     const { action } = this;
-    const query = queryOf(filter);
-    if (Object.values(query).every((condition) => condition === null)) {
-      throw invalid(`${action} jobs`, "give an address, an id, a state, a topic or an error");
+    const [query, key] = [queryOf(filter), keyOf(filter)];
+    if (key === null && "key" in filter) throw invalid(`${action} jobs`, "the key is undefined");
+    if (key === null && Object.values(query).every((condition) => condition === null)) {
+      throw invalid(
+        `${action} jobs`,
+        "give an address, an id, a key, a state, a topic or an error",
+      );
     }
     const state = query.state ?? (action === "retry" ? "dead" : null);
     if (action === "retry" && !RETRIED_STATES.includes(state)) {
       throw invalid(`retry ${state} jobs`, "only dead, delayed and suspended jobs can be retried");
     }
-    return { ...query, state };
+    return { query: { ...query, state }, key };
   }
 
   /** Changes the job with an address, or the jobs with an id. */
@@ -173,42 +197,51 @@ export class JobChange {
   }
 
   /** Changes the jobs that match a query, one page at a time. */
-  private async changeMatching(query: Query): Promise<void> {
+  private async changeMatching({ query, key }: Conditions): Promise<void> {
     const { access, action, options: { includeMissingErrors, freeId, onWarning } } = this;
+    const byKey = key && new KeySelection(access, key, query);
     // Jobs with missing errors come first, because retried jobs may fail and evict further errors.
-    const methods = [
-      ...includeMissingErrors ? [selectJobsWithoutErrorsMethod] : [],
-      selectJobsMethod,
-    ];
+    const passes = includeMissingErrors ? [true, false] : [false];
     if (freeId && includeMissingErrors) {
       throw invalid("free the ids of jobs with missing errors", "cancel them by state or topic");
     }
-    if (freeId) await this.cancelAndFreeIds(query);
-    for (const method of freeId ? [] : methods) {
-      for await (const jobs of selectedPages(access, method, query)) {
+    if (freeId) await this.cancelAndFreeIds(query, byKey);
+    for (const withoutErrors of freeId ? [] : passes) {
+      for await (const jobs of selectedPages(access, query, byKey, withoutErrors)) {
         requireNoneRefused(query, await this.change(jobs));
       }
     }
+    if (byKey) this.warnAboutKey(byKey);
     if (includeMissingErrors) return;
-    const verb = action === "retry" ? "retried" : "cancelled";
-    await warnAboutMissingErrors(access, query, verb, onWarning);
+    await warnAboutMissingErrors(access, { query, key }, VERBS[action], onWarning);
+  }
+
+  private warnAboutKey(byKey: KeySelection): void {
+    const { action, refused, options: { onWarning = printWarning } } = this;
+    for (const warning of byKey.warnings(VERBS[action])) onWarning(warning);
+    if (refused === 0) return;
+    onWarning(
+      `${counted(refused, "running job")} with this key ${refused === 1 ? "was" : "were"} not ` +
+        "cancelled, because the group is ordered",
+    );
   }
 
   /** Cancels each job with its own request, because an id is freed only if that has succeeded. */
-  private async cancelAndFreeIds(query: Query): Promise<void> {
-    const { access } = this;
-    for (let after: JobPosition | null = null;;) {
-      const request: JobQuery & { limit: number } = { ...query, after, limit: CONCURRENT_JOBS };
-      const { jobs } = await access.call(listJobsMethod, request);
-      if (jobs.length === 0) return;
-      const details = await readDetails(access.client, jobs);
+  private async cancelAndFreeIds(query: Query, byKey: KeySelection | null): Promise<void> {
+    const pages = byKey?.listedPages(CONCURRENT_JOBS) ?? listedPages(this.access, query);
+    for await (const jobs of pages) await this.cancelPage(query, jobs);
+  }
+
+  private async cancelPage(query: Query, page: readonly ListedJob[]): Promise<void> {
+    for (let jobs = page; jobs.length > 0;) {
+      const details = await readDetails(this.access.client, jobs);
       const outcomes = await Promise.allSettled(details.map(async ({ id }, at) => {
         const counts = await this.change([expectationOf(jobs[at], query.state)]);
         requireNoneRefused(query, counts);
         if (counts.changed > 0) await this.completeCancellation(jobs[at], id);
       }));
       for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
-      after = jobs[details.length - 1];
+      jobs = jobs.slice(details.length);
     }
   }
 
@@ -217,6 +250,7 @@ export class JobChange {
     const counts = await this.access.call(changeJobsMethod, { action: this.action, jobs });
     this.result.count += counts.changed;
     this.mayBeStale ||= counts.mayBeStale;
+    this.refused += counts.refused;
     return counts;
   }
 
@@ -294,14 +328,15 @@ export class JobChange {
  */
 export async function warnAboutMissingErrors(
   access: GroupAccess,
-  query: Query,
+  { query, key }: Conditions,
   verb: string,
   onWarning: JobCancelOptions["onWarning"],
 ): Promise<void> {
   if (query.error === null || onWarning === undefined) return;
+  const byKey = key && new KeySelection(access, key, query);
   let count = 0;
   try {
-    for await (const jobs of selectedPages(access, selectJobsWithoutErrorsMethod, query)) {
+    for await (const jobs of selectedPages(access, query, byKey, true)) {
       count += jobs.reduce((sum, { from, to }) => sum + to - from, 0);
     }
   } catch (thrown) {
@@ -316,7 +351,24 @@ export async function warnAboutMissingErrors(
   );
 }
 
-async function* selectedPages(access: GroupAccess, method: typeof selectJobsMethod, query: Query) {
+async function* listedPages(access: GroupAccess, query: Query) {
+  for (let after: JobPosition | null = null;;) {
+    const request: JobQuery & { limit: number } = { ...query, after, limit: CONCURRENT_JOBS };
+    const { jobs } = await access.call(listJobsMethod, request);
+    if (jobs.length === 0) return;
+    yield jobs;
+    after = jobs.at(-1)!;
+  }
+}
+
+async function* selectedPages(
+  access: GroupAccess,
+  query: Query,
+  byKey: KeySelection | null,
+  withoutErrors: boolean,
+) {
+  if (byKey) return yield* byKey.selectedPages(withoutErrors);
+  const method = withoutErrors ? selectJobsWithoutErrorsMethod : selectJobsMethod;
   let after: JobPosition | null = null;
   do {
     const request: JobQuery = { ...query, after };

@@ -3,7 +3,6 @@
 import { TrilogError } from "../../../base/errors.ts";
 import { isUnsupportedVersion } from "../../../base/levels.ts";
 import {
-  configureWorkMethod,
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,
   describeWorkMethod,
@@ -23,12 +22,12 @@ import {
 import type { PartitionRequest } from "../connection/access.ts";
 import {
   callCoordinatorOf,
-  callCoordinatorPartition,
   type CoordinatorAccess,
-  coordinatorPartitionOf,
   isCoordinatorTopicMissing,
 } from "../connection/coordinators.ts";
-import { parseJobAddress, parseJobReference } from "./job_address.ts";
+import { printWarning } from "../system_stderr.ts";
+import { type ConfigurationAccess, sendConfiguration } from "./group_configuration.ts";
+import { formatJobAddress, parseJobAddress, parseJobReference } from "./job_address.ts";
 import {
   type GroupAccess,
   type JobAction,
@@ -40,6 +39,7 @@ import {
 import { readDetails } from "./job_details.ts";
 import { type JsonReader, parsedJson } from "./job_json.ts";
 import {
+  keyOf,
   limitsForEarlierServers,
   publicSettingsOf,
   queryOf,
@@ -66,6 +66,7 @@ import type {
 } from "./job_types.ts";
 import { publicPageOf, type SearchedJobs, searchJobs } from "../search/job_search.ts";
 import type { JobSearchOptions, JobSearchPage } from "../search/search_types.ts";
+import { KeySelection } from "./key_selection.ts";
 import { deleteWork } from "./work_group_deletion.ts";
 import { integerOption, nameOption } from "../options.ts";
 
@@ -81,7 +82,7 @@ const DEFAULT_PAGE_JOBS = 100;
 export class JobGroup {
   /** @internal */
   constructor(
-    private readonly client: CoordinatorAccess & JobIdAccess & { newRequestId(): string },
+    private readonly client: ConfigurationAccess & JobIdAccess,
     readonly group: string,
     private readonly read: JsonReader = parsedJson,
   ) {
@@ -124,8 +125,8 @@ export class JobGroup {
   }
 
   /**
-   * Returns a page of unfinished jobs, ordered by address. A page of large jobs may be shorter than
-   * `limit`, so only `next` shows whether there are more.
+   * Returns a page of unfinished jobs, ordered by address. A page of large jobs, or of a long
+   * search for a key, may be shorter than `limit`, so only `next` shows whether there are more.
    */
   async list(options: JobListOptions = {}): Promise<JobPage> {
     const { after = null, limit = DEFAULT_PAGE_JOBS, onWarning, ...filter } = options;
@@ -133,13 +134,19 @@ export class JobGroup {
       throw invalid("list jobs", `a page holds at most ${MAX_LISTED_JOBS} jobs, not ${limit}`);
     }
     const position = after === null ? null : parseJobAddress(after);
-    const page = await this.call(listJobsMethod, { ...queryOf(filter), after: position, limit });
+    const [query, key] = [queryOf(filter), keyOf(filter)];
+    const byKey = key && new KeySelection(this.access, key, query);
+    const page = byKey
+      ? await byKey.list(position, limit)
+      : await this.call(listJobsMethod, { ...query, after: position, limit })
+        .then(({ jobs, hasMore }) => ({ jobs, next: hasMore ? jobs.at(-1)! : null }));
     const jobs = await readDetails(this.client, page.jobs, this.read);
-    if (position === null && onWarning !== undefined) {
-      await warnAboutMissingErrors(this.access, queryOf(filter), "listed", onWarning);
+    for (const warning of byKey?.warnings("listed") ?? []) (onWarning ?? printWarning)(warning);
+    if (position === null) {
+      await warnAboutMissingErrors(this.access, { query, key }, "listed", onWarning);
     }
-    const hasMore = page.hasMore || jobs.length < page.jobs.length;
-    return { jobs, next: hasMore ? jobs.at(-1)!.address : null };
+    if (jobs.length < page.jobs.length) return { jobs, next: jobs.at(-1)!.address };
+    return { jobs, next: page.next && formatJobAddress(page.next) };
   }
 
   /** Returns a job, or null if it is finished or does not exist. */
@@ -219,7 +226,8 @@ export class JobGroup {
 
   /**
    * Changes settings and adds topics. It creates the group if it does not exist, and returns true
-   * in that case. Several calls that create a group at the same time may all return true.
+   * in that case. Several calls that create a group at the same time may all return true. The
+   * missing topics of a history are created.
    */
   configure(options: JobGroupOptions): Promise<boolean> {
     return this.register(options, { ifMissing: false, defaultKeepResultsMs: 0 });
@@ -229,19 +237,16 @@ export class JobGroup {
   async register(
     options: JobGroupOptions,
     creation: { readonly ifMissing: boolean; readonly defaultKeepResultsMs: number },
+    onWarning?: (warning: string) => void,
   ): Promise<boolean> {
     const { client, group } = this;
     const request = { group, ...settingsRequestOf(group, options), ...creation };
     const existed = await this.exists();
     const send = (limits: typeof request.limits) =>
-      callCoordinatorPartition(
-        client,
-        coordinatorPartitionOf(group),
-        configureWorkMethod,
-        { ...request, limits },
-        { deadlineMs: REQUEST_TIMEOUT_MS },
-        request.topics,
-      );
+      sendConfiguration(client, { ...request, limits }, {
+        deadlineMs: REQUEST_TIMEOUT_MS,
+        onWarning,
+      });
     await send(request.limits).catch((thrown) => {
       if (!isUnsupportedVersion(thrown)) throw thrown;
       return send(limitsForEarlierServers(request.limits));

@@ -1,5 +1,6 @@
 /** This module validates the settings and filters that applications pass to `client.jobs`. */
 
+import { utf8 } from "../../../base/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { JOB_STATES, type JobQuery, type LimitsUpdate } from "../../protocol/jobs.ts";
 import type { SettingsUpdate, WorkSettings } from "../../protocol/work.ts";
@@ -8,7 +9,7 @@ import type { JobFilter, JobGroupOptions, JobGroupSettings } from "./job_types.t
 import { choiceOption, integerOption, nameOption } from "../options.ts";
 import { warnAboutUnknownFields } from "../warnings.ts";
 
-const FILTER_NAMES = ["state", "topic", "error"];
+const FILTER_NAMES = ["state", "topic", "error", "key"];
 export const SETTING_NAMES: readonly string[] = [
   ...["topics", "retries", "backoffMs", "longestBackoffMs", "leaseMs", "deadLetters", "ordered"],
   ...["timeoutMs", "rate", "concurrency", "keepDeadMs", "keepResultsMs", "steps", "outcomes"],
@@ -126,7 +127,7 @@ export function publicSettingsOf(settings: WorkSettings): JobGroupSettings {
 }
 
 /**
- * Returns the query for a filter. Unknown fields are refused, because a misspelt condition would
+ * Returns the query for a filter, without its key. Unknown fields are refused, because a misspelt condition would
  * otherwise make a bulk action change more jobs than intended.
  */
 export function queryOf(filter: JobFilter): Omit<JobQuery, "after"> {
@@ -141,6 +142,14 @@ export function queryOf(filter: JobFilter): Omit<JobQuery, "after"> {
     topic: topic === undefined ? null : nameOption("topic", topic),
     error: error ?? null,
   };
+}
+
+/** Returns the key of a filter, or null if it has none. */
+export function keyOf({ key }: JobFilter): Uint8Array | null {
+  if (key === undefined) return null;
+  if (typeof key === "string") return utf8(key);
+  if (key instanceof Uint8Array) return key;
+  throw invalid("key", "it is neither a text nor bytes");
 }
 
 function requireKnownNames(options: object, names: readonly string[]): void {

@@ -110,6 +110,11 @@ export interface JobFilter {
    * A text that the message or the stack of one of the job's errors contains, ignoring letter case.
    */
   readonly error?: string | undefined;
+  /**
+   * The key of the job. It needs the `consume` permission, and reads the messages of all jobs that
+   * meet the other conditions. `retry` and `cancel` refuse `undefined`, which would select all keys.
+   */
+  readonly key?: string | Uint8Array;
 }
 
 /** The options for listing jobs. */
@@ -118,7 +123,10 @@ export interface JobListOptions extends JobFilter {
   readonly after?: string | null | undefined;
   /** The maximum number of jobs, from 1 to 1,000. Defaults to 100. */
   readonly limit?: number | undefined;
-  /** Is told, for the first page, if `error` leaves out jobs whose errors are not stored. */
+  /**
+   * Is told, for the first page, if `error` leaves out jobs whose errors are not stored. It is also
+   * told if `key` leaves out jobs whose keys are unknown, which is otherwise printed.
+   */
   readonly onWarning?: ((warning: string) => void) | undefined;
 }
 
@@ -131,7 +139,8 @@ export interface JobRetryOptions {
   readonly includeMissingErrors?: boolean | undefined;
   /**
    * Is told if a filter with `error` has skipped jobs whose errors are not stored, and if another
-   * group has not finished a cancelled job. Without it, neither is checked.
+   * group has not finished a cancelled job. Without it, neither is checked. It is also told which
+   * jobs a filter with `key` has left out, which is otherwise printed.
    */
   readonly onWarning?: ((warning: string) => void) | undefined;
 }

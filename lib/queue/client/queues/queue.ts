@@ -10,6 +10,7 @@ import { ChildJob } from "../steps/child_job.ts";
 import { encodeJob, OPTION_NAMES } from "../jobs/enqueue.ts";
 import type { EnqueueOptions } from "../jobs/enqueue_options.ts";
 import { formatJobAddress, type JobAddress, parseJobAddress } from "../jobs/job_address.ts";
+import { ownHistoryTopics } from "../jobs/group_configuration.ts";
 import type { JobGroup } from "../jobs/job_group.ts";
 import { SETTING_NAMES } from "../jobs/job_group_options.ts";
 import { AddedJob, type HandleSource, JobHandle } from "../jobs/job_handle.ts";
@@ -426,16 +427,17 @@ export class Queue<
   }
 
   /**
-   * Deletes the queue with its jobs, results and schedules, and returns whether it existed. Rejects
-   * with `group_not_empty` while it has workers, and with `invalid_argument` if its work group also
-   * reads another topic. After `outcome_unknown`, only a part may be deleted, so call it again.
+   * Deletes the queue with its jobs, results and schedules, and returns whether it existed. Its
+   * history is deleted too, if the topics have their default names. Rejects with `group_not_empty`
+   * while it has workers, and with `invalid_argument` if its work group also reads another topic.
+   * After `outcome_unknown`, only a part may be deleted, so call it again.
    */
   async delete(): Promise<boolean> {
     const { client, name } = this;
     const group = client.jobs(name);
-    const { workers, topics } = await group.describe().catch((thrown) => {
+    const { workers, topics, settings } = await group.describe().catch((thrown) => {
       if (toTrilogError(thrown).code !== "no_such_group") throw thrown;
-      return { workers: [], topics: [] };
+      return { workers: [], topics: [], settings: null };
     });
     // The finished jobs of the other topics would run again.
     this.setup.requireNoOtherTopic("delete", topics);
@@ -447,10 +449,18 @@ export class Queue<
     // The topic comes first. If it remained without its group, the finished jobs could run again.
     const hadTopic = await client.deleteTopic(name);
     this.setup.reset();
-    const hadGroup = await group.delete().catch((thrown) => {
+    // The group comes last, because a repeated call finds the history in its settings.
+    const deleteRest = async () => {
+      for (const topic of ownHistoryTopics(name, settings?.history)) {
+        await client.deleteTopic(topic);
+      }
+      return await group.delete();
+    };
+    const hadGroup = await deleteRest().catch((thrown) => {
       if (!hadTopic) throw thrown;
       if (isGroupGone(thrown)) return true;
-      const reason = `its jobs are deleted, but its group may remain. ${
+      const rest = settings?.history ? "group and its history" : "group";
+      const reason = `its jobs are deleted, but its ${rest} may remain. ${
         toTrilogError(thrown).message
       }`;
       const message = `Cannot finish the deletion of queue ${name}: ${reason}`;

@@ -3,15 +3,12 @@
 import { sleep } from "../../../base/clock.ts";
 import { isCausedByClosedClient, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { isUnsupportedVersion } from "../../../base/levels.ts";
-import { configureWorkMethod, describeWorkMethod, topicsOfHistory } from "../../protocol/mod.ts";
+import { describeWorkMethod } from "../../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
-import {
-  callCoordinatorOf,
-  callCoordinatorPartition,
-  coordinatorPartitionOf,
-  isCoordinatorTopicMissing,
-} from "../connection/coordinators.ts";
+import { callCoordinatorOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
 import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
+import { FEATURE_NAMES } from "../jobs/feature_options.ts";
+import { sendConfiguration } from "../jobs/group_configuration.ts";
 import { limitsForEarlierServers, settingsRequestOf } from "../jobs/job_group_options.ts";
 import type { QueueSettings } from "./queue_types.ts";
 
@@ -125,7 +122,8 @@ export class QueueSetup {
       } catch (thrown) {
         const error = toTrilogError(thrown);
         if (isCausedByClosedClient(error)) return;
-        const mayNotCreate = error.code === "not_authorized" && !hasTopics;
+        const mayNotCreate = (error.code === "not_authorized" && !hasTopics) ||
+          this.lacksHistoryTopic(error);
         const isOutage = error.retryable || ["unavailable", "outcome_unknown"].includes(error.code);
         if (!mayNotCreate && !isOutage) throw error;
         if (!hasPrinted) {
@@ -144,8 +142,11 @@ export class QueueSetup {
     } catch (thrown) {
       const error = toTrilogError(thrown);
       if (underlyingRefusal(error).code === "not_authorized") return;
-      // A subscription that is created later would miss the events until then.
-      if (isUnsupportedVersion(error) && this.source === null) return;
+      if (this.lacksHistoryTopic(error)) return;
+      // A subscription that is created later would miss the events until then, and a worker that
+      // does not declare a feature would create the group without it.
+      const hasFeature = FEATURE_NAMES.some((name) => this.request.limits[name]?.value);
+      if (isUnsupportedVersion(error) && this.source === null && !hasFeature) return;
       if (error.code !== "outcome_unknown") throw thrown;
       // The caller's own request has not been sent, so the caller may safely repeat it.
       const text = `Cannot create ${this.label}: ${error.message}`;
@@ -165,6 +166,10 @@ export class QueueSetup {
     if (this.source !== null) await requireNoQueue(this.client, this.topic);
   }
 
+  private lacksHistoryTopic({ code }: TrilogError): boolean {
+    return code === "no_such_topic" && Boolean(this.request.limits.history?.value);
+  }
+
   private async createTopic(): Promise<void> {
     const { client, topic, partitions } = this;
     await client.createTopic(topic, { partitions, untilDone: true, ifNotExists: true });
@@ -173,15 +178,6 @@ export class QueueSetup {
   private async createOutputTopics(): Promise<void> {
     for (const topic of [this.settings.deadLetters, this.settings.outcomes]) {
       if (topic) await this.client.createTopic(topic, { ifNotExists: true });
-    }
-    const history = this.request.limits.history?.value;
-    for (const topic of topicsOfHistory(history)) {
-      await this.client.createTopic(topic, {
-        partitions: 1,
-        retentionMs: history?.keepMs ?? 7 * 24 * 3_600_000,
-        retentionBytes: history?.keepBytes ?? 2 ** 30,
-        ifNotExists: true,
-      });
     }
   }
 
@@ -212,13 +208,6 @@ export class QueueSetup {
     fields: QueueSetup["request"] & { ifMissing: boolean; defaultKeepResultsMs: number },
   ) {
     const { client, name: group } = this;
-    await callCoordinatorPartition(
-      client,
-      coordinatorPartitionOf(group),
-      configureWorkMethod,
-      { group, ...fields },
-      { deadlineMs: CONFIGURE_TIMEOUT_MS },
-      [this.topic],
-    );
+    await sendConfiguration(client, { group, ...fields }, { deadlineMs: CONFIGURE_TIMEOUT_MS });
   }
 }

@@ -18,6 +18,7 @@ import {
   resumeCommitsMethod,
   type saveJobsMethod,
   saveOffsetsMethod,
+  workSettings,
 } from "../../protocol/mod.ts";
 import type { TransactionOptions } from "./transaction_service.ts";
 import {
@@ -31,6 +32,7 @@ import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import { closedTopicNamed } from "./step_backup_service.ts";
 import type { CoordinatorCommand } from "../commands.ts";
 import type { Authorize } from "../work_groups/group_changes.ts";
+import { requireRestorable } from "../work_groups/limits/feature_settings.ts";
 import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
 
 export interface BackupServiceOptions
@@ -77,12 +79,14 @@ export function serveCoordinatorBackups(options: BackupServiceOptions): void {
     const authorize = await group.authorizeChange((permissions) => {
       access.authorize(principal, "admin", request.page?.topic ?? CLUSTER);
       const stored = machine.group(group.name) ?? request;
-      for (const { deadLetters, outcomes } of [stored.settings, request.settings]) {
+      for (const { deadLetters, outcomes, history } of [stored.settings, request.settings]) {
         permissions.requireDeadLetters(deadLetters);
         permissions.requireDeadLetters(outcomes);
+        permissions.requireHistory(history);
       }
       permissions.requireToAdd(request.page === null ? [] : [request.page.topic]);
     });
+    requireRestorable(group.name, request.settings, request.page?.topic);
     await restoreJobs(group, authorize, options.queue, request);
     group.coordinator.wake();
     return {};
@@ -140,18 +144,23 @@ export function jobsPage(
 }
 
 /**
- * Returns true for one page of each backup that omits the results of a group. Such a backup is not
- * refused, because queues keep results by default, and a backup without them is better than none.
+ * Returns, for one page of each backup, what the caller's release omits of a group. Such a backup
+ * is not refused, because one without results or without a setting is better than none.
  */
-export function omitsResults(
+export function omissionsOf(
   { machine }: CoordinatorPartition,
   { group, from, limit }: RequestOf<typeof saveJobsMethod>,
   { number }: ResponseOf<typeof saveJobsMethod>,
   { caller }: Call,
-): boolean {
-  if (levelOf(caller) >= JOB_RESULTS_LEVEL || from > 0 || limit <= 1) return false;
-  return machine.results.of(group) !== undefined &&
-    machine.sharePartitionsOf(group).every((one) => one.number <= number);
+): string[] {
+  const settings = machine.group(group)?.settings;
+  if (settings === undefined || from > 0 || limit <= 1) return [];
+  if (machine.sharePartitionsOf(group).some((one) => one.number > number)) return [];
+  const omitsResults = levelOf(caller) < JOB_RESULTS_LEVEL && machine.results.of(group);
+  const omitted = omitsResults ? ["results"] : [];
+  const level = Math.max(levelOf(caller), JOB_RESULTS_LEVEL);
+  workSettings.encode(settings, level, (name) => omitted.push(`the setting ${name}`));
+  return omitted;
 }
 
 async function restoreJobs(

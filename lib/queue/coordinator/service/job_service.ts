@@ -17,9 +17,11 @@ import { resolvesWithin } from "../../../base/retry.ts";
 import { formatJobAddress } from "../../client/jobs/job_address.ts";
 import {
   changeJobsMethod,
+  compactionOf,
   type ConfigureRequest,
   configureWorkMethod,
   getJobMethod,
+  isUntilDone,
   type JobPosition,
   jobStatisticsMethod,
   jobStatusMethod,
@@ -35,6 +37,7 @@ import {
   saveResultsMethod,
   selectJobsMethod,
   selectJobsWithoutErrorsMethod,
+  topicsOfHistory,
 } from "../../protocol/mod.ts";
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import { failurePage, requireValidPage } from "../work_groups/failures/failure_records.ts";
@@ -50,6 +53,7 @@ import { awaitStatus } from "./job_status_service.ts";
 import { restorableResults, savedIds, savedResults } from "./result_backup_service.ts";
 import { followTopic } from "./added_partitions.ts";
 import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
+import { serveKeySearch } from "./key_search_service.ts";
 import { noSuchPartition } from "./work_service.ts";
 
 const REFRESH_MS = 1_000;
@@ -97,6 +101,7 @@ export function serveJobs(options: JobServiceOptions): void {
   const handle = groupHandler(options);
   const { selectedJobs } = options.limits;
   serveResults(options);
+  serveKeySearch(options);
   handle(listJobsMethod, async (group, request) => {
     const limit = Math.max(1, Math.min(request.limit, options.limits.listedJobs));
     return listJobs(await group.scanned(request), request, limit);
@@ -120,6 +125,7 @@ export function serveJobs(options: JobServiceOptions): void {
     );
     const { coordinator } = group;
     if (request.topics.length > 0) await tryToRefreshTopics(options);
+    requirePlainHistoryTopics(options, request);
     await coordinator.registration.configure(atClusterLevel(options, group, request), authorize);
     coordinator.wake();
     return {};
@@ -165,6 +171,19 @@ export function serveJobs(options: JobServiceOptions): void {
  */
 async function tryToRefreshTopics({ clock, queue }: JobServiceOptions): Promise<void> {
   await resolvesWithin(clock, REFRESH_MS, queue.latestMetadata(REFRESH_MS).catch(() => {}));
+}
+
+/** Refuses a history in another queue, whose workers would run its entries, or in a compacted topic. */
+function requirePlainHistoryTopics({ topics }: JobServiceOptions, request: ConfigureRequest): void {
+  for (const topic of topicsOfHistory(request.limits.history?.value)) {
+    // A history in the group's own topic is refused with a better reason.
+    if (request.topics.includes(topic)) continue;
+    const options = topics.current?.byName.get(topic)?.options ?? [];
+    if (!isUntilDone(options) && compactionOf(options) === null) continue;
+    const kind = isUntilDone(options) ? "a queue of jobs" : "compacted";
+    const reason = `topic ${topic} is ${kind}, so it cannot hold a history. Choose another topic`;
+    throw new TrilogError("invalid_argument", `Cannot configure group ${request.group}: ${reason}`);
+  }
 }
 
 /**

@@ -6,6 +6,7 @@
 import type { Logger } from "../../../base/logger.ts";
 import { CLUSTER } from "../../access/access.ts";
 import { DenialReporter } from "../../access/denial_reporter.ts";
+import { requireRestorable } from "../work_groups/limits/feature_settings.ts";
 import { type GroupCall, groupHandler } from "./group_call.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import { hasSteps } from "../work_groups/steps/step_context.ts";
@@ -31,7 +32,7 @@ import {
   type WorkRequest,
   type WorkResponse,
 } from "../../protocol/mod.ts";
-import { jobsPage, omitsResults } from "./backup_service.ts";
+import { jobsPage, omissionsOf } from "./backup_service.ts";
 import { type StepServiceOptions } from "./step_service.ts";
 import {
   describeWorkGroup,
@@ -59,9 +60,12 @@ export class WorkGroupService {
     this.serveWorkPositions();
     this.handleGroup(saveJobsMethod, ({ partition, call }, request) => {
       const page = jobsPage(partition, request);
-      if (omitsResults(partition, request, page, call)) {
+      for (const omitted of omissionsOf(partition, request, page, call)) {
         const fields = { group: request.group, from: call.from };
-        this.options.logger.warn("the backup command of an earlier release omits results", fields);
+        this.options.logger.warn(
+          `the backup command of an earlier release omits ${omitted}`,
+          fields,
+        );
       }
       return page;
     });
@@ -170,8 +174,10 @@ export class WorkGroupService {
           permissions.requireConsume([sharePartition?.topic ?? CLUSTER]);
           permissions.requireDeadLetters(settings.deadLetters);
           permissions.requireDeadLetters(settings.outcomes);
+          permissions.requireHistory(settings.history);
           permissions.requireToAdd(sharePartition === null ? [] : [sharePartition.topic]);
         });
+        requireRestorable(name, settings, sharePartition?.topic);
         const commands = sharePartition === null
           ? []
           : [await restoredSharePartition(partition, this.options.queue, name, sharePartition)];

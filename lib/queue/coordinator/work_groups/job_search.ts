@@ -14,6 +14,7 @@ import {
   type ListedJob,
   MAX_CHANGED_JOBS,
 } from "../../protocol/jobs.ts";
+import type { KeyQuery } from "../../protocol/jobs_by_key.ts";
 import { MAX_JOB_TIME_MS } from "../../protocol/delays.ts";
 import type { SharePartition, WorkGroup } from "../machine.ts";
 import { type FailureLog, MAX_ATTEMPTS_PER_JOB, RECORD_BYTES } from "./failures/failure_log.ts";
@@ -35,7 +36,7 @@ export interface SearchContext {
   readonly progressOf?: (sharePartition: number, offset: number) => string | null;
 }
 
-interface Match {
+export interface Match {
   readonly sharePartition: SharePartition;
   readonly jobs: JobRange;
 }
@@ -71,15 +72,19 @@ export function visibleStateOf(job: JobRange, nowMs: LogMs): VisibleState | null
  */
 export function currentSharePartitions({ sharePartitions }: WorkGroup): SharePartition[] {
   return [...sharePartitions.values()]
-    .sort((left, right) => compare(left, right) || right.number - left.number)
-    .filter((one, at, sorted) => at === 0 || compare(sorted[at - 1], one) !== 0);
+    .sort((left, right) => comparePartitions(left, right) || right.number - left.number)
+    .filter((one, at, sorted) => at === 0 || comparePartitions(sorted[at - 1], one) !== 0);
 }
 
 /** Returns a page of at most `limit` jobs. */
 export function listJobs(context: SearchContext, query: JobQuery, limit: number) {
+  return listMatches(context, matches(context, query), limit);
+}
+
+export function listMatches(context: SearchContext, found: Iterable<Match>, limit: number) {
   const listed: ListedJob[] = [];
   let bytes = 0;
-  for (const { sharePartition, jobs } of matches(context, query)) {
+  for (const { sharePartition, jobs } of found) {
     for (let offset = jobs.from; offset < jobs.to; offset += 1) {
       if (listed.length >= limit || bytes >= PAGE_ERROR_BYTES) {
         return { jobs: listed, hasMore: true };
@@ -110,6 +115,20 @@ export function selectJobsWithoutErrors(context: SearchContext, query: JobQuery,
   return selectionOf(undecidedMatches(context, query), query, limit);
 }
 
+/** Returns the jobs of one share partition from an offset on that match a query without its key. */
+export function* candidatesIn(
+  context: SearchContext,
+  sharePartition: SharePartition,
+  { state, error, withoutErrors }: Pick<KeyQuery, "state" | "error" | "withoutErrors">,
+  from: number,
+): Generator<JobRange, void, void> {
+  const { topic, partition, raftGroupId } = sharePartition;
+  const group = { ...context.group, sharePartitions: new Map([[raftGroupId, sharePartition]]) };
+  const query = { state, topic, error, after: { topic, partition, offset: from - 1 } };
+  const find = withoutErrors ? undecidedMatches : matches;
+  for (const { jobs } of find({ ...context, group }, query)) yield jobs;
+}
+
 function* undecidedMatches(context: SearchContext, query: JobQuery): Generator<Match, void, void> {
   if (query.error === null) return;
   const hasText = textMatcher(query.error);
@@ -124,7 +143,7 @@ function* undecidedMatches(context: SearchContext, query: JobQuery): Generator<M
   }
 }
 
-function selectionOf(found: Iterable<Match>, query: JobQuery, limit: number) {
+export function selectionOf(found: Iterable<Match>, query: Pick<JobQuery, "state">, limit: number) {
   const selected: ExpectedJobs[] = [];
   let room = limit;
   for (const { sharePartition: { number, topic, partition }, jobs } of found) {
@@ -177,7 +196,7 @@ function* matches(
 ): Generator<Match, void, void> {
   const hasText = error === null ? null : textMatcher(error);
   for (const sharePartition of currentSharePartitions(group)) {
-    const order = after === null ? 1 : compare(sharePartition, after);
+    const order = after === null ? 1 : comparePartitions(sharePartition, after);
     if (order < 0 || (topic !== null && sharePartition.topic !== topic)) continue;
     const from = order === 0 ? after!.offset + 1 : 0;
     const dueByMs = state === "ready" ? nowMs : Infinity;
@@ -218,7 +237,7 @@ function textMatcher(text: string): (error: FailedAttempt) => boolean {
 
 type Partition = Omit<JobPosition, "offset">;
 
-function compare(left: Partition, right: Partition): number {
+export function comparePartitions(left: Partition, right: Partition): number {
   if (left.topic === right.topic) return left.partition - right.partition;
   return left.topic < right.topic ? -1 : 1;
 }

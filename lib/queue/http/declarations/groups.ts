@@ -59,6 +59,37 @@ const rate = object("Rate", {
   period_seconds: withDefault(seconds(1, MAX_DELAY_MS), 1, "The length of the period."),
 });
 
+const perKey = object("PerKey", {
+  fair: optional(flag, "Whether the keys take turns. Every limit implies it."),
+  concurrency: optional(nullable(integer(1)), "The maximum number of running jobs of a key."),
+  rate: optional(nullable(rate), "The rate limit of each key. Its period is at most an hour."),
+});
+
+const debounce = object("Debounce", {
+  quiet_seconds: required(delay, "The time without a newer job after which a job runs."),
+  longest_seconds: optional(
+    delay,
+    "The longest delay of a burst. The default is ten times the quiet time.",
+  ),
+});
+
+const history = object("History", {
+  topic: optional(topicName, "The topic of finished jobs. The default is `GROUP.history`."),
+  log_topic: optional(
+    nullable(topicName),
+    "The topic of log lines, or null to store none. The default is `TOPIC.logs`.",
+  ),
+  inputs: optional(flag, "Whether the inputs of jobs are kept. The default is true."),
+  keep_seconds: optional(
+    nullable(seconds(1)),
+    "The retention time to give both topics. A new topic has 7 days by default.",
+  ),
+  keep_bytes: optional(
+    nullable(integer(1)),
+    "The retention size to give both topics. A new topic has 1 GiB by default.",
+  ),
+});
+
 const settings = {
   retries: required(whole, "How often a failed job is retried before it becomes dead."),
   backoff_seconds: required(delay, "The delay before the first retry, which then doubles."),
@@ -82,6 +113,15 @@ const settings = {
   early_delivery: required(
     flag,
     "Whether a first attempt may start before its delivery is stored. HTTP workers always wait.",
+  ),
+  per_key: required(nullable(perKey), "The fairness and the limits for each key, if any."),
+  debounce: required(
+    nullable(debounce),
+    "Makes only the last job of a burst with one key run, if set. It switches `ordered` on.",
+  ),
+  history: required(
+    nullable(history),
+    "Where finished jobs are kept, if anywhere. Missing topics are created.",
   ),
 };
 const groupSettings = record("GroupSettings", settings);
@@ -147,6 +187,7 @@ const filter = {
   state: optional(state, "Selects the jobs in this state."),
   topic: optional(topicName, "Selects the jobs of this topic."),
   error: optional(shortText(MAX_ERROR_CHARACTERS), "Selects the jobs with this text in an error."),
+  key: optional(text, "Selects the jobs with this key. It needs the `consume` permission."),
 };
 const id = optional(jobId, "Selects the job with this id.");
 
@@ -213,6 +254,7 @@ export const GROUP_ROUTES = {
     answers: {
       created: required(flag, "Whether the group did not exist before this request."),
       ...groupDetails,
+      warnings,
     },
   },
   "DELETE /groups/{group}": {
@@ -244,7 +286,7 @@ export const GROUP_ROUTES = {
       limit: withDefault(integer(1, MAX_LISTED_JOBS), 100, "The maximum number of jobs."),
     },
     answers: {
-      jobs: required(list(listedJob), "The jobs. Large jobs make a page shorter."),
+      jobs: required(list(listedJob), "The jobs. Large jobs or a long search make a page shorter."),
       next: required(nullable(text), "The `after` of the next page, or null on the last page."),
       warnings,
     },

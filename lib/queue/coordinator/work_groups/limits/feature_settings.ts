@@ -3,6 +3,7 @@
  * finds the combinations of settings that are not supported.
  */
 
+import { TrilogError } from "../../../../base/errors.ts";
 import { formatDuration } from "../../../../base/units.ts";
 import { validDelayMs } from "../../../protocol/delays.ts";
 import type { ConfigureRequest } from "../../../protocol/jobs.ts";
@@ -53,6 +54,13 @@ export function featureConflict(
     (history ? historyConflict(settings, topics) : null);
 }
 
+/** Throws if a restore would give a group settings that it could not be given otherwise. */
+export function requireRestorable(group: string, settings: WorkSettings, topic?: string): void {
+  const conflict = featureConflict(group, settings, topic === undefined ? [] : [topic]);
+  if (conflict === null) return;
+  throw new TrilogError("invalid_argument", `Cannot restore group ${group}: ${conflict}`);
+}
+
 function perKeyConflict({ perKey, ordered }: WorkSettings): string | null {
   if (!perKey) return null;
   if (ordered) {
@@ -67,7 +75,8 @@ function perKeyConflict({ perKey, ordered }: WorkSettings): string | null {
   if (rate.periodMs <= MAX_KEY_RATE_PERIOD_MS) return null;
   return `the period of the rate for each key is at most ${
     formatDuration(MAX_KEY_RATE_PERIOD_MS)
-  }, because the counters start again after a failover`;
+  }` +
+    ", because the counters start again after a failover";
 }
 
 function debounceConflict({ debounce, ordered }: WorkSettings): string | null {
@@ -92,7 +101,7 @@ function historyConflict(settings: WorkSettings, topics: readonly string[]): str
     return `topic ${shared} cannot hold both its history and its ${others}`;
   }
   if ((keepResultsMs ?? 0) >= MIN_HISTORY_RESULTS_MS) return null;
-  return `a group with a history must keep results for at least ${
-    formatDuration(MIN_HISTORY_RESULTS_MS)
-  }, because the history is copied from them. Keep them longer, or remove the history`;
+  const least = formatDuration(MIN_HISTORY_RESULTS_MS);
+  return `a group with a history must keep results for at least ${least}, because the history ` +
+    "is copied from them. Keep them longer, or remove the history";
 }

@@ -1,0 +1,125 @@
+/** This module sends the settings of a work group, and looks after the topics of its history. */
+
+import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { errorReason } from "../../../base/failures.ts";
+import { isUnsupportedVersion } from "../../../base/levels.ts";
+import {
+  type ConfigureRequest,
+  configureWorkMethod,
+  type HistorySetting,
+  topicsOfHistory,
+} from "../../protocol/mod.ts";
+import type { PartitionRequest } from "../connection/access.ts";
+import {
+  callCoordinatorPartition,
+  type CoordinatorAccess,
+  coordinatorPartitionOf,
+} from "../connection/coordinators.ts";
+import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
+import { printWarning } from "../system_stderr.ts";
+import { TopicAdmin, type TopicAdminAccess } from "../topic_admin.ts";
+import { defaultHistoryTopic, defaultLogTopic, FEATURE_NAMES } from "./feature_options.ts";
+import { limitsForFourthLevel } from "./job_group_options.ts";
+
+export type ConfigurationAccess = CoordinatorAccess & TopicAdminAccess;
+type Configuration = Omit<ConfigureRequest, keyof PartitionRequest>;
+
+export interface ConfigurationOptions {
+  readonly deadlineMs: number;
+  /** Is told if a topic of the history keeps another retention. The default prints a line. */
+  readonly onWarning?: ((warning: string) => void) | undefined;
+}
+
+const DEFAULT_HISTORY_MS = 7 * 24 * 3_600_000;
+const DEFAULT_HISTORY_BYTES = 2 ** 30;
+
+/**
+ * Sends a group's settings. The topics of a history are created only once the coordinator has
+ * asked for them, so that a refused request leaves none behind. If the user may not create them,
+ * it rejects with `no_such_topic`.
+ */
+export async function sendConfiguration(
+  client: ConfigurationAccess,
+  request: Configuration,
+  { deadlineMs, onWarning = printWarning }: ConfigurationOptions,
+): Promise<void> {
+  const { group, topics, limits } = request;
+  const call = (limits: Configuration["limits"]) =>
+    callCoordinatorPartition(
+      client,
+      coordinatorPartitionOf(group),
+      configureWorkMethod,
+      { ...request, limits },
+      { deadlineMs },
+      topics,
+    );
+  const send = () =>
+    call(limits).catch((thrown) => {
+      const removesFeature = FEATURE_NAMES.some((name) => limits[name]?.value === null);
+      if (!removesFeature || !isUnsupportedVersion(thrown)) throw thrown;
+      return call(limitsForFourthLevel(limits));
+    });
+  const history = limits.history?.value;
+  if (!history) return void await send();
+  const admin = new TopicAdmin(client);
+  await send().catch(async (thrown) => {
+    const isMissing = underlyingRefusal(toTrilogError(thrown)).code === "no_such_topic";
+    if (!isMissing || !await hasOtherTopics(admin, request)) throw thrown;
+    await createHistory(admin, group, history);
+    await send();
+  });
+  if (!request.ifMissing) await applyRetention(admin, history, onWarning);
+}
+
+/**
+ * Returns the topics of a history that belong to the queue of this name. A topic with another name
+ * may also serve other groups.
+ */
+export function ownHistoryTopics(queue: string, history: HistorySetting | undefined): string[] {
+  const topic = defaultHistoryTopic(queue);
+  return topicsOfHistory(history).filter((one) => one === topic || one === defaultLogTopic(topic));
+}
+
+/** Returns whether all topics exist that a request names, apart from those of its history. */
+async function hasOtherTopics(admin: TopicAdmin, request: Configuration): Promise<boolean> {
+  const { topics, settings: { deadLetters }, limits: { outcomes } } = request;
+  const names = new Set([...topics, deadLetters, outcomes].flatMap((name) => name || []));
+  return (await admin.list([...names])).length === names.size;
+}
+
+async function createHistory(admin: TopicAdmin, group: string, history: HistorySetting) {
+  const retentionMs = history.keepMs ?? DEFAULT_HISTORY_MS;
+  const retentionBytes = history.keepBytes ?? DEFAULT_HISTORY_BYTES;
+  for (const topic of topicsOfHistory(history)) {
+    await admin.create(topic, { retentionMs, retentionBytes, ifNotExists: true }).catch((cause) => {
+      if (underlyingRefusal(toTrilogError(cause)).code !== "not_authorized") throw cause;
+      const reason = `topic ${topic} does not exist, and creating it needs the admin permission. ` +
+        `Run trilog topic create ${topic}`;
+      const message = `Cannot keep the history of ${group}: ${reason}`;
+      throw new TrilogError("no_such_topic", message, { cause });
+    });
+  }
+}
+
+/** A failure is only a warning, because the group has its settings, and its workers must start. */
+async function applyRetention(
+  admin: TopicAdmin,
+  history: HistorySetting,
+  onWarning: (warning: string) => void,
+): Promise<void> {
+  const { keepMs, keepBytes } = history;
+  if (keepMs === null && keepBytes === null) return;
+  try {
+    for (const topic of await admin.list(topicsOfHistory(history))) {
+      const changes = {
+        ...keepMs !== null && keepMs !== topic.retentionMs && { retentionMs: keepMs },
+        ...keepBytes !== null && keepBytes !== topic.retentionBytes &&
+          { retentionBytes: keepBytes },
+      };
+      if (Object.keys(changes).length > 0) await admin.alter(topic.name, changes);
+    }
+  } catch (thrown) {
+    const reason = errorReason(toTrilogError(thrown));
+    onWarning(`Cannot change the retention of the history in topic ${history.topic}: ${reason}`);
+  }
+}

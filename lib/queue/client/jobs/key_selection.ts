@@ -1,0 +1,103 @@
+/** This module pages through the jobs of a group that have a key, and says what it has left out. */
+
+import { counted } from "../../../base/units.ts";
+import {
+  type ExpectedJobs,
+  type JobPosition,
+  type JobQuery,
+  type KeyCursor,
+  type KeyPage,
+  type KeyQuery,
+  type ListedJob,
+  listJobsByKeyMethod,
+  MAX_CHANGED_JOBS,
+  type Method,
+  selectJobsByKeyMethod,
+} from "../../protocol/mod.ts";
+import type { GroupAccess } from "./job_changes.ts";
+
+/** A list ends with a short page after this time, so that an HTTP request gets its response. */
+const MAX_LIST_MS = 30_000;
+
+/** The conditions of one call with a filter by key. */
+export class KeySelection {
+  private unscanned = 0;
+  private unreadable = 0;
+
+  constructor(
+    private readonly access: GroupAccess,
+    private readonly key: Uint8Array,
+    private readonly query: Omit<JobQuery, "after">,
+  ) {}
+
+  /** Returns a page of jobs, and the position after which the next one starts. */
+  async list(
+    after: JobPosition | null,
+    limit: number,
+  ): Promise<{ jobs: ListedJob[]; next: JobPosition | null }> {
+    const { clock } = this.access.client;
+    const endMs = clock.monotonicMs() + MAX_LIST_MS;
+    const jobs: ListedJob[] = [];
+    let cursor: KeyCursor | null = after &&
+      { topic: after.topic, partition: after.partition, from: after.offset + 1, end: null };
+    for (;;) {
+      // One more job than the page holds shows that another page follows.
+      const page = await this.page(listJobsByKeyMethod, cursor, limit + 1 - jobs.length);
+      jobs.push(...page.jobs);
+      if (jobs.length > limit) return { jobs: jobs.slice(0, limit), next: jobs[limit - 1] };
+      cursor = page.next;
+      if (cursor === null) return { jobs, next: null };
+      if (cursor.from === 0 || clock.monotonicMs() < endMs) continue;
+      return { jobs, next: { ...cursor, offset: cursor.from - 1 } };
+    }
+  }
+
+  /** Yields all jobs, at most `limit` at a time. */
+  listedPages(limit: number): AsyncGenerator<readonly ListedJob[]> {
+    return this.pages(listJobsByKeyMethod, limit, false);
+  }
+
+  /** Yields all jobs for a bulk action. See `KeyQuery` for `withoutErrors`. */
+  selectedPages(withoutErrors: boolean): AsyncGenerator<readonly ExpectedJobs[]> {
+    return this.pages(selectJobsByKeyMethod, MAX_CHANGED_JOBS, withoutErrors);
+  }
+
+  /** Describes the jobs whose keys are unknown. `verb` says what was done with the others. */
+  warnings(verb: string): string[] {
+    const { unscanned, unreadable } = this;
+    const skipped = (count: number) =>
+      `${counted(count, "job")} may have this key but ${count === 1 ? "was" : "were"} not ${verb}`;
+    const full = "the group has not scanned that far. Try again later, or see trilog explain";
+    const deleted = unreadable === 1 ? "its message is deleted" : "their messages are deleted";
+    return [
+      ...unscanned > 0 ? [`${skipped(unscanned)}, because ${full}`] : [],
+      ...unreadable > 0 ? [`${skipped(unreadable)}, because ${deleted}`] : [],
+    ];
+  }
+
+  private async *pages<Job>(
+    method: Method<KeyQuery, KeyPage<Job>>,
+    limit: number,
+    withoutErrors: boolean,
+  ): AsyncGenerator<readonly Job[]> {
+    let cursor: KeyCursor | null = null;
+    do {
+      const page: KeyPage<Job> = await this.page(method, cursor, limit, withoutErrors);
+      yield page.jobs;
+      cursor = page.next;
+    } while (cursor !== null);
+  }
+
+  private async page<Job>(
+    method: Method<KeyQuery, KeyPage<Job>>,
+    cursor: KeyCursor | null,
+    limit: number,
+    withoutErrors = false,
+  ): Promise<KeyPage<Job>> {
+    const { access, key, query } = this;
+    const page = await access.call(method, { ...query, key, withoutErrors, cursor, limit });
+    this.unscanned += page.unscanned;
+    this.unreadable += page.unreadable;
+    return page;
+  }
+}

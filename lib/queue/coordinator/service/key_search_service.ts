@@ -1,0 +1,34 @@
+/** This module serves the methods that find the jobs of a work group by their key. */
+
+import { listJobsByKeyMethod, selectJobsByKeyMethod } from "../../protocol/mod.ts";
+import { QueueMessages } from "./queue_messages.ts";
+import {
+  type KeySearchOptions,
+  listJobsByKey,
+  selectJobsByKey,
+} from "../work_groups/key_search.ts";
+import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
+
+export function serveKeySearch(options: JobServiceOptions): void {
+  const handle = groupHandler(options);
+  const { clock, queue, limits: { listedJobs, selectedJobs } } = options;
+  const searchOf = (group: GroupCall): KeySearchOptions => ({
+    clock,
+    messages: new QueueMessages(queue),
+    current() {
+      // A key is part of a message, which the inspect permission does not reveal.
+      group.requireToConsume();
+      return group.current();
+    },
+    awaitScan: (sharePartition, offset) =>
+      group.coordinator.catchUp(group.name, { sharePartition, offset }),
+  });
+  handle(listJobsByKeyMethod, (group, query) => {
+    const limit = Math.max(1, Math.min(query.limit, listedJobs));
+    return listJobsByKey(searchOf(group), { ...query, limit });
+  });
+  handle(selectJobsByKeyMethod, (group, query) => {
+    const limit = Math.max(1, Math.min(query.limit, selectedJobs));
+    return selectJobsByKey(searchOf(group), { ...query, limit });
+  });
+}
