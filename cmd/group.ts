@@ -46,6 +46,7 @@ const set = defineCommand({
   examples: [
     "trilog group set senders --topic mail --timeout 5m --rate 100/1s --concurrency 20",
     "trilog group set senders --rate unlimited --dead-letters dead --keep-dead 7d",
+    "trilog group set senders --key-concurrency 2 --key-rate 10/1s --history mail.history",
     "trilog group set order-paid.receipt --topic order-paid --from latest --keep-results 1h",
   ],
   positionals: groupName,

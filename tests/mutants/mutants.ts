@@ -56,6 +56,7 @@ import { kafkaGroupMutants } from "./kafka_groups.ts";
 import { largeBatchMutants } from "./large_batches.ts";
 import { requestPathMutants } from "./request_path.ts";
 import { earlyDeliveryMutants } from "./early_delivery.ts";
+import { featureSettingsMutants } from "./feature_settings.ts";
 import { stepLimitMutants } from "./step_limits.ts";
 import { storeMutants } from "./store.ts";
 import { storeHttpMutants } from "./store_http.ts";
@@ -98,6 +99,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...stepLimitMutants,
   ...childMutants,
   ...earlyDeliveryMutants,
+  ...featureSettingsMutants,
   ...storeMutants,
   ...storeHttpMutants,
   ...valueMutants,

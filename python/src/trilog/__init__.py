@@ -14,7 +14,7 @@ from ._handle import AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle
 from ._job import AsyncJob, Job
 from ._logs import JobLogFilter, JobLogHandler
 from ._middleware import Middleware
-from ._options import AddOptions, Duration, Rate, SendOptions, Settings
+from ._options import AddOptions, Debounce, Duration, History, PerKey, Rate, SendOptions, Settings
 from ._queue import AddManyError, AsyncQueue, Queue
 from ._records import (
     Child,
@@ -57,9 +57,11 @@ __all__ = [
     "Client",
     "Consumer",
     "Counts",
+    "Debounce",
     "Duration",
     "Event",
     "FailedAttempt",
+    "History",
     "Job",
     "JobFailedError",
     "JobHandle",
@@ -72,6 +74,7 @@ __all__ = [
     "NewJob",
     "NewMessage",
     "Parent",
+    "PerKey",
     "Percentiles",
     "PermanentError",
     "Producer",

@@ -117,7 +117,7 @@ class Definition:
                 # The caller's own request has not been sent, so the caller may safely repeat it.
                 message = f"Cannot create {self.label}: {error}"
                 raise TrilogError("unavailable", message) from error
-            if error.code != "not_authorized":
+            if error.code != "not_authorized" and not self.lacks_history_topic(error):
                 raise
         self.is_created = True
 
@@ -129,6 +129,10 @@ class Definition:
             yield self.configuration(if_missing=True)
         elif not (yield from topic_exists(self.topic)):
             yield from self.create_topics()
+
+    def lacks_history_topic(self, error: TrilogError) -> bool:
+        """The server creates the topics of a history, unless the user may not do that."""
+        return error.code == "no_such_topic" and bool(self.settings.get("history"))
 
     def has_own_group(self) -> Operation[bool]:
         """Refuses to take over a group that another application runs on other topics."""

@@ -2,7 +2,7 @@
 
 import base64
 import math
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Literal
@@ -26,6 +26,43 @@ class Rate:
     period: Duration = 1
 
 
+@dataclass(frozen=True, kw_only=True)
+class PerKey:
+    """Fairness and limits for each key. The keys take turns, even if there is no limit."""
+
+    #: False removes the setting, and cannot be combined with a limit.
+    fair: bool = True
+    #: The maximum number of running jobs with one key.
+    concurrency: int | None = None
+    #: The rate limit of each key. Its period is at most an hour.
+    rate: Rate | None = None
+
+
+@dataclass(frozen=True)
+class Debounce:
+    """Only the last job of a burst with one key runs. A debounced queue is ordered."""
+
+    #: The time without a newer job after which a job runs.
+    quiet: Duration
+    #: The longest time for which a burst delays its last job. The default is ten times `quiet`.
+    longest: Duration | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class History:
+    """Where finished jobs are kept, and for how long. Missing topics are created."""
+
+    #: The default is the queue's name and `.history`.
+    topic: str | None = None
+    #: The topic of log lines. True stands for `topic` and `.logs`, and False stores no lines.
+    log_topic: str | bool = True
+    #: Whether the inputs of jobs are kept.
+    inputs: bool = True
+    #: The retention of each topic. A new one defaults to 7 days and 1 GiB, and others keep theirs.
+    keep: Duration | None = None
+    keep_bytes: int | None = None
+
+
 class Settings(TypedDict, total=False):
     """The settings of a queue. One that is not named keeps its value."""
 
@@ -42,6 +79,9 @@ class Settings(TypedDict, total=False):
     ordered: bool
     steps: bool
     outcomes: str | None
+    per_key: PerKey | None
+    debounce: Debounce | None
+    history: History | bool | None
 
 
 class SendOptions(TypedDict, total=False):
@@ -80,6 +120,52 @@ def seconds_of(name: str, duration: object) -> float:
     return int(seconds) if isinstance(seconds, int) else float(seconds)
 
 
+def _rate_fields(rate: object, name: str = "rate") -> Fields:
+    if not isinstance(rate, Rate):
+        raise invalid(f"use option {name}", "it is not a trilog.Rate(limit, period)")
+    return {"limit": rate.limit, "period_seconds": seconds_of(name, rate.period)}
+
+
+def _per_key_fields(per_key: object) -> Fields:
+    if not isinstance(per_key, PerKey):
+        raise invalid("use option per_key", "it is not a trilog.PerKey(...)")
+    rate = None if per_key.rate is None else _rate_fields(per_key.rate, "per_key.rate")
+    return {"fair": per_key.fair, "concurrency": per_key.concurrency, "rate": rate}
+
+
+def _debounce_fields(debounce: object) -> Fields:
+    if not isinstance(debounce, Debounce):
+        raise invalid("use option debounce", "it is not a trilog.Debounce(quiet, longest)")
+    fields = {"quiet_seconds": seconds_of("debounce.quiet", debounce.quiet)}
+    if debounce.longest is not None:
+        fields["longest_seconds"] = seconds_of("debounce.longest", debounce.longest)
+    return fields
+
+
+def _history_fields(given: object) -> Fields | None:
+    if given is False:
+        return None
+    history = History() if given is True else given
+    if not isinstance(history, History):
+        raise invalid("use option history", "it is neither a bool nor a trilog.History(...)")
+    fields: Fields = {"inputs": history.inputs, "keep_bytes": history.keep_bytes}
+    if history.topic is not None:
+        fields["topic"] = history.topic
+    if history.log_topic is not True:
+        fields["log_topic"] = history.log_topic or None
+    if history.keep is not None:
+        fields["keep_seconds"] = seconds_of("history.keep", history.keep)
+    return fields
+
+
+_CONVERSIONS: dict[str, Callable[[object], Fields | None]] = {
+    "rate": _rate_fields,
+    "per_key": _per_key_fields,
+    "debounce": _debounce_fields,
+    "history": _history_fields,
+}
+
+
 def fields_of(options: Mapping[str, Any], declaration: type) -> Fields:
     """Returns the parameters of the API for the options that a `TypedDict` declares."""
     known = declaration.__annotations__
@@ -93,10 +179,8 @@ def fields_of(options: Mapping[str, Any], declaration: type) -> Fields:
             continue
         if name in _DURATIONS:
             fields[f"{name}_seconds"] = seconds_of(name, value)
-        elif isinstance(value, Rate):
-            fields[name] = {"limit": value.limit, "period_seconds": seconds_of(name, value.period)}
-        elif name == "rate" and value is not None:
-            raise invalid("use option rate", "it is not a trilog.Rate(limit, period)")
+        elif name in _CONVERSIONS:
+            fields[name] = None if value is None else _CONVERSIONS[name](value)
         elif isinstance(value, ZoneInfo):
             fields[name] = value.key
         else:

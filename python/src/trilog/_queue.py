@@ -17,7 +17,7 @@ from ._json import convert
 from ._middleware import DeclaredMiddleware, declare_middleware
 from ._options import AddOptions, Fields, SendOptions, Settings, fields_of, message_of
 from ._records import Child, Counts, Ending, Input, JobResult, NewJob, Output, Statistics
-from ._requests import Operation, Request, request_id
+from ._requests import RESPONSE_TIMEOUT, Operation, Request, request_id
 from ._schedules import AsyncSchedules, Schedules
 from ._transport import Transport
 
@@ -47,12 +47,13 @@ class _Decorator(Protocol[Input, Output]):
 
 
 class Selection(TypedDict, total=False):
-    """One job by its `address` or `id`, or all that are in a `state` or have an `error`."""
+    """One job by its `address` or `id`, or all with a `state`, an `error` or a `key`."""
 
     address: str
     id: str
     state: str
     error: str
+    key: str
 
 
 class Cancellation(Selection, total=False):
@@ -166,7 +167,10 @@ class BaseQueue(Generic[Input, Output]):
         return message_of(self._definition.encode(job.data, action), job.options, AddOptions)
 
     def _manage(self, method: str, *path: str, fields: Fields | None = None) -> Operation[Fields]:
-        return self._definition.send(Request(method, self._definition.group_path(*path), fields))
+        # A filter by key reads the messages of all jobs that meet the other conditions.
+        timeout = _BULK_TIMEOUT if fields and "key" in fields else RESPONSE_TIMEOUT
+        request = Request(method, self._definition.group_path(*path), fields, timeout)
+        return self._definition.send(request)
 
     def _counts(self) -> Operation[Counts]:
         counts: Counts = convert(Counts, (yield from self._manage("GET"))["counts"], "read counts")
@@ -226,12 +230,12 @@ class BaseQueue(Generic[Input, Output]):
         _log_warnings(response)
         return int(response["count"])
 
-    def _configure(self, settings: Settings) -> Operation[Fields]:
+    def _configure(self, settings: Settings) -> Operation[None]:
         definition = self._definition
         fields = {**fields_of(settings, Settings), "topics": [definition.topic]}
         if definition.start:
             fields["start"] = definition.start
-        return self._manage("PUT", fields=fields)
+        _log_warnings((yield from self._manage("PUT", fields=fields)))
 
 
 class AddableQueue(BaseQueue[Input, Output]):
@@ -313,15 +317,27 @@ class AddableQueue(BaseQueue[Input, Output]):
             yield from _ensure_deleted(Request("DELETE", "/topics", {"name": self.name}))
         queue.is_created = False
         if group:
+            history = _own_history_topics(self.name, group)
             try:
+                # The group comes last, because a repeated call finds the history in its settings.
+                for topic in history:
+                    yield from _ensure_deleted(Request("DELETE", "/topics", {"name": topic}))
                 yield from _ensure_deleted(Request("DELETE", queue.group_path()))
             except TrilogError as error:
                 if not has_topic:
                     raise
-                reason = f"its jobs are deleted, but its group may remain. {error}"
+                rest = "group and its history" if history else "group"
+                reason = f"its jobs are deleted, but its {rest} may remain. {error}"
                 message = f"Cannot finish the deletion of queue {self.name}: {reason}"
                 raise TrilogError("outcome_unknown", message) from error
         return has_topic or bool(group)
+
+
+def _own_history_topics(name: str, group: Fields) -> list[str]:
+    """A topic without its default name may also serve other groups."""
+    history = group["settings"].get("history") or {}
+    topics = (history.get("topic"), history.get("log_topic"))
+    return [topic for topic in (f"{name}.history", f"{name}.history.logs") if topic in topics]
 
 
 def _ensure_deleted(request: Request) -> Operation[None]:
@@ -414,7 +430,10 @@ class Queue(ManagedQueue[Input, Output], AddableQueue[Input, Output]):
         return self._run(self._add_many(jobs, self._added))
 
     def delete(self) -> bool:
-        """Deletes the queue with its jobs, results and schedules. Returns whether it existed."""
+        """Deletes the queue with its jobs, results and schedules. Returns whether it existed.
+
+        Its history is deleted too, if the topics have their default names.
+        """
         return self._run(self._delete())
 
     def _added(self, stored: Fields) -> AddedJob[Output]:

@@ -62,6 +62,7 @@ Deno.test("a group is created, changed, paused, resumed and deleted", () =>
       ...{ dead_letters: "dead", ordered: true, timeout_seconds: 300, keep_dead_seconds: 3_600 },
       ...{ rate: { limit: 100, period_seconds: 0.5 }, concurrency: 20, keep_results_seconds: 60 },
       ...{ steps: true, outcomes: "dead", early_delivery: true },
+      ...{ per_key: null, debounce: null, history: null },
     };
     const created = await world.ok(`PUT ${GROUP}`, { topics: ["mail"], ...settings });
     assertEquals([created.topics, created.settings], [["mail"], settings]);

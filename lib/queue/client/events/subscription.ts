@@ -1,5 +1,7 @@
 /** This module defines the subscription, which is one work group on the topic of an event. */
 
+import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { ownHistoryTopics } from "../jobs/group_configuration.ts";
 import { BaseQueue } from "../queues/queue.ts";
 import type { QueueAccess } from "../queues/queue_access.ts";
 import { type EventSource, topicsOfGroup } from "../queues/queue_setup.ts";
@@ -38,16 +40,29 @@ export class Subscription<
   }
 
   /**
-   * Deletes the subscription with its jobs and results, and returns whether it existed. The event and
-   * its other subscriptions remain, and this client's `publish` no longer creates this one. Rejects
-   * with `group_not_empty` while it has workers.
+   * Deletes the subscription with its jobs, results and history, and returns whether it existed. The
+   * event and its other subscriptions remain, and this client's `publish` no longer creates this one.
+   * Rejects with `group_not_empty` while it has workers.
    */
   async delete(): Promise<boolean> {
     const { client, name, setup } = this;
     setup.requireNoOtherTopic("delete", await topicsOfGroup(client, name));
+    const history = await client.jobs(name).describe().then(
+      ({ settings }) => settings.history,
+      (thrown) =>
+        toTrilogError(thrown).code === "no_such_group" ? undefined : Promise.reject(thrown),
+    );
+    // The group comes first, because its workers may refuse the deletion.
     const existed = await client.jobs(name).delete();
     this.declarations.delete(name);
     setup.reset();
+    for (const topic of ownHistoryTopics(name, history)) {
+      await client.deleteTopic(topic).catch((cause) => {
+        const reason = `topic ${topic} of its history may remain. ${toTrilogError(cause).message}`;
+        const message = `Cannot finish the deletion of subscription ${name}: ${reason}`;
+        throw new TrilogError("outcome_unknown", message, { cause });
+      });
+    }
     return existed;
   }
 }

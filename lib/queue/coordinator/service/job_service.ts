@@ -125,7 +125,7 @@ export function serveJobs(options: JobServiceOptions): void {
     );
     const { coordinator } = group;
     if (request.topics.length > 0) await tryToRefreshTopics(options);
-    requirePlainHistoryTopics(options, request);
+    if (request.limits.history?.value) await requirePlainHistoryTopics(options, request);
     await coordinator.registration.configure(atClusterLevel(options, group, request), authorize);
     coordinator.wake();
     return {};
@@ -174,7 +174,11 @@ async function tryToRefreshTopics({ clock, queue }: JobServiceOptions): Promise<
 }
 
 /** Refuses a history in another queue, whose workers would run its entries, or in a compacted topic. */
-function requirePlainHistoryTopics({ topics }: JobServiceOptions, request: ConfigureRequest): void {
+async function requirePlainHistoryTopics(
+  { topics }: JobServiceOptions,
+  request: ConfigureRequest,
+): Promise<void> {
+  await topics.tryLatest();
   for (const topic of topicsOfHistory(request.limits.history?.value)) {
     // A history in the group's own topic is refused with a better reason.
     if (request.topics.includes(topic)) continue;

@@ -18,10 +18,13 @@ async def prepare(leases: Leases) -> None:
             await transport.run(queue.has_own_group())
             await transport.run(queue.create_topics())
             has_topics = True
-            await transport.send(queue.configuration(if_missing=False))
+            response = await transport.send(queue.configuration(if_missing=False))
+            for warning in response.get("warnings", []):
+                leases.warn(warning)
             return
         except TrilogError as error:
             may_not_create = error.code == "not_authorized" and not has_topics
+            may_not_create |= queue.lacks_history_topic(error)
             if not may_not_create and not is_outage(error):
                 raise
             if not has_warned:

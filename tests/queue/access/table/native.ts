@@ -304,6 +304,9 @@ const jobRequest = async (user: UserSession) => ({
     sharePartition: 0,
   },
 });
+const keyRequest = async (user: UserSession) => (
+  { ...await jobRequest(user), key: new Uint8Array(1), withoutErrors: false, cursor: null }
+);
 const unchangedGroup = {
   ...{ settings: protocol.UNCHANGED_SETTINGS, limits: protocol.UNCHANGED_LIMITS },
   ...{ ifMissing: false, defaultKeepResultsMs: 0 },
@@ -357,6 +360,8 @@ const jobRows: readonly Row[] = [
   row(INSPECT, protocol.jobStatisticsMethod, jobRequest, { note: OWN_TOPICS }),
   row(INSPECT, protocol.selectJobsMethod, jobRequest, { note: OWN_TOPICS }),
   row(INSPECT, protocol.selectJobsWithoutErrorsMethod, jobRequest, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.listJobsByKeyMethod, keyRequest, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.selectJobsByKeyMethod, keyRequest, { note: OWN_TOPICS }),
   row(CONSUME, protocol.changeJobsMethod, jobRequest, { note: OWN_TOPICS }),
   row(CONSUME, protocol.pauseWorkMethod, jobRequest, { note: OWN_TOPICS }),
   row(CONSUME, protocol.saveFailuresMethod, jobRequest, { note: OWN_TOPICS }),
@@ -366,7 +371,7 @@ const jobRows: readonly Row[] = [
   row(ADMIN, protocol.restoreResultsMethod, jobRequest, { note: OWN_TOPICS }),
   row(CONSUME, protocol.configureWorkMethod, async (user) => {
     return { ...await workGroup(user), ...unchangedGroup, topics: [] };
-  }, { note: `${OWN_TOPICS}, and \`produce\` for its dead letters` }),
+  }, { note: `${OWN_TOPICS}, and \`produce\` for its dead letters and its history` }),
   row(
     "consume *",
     protocol.configureWorkMethod,
