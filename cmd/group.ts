@@ -12,6 +12,7 @@ import {
   resetFlags,
   resetOffsets,
 } from "../lib/cli/group/groups.ts";
+import { keysFlags, listKeys } from "../lib/cli/group/group_keys.ts";
 import { changePause, setFlags, setGroup } from "../lib/cli/group/group_settings.ts";
 import { defineCommand } from "../lib/terminal/command.ts";
 import { queueFlags } from "../lib/terminal/common_flags.ts";
@@ -52,6 +53,17 @@ const set = defineCommand({
   positionals: groupName,
   flags: setFlags,
   run: setGroup,
+});
+
+const keys = defineCommand({
+  name: "keys",
+  summary: "list the keys of a work group with their waiting and running jobs",
+  details: "The keys with the most waiting jobs come first. Delayed, suspended and dead jobs\n" +
+    "do not count.",
+  examples: ["trilog group keys senders", "trilog group keys senders --limit 10 --json"],
+  positionals: groupName,
+  flags: keysFlags,
+  run: listKeys,
 });
 
 const pause = defineCommand({
@@ -124,5 +136,5 @@ export const command = defineCommand({
   name: "group",
   summary: "manage consumer groups and work groups",
   examples: ["trilog group list", "trilog group describe billing"],
-  subcommands: [list, describe, set, pause, resume, reset, remove, dead],
+  subcommands: [list, describe, keys, set, pause, resume, reset, remove, dead],
 });

@@ -45,6 +45,7 @@ def test_jobs_are_listed_retried_and_cancelled_by_key(server, client, name):
     queue.add_many(trilog.NewJob(at, key=key, delay=600) for at, key in enumerate("aüa"))
     assert [job["message"] for job in queue.list(key="a")] == ["0", "2"]
     assert queue.retry(key="ü", state="delayed") == 1
+    assert queue.keys() == trilog.KeyList([trilog.KeyCounts("ü", 1, 0)], 1, complete=True)
     with fails_with("invalid_argument", "a condition is None"):
         queue.cancel(key=None, state="delayed")
 

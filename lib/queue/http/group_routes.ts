@@ -67,6 +67,11 @@ export function groupHandlers(queue: Queue): Handlers<typeof GROUP_ROUTES> {
       await jobsOf(exchange, group).resume();
       return success({ message: `Group ${group} resumed` });
     },
+    async "GET /groups/{group}/keys"(exchange, { group, limit }) {
+      const { keys, keyCount, isComplete } = await jobsOf(exchange, group).keys({ limit });
+      const counts = keys.map(({ key, waiting, running }) => ({ key, waiting, running }));
+      return success({ keys: counts, key_count: keyCount, complete: isComplete });
+    },
     async "GET /groups/{group}/jobs"(exchange, { group, id, ...options }) {
       const jobs = jobsOf(exchange, group);
       if (id === undefined) {

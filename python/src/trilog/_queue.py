@@ -16,7 +16,7 @@ from ._job import AsyncJob, Job
 from ._json import convert
 from ._middleware import DeclaredMiddleware, declare_middleware
 from ._options import AddOptions, Fields, SendOptions, Settings, fields_of, message_of
-from ._records import Child, Counts, Ending, Input, JobResult, NewJob, Output, Statistics
+from ._records import Child, Counts, Ending, Input, JobResult, KeyList, NewJob, Output, Statistics
 from ._requests import RESPONSE_TIMEOUT, Operation, Request, request_id
 from ._schedules import AsyncSchedules, Schedules
 from ._transport import Transport
@@ -175,6 +175,11 @@ class BaseQueue(Generic[Input, Output]):
     def _counts(self) -> Operation[Counts]:
         counts: Counts = convert(Counts, (yield from self._manage("GET"))["counts"], "read counts")
         return counts
+
+    def _keys(self, limit: int) -> Operation[KeyList]:
+        response = yield from self._manage("GET", "keys", fields={"limit": limit})
+        keys: KeyList = convert(KeyList, response, "read the keys")
+        return keys
 
     def _describe(self) -> Operation[Fields]:
         response = yield from self._manage("GET")
@@ -370,6 +375,10 @@ class ManagedQueue(BaseQueue[Input, Output]):
         """Returns the number of jobs in each state, and the queue's totals."""
         return self._run(self._counts())
 
+    def keys(self, limit: int = 100) -> KeyList:
+        """Returns the keys that have waiting or running jobs, with the most waiting jobs first."""
+        return self._run(self._keys(limit))
+
     def describe(self) -> dict[str, Any]:
         """Returns the settings, counts and workers, as the HTTP API does."""
         return self._run(self._describe())
@@ -455,6 +464,10 @@ class AsyncManagedQueue(BaseQueue[Input, Output]):
     async def counts(self) -> Counts:
         """See `Queue.counts`."""
         return await self._run(self._counts())
+
+    async def keys(self, limit: int = 100) -> KeyList:
+        """See `Queue.keys`."""
+        return await self._run(self._keys(limit))
 
     async def describe(self) -> dict[str, Any]:
         """See `Queue.describe`."""

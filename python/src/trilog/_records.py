@@ -151,6 +151,26 @@ class Counts:
 
 
 @dataclass(frozen=True)
+class KeyCounts:
+    """The jobs of one key, which is None for those without one. Delayed jobs do not count."""
+
+    key: str | None
+    waiting: int
+    running: int
+
+
+@dataclass(frozen=True)
+class KeyList:
+    """The keys that have waiting or running jobs, with the most waiting jobs first."""
+
+    keys: list[KeyCounts]
+    #: The number of keys, including those beyond the limit.
+    key_count: int
+    #: Whether every job was counted. A queue without `per_key` counts at most 20,000.
+    complete: bool
+
+
+@dataclass(frozen=True)
 class Schedule:
     """A schedule. `message` is the JSON of its jobs, and `problem` says why it adds none."""
 

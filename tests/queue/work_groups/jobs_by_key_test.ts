@@ -136,7 +136,7 @@ Deno.test("servers of feature level 4 refuse a filter by key, and change nothing
   assertEquals((await world.settle(mail.list())).jobs.map(({ key }) => textOf(key!)), ["a"]);
 });
 
-Deno.test("the HTTP API lists and cancels by key", () =>
+Deno.test("the HTTP API lists keys, and lists and cancels by key", () =>
   RestWorld.run({}, async (world) => {
     await world.ok("PUT /groups/senders", { topics: ["mail"] });
     const messages = ["a", "ü", "a"].map((key, at) => ({ text: `${at}`, key, id: `${at}` }));
@@ -144,6 +144,11 @@ Deno.test("the HTTP API lists and cancels by key", () =>
     const listed = async (query: string) =>
       (await world.ok(`GET /groups/senders/jobs?${query}`)).jobs.map(({ id }: never) => id);
     assertEquals([await listed("key=%C3%BC"), await listed("key=a&id=1")], [["1"], []]);
+    assertEquals(await world.ok("GET /groups/senders/keys?limit=1"), {
+      keys: [{ key: "a", waiting: 2, running: 0 }],
+      key_count: 2,
+      complete: true,
+    });
     const cancel = "POST /groups/senders/jobs/cancel";
     assertEquals(
       await world.refusal(cancel, { key: null, state: "ready" }),

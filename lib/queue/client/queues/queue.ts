@@ -15,6 +15,7 @@ import type { JobGroup } from "../jobs/job_group.ts";
 import { SETTING_NAMES } from "../jobs/job_group_options.ts";
 import { AddedJob, type HandleSource, JobHandle } from "../jobs/job_handle.ts";
 import { inputOf, jsonOf, parsedJson, requireSchema, validated } from "../jobs/job_json.ts";
+import type { JobKeyList, JobKeyListOptions } from "../jobs/job_keys.ts";
 import type { JobProcessor } from "../workers/job_processor.ts";
 import { JobStatusReader, type JobTarget, targetOf } from "../jobs/job_status_reader.ts";
 import type {
@@ -130,6 +131,11 @@ export class BaseQueue<
   /** Returns the number of jobs in each state, and the queue's totals. */
   counts(): Promise<JobCounts> {
     return this.withGroup((group) => group.counts());
+  }
+
+  /** Returns the keys that have waiting or running jobs, with the most waiting jobs first. */
+  keys(options: JobKeyListOptions = {}): Promise<JobKeyList> {
+    return this.withGroup((group) => group.keys(options));
   }
 
   /** Returns percentiles of the waiting and running times, and the size of the stored results. */

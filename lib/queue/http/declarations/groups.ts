@@ -2,6 +2,7 @@
 
 import { limits } from "../../../base/limits.ts";
 import { MAX_DELAY_MS } from "../../protocol/delays.ts";
+import { MAX_LISTED_KEYS } from "../../protocol/job_keys.ts";
 import { JOB_STATES, MAX_LISTED_JOBS } from "../../protocol/jobs.ts";
 import {
   confirmation,
@@ -183,6 +184,12 @@ export const listedJob = record("Job", {
   errors: required(list(attempt), "The first failed attempt and the last nine, oldest first."),
 });
 
+const keyCounts = record("KeyCounts", {
+  key: required(nullable(text), "The key, or null for the jobs without one."),
+  waiting: required(whole, "The number of its jobs that are ready or blocked."),
+  running: required(whole, "The number of its jobs that workers hold."),
+});
+
 const filter = {
   state: optional(state, "Selects the jobs in this state."),
   topic: optional(topicName, "Selects the jobs of this topic."),
@@ -274,6 +281,17 @@ export const GROUP_ROUTES = {
     does: "deliver jobs again",
     path,
     answers: confirmation,
+  },
+  "GET /groups/{group}/keys": {
+    operation: "listJobKeys",
+    does: "list the keys that have waiting or running jobs",
+    path,
+    takes: { limit: withDefault(integer(1, MAX_LISTED_KEYS), 100, "The maximum number of keys.") },
+    answers: {
+      keys: required(list(keyCounts), "The keys, with the most waiting jobs first."),
+      key_count: required(whole, "The number of keys, including those beyond the limit."),
+      complete: required(flag, "Whether every job was counted. If not, keys may be missing."),
+    },
   },
   "GET /groups/{group}/jobs": {
     operation: "listJobs",

@@ -133,6 +133,9 @@ const jobRows: readonly Row[] = [
   groupRow("DELETE /groups/{group}"),
   groupRow("POST /groups/{group}/pause"),
   groupRow("POST /groups/{group}/resume"),
+  row(CONSUME, "GET /groups/{group}/keys", async (user) => {
+    return { group: await objects.workGroup(user) };
+  }, { note: "all topics of the group" }),
   groupRow("GET /groups/{group}/jobs"),
   groupRow("GET /groups/{group}/jobs/{topic}/{partition}/{offset}", { partition: 0, offset: 0 }),
   groupRow("GET /groups/{group}/job", { id: "welcome" }),
