@@ -38,6 +38,9 @@ export const LIBRARIES: readonly Library[] = [
         "JobRetryOptions JobCancelOptions " +
         "JobPage JobDetails JobAttempt JobAddress parseJobAddress formatJobAddress " +
         "JobKeyListOptions JobKeyList JobKeyCounts",
+      "Fairness, debouncing and history":
+        "JobFeatureOptions PerKeyOptions PerKeySettings KeyRate " +
+        "DebounceOptions DebounceSettings HistoryOptions HistorySettings",
       "Producing messages": "Producer ProducerOptions OutgoingMessage OutgoingHeader " +
         "BytesOrText Delivered DeliveryCallback Acks Compression compressionCodes",
       "Consuming messages": "Consumer ConsumerOptions StopOptions Message MessageBatch " +
