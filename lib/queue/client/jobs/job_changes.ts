@@ -14,18 +14,17 @@ import {
   type ListedJob,
   listJobsMethod,
   listWorkMethod,
-  type Method,
   selectJobsMethod,
   selectJobsWithoutErrorsMethod,
   type WorkSummary,
 } from "../../protocol/mod.ts";
 import { eventOfGroup } from "../../protocol/subscriptions.ts";
-import type { PartitionRequest } from "../connection/access.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
+import type { GroupCalls } from "./group_calls.ts";
 import { formatJobAddress } from "./job_address.ts";
 import { readDetails } from "./job_details.ts";
 import { keyOf, queryOf } from "./job_group_options.ts";
-import { forgetJobId, type JobIdAccess } from "./job_ids.ts";
+import { forgetJobId } from "./job_ids.ts";
 import { isValidJobId } from "./job_message.ts";
 import type { JobCancelOptions, JobFilter, JobReference } from "./job_types.ts";
 import { staleRetryWarning } from "./superseded.ts";
@@ -43,13 +42,7 @@ interface Conditions {
 }
 
 /** One work group, as its `JobGroup` reaches it. */
-export interface GroupAccess {
-  readonly client: JobIdAccess;
-  readonly group: string;
-  call<Request extends PartitionRequest & { readonly group: string }, Result>(
-    method: Method<Request, Result>,
-    fields: Omit<Request, keyof PartitionRequest | "group">,
-  ): Promise<Result>;
+export interface GroupAccess extends GroupCalls {
   positionsOf(job: JobReference): Promise<NamedJob[]>;
 }
 

@@ -14,7 +14,7 @@ import {
   type Method,
   selectJobsByKeyMethod,
 } from "../../protocol/mod.ts";
-import type { GroupAccess } from "./job_changes.ts";
+import type { GroupCalls } from "./group_calls.ts";
 
 /** A list ends with a short page after this time, so that an HTTP request gets its response. */
 const MAX_LIST_MS = 30_000;
@@ -25,7 +25,7 @@ export class KeySelection {
   private unreadable = 0;
 
   constructor(
-    private readonly access: GroupAccess,
+    private readonly access: GroupCalls,
     private readonly key: Uint8Array,
     private readonly query: Omit<JobQuery, "after">,
   ) {}
