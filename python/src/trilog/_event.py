@@ -11,7 +11,7 @@ from ._definition import Definition, require_no_queue, topics_of_group
 from ._errors import TrilogError, invalid
 from ._invalid_input import InvalidInputGrace
 from ._options import AddOptions, Duration, Fields, Settings, fields_of, message_of
-from ._queue import AsyncManagedQueue, BaseQueue, ManagedQueue
+from ._queue import AsyncManagedQueue, BaseQueue, ManagedQueue, ensure_deleted, own_history_topics
 from ._records import Input, Output
 from ._requests import Operation, Request, request_id
 from ._transport import Transport
@@ -175,7 +175,11 @@ def _delete(subscription: Definition, event: EventDefinition) -> Operation[bool]
     topics = yield from topics_of_group(subscription.name)
     subscription.require_no_other_topic("delete", topics)
     existed = True
+    history: list[str] = []
     try:
+        group = yield Request("GET", subscription.group_path())
+        history = own_history_topics(subscription.name, group)
+        # The group comes first, because its workers may refuse the deletion.
         yield Request("DELETE", subscription.group_path())
     except TrilogError as error:
         if error.code != "no_such_group":
@@ -184,6 +188,13 @@ def _delete(subscription: Definition, event: EventDefinition) -> Operation[bool]
         existed = bool(topics)
     event.subscriptions.definitions.pop(subscription.name, None)
     subscription.is_created = False
+    for topic in history:
+        try:
+            yield from ensure_deleted(Request("DELETE", "/topics", {"name": topic}))
+        except TrilogError as error:
+            reason = f"topic {topic} of its history may remain. {error}"
+            message = f"Cannot finish the deletion of {subscription.label}: {reason}"
+            raise TrilogError("outcome_unknown", message) from error
     return existed
 
 

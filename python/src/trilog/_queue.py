@@ -319,15 +319,15 @@ class AddableQueue(BaseQueue[Input, Output]):
             raise TrilogError("group_not_empty", f"Cannot delete queue {self.name}: {reason}")
         # If the topic remained without its group, the finished jobs could run again.
         if has_topic := (yield from topic_exists(self.name)):
-            yield from _ensure_deleted(Request("DELETE", "/topics", {"name": self.name}))
+            yield from ensure_deleted(Request("DELETE", "/topics", {"name": self.name}))
         queue.is_created = False
         if group:
-            history = _own_history_topics(self.name, group)
+            history = own_history_topics(self.name, group)
             try:
                 # The group comes last, because a repeated call finds the history in its settings.
                 for topic in history:
-                    yield from _ensure_deleted(Request("DELETE", "/topics", {"name": topic}))
-                yield from _ensure_deleted(Request("DELETE", queue.group_path()))
+                    yield from ensure_deleted(Request("DELETE", "/topics", {"name": topic}))
+                yield from ensure_deleted(Request("DELETE", queue.group_path()))
             except TrilogError as error:
                 if not has_topic:
                     raise
@@ -338,14 +338,14 @@ class AddableQueue(BaseQueue[Input, Output]):
         return has_topic or bool(group)
 
 
-def _own_history_topics(name: str, group: Fields) -> list[str]:
+def own_history_topics(name: str, group: Fields) -> list[str]:
     """A topic without its default name may also serve other groups."""
     history = group["settings"].get("history") or {}
     topics = (history.get("topic"), history.get("log_topic"))
     return [topic for topic in (f"{name}.history", f"{name}.history.logs") if topic in topics]
 
 
-def _ensure_deleted(request: Request) -> Operation[None]:
+def ensure_deleted(request: Request) -> Operation[None]:
     """The repetition of a request whose response was lost finds nothing to delete."""
     try:
         yield request
