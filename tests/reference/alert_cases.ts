@@ -291,6 +291,18 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     3_600,
     RECEIVER,
   ),
+  TrilogJobHistoryIsStalled: lasting(
+    "trilog_jobs_history_failing_seconds",
+    60,
+    59,
+    'group="g",topic="t"',
+  ),
+  TrilogJobHistoryHasAGap: threshold(
+    "trilog_jobs_history_since_gap_seconds",
+    3_599,
+    3_600,
+    'group="g"',
+  ),
   TrilogJobResultsAreEvicted: threshold(
     "trilog_jobs_since_eviction_seconds",
     3_599,

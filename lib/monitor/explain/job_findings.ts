@@ -18,6 +18,7 @@ import type {
   RetentionReport,
   UnclaimedReport,
 } from "./job_reports.ts";
+import { explainHistory } from "./history_findings.ts";
 import { explainSteps } from "./step_findings.ts";
 
 /** Restricts a diagnosis to one topic or one group. */
@@ -63,6 +64,8 @@ export function explainJobs(evidence: Evidence, scope: JobScope = {}): Finding[]
     ...[...byQueue.values()].map(([worst]) => nearRetention(worst, evidence, command)),
     ...recentEvictions(evidence, scope).map((report) => evictedResults(report, evidence, command)),
     ...stepFindings(evidence, scope, command),
+    ...(evidence.jobs?.histories ?? []).filter(coversGroup(evidence, scope))
+      .flatMap((report) => explainHistory(report, command, ageOf(report.server, evidence))),
   ];
 }
 

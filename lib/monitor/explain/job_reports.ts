@@ -4,6 +4,7 @@
  */
 
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
+import { type HistoryReport, historyReportsIn } from "./history_reports.ts";
 import { type StepReport, stepReportsIn } from "./step_reports.ts";
 
 /** The state of a queue, as its group's coordinator reports it. */
@@ -95,6 +96,7 @@ export interface JobReports {
   readonly evictions: readonly EvictionReport[];
   /** The groups with steps that have had a problem. */
   readonly steps: readonly StepReport[];
+  readonly histories: readonly HistoryReport[];
 }
 
 /** Returns the reports in the metrics of one server. */
@@ -112,6 +114,7 @@ export function jobReportsIn(server: string, families: readonly MetricFamily[]):
   const heldBack = new Set(steps.flatMap(({ group, heldBackBy }) => heldBackBy ? [group] : []));
   return {
     steps,
+    histories: historyReportsIn(server, families),
     queues: samples("_workers").map(({ labels, value: workers }) => ({
       server,
       group: labelOf(labels, "group"),
@@ -192,6 +195,10 @@ export function allJobReports(contacts: Iterable<{ readonly jobs?: JobReports }>
     unclaimed: reports.flatMap(({ unclaimed }) => unclaimed),
     retention: reports.flatMap(({ retention }) => retention),
     evictions: reports.flatMap(({ evictions }) => evictions),
+    histories: [
+      ...new Map(reports.flatMap(({ histories }) => histories ?? []).map((one) => [one.group, one]))
+        .values(),
+    ],
     steps: [
       ...new Map(reports.flatMap(({ steps }) => steps ?? []).map((one) => [one.group, one]))
         .values(),

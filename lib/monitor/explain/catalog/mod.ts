@@ -7,6 +7,7 @@ import { BACKUP_FINDINGS } from "./backups.ts";
 import { CLUSTER_FINDINGS } from "./cluster.ts";
 import { CONSUMER_GROUP_FINDINGS } from "./consumer_groups.ts";
 import type { Severity } from "./definition.ts";
+import { HISTORY_FINDINGS } from "./job_history.ts";
 import { JOB_FINDINGS } from "./jobs.ts";
 import { RESOURCE_FINDINGS } from "./resources.ts";
 import { STEP_FINDINGS } from "./steps.ts";
@@ -23,7 +24,7 @@ export const FINDING_GROUPS = {
     ...BACKUP_FINDINGS,
   },
   "trilog-consumer-groups": CONSUMER_GROUP_FINDINGS,
-  "trilog-jobs": { ...JOB_FINDINGS, ...STEP_FINDINGS, ...SCHEDULE_FINDINGS },
+  "trilog-jobs": { ...JOB_FINDINGS, ...STEP_FINDINGS, ...HISTORY_FINDINGS, ...SCHEDULE_FINDINGS },
 };
 
 export const FINDINGS = {
