@@ -14,7 +14,7 @@ const BUDGET_PROBABILITY = 0.2;
 /** Results get about a fiftieth of these budgets. */
 const BUDGET_RANGES = [[32 * KIB, 96 * KIB], [128 * KIB, 1024 * KIB]] as const;
 /** The workloads that fill the tables of coordinators. */
-const FILLING_WORKLOADS = ["jobs", "steps"];
+const FILLING_WORKLOADS = ["jobs", "steps", "history"];
 /** No judge depends on the size of these shares. The shares that refuse work have directed tests. */
 const HARMLESS_SHARES: readonly ShareName[] = [
   "results",

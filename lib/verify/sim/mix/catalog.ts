@@ -16,6 +16,7 @@ import { SERVER_COMMANDS } from "./operator/servers.ts";
 import { TOPIC_COMMANDS } from "./operator/topics.ts";
 import type { AnyAction, AnyWorkload } from "./workload.ts";
 import { events } from "./workloads/events/mod.ts";
+import { history } from "./workloads/history/mod.ts";
 import { jobs } from "./workloads/jobs/mod.ts";
 import { locks } from "./workloads/locks/mod.ts";
 import { relay } from "./workloads/relay/mod.ts";
@@ -47,6 +48,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   schedules,
   relay,
   events,
+  history,
 ];
 
 export const SHARED_ACTIONS: Readonly<Record<string, AnyAction>> = {

@@ -55,7 +55,7 @@ function runningBrokers({ brokers }: Deployment) {
   return brokers.flatMap(({ running, broker }) => running && broker ? [broker] : []);
 }
 
-function machineOf(deployment: Deployment, queue: string): GroupMachine | undefined {
+export function machineOf(deployment: Deployment, queue: string): GroupMachine | undefined {
   return runningBrokers(deployment)
     .map((broker) => broker.servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf(queue)))
     .map((served) => served?.replica.isLeader && "machine" in served && served.machine)

@@ -1,0 +1,186 @@
+/**
+ * This module compares the history of the workload `history` with the results that the replicas have
+ * stored, and with the messages that were sent.
+ */
+
+import { displayText } from "../../../../../base/bytes.ts";
+import type { BatchRecord } from "../../../../../queue/batch/batch_reader.ts";
+import {
+  entryOf,
+  gapOf,
+  type GapReason,
+  type HistoryEntry,
+  type HistoryGap,
+  identityOfEntry,
+} from "../../../../../queue/protocol/job_history.ts";
+import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
+import { readAll } from "../../../deployment/clients.ts";
+import type { ExcuseName } from "../../excuses.ts";
+import type { Message } from "../../messages.ts";
+import type { MixWorld } from "../../world.ts";
+import { machineOf } from "../steps/backlog.ts";
+import type { Ending } from "./replicas.ts";
+import { HISTORY, type OrderPlan, QUEUE, type Settings } from "./settings.ts";
+
+const COMPLETE = "Every ending has an entry or lies in a gap";
+const MATCHES = "An entry matches its job";
+/** The allowance for the drift of clocks when a date of the scheduler is compared with a gap. */
+const TOLERANCE_MS = 2_000;
+
+export class HistoryAudit {
+  private readonly entries = new Map<string, HistoryEntry>();
+  private readonly gaps: HistoryGap[] = [];
+
+  constructor(
+    private readonly world: MixWorld,
+    private readonly settings: Settings,
+    private readonly endings: ReadonlyMap<string, Ending>,
+  ) {}
+
+  async run(): Promise<void> {
+    const { judge, messages, operations } = this.world;
+    await this.read();
+    operations.add("history_entries", this.entries.size);
+    operations.add("history_gaps", this.gaps.length);
+    for (const [identity, ending] of this.endings) this.auditEnding(identity, ending);
+    for (const message of messages.sentTo(QUEUE)) this.auditJob(message);
+    for (const { reason, fromMs, toMs } of this.gaps) {
+      const evidence = () => `${HISTORY} has a gap from ${fromMs} to ${toMs}, called ${reason}`;
+      judge.require(this.hasCause(reason), "A history has no gap without its cause", evidence);
+    }
+  }
+
+  private async read(): Promise<void> {
+    const { operator } = this.world;
+    await operator.retried(() => operator.client.latestMetadata());
+    const { partitions } = await operator.retried(() => operator.client.topic(HISTORY));
+    for (const { partition } of partitions) {
+      await readAll(operator, HISTORY, partition, (record) => {
+        this.add(record);
+        return "";
+      });
+    }
+  }
+
+  /** Every copy of an entry is checked, because a reader may get any of them. */
+  private add(record: BatchRecord): void {
+    const [entry, gap] = [entryOf(record), gapOf(record)];
+    if (gap !== null) return void this.gaps.push(gap);
+    if (entry === null) return this.world.judge.fail(MATCHES, `${record.offset} cannot be decoded`);
+    this.entries.set(identityOfEntry(entry.summary), entry);
+    const problem = this.problemOfResult(entry) ?? this.problemOfInput(entry) ??
+      this.problemOfDetails(entry);
+    if (problem === null) return;
+    const { partition, offset } = entry.summary;
+    this.world.judge.fail(MATCHES, `that of ${QUEUE}/${partition}/${offset} ${problem}`);
+  }
+
+  private problemOfResult({ summary, details }: HistoryEntry): string | null {
+    const { result } = this.endings.get(identityOfEntry(summary)) ?? {};
+    if (result === undefined) return null;
+    const stored = [result.outcome, result.attempts, result.count, result.value, result.id];
+    const id = result.id && summary.id;
+    const copied = [summary.state, summary.attempts, summary.count, details.result, id];
+    return stored.join() === copied.join() ? null : `has ${copied} instead of ${stored}`;
+  }
+
+  private problemOfInput({ summary, key, value, details }: HistoryEntry): string | null {
+    const { messages } = this.world;
+    const { input, id, partition, offset } = summary;
+    if (input === "never_ran") return summary.attempts === 0 ? null : "says that it never ran";
+    const atAddress = messages.sentTo(QUEUE)
+      .filter(({ address }) => address?.partition === partition && address.offset === offset);
+    if (input === "missing") {
+      const mayBeGone = (message: Message) => messages.excuseForLoss(message) !== null;
+      const isExcused = summary.count > 1 || atAddress.length === 0 || atAddress.some(mayBeGone);
+      return isExcused ? null : "has no input, although nothing may have deleted it";
+    }
+    if (input !== (this.settings.inputs ? "kept" : "omitted")) return `has the input ${input}`;
+    if (input === "omitted") return value === null ? null : "has an input";
+    const message = messages.identify(value);
+    if (message === null || displayText(value!) !== message.body) return "has a foreign input";
+    const isSame = (key && displayText(key)) === message.key &&
+      id === ((message.data as OrderPlan).hasId ? message.id : null) &&
+      (summary.state !== "done" || details.result === JSON.stringify(message.id));
+    return isSame ? null : `has the input of ${message.id}, but not its key, id and result`;
+  }
+
+  private problemOfDetails({ summary, details }: HistoryEntry): string | null {
+    const { plan: { cluster: { limits, memory } }, history, isDisturbed } = this.world;
+    if (summary.details !== "kept") {
+      const isExcused = isDisturbed ||
+        history.periodsBetween(["hold", "reset", "crash"], 0, Infinity).length > 0 ||
+        memory !== undefined || limits?.failuresBytes !== undefined;
+      return isExcused ? null : `has ${summary.details} details without any fault`;
+    }
+    if (summary.state !== "done") return null;
+    const id = JSON.parse(details.result ?? "null");
+    const steps = details.steps.map(({ name, value }) => `${name} ${value}`).join();
+    if (steps !== (this.settings.steps ? `charge "${id}"` : "")) return `has the steps ${steps}`;
+    const foreign = details.errors.map(({ message }) => /^(m\d+) has failed/.exec(message)?.[1])
+      .find((failed) => failed !== undefined && failed !== id);
+    if (foreign !== undefined) return `has an error of ${foreign}`;
+    const count = details.errors.length;
+    return count >= summary.attempts - 1 ? null : `has only ${count} errors`;
+  }
+
+  private auditEnding(identity: string, { result, partition, seenMs }: Ending): void {
+    const { endedAtMs, offset } = result;
+    const isInGap = this.gaps.some(({ fromMs, toMs }) => fromMs <= endedAtMs && endedAtMs <= toMs);
+    if (this.entries.has(identity) || isInGap) return;
+    const evidence = () =>
+      `${QUEUE}/${partition}/${offset} has ended at ${endedAtMs} without either`;
+    this.world.judge.requireExcuse(this.excuseSince(seenMs), COMPLETE, evidence);
+  }
+
+  /** A replica may evict or omit a result within one entry, so the jobs are checked too. */
+  private auditJob(message: Message): void {
+    const { clocks, judge, messages } = this.world;
+    const { address, call: { startMs } } = message;
+    if (address === null) return;
+    const hasEntry = this.entries.values().some(({ summary: { partition, offset, count } }) =>
+      partition === address.partition && offset <= address.offset && address.offset < offset + count
+    );
+    if (hasEntry || this.gaps.some(({ toMs }) => toMs >= clocks.dateAt(startMs) - TOLERANCE_MS)) {
+      return;
+    }
+    // A job that is still listed as dead has not ended.
+    if (this.isListed(address)) return;
+    const excuse = messages.excuseForLoss(message) ?? this.excuseSince(startMs);
+    judge.requireExcuse(excuse, COMPLETE, () => `${message.id} has neither`);
+  }
+
+  private isListed({ partition, offset }: NonNullable<Message["address"]>): boolean {
+    return machineOf(this.world.deployment, QUEUE)?.sharePartitionsOf(QUEUE)
+      .some((one) => one.partition === partition && one.table.at(offset)?.state === "copied") ??
+      false;
+  }
+
+  /** A restore is no excuse, because its gap covers all that has ended since the last entry. */
+  private excuseSince(fromMs: number): ExcuseName | null {
+    const { history, messages } = this.world;
+    const loss = history.losses.find(({ topic, cause }) =>
+      (topic === HISTORY || topic === COORDINATOR_TOPIC) && cause.outcome !== "refused" &&
+      cause.effectUntilMs >= fromMs
+    );
+    return loss?.excuse ?? (messages.mayHaveExpired(HISTORY, fromMs) ? "retention" : null);
+  }
+
+  /** A failover is the cause of no gap. */
+  private hasCause(reason: GapReason): boolean {
+    const { history, plan: { cluster: { limits, memory }, events } } = this.world;
+    const hasPeriod = (...kinds: string[]) => history.periodsBetween(kinds, 0, Infinity).length > 0;
+    switch (reason) {
+      case "evicted":
+        return limits?.resultsBytes !== undefined || memory !== undefined;
+      case "disk_full":
+        return hasPeriod("full_history") || events.some(({ kind }) => kind.includes("disk"));
+      case "stalled":
+        return hasPeriod("sleep", "outage");
+      case "restored":
+        return hasPeriod("restore");
+      case "deleted":
+        return history.losses.some(({ topic }) => topic === null || topic.startsWith(QUEUE));
+    }
+  }
+}

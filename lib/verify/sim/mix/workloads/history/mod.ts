@@ -1,0 +1,67 @@
+/** This module declares the workload `history`, in which a queue copies its finished jobs to a topic. */
+
+import { JOB_HISTORY_LEVEL } from "../../../../../base/levels.ts";
+import { counted, formatDuration } from "../../../../../base/units.ts";
+import { drawDuration } from "../../faults/machines.ts";
+import { actionsOf, type Workload } from "../../workload.ts";
+import { RunningHistory } from "./running.ts";
+import { drawOrder, drawSettings, HISTORY, QUEUE, type Settings } from "./settings.ts";
+
+const action = actionsOf<Settings, RunningHistory>();
+
+const addOrders = action({
+  role: "client",
+  summary: "a program adds jobs to a queue with a history",
+  weight: 5,
+  atMost: 20,
+  draw: (random, _, settings) => ({
+    orders: Array.from({ length: random.pick([1, 1, 3, 6]) }, () => drawOrder(random, settings)),
+  }),
+  describe: ({ orders }) => `a program adds ${counted(orders.length, "job")} to ${QUEUE}`,
+  run: async ({ orders }, running) =>
+    (await Promise.all(orders.map((order) => running.add(order)))).at(-1),
+});
+
+const cancelOrder = action({
+  role: "client",
+  summary: "a program cancels a job of a queue with a history",
+  atMost: 8,
+  draw: (random) => ({ number: random.below(random.pick([1, 6, 100])) }),
+  describe: () => `a program cancels a job of ${QUEUE}`,
+  run: ({ number }, running) => running.cancel(number),
+});
+
+const stallHistory = action({
+  role: "fault",
+  summary: "the topic of a history refuses entries",
+  weight: 3,
+  draw: (random) => ({
+    code: random.pick(["overloaded", "overloaded", "disk_full"] as const),
+    forMs: random.pick([drawDuration(random), 12_000]),
+  }),
+  describe: ({ code, forMs }) =>
+    `${HISTORY} refuses entries with ${code} for ${formatDuration(forMs)}`,
+  run: ({ code, forMs }, running) => running.stall(code, forMs),
+});
+
+export const history: Workload<Settings, RunningHistory> = {
+  name: "history",
+  summary: "a queue keeps its finished jobs in a history",
+  minLevel: JOB_HISTORY_LEVEL,
+  weight: 0.7,
+  programs: ["worker"],
+  requests: ["broker.produce", "broker.fetch_ranges"],
+  favours: ["crash", "recreate", "sleep"],
+  plan: drawSettings,
+  describe: ({ steps, inputs, workers }) =>
+    `${QUEUE} has ${counted(workers, "worker")}${steps ? ", steps" : ""} and a history ` +
+    `${inputs ? "with" : "without"} inputs`,
+  traits: ({ steps, inputs, keepDeadMs, sizes }) => [
+    ...steps ? ["steps"] : [],
+    ...inputs ? ["inputs"] : [],
+    ...keepDeadMs ? ["listed_dead"] : [],
+    ...sizes.length > 1 ? ["large"] : [],
+  ],
+  start: (world, plan) => new RunningHistory(world, plan),
+  actions: { add_orders: addOrders, cancel_order: cancelOrder, stall_history: stallHistory },
+};
