@@ -563,6 +563,29 @@ groups:
             A message, a child or an outcome was dropped in the last 60 minutes, because its topic
             was deleted. Create the topic again, or stop sending to it.
 
+      - alert: TrilogJobHistoryIsStalled
+        expr: |
+          max by (job, group, topic) (trilog_jobs_history_failing_seconds) >= 60
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The history of {{ $labels.group }} is stalled"
+          description: >-
+            Finished jobs cannot be copied to {{ $labels.topic }}. Jobs still run, but the history
+            gets a gap after ten minutes. Run `trilog explain` to find the cause.
+
+      - alert: TrilogJobHistoryHasAGap
+        expr: |
+          min by (job, group) (trilog_jobs_history_since_gap_seconds) < 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: "The history of {{ $labels.group }} has a gap"
+          description: >-
+            Some finished jobs have no entry, so a search does not find them. `trilog explain
+            GROUP` names the cause.
+
       - alert: TrilogScheduleDoesNotTick
         expr: |
           max by (job, topic, schedule) (trilog_schedule_overdue_seconds) >= 60

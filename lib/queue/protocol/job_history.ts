@@ -13,7 +13,7 @@ import { utf8Length } from "../../base/bytes.ts";
 import * as t from "../../base/codec.ts";
 import { packTemporary, unpack } from "../../base/msgpack.ts";
 import { contentFields } from "./job_messages.ts";
-import { RESULT_OUTCOMES, type ResultOutcome } from "./job_results.ts";
+import { RESULT_OUTCOMES, type ResultOutcome, successorField } from "./job_results.ts";
 import { stepFields } from "./job_steps.ts";
 import { failedAttempt } from "./jobs.ts";
 import { groupJob } from "./parent_link.ts";
@@ -41,7 +41,7 @@ const MAX_DATE_MS = 8.64e15;
  * - `kept` means all of it, and `shortened` that a part exceeded its limit.
  * - `omitted` means only the key, because the history does not keep inputs.
  * - `never_ran` means nothing, because no worker has received the job.
- * - `missing` means nothing, because the message had been deleted.
+ * - `missing` means nothing, because the message had been deleted or the entry is for a range.
  */
 export const INPUT_STATES = ["kept", "shortened", "omitted", "never_ran", "missing"] as const;
 export type InputState = typeof INPUT_STATES[number];
@@ -88,6 +88,8 @@ export interface EntrySummary {
   readonly runMs: number | null;
   readonly input: InputState;
   readonly details: DetailsState;
+  /** The offset of the job that has superseded a cancelled one. */
+  readonly successor: number | null;
 }
 
 const date: t.Codec<number> = {
@@ -112,6 +114,7 @@ export const entrySummary: t.Codec<EntrySummary> = t.record<EntrySummary>({
   runMs: t.nullable(t.whole),
   input: t.word(...INPUT_STATES),
   details: t.word(...DETAILS_STATES),
+  successor: successorField,
 });
 
 const entryStep = t.record(stepFields);

@@ -43,6 +43,7 @@ const ENTRY = {
     runMs: 5,
     input: "kept",
     details: "kept",
+    successor: null,
   },
   key: utf8("tenant"),
   value: utf8('{"order":42}'),

@@ -58,6 +58,7 @@ export function entryFor(
       runMs: result.runMs,
       input: input ? "kept" : message ? "omitted" : hasRun ? "missing" : "never_ran",
       details: stateOfDetails(result, details),
+      successor: result.successor,
     },
     key: message?.key ?? null,
     value: input?.value ?? null,
