@@ -46,7 +46,7 @@ def test_a_cancellation_or_a_deletion_affects_no_other_subscription(server, name
         assert (await paid.publish(1, id="1")).duplicate
         assert [await receipt.delete(), await receipt.delete()] == [True, False]
         await paid.publish(2, id="2")
-        with fails_with("no_such_group"):
+        with fails_with("no_such_job", "does not exist"):
             await receipt.job(id="2").status()
         assert [(await stock.job(id=id).status()).state for id in "12"] == ["ready", "ready"]
         # A worker that returns after the deletion must not start at the first event.

@@ -15,6 +15,7 @@ import { jobIdMutants } from "./job_ids.ts";
 import { sqsQueueMutants } from "./sqs_queues.ts";
 import { jobSupplyMutants } from "./job_supply.ts";
 import { dashboardMutants } from "./dashboard.ts";
+import { eventMutants } from "./events.ts";
 import { foundByMixMutants } from "./found_by_mix.ts";
 import { fullDiskMutants } from "./full_disks.ts";
 import { gradingMutants } from "./grading.ts";
@@ -135,6 +136,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...storeBackupMutants,
   ...betweenFeatureMutants,
   ...foundByMixMutants,
+  ...eventMutants,
   ...queueMutants,
   ...handlerMutants,
 ];

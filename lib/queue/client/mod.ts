@@ -255,7 +255,8 @@ export type { ValueOptions } from "./values/value_options.ts";
 export type { EventTopic } from "./events/event.ts";
 export type { EventOptions, SubscriptionOptions } from "./events/event_types.ts";
 export type { Subscription } from "./events/subscription.ts";
-export type { BaseQueue, Queue } from "./queues/queue.ts";
+export type { BaseQueue } from "./queues/base_queue.ts";
+export type { Queue } from "./queues/queue.ts";
 export { AddManyError } from "./queues/queue_batches.ts";
 export type { QueueJob, Requeued } from "./queues/queue_job.ts";
 export type {

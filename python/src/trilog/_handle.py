@@ -80,7 +80,7 @@ class _Wait:
             raise JobFailedError(status)
         action = f"Cannot get the result of job {status.address}"
         if not response["keeps_results"]:
-            reason = f"queue {self._queue.name} keeps no results. Set its keep_results"
+            reason = f"{self._queue.label} keeps no results. Set its keep_results"
             raise TrilogError("results_not_kept", f"{action}: {reason}")
         reason = "it is finished, but its result has expired, was evicted or was never stored"
         raise TrilogError("forgotten", f"{action}: {reason}")
@@ -153,11 +153,11 @@ class _Handle:
         try:
             return (yield request)
         except TrilogError as error:
-            if error.code != "no_such_group" or self._queue.event:
+            if error.code != "no_such_group":
                 raise
         # Reading a job must not bring back a queue or a subscription that was deleted.
-        if not (yield from topic_exists(self._queue.name)):
-            reason = f"queue {self._queue.name} does not exist"
+        if self._queue.event or not (yield from topic_exists(self._queue.name)):
+            reason = f"{self._queue.label} does not exist"
             raise TrilogError("no_such_job", f"Cannot find the job: {reason}")
         self._queue.is_created = False
         yield from self._queue.create()

@@ -43,6 +43,15 @@ function problemsOf(queue: Partial<QueueReport>): string[] {
   return problems({ queues: [{ ...HEALTHY, ...queue }] });
 }
 
+Deno.test("an abandoned subscription is reported with the command that deletes it", () => {
+  const abandoned = { ...HEALTHY, group: "logs.mail", ready: 3, oldestReadyMs: 60_000, workers: 0 };
+  const { text, advice, command } = explainSubject("cluster", evidence({ queues: [abandoned] }))
+    .find(({ code }) => code === "jobs_no_worker");
+  assertEquals(text, "Subscription logs.mail has no worker, and 3 jobs wait in logs");
+  assertEquals(advice.includes("the topic keeps every event for it"), true);
+  assertEquals(command.startsWith("trilog group delete logs.mail"), true);
+});
+
 Deno.test("waiting jobs are a problem only if nothing will run them", () => {
   const waiting = { ready: 4_000, unscanned: 1_000, oldestReadyMs: 60_000, workers: 0 };
   assertEquals(problemsOf(waiting), [

@@ -7,7 +7,7 @@ import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
 import type { Enqueued, EnqueueOptions } from "../jobs/enqueue_options.ts";
 import { requireSchema } from "../jobs/job_json.ts";
 import { integerOption, nameOption, requireKnownOptions } from "../options.ts";
-import { QUEUE_SETTINGS } from "../queues/queue.ts";
+import { QUEUE_SETTINGS } from "../queues/base_queue.ts";
 import type { QueueAccess } from "../queues/queue_access.ts";
 import { encodeInput } from "../queues/queue_input.ts";
 import { missingTopicError, requireNoQueue } from "../queues/queue_setup.ts";

@@ -2,7 +2,7 @@
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { ownHistoryTopics } from "../jobs/group_configuration.ts";
-import { BaseQueue } from "../queues/queue.ts";
+import { BaseQueue } from "../queues/base_queue.ts";
 import type { QueueAccess } from "../queues/queue_access.ts";
 import { type EventSource, topicsOfGroup } from "../queues/queue_setup.ts";
 import type { QueueOptions } from "../queues/queue_types.ts";

@@ -1,0 +1,265 @@
+/** This module defines the methods with which a queue or a subscription runs and manages its jobs. */
+
+import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { unwrapDiskFull } from "../../../base/retry.ts";
+import { validDelayMs } from "../../protocol/delays.ts";
+import type { TopicMetadata } from "../../protocol/mod.ts";
+import type { QueueAccess } from "./queue_access.ts";
+import type { JobGroup } from "../jobs/job_group.ts";
+import { SETTING_NAMES } from "../jobs/job_group_options.ts";
+import { type HandleSource, JobHandle } from "../jobs/job_handle.ts";
+import { inputOf, parsedJson, requireSchema, validated } from "../jobs/job_json.ts";
+import type { JobKeyList, JobKeyListOptions } from "../jobs/job_keys.ts";
+import type { JobProcessor } from "../workers/job_processor.ts";
+import { JobStatusReader, type JobTarget, targetOf } from "../jobs/job_status_reader.ts";
+import type {
+  JobResultListOptions,
+  JobResultPage,
+  JobStatistics,
+} from "../jobs/job_status_types.ts";
+import type {
+  JobCancelOptions,
+  JobCounts,
+  JobDetails,
+  JobFilter,
+  JobGroupDescription,
+  JobListOptions,
+  JobReference,
+  JobRetryOptions,
+} from "../jobs/job_types.ts";
+import { publicPageOf } from "../search/job_search.ts";
+import type { JobSearchOptions, JobSearchPage } from "../search/search_types.ts";
+import { integerOption, nameOption, requireKnownOptions } from "../options.ts";
+import { type EventSource, missingTopicError, QueueSetup } from "./queue_setup.ts";
+import type {
+  QueueHandler,
+  QueueJobDetails,
+  QueueJobPage,
+  QueueOptions,
+  QueueProcessOptions,
+  QueueSettings,
+} from "./queue_types.ts";
+import type { Stored } from "../steps/step_types.ts";
+import { VALUE_OPTION_NAMES, valueOptionsOf } from "../values/json_values.ts";
+import { startWorker } from "./queue_worker.ts";
+
+/** The options that the cluster does not store. */
+const PROGRAM_OPTIONS = ["input", "output", "invalidInputGraceMs", "partitions"];
+export const QUEUE_SETTINGS = SETTING_NAMES.filter((name) => name !== "topics" && name !== "from");
+
+/** What a queue and a subscription share: the methods that run and manage their jobs. */
+export class BaseQueue<
+  Input = unknown,
+  Output = unknown,
+  Data = Stored<Input>,
+  Result = Stored<Output>,
+> {
+  /** The name of the work group. A queue's topic has it too, and a subscription's is `EVENT.NAME`. */
+  readonly name: string;
+  /** @internal */
+  readonly setup: QueueSetup;
+
+  /** @internal */
+  constructor(
+    /** @internal */
+    protected readonly client: QueueAccess,
+    name: string,
+    /** @internal */
+    protected readonly options: QueueOptions<Input, Output, Data, Result>,
+    source: EventSource | null,
+  ) {
+    this.name = nameOption("name", name);
+    requireKnownOptions(options, [...PROGRAM_OPTIONS, ...VALUE_OPTION_NAMES, ...QUEUE_SETTINGS]);
+    const { input, output, invalidInputGraceMs = 0, partitions = 1, ...others } = options;
+    const { exactIntegers, strictValues, ...settings } = others;
+    valueOptionsOf({ exactIntegers, strictValues });
+    validDelayMs("option invalidInputGraceMs", invalidInputGraceMs);
+    requireSchema("input", input);
+    requireSchema("output", output);
+    integerOption("partitions", partitions, 1);
+    this.setup = new QueueSetup(client, name, settings, partitions, source);
+  }
+
+  /** @internal */
+  get declared(): QueueOptions<Input, Output, Data, Result> {
+    return this.options;
+  }
+
+  /** Returns the handle of the job with an address, or of the newest job with an id. */
+  job(job: JobReference): JobHandle<Result> {
+    // A wait must not bring back a deleted queue, or a subscription, whose deletion spares the topic.
+    const createGroup = async () => {
+      if (this.setup.source !== null || await this.latestTopic() === null) return false;
+      this.setup.reset();
+      await this.setup.create();
+      return true;
+    };
+    return new JobHandle(this.sourceOf({ ...targetOf(job), createGroup }));
+  }
+
+  /**
+   * Starts a worker that calls `handler` for each job, and applies the queue's settings. A job with
+   * invalid input becomes dead at once, or after `invalidInputGraceMs`. Stop the worker before you
+   * close the client.
+   */
+  process(
+    handler: QueueHandler<Data, Output>,
+    options: QueueProcessOptions<Data> = {},
+  ): JobProcessor {
+    const { client, name, setup } = this;
+    return startWorker({ client, name, setup, options: this.options }, handler, options);
+  }
+
+  /** Returns the queue's settings, counts and workers. */
+  describe(): Promise<JobGroupDescription> {
+    return this.withGroup((group) => group.describe());
+  }
+
+  /** Returns the number of jobs in each state, and the queue's totals. */
+  counts(): Promise<JobCounts> {
+    return this.withGroup((group) => group.counts());
+  }
+
+  /** Returns the keys that have waiting or running jobs, with the most waiting jobs first. */
+  keys(options: JobKeyListOptions = {}): Promise<JobKeyList> {
+    return this.withGroup((group) => group.keys(options));
+  }
+
+  /** Returns percentiles of the waiting and running times, and the size of the stored results. */
+  statistics(): Promise<JobStatistics> {
+    return this.withGroup((group) => group.statistics());
+  }
+
+  /** Returns a page of unfinished jobs with their inputs and errors, ordered by address. */
+  async list(options: JobListOptions = {}): Promise<QueueJobPage<Stored<Input>>> {
+    const page = await this.withGroup((group) => group.list(options));
+    return { ...page, jobs: page.jobs.map((job) => this.withInput(job)) };
+  }
+
+  /**
+   * Returns a page of the jobs that match a filter, newest first, whether they are finished or not. A
+   * page may be short or empty, so continue until `next` is null.
+   */
+  async search(
+    options: JobSearchOptions = {},
+  ): Promise<JobSearchPage<Stored<Input>, Stored<Output>>> {
+    return publicPageOf(await this.withGroup((group) => group.searchedJobs(options)), this.options);
+  }
+
+  /** Returns a page of stored results, newest first. Their values are not validated. */
+  results(options: JobResultListOptions = {}): Promise<JobResultPage<Stored<Output>>> {
+    return this.withGroup((group) =>
+      group.results(options) as Promise<JobResultPage<Stored<Output>>>
+    );
+  }
+
+  /** Returns an unfinished job with its input and errors, or null if there is no such job. */
+  async get(job: JobReference): Promise<QueueJobDetails<Stored<Input>> | null> {
+    const details = await this.withGroup((group) => group.get(job));
+    return details && this.withInput(details);
+  }
+
+  /** Makes dead, delayed or suspended jobs ready now. See {@link JobGroup.retry}. */
+  retry(jobs: JobReference | JobFilter, options: JobRetryOptions = {}): Promise<number> {
+    return this.withGroup((group) => group.retry(jobs, options));
+  }
+
+  /** Finishes jobs without running them, and returns their number. See {@link JobGroup.cancel}. */
+  cancel(jobs: JobReference | JobFilter, options: JobCancelOptions = {}): Promise<number> {
+    return this.withGroup((group) => group.cancel(jobs, options));
+  }
+
+  /** Changes settings. A worker that starts later applies the settings of its own queue object again. */
+  async configure(settings: QueueSettings): Promise<void> {
+    requireKnownOptions(settings, QUEUE_SETTINGS);
+    // The call creates the group if it has been deleted meanwhile.
+    const { topic, source } = this.setup;
+    const options = { ...settings, topics: [topic], from: source?.from };
+    await this.withGroup((group) => group.configure(options));
+  }
+
+  /** Stops the delivery of jobs. Running jobs continue, and new jobs can still be added. */
+  pause(): Promise<void> {
+    return this.withGroup((group) => group.pause());
+  }
+
+  /** Ends a pause. */
+  resume(): Promise<void> {
+    return this.withGroup((group) => group.resume());
+  }
+
+  /** The validator does not run, because a list must also show the jobs that it has made dead. */
+  private withInput(job: JobDetails): QueueJobDetails<Stored<Input>> {
+    return { ...job, data: inputOf(job.value, this.options) as Stored<Input> | undefined };
+  }
+
+  /** Runs a management call of the group. */
+  private withGroup<T>(run: (group: JobGroup) => Promise<T>): Promise<T> {
+    const read = (text: string | null) => parsedJson(text, this.options);
+    return this.withQueue(() => run(this.client.jobs(this.name).reading(read)));
+  }
+
+  /**
+   * Like {@link onceCreated}, but reports a full disk with its own code.
+   *
+   * @internal
+   */
+  protected withQueue<T>(run: () => Promise<T>): Promise<T> {
+    return this.onceCreated(run).catch((thrown) => {
+      throw thrown instanceof TrilogError ? unwrapDiskFull(thrown) : thrown;
+    });
+  }
+
+  /** Runs a request once the queue exists, and creates the queue again if it has been deleted. */
+  private async onceCreated<T>(run: () => Promise<T>): Promise<T> {
+    await this.setup.create();
+    try {
+      return await run();
+    } catch (thrown) {
+      const { code } = toTrilogError(thrown);
+      if (code !== "no_such_topic" && code !== "no_such_group") throw thrown;
+      this.setup.reset();
+      await this.setup.create();
+      return await run().catch((again) => this.explainMissingTopic(again));
+    }
+  }
+
+  /** The general advice would create a topic that keeps finished jobs for ever. */
+  private async explainMissingTopic(thrown: unknown): Promise<never> {
+    const { code } = toTrilogError(thrown);
+    if (code !== "no_such_topic" || await this.latestTopic() !== null) throw thrown;
+    throw missingTopicError(this.setup.label, this.setup.topic, thrown);
+  }
+
+  /**
+   * Returns the metadata of the queue's topic, or null if the topic does not exist.
+   *
+   * @internal
+   */
+  protected async latestTopic(): Promise<TopicMetadata | null> {
+    try {
+      await this.client.latestMetadata?.();
+      return await this.client.topic(this.setup.topic);
+    } catch (thrown) {
+      if (toTrilogError(thrown).code !== "no_such_topic") throw thrown;
+      return null;
+    }
+  }
+
+  /**
+   * Connects a handle to this queue and its validator.
+   *
+   * @internal
+   */
+  protected sourceOf(target: JobTarget): HandleSource<Result> {
+    const { client, name: group, options: { output } } = this;
+    return {
+      group,
+      client,
+      target,
+      reader: new JobStatusReader(client, group, target),
+      values: this.options,
+      decode: output && ((value) => validated(output, value, "use the result of the job")),
+    };
+  }
+}

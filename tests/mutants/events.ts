@@ -1,0 +1,46 @@
+/** These mutants make a subscription miss an event, or get one that it must not get. */
+
+import type { Mutant } from "./mutant.ts";
+
+const CLIENT = "lib/queue/client";
+const PLANS = "tests/verify/sim/mix/plans_slow_test.ts";
+const EVENTS = "tests/queue/results/events_test.ts";
+
+export const eventMutants: readonly Mutant[] = [
+  {
+    name: "subscription-runs-old-events",
+    file: `${CLIENT}/queues/queue_setup.ts`,
+    find: "from: source?.from",
+    put: "from: undefined",
+    breaks: "A new subscription runs all events that its topic still has.",
+    killers: [PLANS],
+    filter: "subscription-runs-old-events",
+  },
+  {
+    name: "publisher-creates-no-subscription",
+    file: `${CLIENT}/events/event.ts`,
+    find: "(setup) => setup.create()",
+    put: "() => {}",
+    breaks: "A subscription misses the events that its program publishes before a worker starts.",
+    killers: [EVENTS],
+    filter: "no cancellation in a subscription",
+  },
+  {
+    name: "subscription-frees-id-of-event",
+    file: `${CLIENT}/jobs/job_changes.ts`,
+    find: "!this.keepsIds && (options.freeId",
+    put: "(options.freeId",
+    breaks: "After one subscription's cancellation, the others get a repeated event twice.",
+    killers: [EVENTS],
+    filter: "no cancellation in a subscription",
+  },
+  {
+    name: "returning-subscriber-runs-old-events",
+    file: `${CLIENT}/queues/queue_worker.ts`,
+    find: "    from: setup.source?.from,\n",
+    put: "",
+    breaks: "A worker that returns after its subscription was deleted runs all old events.",
+    killers: [EVENTS],
+    filter: "a worker that returns",
+  },
+];
