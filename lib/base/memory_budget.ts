@@ -46,10 +46,11 @@ export const MEMORY_SHARES = {
   groups: { weight: 4, whenFull: "cap", holds: "members of consumer groups" },
   read_ahead: { weight: 10, whenFull: "cap", holds: "messages that are read ahead for workers" },
   debounced_keys: { weight: 2, whenFull: "cap", holds: "keys of debounced jobs" },
+  key_lines: { weight: 3, whenFull: "cap", holds: "keys and lines of fair queues" },
   entry_caches: { weight: 4, whenFull: "cap", holds: "log entries for lagging followers" },
   connections: { weight: 10, whenFull: "cap", holds: "buffers of connections" },
   buffer_pool: { weight: 4, whenFull: "cap", holds: "unused buffers" },
-  garbage: { weight: 16, whenFull: "cap", holds: "garbage, snapshots and batches in flight" },
+  garbage: { weight: 13, whenFull: "cap", holds: "garbage, snapshots and batches in flight" },
 } as const satisfies Readonly<Record<string, Share>>;
 
 export type ShareName = keyof typeof MEMORY_SHARES;

@@ -97,7 +97,17 @@ export interface LeaderLimits extends ServerLimits {
   readonly maxWindowBytes?: number;
   /** The part of the memory budget for the keys of one debounced share partition. */
   readonly debouncedKeysBytes?: number;
+  /** The memory of the keys and lines of one group with the setting `perKey`. */
+  readonly lineBytes?: number;
 }
+
+/** The default of {@link LeaderLimits.lineBytes}. */
+export const MAX_LINE_BYTES = 64 * MIB;
+/**
+ * The table of a group with the setting `perKey` may have this multiple of `tableSpans`. Its jobs
+ * finish out of order, so each waiting job may lie between two spans of finished ones.
+ */
+export const FAIR_SPANS_FACTOR = 2;
 
 /** The limits of real servers. */
 export const DEFAULT_LIMITS: ServerLimits = {

@@ -98,7 +98,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   },
   {
     name: "rate-allows-a-double-burst",
-    file: `${FOLDER}/limits/group_limits.ts`,
+    file: `${FOLDER}/limits/rate_limit.ts`,
     find: "rateLimit - this.recentCount));",
     put: "rateLimit));",
     breaks: "Twice the limit starts within one period.",

@@ -58,7 +58,7 @@ import { MAX_NAME_CHARACTERS } from "../../lib/queue/sqs/actions/queue_names.ts"
 import { MAX_TAGS } from "../../lib/queue/sqs/actions/tags.ts";
 import * as sqs from "../../lib/queue/sqs/actions/queue_attributes.ts";
 import { size, time } from "./quantities.ts";
-import { DEFAULT_LIMITS } from "../../lib/base/server_limits.ts";
+import { DEFAULT_LIMITS, FAIR_SPANS_FACTOR, MAX_LINE_BYTES } from "../../lib/base/server_limits.ts";
 import { COORDINATOR_SHARE } from "../../lib/queue/coordinator/consumer_groups/membership_state.ts";
 
 export interface LimitSection {
@@ -229,6 +229,16 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "Ranges of jobs that a group tracks in one partition",
       `${count(DEFAULT_LIMITS.tableSpans)}; neighbouring jobs in the same state share a range`,
       "New jobs wait in the topic until older ones finish, and `trilog explain` reports it.",
+    ],
+    [
+      "Ranges of jobs in one partition of a group with `perKey`",
+      `${count(FAIR_SPANS_FACTOR * DEFAULT_LIMITS.tableSpans)}; a waiting job takes at most two`,
+      "New jobs of all keys wait in the topic until older ones finish.",
+    ],
+    [
+      "Keys and due jobs that a group with `perKey` keeps in lines",
+      `${size(MAX_LINE_BYTES)}, which is about 1,500,000 jobs or 100,000 keys`,
+      "Later jobs of the longest lines wait in offset order, and `trilog explain` reports it.",
     ],
     [
       "Jobs of one partition that wait for an earlier job with their key",

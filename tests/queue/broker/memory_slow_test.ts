@@ -125,9 +125,10 @@ Deno.test("with ample memory, a leader has the limits of its state machine", asy
   await runJobs("a", 1);
   const [{ options, bounds }] = [...broker.coordinators.leaderships.all.values()]
     .flatMap(({ work }) => work?.options.machine.group("a") ? [work] : []);
-  const { maxWindowBytes, ...limits } = options.leaderLimits;
+  const { maxWindowBytes, lineBytes, debouncedKeysBytes: _, ...limits } = options.leaderLimits;
   assertEquals(limits, DEFAULT_LIMITS);
   assert(maxWindowBytes >= 16 * MIB);
+  assertEquals(lineBytes, 64 * MIB);
   assertEquals(bounds.forEntry(), null);
   assertEquals(options.machine.sharePartitionsOf("a")[0].table.maxSpans, DEFAULT_LIMITS.tableSpans);
 });

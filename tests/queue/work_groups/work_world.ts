@@ -39,6 +39,9 @@ export class WorkWorld extends VirtualTime {
   readonly process = new SimProcess(this.scheduler, "broker");
   readonly clock = new SimClock(this.process, exactClock);
   readonly machine = new GroupMachine();
+  /** The limits of the leaders. A test may change them. */
+  readonly limits: Record<string, number> = { ...this.machine.limits };
+  afterRound: (coordinator: WorkGroupCoordinator) => void = () => {};
   readonly topic: BatchRecord[][] = [];
   startOffset = 0;
   /** The number of entries so far. */
@@ -103,6 +106,8 @@ export class WorkWorld extends VirtualTime {
         warn: { value: (text: string) => this.warnings.push(text) },
       }),
       machine,
+      leaderLimits: this.limits,
+      afterRound: (coordinator) => this.afterRound(coordinator),
       coordinatorPartition: 0,
       term,
       isOver,

@@ -6,9 +6,14 @@
 
 import type { Clock } from "../../../base/clock.ts";
 import { MEMORY_SHARES, type ShareName, type TableBytes } from "../../../base/memory_budget.ts";
-import type { LeaderLimits } from "../../../base/server_limits.ts";
+import {
+  FAIR_SPANS_FACTOR,
+  type LeaderLimits,
+  MAX_LINE_BYTES,
+} from "../../../base/server_limits.ts";
 import { COORDINATOR_PARTITIONS } from "../../protocol/mod.ts";
 import type { GroupMachine } from "../machine.ts";
+import { isFair } from "../work_groups/keys/fair_groups.ts";
 import { type CoordinatorPartition, SPAN_BYTES } from "./coordinator_partition.ts";
 
 /** Measuring visits every group, so sizes and limits are reused for this long. */
@@ -25,6 +30,8 @@ interface Measurement {
   readonly busyCount: number;
   /** The number of share partitions whose groups are debounced. */
   readonly debouncedCount: number;
+  /** The number of groups with the setting `perKey` that have unfinished jobs. */
+  readonly fairCount: number;
 }
 
 /** The limits of one leader. `refresh` changes `limits` in place, because many parts refer to it. */
@@ -45,17 +52,18 @@ export class TableLimits {
   budgetOf(partition: CoordinatorPartition): LeaderBudget {
     const limits = { ...partition.machine.limits, maxWindowBytes: Infinity };
     let refreshedAtMs = -Infinity;
-    let hasLoweredSpans = true;
+    let hasChangedSpans = true;
     const refresh = () => {
       const nowMs = this.clock.monotonicMs();
       if (nowMs - refreshedAtMs < REUSE_MS) return;
       refreshedAtMs = nowMs;
       const { spans, ...lowered } = this.limitsOf(partition);
       Object.assign(limits, lowered);
-      const usedSpans = this.measured(partition).tables.job_states! / SPAN_BYTES;
-      const lowersSpans = spans - usedSpans < limits.tableSpans;
-      if (lowersSpans || hasLoweredSpans) divideSpans(partition.machine, spans);
-      hasLoweredSpans = lowersSpans;
+      const { tables, fairCount } = this.measured(partition);
+      const changesSpans = fairCount > 0 ||
+        spans - tables.job_states! / SPAN_BYTES < limits.tableSpans;
+      if (changesSpans || hasChangedSpans) divideSpans(partition.machine, spans);
+      hasChangedSpans = changesSpans;
     };
     refresh();
     return { limits, refresh };
@@ -75,6 +83,7 @@ export class TableLimits {
     const busyCount = led.reduce((sum, one) => sum + one.busyCount, 0);
     const debouncedCount = led.reduce((sum, one) => sum + one.debouncedCount, 0);
     const keysBytes = budget.shareBytes("debounced_keys") / Math.max(1, debouncedCount);
+    const fairCount = led.reduce((sum, one) => sum + one.fairCount, 0);
     const cacheBytes = budget.shareBytes("read_ahead") / Math.max(1, busyCount);
     const maxWindowBytes = Math.max(MIN_WINDOW_BYTES, Math.floor(cacheBytes / WINDOWS_PER_CACHE));
     return {
@@ -88,6 +97,7 @@ export class TableLimits {
       scanBytes: Math.min(limits.scanBytes, maxWindowBytes),
       windowBytes: Math.min(limits.windowBytes, maxWindowBytes),
       maxWindowBytes,
+      lineBytes: Math.min(MAX_LINE_BYTES, budget.shareBytes("key_lines") / Math.max(1, fairCount)),
       spans: partOf("job_states") / SPAN_BYTES,
     };
   }
@@ -103,8 +113,12 @@ export class TableLimits {
     for (const { settings, sharePartitions } of machine.list()) {
       if (settings.debounce) debouncedCount += sharePartitions.size;
     }
+    const fairCount = machine.list().filter((group) =>
+      isFair(group) &&
+      group.sharePartitions.values().some(({ table }) => table.first < table.next)
+    ).length;
     const tables = partition.tableBytes();
-    const measurement = { atMs, revision, tables, busyCount, debouncedCount };
+    const measurement = { atMs, revision, tables, busyCount, debouncedCount, fairCount };
     this.measurements.set(partition, measurement);
     return measurement;
   }
@@ -137,10 +151,11 @@ export function partOfShare(
 
 /** Lets each table of jobs grow into the unused spans, and at least to an equal part of all spans. */
 function divideSpans(machine: GroupMachine, spans: number): void {
-  const tables = machine.allSharePartitions().map(({ table }) => table).toArray();
-  const unused = tables.reduce((left, { spanCount }) => left - spanCount, spans);
-  for (const table of tables) {
-    const allowed = Math.ceil(Math.max(spans / tables.length, table.spanCount + unused));
-    table.maxSpans = Math.min(machine.limits.tableSpans, allowed);
+  const all = [...machine.allSharePartitions()];
+  const unused = all.reduce((left, { table }) => left - table.spanCount, spans);
+  for (const { group, table } of all) {
+    const allowed = Math.ceil(Math.max(spans / all.length, table.spanCount + unused));
+    const factor = isFair(machine.group(group)!) ? FAIR_SPANS_FACTOR : 1;
+    table.maxSpans = Math.min(factor * machine.limits.tableSpans, allowed);
   }
 }

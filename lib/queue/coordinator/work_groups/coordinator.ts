@@ -63,6 +63,7 @@ import { RequestIntake } from "./requests/request_intake.ts";
 import { LONG_WAIT_MS, type PendingRequest, RequestQueues } from "./requests/request_queues.ts";
 import { Responses } from "./requests/responses.ts";
 import { mentionsJobs, WorkerReports } from "./requests/worker_reports.ts";
+import { isFair } from "./keys/fair_groups.ts";
 import { type CountedKeys, sampleKeys } from "./keys/key_list.ts";
 import { TableBounds } from "./limits/table_bounds.ts";
 
@@ -237,11 +238,13 @@ export class WorkGroupCoordinator {
 
   /** Returns the parts that are checked regularly, told of deleted groups, and stopped. */
   private listCollaborators(): Collaborator[] {
+    const supply = this.thirdLevelSupply;
     return [
       this.registration,
       this.deadLetters,
       this.history,
       this.limits,
+      { stop: () => supply.stop(), forget: (group) => supply.forget(group) },
       new LogTimeRecorder(this.options, () => this.writeEmptyEntry()),
       this.pauses,
       this.outbox,
@@ -311,7 +314,7 @@ export class WorkGroupCoordinator {
     for (const { order } of partitions) order?.checkInvariants();
     for (const { debouncer } of partitions) debouncer?.checkInvariants();
     (this.withheldGroups ??= new WithheldGroupsCheck(machine, limits)).check(partitions);
-    return checkTables(machine);
+    return supply.checkLines() + checkTables(machine);
   }
 
   /** Throws `not_leader` if this coordinator has stopped. */
@@ -395,9 +398,13 @@ export class WorkGroupCoordinator {
   async countKeys(name: string): Promise<CountedKeys> {
     const { machine, messages, logTimeMs } = this.options;
     const hasCaughtUp = await this.catchUp(name);
-    if (machine.group(name) === undefined) throw noSuchWorkGroup(name);
+    const group = machine.group(name);
+    if (group === undefined) throw noSuchWorkGroup(name);
+    this.requireRunning();
     const isScanned = hasCaughtUp && this.countsOf(name).counts.unscanned === 0;
-    const counted = await sampleKeys(messages, machine.sharePartitionsOf(name), logTimeMs());
+    const counted = isFair(group)
+      ? await this.thirdLevelSupply.countKeys(group)
+      : await sampleKeys(messages, machine.sharePartitionsOf(name), logTimeMs());
     return { keys: counted.keys, isComplete: counted.isComplete && isScanned };
   }
 
@@ -604,7 +611,7 @@ export class WorkGroupCoordinator {
       for (const { kind, from, to } of list) {
         if (kind === "cancel") {
           for (const [worker, job] of this.workers.leasedIn(sharePartition, from, to)) {
-            this.limits.recordCancellation(worker, job);
+            this.limits.recordCancellation(worker, job, this.thirdLevelSupply.holdKeySlot(job));
           }
         }
         if (ENDING_KINDS.has(kind)) this.workers.unassignRange(sharePartition, from, to);

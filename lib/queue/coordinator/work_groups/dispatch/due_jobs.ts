@@ -28,11 +28,13 @@ export class DueJobs {
   private at = 0;
   /** Whether the list held all due jobs of the queue at the start of the current round. */
   isComplete = false;
+  /** Whether the jobs come singly from many parts of the log, even if they are adjacent there. */
+  readonly isScattered: boolean = false;
 
   /** `order` says whether the jobs with the earliest due times or the lowest offsets come first. */
   constructor(
     private readonly table: WorkTable,
-    private readonly classes: number,
+    readonly classes: number,
     readonly order: "time" | "offset",
   ) {}
 
@@ -132,5 +134,10 @@ export class DueJobs {
   /** Removes the job that {@link peek} has returned. */
   shift(): void {
     this.ranges[this.at].from += 1;
+  }
+
+  /** Like {@link shift}, for a job that is delivered. */
+  start(): void {
+    this.shift();
   }
 }

@@ -41,7 +41,7 @@ const CONFIRMATION_INTERVAL_MS = 400;
 /** Order, limits and steps all depend on a complete record of the running jobs. */
 export function deliversEarly(settings: WorkSettings | undefined): boolean {
   return settings !== undefined && settings.earlyDelivery && !settings.ordered &&
-    !settings.steps && mayPrefetch(settings);
+    !settings.steps && !settings.perKey && mayPrefetch(settings);
 }
 
 export class EarlyDelivery {

@@ -1,7 +1,8 @@
 /**
  * This module fills one request with jobs from the queues of its share partitions. `rotation.ts`
  * decides which priority and which kind of job (new, retried or suspect) is delivered next. Among
- * the partitions that have such jobs, the one that was served longest ago comes first.
+ * the partitions that have such jobs, the one that was served longest ago comes first. In a group
+ * with the setting `perKey`, the turns of the keys decide instead (`../keys/line.ts`).
  *
  * A suspect is the only job in its response, is never prefetched, and does not go to a worker that
  * holds another suspect. A job that crashes its worker therefore cannot use up the attempts of the
@@ -11,6 +12,7 @@
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import { EXPIRES_HEADER } from "../../../protocol/work.ts";
 import { timeIn } from "./job_headers.ts";
+import { compareLines, type Line } from "../keys/line.ts";
 import { classesOfQueues, QUEUE_COUNT } from "../table/job_states.ts";
 import { needsOwnResponse } from "./message_cache.ts";
 import type { JobQueue, PartitionJobs } from "./partition_jobs.ts";
@@ -32,6 +34,7 @@ export class JobPicker {
    */
   private available = 0;
   private loading = 0;
+  private readonly isFair: boolean;
 
   /** With `withholdsFresh`, only children and jobs that were delivered before are picked. */
   constructor(
@@ -39,6 +42,7 @@ export class JobPicker {
     private readonly round: Round,
     withholdsFresh = false,
   ) {
+    this.isFair = partitions.some(({ lines }) => lines !== null);
     for (let number = 0; number < QUEUE_COUNT; number += 1) this.candidates.push([]);
     for (const partition of partitions) {
       const skipsFresh = withholdsFresh && !partition.listsOnlyChildren;
@@ -50,7 +54,8 @@ export class JobPicker {
     }
     this.candidates.forEach((queues, number) => {
       if (queues.length > 1) queues.reverse().sort((left, right) => right.servedAt - left.servedAt);
-      this.findHead(number);
+      if (this.isFair) this.findFairHead(number);
+      else this.findHead(number);
     });
   }
 
@@ -96,9 +101,11 @@ export class JobPicker {
       pending.bytes += sizeOfJob(record) + stepBytes;
       jobs.push(job);
       queue.servedAt = servedAt;
-      queue.due.shift();
+      queue.due.start();
       if (isSuspect) return;
-      this.findHead(number);
+      // The key of the job may have reached its limit in the other queues too.
+      if (this.isFair) this.candidates.forEach((_, other) => this.findFairHead(other));
+      else this.findHead(number);
       if (isAlone) return;
     }
   }
@@ -117,6 +124,44 @@ export class JobPicker {
     this.heads[number] = null;
     this.available &= ~(1 << number);
   }
+
+  /** Like {@link findHead}, but the partition whose key has the turn comes first, and is awaited. */
+  private findFairHead(number: number): void {
+    const queues = this.candidates[number];
+    this.heads[number] = null;
+    this.available &= ~(1 << number);
+    this.loading &= ~(1 << number);
+    for (let line = bringNextLineLast(queues); line !== null; line = bringNextLineLast(queues)) {
+      const queue = queues[queues.length - 1];
+      const head = queue.owner.peek(queue, this.round);
+      // The jobs of the line may have expired.
+      if (nextLineOf(queue) !== line) continue;
+      if (head === null) queues.pop();
+      else if (head === "loading") return void (this.loading |= 1 << number);
+      else {
+        this.heads[number] = head;
+        return void (this.available |= 1 << number);
+      }
+    }
+  }
+}
+
+function nextLineOf({ owner, number }: JobQueue): Line | null {
+  return owner.lines!.queues[number].nextLine;
+}
+
+/** Returns the line whose turn it is among some queues, and moves its queue to the end. */
+function bringNextLineLast(queues: JobQueue[]): Line | null {
+  let next: Line | null = null;
+  let nextAt = 0;
+  for (let at = 0; at < queues.length; at += 1) {
+    const line = nextLineOf(queues[at]);
+    if (line === null || (next !== null && compareLines(next, line) <= 0)) continue;
+    next = line;
+    nextAt = at;
+  }
+  if (next !== null && nextAt < queues.length - 1) queues.push(...queues.splice(nextAt, 1));
+  return next;
 }
 
 /** If the delivery of a job with an expiry date were lost, the job could expire while it runs. */

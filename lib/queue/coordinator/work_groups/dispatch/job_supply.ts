@@ -13,13 +13,17 @@ import {
 } from "../../leadership.ts";
 import type { SharePartition, WorkGroup } from "../../machine.ts";
 import type { JobChanges } from "../table/changes.ts";
+import { checkLines } from "../invariants/lines.ts";
+import { FairGroups, isFair } from "../keys/fair_groups.ts";
+import type { CountedKeys } from "../keys/key_list.ts";
+import type { PartitionLines } from "../keys/partition_lines.ts";
 import { JobPicker } from "./job_picker.ts";
 import { PartitionJobs } from "./partition_jobs.ts";
 import type { MessageSource } from "../message_source.ts";
 import { Rotation } from "./rotation.ts";
 import type { JobRequest, Round } from "./round.ts";
 import type { ScanBudget } from "./scan_budget.ts";
-import type { Worker } from "./workers.ts";
+import type { LeasedJob, Worker } from "./workers.ts";
 
 export interface JobSourceOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
@@ -95,6 +99,7 @@ export class JobSupply implements JobSource {
   private readonly suspectHolders = new Set<Worker>();
   private readonly reportedAsFull = new WeakSet<SharePartition>();
   private readonly progress: ChangeNotifier;
+  private readonly fairGroups: FairGroups;
   private scanWaiters = 0;
   private isInRound = false;
   private requestCount = 0;
@@ -108,6 +113,7 @@ export class JobSupply implements JobSource {
 
   constructor(private readonly options: JobSourceOptions) {
     this.progress = new ChangeNotifier(options.clock);
+    this.fairGroups = new FairGroups({ ...options, onAvailable: options.schedule });
     this.beganAtSecondLevel = options.level() < JOB_SCAN_LEVEL;
   }
 
@@ -126,6 +132,7 @@ export class JobSupply implements JobSource {
       for (const partition of partitions) partition.recordRequest();
       return false;
     }
+    if (isFair(group)) this.advanceLines(group, round.nowMs);
     const rotation = this.open(group, partitions, round);
     const picker = new JobPicker(partitions, round, this.options.withholdsFreshJobs(group));
     const { hasSuspects } = picker;
@@ -170,7 +177,10 @@ export class JobSupply implements JobSource {
       const partition = this.partitions.get(number);
       if (partition === undefined) continue;
       for (const change of list) partition.onCommitted(change);
-      this.continueWith(partition, partition.sharePartition.table.earliestMs() <= nowMs);
+      const { lines, sharePartition: { table } } = partition;
+      lines?.onCommitted(nowMs);
+      // A key that has got a free slot may have jobs in another partition.
+      this.continueWith(partition, lines !== null || table.earliestMs() <= nowMs);
     }
     this.progress.notify();
   }
@@ -179,6 +189,7 @@ export class JobSupply implements JobSource {
     const { clock, machine, logTimeMs, isAwaited, schedule } = this.options;
     const nowMs = logTimeMs();
     if (clock.monotonicMs() - this.reviewedMs >= REVIEW_INTERVAL_MS) this.review(nowMs);
+    this.fairGroups.check();
     if (machine.revision !== this.checkedRevision) {
       this.checkedRevision = machine.revision;
       for (const partition of this.partitions.values()) this.watched.add(partition);
@@ -205,12 +216,69 @@ export class JobSupply implements JobSource {
 
   clear(): void {
     this.isInRound = false;
+    for (const { lines } of this.partitions.values()) lines?.discard();
     this.partitions.clear();
     this.active.clear();
     this.watched.clear();
     this.reviewedRevision = -1;
     // The scans pause until the next review, because the next entry may well fail too.
     this.reviewedMs = this.options.clock.monotonicMs();
+  }
+
+  forget(group: string): void {
+    this.fairGroups.forget(group);
+  }
+
+  stop(): void {
+    this.fairGroups.stop();
+    for (const { lines } of this.partitions.values()) lines?.detach();
+  }
+
+  /**
+   * Keeps the slot that a job has among those of its key, although its entry has cancelled it.
+   * Returns the function that frees the slot, or null if keys have no concurrency limit.
+   */
+  holdKeySlot({ worker, sharePartition, offset }: LeasedJob): (() => void) | null {
+    const group = this.options.machine.group(worker.group);
+    const keys = group?.settings.perKey?.concurrency ? this.fairGroups.of(group) : null;
+    if (keys === null) return null;
+    const lines = this.partitions.get(sharePartition)?.lines;
+    return keys.hold((lines?.keys === keys && lines.places.get(offset)?.key) || keys.unknown);
+  }
+
+  /** Returns the counts of a group with the setting `perKey`. It waits briefly for unread keys. */
+  async countKeys(group: WorkGroup): Promise<CountedKeys> {
+    const keys = this.fairGroups.of(group)!;
+    const all = this.advanceLines(group, this.options.logTimeMs());
+    await this.progress.wait(() => all.every(({ reader }) => reader.isComplete), MAX_SCAN_WAIT_MS);
+    const isComplete = keys.unknown.running === 0 &&
+      all.every(({ reader, isFull }) => reader.isComplete && !isFull);
+    return {
+      keys: [...keys.all().filter(({ waiting, running }) => waiting + running > 0)],
+      isComplete,
+    };
+  }
+
+  /** Returns whether due jobs of a share partition wait outside the lines of their keys. */
+  hasFullLines({ number }: SharePartition): boolean {
+    return this.partitions.get(number)?.lines?.isFull ?? false;
+  }
+
+  /** See {@link checkLines}. */
+  checkLines(): number {
+    const byKeys = Map.groupBy(this.partitions.values(), ({ lines }) => lines?.keys);
+    return this.fairGroups.all().reduce(
+      (sum, keys) => sum + checkLines(keys, byKeys.get(keys) ?? []),
+      0,
+    );
+  }
+
+  /** Limits count the jobs of all partitions, including those that a request does not ask for. */
+  private advanceLines(group: WorkGroup, nowMs: number): PartitionLines[] {
+    const all = [...group.sharePartitions.values()].map((one) => this.jobsOf(group, one).lines!);
+    for (const lines of all) lines.advance(nowMs);
+    this.fairGroups.of(group)!.prepare(group.settings.perKey!);
+    return all;
   }
 
   currentPartitions(): PartitionJobs[] {
@@ -289,7 +357,9 @@ export class JobSupply implements JobSource {
     this.reviewedRevision = machine.revision;
     this.reviewedMs = clock.monotonicMs();
     for (const [number, partition] of this.partitions) {
-      if (!this.isCurrent(partition)) this.partitions.delete(number);
+      if (this.isCurrent(partition)) continue;
+      this.partitions.delete(number);
+      partition.lines?.discard();
     }
     for (const name of this.rotations.keys()) {
       if (machine.group(name) === undefined) this.rotations.delete(name);
@@ -311,14 +381,19 @@ export class JobSupply implements JobSource {
     const stored = this.options.machine.group(group);
     return this.partitions.get(number) === partition &&
       stored?.sharePartitions.get(raftGroupId) === partition.sharePartition &&
-      stored.settings.ordered === partition.isOrdered;
+      this.suits(partition, stored);
   }
 
-  jobsOf({ settings: { ordered } }: WorkGroup, sharePartition: SharePartition): PartitionJobs {
+  /** Returns whether a partition was built for the present settings of its group. */
+  private suits({ isOrdered, lines }: PartitionJobs, group: WorkGroup): boolean {
+    return isOrdered === group.settings.ordered &&
+      (lines?.keys ?? null) === this.fairGroups.of(group);
+  }
+
+  jobsOf(group: WorkGroup, sharePartition: SharePartition): PartitionJobs {
     const existing = this.partitions.get(sharePartition.number);
-    if (existing?.sharePartition === sharePartition && existing.isOrdered === ordered) {
-      return existing;
-    }
+    if (existing?.sharePartition === sharePartition && this.suits(existing, group)) return existing;
+    existing?.lines?.discard();
     const { clock, logTimeMs, messages, scanBudget: budget, onReadFailed, wake } = this.options;
     const partition: PartitionJobs = new PartitionJobs({
       clock,
@@ -326,7 +401,8 @@ export class JobSupply implements JobSource {
       messages,
       budget,
       sharePartition,
-      ordered,
+      ordered: group.settings.ordered,
+      keys: this.fairGroups.of(group),
       level: this.options.level,
       limits: leaderLimitsOf(this.options),
       secondLevelEnd: () => this.secondLevelEnds.get(sharePartition) ?? 0,
@@ -346,6 +422,7 @@ export class JobSupply implements JobSource {
         this.watched.add(partition);
         wake();
         if (this.isCurrent(partition)) this.continueWith(partition, true);
+        if (partition.lines !== null) this.progress.notify();
       },
       onSilence: () => {
         this.watched.add(partition);

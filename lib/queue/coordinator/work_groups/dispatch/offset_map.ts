@@ -18,6 +18,10 @@ export class OffsetMap<T> {
     return this.pages.size === 0;
   }
 
+  get pageCount(): number {
+    return this.pages.size;
+  }
+
   get(offset: number): T | undefined {
     return this.pageOf(offset)?.[offset % PAGE_SLOTS];
   }
@@ -29,6 +33,31 @@ export class OffsetMap<T> {
       this.pages.set(this.lastNumber, page);
     }
     page[offset % PAGE_SLOTS] = value;
+  }
+
+  delete(offset: number): void {
+    const page = this.pageOf(offset);
+    if (page === undefined) return;
+    page[offset % PAGE_SLOTS] = undefined;
+    for (let at = 0; at < PAGE_SLOTS; at += 1) if (page[at] !== undefined) return;
+    this.pages.delete(this.lastNumber);
+    this.lastPage = undefined;
+  }
+
+  /** Yields the offsets in [from, to) that have values, in any order. They may be deleted meanwhile. */
+  *offsetsIn(from: number, to: number): Generator<number, void, void> {
+    if (to - from <= this.pages.size * PAGE_SLOTS) {
+      for (let offset = from; offset < to; offset += 1) {
+        if (this.get(offset) !== undefined) yield offset;
+      }
+      return;
+    }
+    for (const [number, page] of this.pages) {
+      const end = Math.min(to, (number + 1) * PAGE_SLOTS);
+      for (let offset = Math.max(from, number * PAGE_SLOTS); offset < end; offset += 1) {
+        if (page[offset % PAGE_SLOTS] !== undefined) yield offset;
+      }
+    }
   }
 
   /** Deletes the values below an offset, and calls `onDeleted` with each of them. */

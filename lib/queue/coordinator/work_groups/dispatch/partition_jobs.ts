@@ -1,8 +1,8 @@
 /**
  * This module keeps the jobs of one share partition ready for delivery. It combines the scan of the
  * partition, a queue of due jobs for each kind and priority, the cache of their messages, and the
- * key locks of an ordered group. None of this is replicated, and all of it can be rebuilt from the
- * replicated table of job states.
+ * key locks of an ordered group or the lines of a fair one. None of this is replicated, and all of it
+ * can be rebuilt from the replicated table of job states.
  */
 
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
@@ -10,6 +10,8 @@ import { sqsGroupOf } from "../../../protocol/sqs.ts";
 import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
 import type { SharePartition } from "../../machine.ts";
 import { FifoDueTimes } from "../../sqs_queues/fifo_due_times.ts";
+import type { GroupKeys } from "../keys/group_keys.ts";
+import { PartitionLines } from "../keys/partition_lines.ts";
 import type { JobRecord } from "../steps/job_record.ts";
 import type { RecordTable } from "../steps/record_table.ts";
 import type { Change } from "../table/changes.ts";
@@ -32,8 +34,12 @@ import { ReadAhead } from "./read_ahead.ts";
 import type { Round } from "./round.ts";
 
 export interface PartitionJobsOptions
-  extends Omit<PartitionScanOptions, "isInUse" | "cache" | "onChild">, OrderedJobsOptions {
+  extends
+    Omit<PartitionScanOptions, "isInUse" | "cache" | "onChild" | "onAdmitted">,
+    OrderedJobsOptions {
   readonly ordered: boolean;
+  /** The keys of the group if it has the setting `perKey`. */
+  readonly keys: GroupKeys | null;
   readonly recordTable: () => RecordTable;
 }
 
@@ -68,6 +74,7 @@ export class PartitionJobs {
   readonly order: OrderedJobs | null;
   /** Every ordered group has one, because it may become debounced at any time. */
   readonly debouncer: Debouncer | null;
+  readonly lines: PartitionLines | null;
   /** Whether the fresh queue holds only children and the jobs that they wait for in this round. */
   listsOnlyChildren = false;
   /** The number of rounds that have listed the due jobs of this partition. */
@@ -83,6 +90,9 @@ export class PartitionJobs {
     this.sharePartition = sharePartition;
     this.cache = new MessageCache(options.limits);
     this.order = ordered ? new OrderedJobs(sharePartition, this.cache, options) : null;
+    const { keys } = options;
+    const lines = this.lines = keys &&
+      new PartitionLines({ ...options, keys, cache: this.cache, isInUse: () => this.isInUse });
     this.childKeys = new ChildKeys({ ...options, holderOf: (key) => this.order!.holderOf(key) });
     this.debouncer = ordered
       ? new Debouncer({ ...options, holderOf: (key) => this.order!.holderOf(key) })
@@ -96,14 +106,15 @@ export class PartitionJobs {
       isInUse: () => this.isInUse,
       cache: (fetched) => (ordered || this.isInUse) && this.readAhead.addScanned(fetched),
       onChild: (offset, priority, hasKey) => this.promotion.add(offset, priority, hasKey),
+      onAdmitted: lines?.offer.bind(lines),
     });
     // An ordered group ignores priorities, so one queue of each kind holds all of them.
     this.queues = KINDS_BY_URGENCY.flatMap((kind) =>
       (ordered ? ["normal"] as const : PRIORITIES).map((priority) => {
         const classes = classesOfQueues(kind, ordered ? PRIORITIES : [priority]);
         const order = ordered && kind === "fresh" ? "offset" : "time";
-        const due = new DueJobs(sharePartition.table, classes, order);
         const number = queueNumber(kind, priority);
+        const due = lines?.queues[number] ?? new DueJobs(sharePartition.table, classes, order);
         return { number, owner: this, due, servedAt: 0, uncachedSinceMs: null };
       })
     );
@@ -225,6 +236,7 @@ export class PartitionJobs {
 
   /** Continues the work that waits for time to pass. */
   check(): void {
+    this.lines?.advance(this.options.logTimeMs());
     this.scan.read(false);
     this.readAhead.readForKeys();
     const isUnused = !this.isInUse && this.areKeysChecked && !this.hasChanges;
@@ -245,6 +257,7 @@ export class PartitionJobs {
       round.marks?.reach("order_ended_with_blocked_jobs");
       round.changes.add(number, "unblock", table.first, table.next);
     }
+    this.lines?.advance(round.nowMs);
     scan.recordLosses(round);
     const isListing = order?.begin(round) ?? this.requestedIn === round;
     for (const { due } of queues) {

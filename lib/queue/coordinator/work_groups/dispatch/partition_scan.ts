@@ -50,6 +50,10 @@ export interface PartitionScanOptions {
   readonly cache: (fetched: FetchedRecords) => void;
   /** Called with each child that is admitted. */
   readonly onChild: (offset: number, priority: JobPriority, hasKey: boolean) => void;
+  /** Replaces `onReady` of `admit`, and is also called for the jobs that are due later. */
+  readonly onAdmitted?:
+    | ((record: BatchRecord, priority: JobPriority, dueAtMs: number) => void)
+    | undefined;
   /** Called when a read has ended, unless it was a long one that has found nothing. */
   readonly onRead: () => void;
   /** Called when a long read has found nothing. */
@@ -197,7 +201,7 @@ export class PartitionScan {
 
   /** Admits the messages that have been read. `onReady` is called for each job that is due. */
   admit(round: Round, onReady: (offset: number, priority: JobPriority) => void): void {
-    const { group, number, table } = this.options.sharePartition;
+    const { onAdmitted, sharePartition: { group, number, table } } = this.options;
     const { changes, nowMs } = round;
     const { page } = this;
     this.admittedTo = this.next;
@@ -234,6 +238,7 @@ export class PartitionScan {
       if (recordsIds) changes.results.addId(number, record);
       if (hasSteps) this.admitChild(record, priority, round);
       if (expiryOf(record, round) === "past") changes.add(number, "expire", offset, offset + 1);
+      else if (onAdmitted !== undefined) onAdmitted(record, priority, untilMs);
       else if (untilMs <= nowMs) onReady(offset, priority);
     }
     this.skipTo(endOf(page.fetched), round);

@@ -11,7 +11,8 @@ import type { OrderedJobs } from "./ordered_jobs.ts";
 import { type PartitionScanOptions, READ_RETRY_DELAY_MS } from "./partition_scan.ts";
 import { ReadWindow } from "./read_window.ts";
 
-export interface ReadAheadOptions extends Omit<PartitionScanOptions, "cache" | "onChild"> {
+export interface ReadAheadOptions
+  extends Omit<PartitionScanOptions, "cache" | "onChild" | "onAdmitted"> {
   readonly cache: MessageCache;
   readonly queues: readonly DueJobs[];
   readonly order: OrderedJobs | null;
@@ -41,7 +42,9 @@ export class ReadAhead {
 
   constructor(private readonly options: ReadAheadOptions) {
     const { cache, queues, limits } = options;
-    this.windows = new Map(queues.map((due) => [due, new ReadWindow(cache, limits)]));
+    this.windows = new Map(
+      queues.map((due) => [due, new ReadWindow(cache, limits, due.isScattered)]),
+    );
     this.keys = new ReadWindow(cache, limits);
     this.waiters = new ReadWindow(cache, limits);
   }
@@ -149,7 +152,8 @@ export class ReadAhead {
   }
 }
 
-function rangesOf(offsets: number[]): OffsetRange[] {
+/** Sorts some offsets, and merges them into ranges. */
+export function rangesOf(offsets: number[]): OffsetRange[] {
   const ranges: { from: number; to: number }[] = [];
   for (const offset of offsets.sort((left, right) => left - right)) {
     const last = ranges.at(-1);

@@ -28,7 +28,12 @@ export class ReadWindow {
   private plannedAtMs = -Infinity;
   private mayGrow = false;
 
-  constructor(private readonly cache: MessageCache, private readonly limits: LeaderLimits) {
+  /** With `isScattered`, only memory limits the window, because its ranges merge once they are sorted. */
+  constructor(
+    private readonly cache: MessageCache,
+    private readonly limits: LeaderLimits,
+    private readonly isScattered = false,
+  ) {
     this.maxRanges = limits.windowRanges;
   }
 
@@ -80,7 +85,8 @@ export class ReadWindow {
   select(
     upcoming: Iterable<OffsetRange>,
   ): { offsets: number[]; isFull: boolean; isTooSmall: boolean } {
-    const { cache, maxRanges, maxBytes, limits: { windowBytes } } = this;
+    const { cache, maxBytes, limits: { windowBytes } } = this;
+    const maxRanges = this.isScattered ? Infinity : this.maxRanges;
     const offsets: number[] = [];
     // Ascending offsets cannot repeat, so they need no set.
     let seen: Set<number> | null = null;

@@ -10,6 +10,7 @@ import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { WorkGroup } from "../../machine.ts";
 import { classesOf } from "../table/job_states.ts";
 import type { LeasedJob, Worker } from "../dispatch/workers.ts";
+import { RateLimit } from "./rate_limit.ts";
 
 export interface GroupLimitsOptions
   extends Pick<CoordinatorLeadership, "clock" | "machine" | "logTimeMs"> {
@@ -22,10 +23,10 @@ const MAX_WAIT_MS = 3_600_000;
 
 /**
  * Returns whether workers may hold jobs that they have not started. They may not if the group has a
- * concurrency or rate limit, because the coordinator counts each delivery as a start.
+ * concurrency or rate limit for itself or for each key, because each delivery counts as a start.
  */
-export function mayPrefetch({ concurrency, rateLimit }: WorkSettings): boolean {
-  return concurrency === null && rateLimit === 0;
+export function mayPrefetch({ concurrency, rateLimit, perKey }: WorkSettings): boolean {
+  return concurrency === null && rateLimit === 0 && !perKey?.concurrency && !perKey?.rate;
 }
 
 export class GroupLimits {
@@ -67,10 +68,18 @@ export class GroupLimits {
     if (this.wasAtConcurrencyLimit) this.options.onAvailable();
   }
 
-  /** Keeps the slot of a cancelled job, which runs until its worker learns of the cancellation. */
-  recordCancellation({ group, lastContactMs }: Worker, job: LeasedJob): void {
-    if (this.options.machine.group(group)?.settings.concurrency === null) return;
-    this.cancelledRuns.add(group, job, lastContactMs + job.leaseMs);
+  /**
+   * Keeps the slot of a cancelled job, which runs until its worker learns of the cancellation.
+   * `freeKeySlot` is called at the end if the job also holds a slot of its key.
+   */
+  recordCancellation(
+    { group, lastContactMs }: Worker,
+    job: LeasedJob,
+    freeKeySlot: (() => void) | null,
+  ): void {
+    const hasLimit = this.options.machine.group(group)?.settings.concurrency !== null;
+    if (!hasLimit && freeKeySlot === null) return;
+    this.cancelledRuns.add(group, job, { expiresMs: lastContactMs + job.leaseMs, freeKeySlot });
   }
 
   /** Frees the slots of cancelled jobs that their worker has ended, or is being told to end. */
@@ -131,28 +140,35 @@ export class GroupLimits {
   }
 }
 
+interface CancelledRun {
+  /** The time at which the job's lease would have expired. */
+  readonly expiresMs: number;
+  readonly freeKeySlot: (() => void) | null;
+}
+
 /**
  * The running jobs that have been cancelled, until their workers learn of the cancellation. The
  * tables show such jobs as finished, but they still count towards the concurrency limit.
  */
 class CancelledRuns {
-  /** For each group and delivery, the time at which the job's lease would have expired. */
-  private readonly groups = new Map<string, Map<string, number>>();
+  /** The runs by group and delivery. */
+  private readonly groups = new Map<string, Map<string, CancelledRun>>();
 
   count(group: string): number {
     return this.groups.get(group)?.size ?? 0;
   }
 
-  add(group: string, job: Delivery, expiresMs: number): void {
-    const runs = this.groups.get(group) ?? new Map<string, number>();
-    this.groups.set(group, runs.set(keyOf(job), expiresMs));
+  add(group: string, job: Delivery, run: CancelledRun): void {
+    const runs = this.groups.get(group) ?? new Map<string, CancelledRun>();
+    endRun(runs, keyOf(job));
+    this.groups.set(group, runs.set(keyOf(job), run));
   }
 
   /** Removes jobs that their worker no longer runs. Returns whether any was tracked. */
   remove(group: string, jobs: readonly Delivery[]): boolean {
     const runs = this.groups.get(group);
     if (runs === undefined) return false;
-    const removed = jobs.filter((job) => runs.delete(keyOf(job)));
+    const removed = jobs.filter((job) => endRun(runs, keyOf(job)));
     if (runs.size === 0) this.forget(group);
     return removed.length > 0;
   }
@@ -161,7 +177,7 @@ class CancelledRuns {
   expire(nowMs: number): boolean {
     let hasExpired = false;
     for (const [group, runs] of this.groups) {
-      for (const [key, expiresMs] of runs) if (expiresMs <= nowMs) hasExpired = runs.delete(key);
+      for (const [key, run] of runs) if (run.expiresMs <= nowMs) hasExpired = endRun(runs, key);
       if (runs.size === 0) this.forget(group);
     }
     return hasExpired;
@@ -172,56 +188,11 @@ class CancelledRuns {
   }
 }
 
+function endRun(runs: Map<string, CancelledRun>, key: string): boolean {
+  runs.get(key)?.freeKeySlot?.();
+  return runs.delete(key);
+}
+
 function keyOf({ sharePartition, offset, delivery }: Delivery): string {
   return `${sharePartition}/${offset}/${delivery}`;
-}
-
-/** Job starts are counted in time slots. One period has at most this many slots. */
-const SLOTS = 100;
-
-interface Rate {
-  readonly rateLimit: number;
-  readonly ratePeriodMs: number;
-}
-
-/**
- * A token bucket that holds one period's tokens. A bucket alone would allow twice the limit within
- * one period, because jobs could use both a full bucket and its refill. It therefore also counts
- * the starts of the last period.
- */
-class RateLimit {
-  /** The recent starts, oldest first. Each slot counts until one period after its last start. */
-  private readonly slots: { readonly firstMs: number; lastMs: number; count: number }[] = [];
-  private recentCount = 0;
-
-  constructor(private tokens: number, private refilledMs: number) {}
-
-  /** Returns the number of jobs that may start now. */
-  available({ rateLimit, ratePeriodMs }: Rate, nowMs: number): number {
-    const refill = (nowMs - this.refilledMs) * rateLimit / ratePeriodMs;
-    this.tokens = Math.min(rateLimit, this.tokens + refill);
-    this.refilledMs = nowMs;
-    while (this.slots.length > 0 && this.slots[0].lastMs + ratePeriodMs <= nowMs) {
-      this.recentCount -= this.slots.shift()!.count;
-    }
-    return Math.max(0, Math.min(Math.floor(this.tokens), rateLimit - this.recentCount));
-  }
-
-  /** Records that jobs have started. */
-  spend({ ratePeriodMs }: Rate, count: number, nowMs: number): void {
-    this.tokens -= count;
-    this.recentCount += count;
-    const last = this.slots.at(-1);
-    if (last !== undefined && nowMs - last.firstMs < ratePeriodMs / SLOTS) {
-      last.lastMs = nowMs;
-      last.count += count;
-    } else this.slots.push({ firstMs: nowMs, lastMs: nowMs, count });
-  }
-
-  /** Returns how long to wait, after `available` has returned 0, before it may return more. */
-  waitMs({ rateLimit, ratePeriodMs }: Rate, nowMs: number): number {
-    const refillMs = (1 - this.tokens) * ratePeriodMs / rateLimit;
-    const slotMs = this.recentCount < rateLimit ? 0 : this.slots[0].lastMs + ratePeriodMs - nowMs;
-    return Math.max(1, Math.ceil(refillMs), Math.ceil(slotMs));
-  }
 }

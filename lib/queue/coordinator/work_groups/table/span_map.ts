@@ -29,6 +29,8 @@ const ONE_CLASS = new Uint8Array(256);
 export interface SpanFilter {
   readonly classes: number;
   readonly maxValue: number;
+  /** Only {@link SpanMap.find} reads it. The values up to this one do not match. */
+  readonly aboveValue?: number;
 }
 
 class Chunk {
@@ -226,7 +228,8 @@ export class SpanMap {
    * Returns the first span in [from, to) that matches a filter, clipped to that range, or null. A
    * span ends at a chunk boundary even if an equal one follows.
    */
-  find({ classes, maxValue }: SpanFilter, from: number, to: number): Span | null {
+  find(filter: SpanFilter, from: number, to: number): Span | null {
+    const { classes, maxValue, aboveValue = -Infinity } = filter;
     const { chunks, classOfTag } = this;
     const first = Math.max(from, this.from);
     if (first >= Math.min(to, this.end)) return null;
@@ -240,6 +243,7 @@ export class SpanMap {
       for (let at = index > firstIndex ? 0 : spanIndexIn(chunk, first); at < size; at += 1) {
         if (starts[at] >= to) return null;
         if ((classes >>> classOfTag[tags[at] & 0xff] & 1) === 0 || values[at] > maxValue) continue;
+        if (values[at] <= aboveValue) continue;
         const end = Math.min(to, at + 1 < size ? starts[at + 1] : this.endOfChunk(index));
         return { from: Math.max(first, starts[at]), to: end, tag: tags[at], value: values[at] };
       }

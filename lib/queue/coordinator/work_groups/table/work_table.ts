@@ -18,6 +18,7 @@ import {
   levelOf,
 } from "../../../../base/levels.ts";
 import type { Packable } from "../../../../base/msgpack.ts";
+import type { OffsetRange } from "../../../batch/record_selection.ts";
 import { VarintReader, writeVarlong } from "../../../batch/varint.ts";
 import {
   type JobTotals,
@@ -75,6 +76,8 @@ export interface JobFilter {
   readonly classes: number;
   /** Leaves out the jobs that are due later. It applies only to classes that have due times. */
   readonly dueByMs?: number;
+  /** Makes {@link WorkTable.find} leave out the jobs that are due by this time. */
+  readonly dueAfterMs?: number;
 }
 
 export type SavedTable = Omit<SavedSharePartition, "topic" | "partition">;
@@ -84,6 +87,8 @@ export class WorkTable {
   suspensionCount = 0;
   /** Only the leader reads this limit, and it may lower it to fit the memory of the replicas. */
   maxSpans: number = DEFAULT_LIMITS.tableSpans;
+  /** Tells the leader of each range that may change, whichever entry does it. It must not read the table. */
+  onTouched: ((range: OffsetRange) => void) | null = null;
   private readonly jobs: SpanMap;
   /** The number of jobs in each class of `job_states.ts`. The value for finished jobs is unused. */
   private readonly classSizes: number[] = new Array(CLASS_COUNT).fill(0);
@@ -146,6 +151,7 @@ export class WorkTable {
     this.hasAllDeliveries = false;
     for (const saved of jobs) {
       if (saved.count === 0) continue;
+      this.onTouched?.({ from: this.next, to: this.next + saved.count });
       this.append(this.next + saved.count, tagOf(restoredJob(saved)), saved.timestampMs);
       this.touchedEnd = this.next;
     }
@@ -325,13 +331,13 @@ export class WorkTable {
 
   /** Returns the first unfinished jobs in [from, to) that match a filter, or null. */
   find(
-    { classes, dueByMs: maxValue = Infinity }: JobFilter,
+    { classes, dueByMs: maxValue = Infinity, dueAfterMs: aboveValue = -Infinity }: JobFilter,
     from = 0,
     to = Infinity,
   ): JobRange | null {
     const span = this.sizeOf(classes) === 0
       ? null
-      : this.jobs.find({ classes, maxValue }, from, to);
+      : this.jobs.find({ classes, maxValue, aboveValue }, from, to);
     return span === null ? null : jobRangeOf(span);
   }
 
@@ -349,6 +355,7 @@ export class WorkTable {
    */
   apply(change: Change, context: ChangeContext): void {
     const { kind, from, to } = change;
+    this.onTouched?.(change);
     if (kind === "end_marking") {
       this.hasAllDeliveries = true;
       return;

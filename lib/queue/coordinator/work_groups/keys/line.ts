@@ -1,0 +1,95 @@
+/**
+ * PURE. This module defines a line, which lists the due jobs of one key in one queue of a share
+ * partition, and the order in which lines are served.
+ */
+
+import type { OffsetMap } from "../dispatch/offset_map.ts";
+import type { FairJobs } from "./fair_jobs.ts";
+import type { KeyState } from "./group_keys.ts";
+
+/** A job that is running, or that becomes due within seconds. */
+export interface JobOutsideLine {
+  readonly state: "running" | "upcoming";
+  readonly key: KeyState;
+}
+
+/** Where a job whose key is known stands. */
+export type Place = Line | JobOutsideLine;
+
+/** A line is not compacted until it has this many entries of removed jobs. */
+const MIN_STALE_ENTRIES = 16;
+
+export class Line {
+  readonly state = "due";
+  size = 0;
+  /** The position in the heap of its queue. */
+  index = -1;
+  /** The number of jobs that have started since the read `startsSinceRead` of its queue. */
+  starts = 0;
+  startsSinceRead = -1;
+  /** Whether jobs of this line have found no room in it, so that later ones must not overtake them. */
+  hasOverflow = false;
+  /**
+   * The offsets from `at` on, in the order of their arrival. A job that leaves the middle of the
+   * line keeps its entry, so only those count whose place is this line.
+   */
+  private offsets: number[] = [];
+  private at = 0;
+
+  /** The line with the lower `turn` is served first, and then that with the lower `sequence`. */
+  constructor(
+    readonly key: KeyState,
+    readonly queue: FairJobs,
+    private readonly places: OffsetMap<Place>,
+    public turn: number,
+    public sequence: number,
+  ) {}
+
+  /** The offset of the next job. The line must not be empty. */
+  get first(): number {
+    this.at = this.entryFrom(this.at);
+    return this.offsets[this.at];
+  }
+
+  add(offset: number): void {
+    // The first `push` would reserve room for 17 offsets, and many lines never get a second one.
+    if (this.offsets.length === 0) this.offsets = [offset];
+    else this.offsets.push(offset);
+    this.size += 1;
+  }
+
+  /** Must be called when a job has lost its place in this line. */
+  recordRemoval(offset: number): void {
+    this.size -= 1;
+    if (this.offsets[this.at] === offset) this.at += 1;
+    if (this.offsets.length < 2 * this.size + MIN_STALE_ENTRIES) return;
+    const kept = this.offsets.slice(this.at).filter((one) => this.places.get(one) === this);
+    // A job that has left the line and returned to it has two entries.
+    this.offsets = kept.length === this.size ? kept : [...new Set(kept)];
+    this.at = 0;
+  }
+
+  /** Yields the offsets of the jobs in their order. An offset may occur twice. */
+  *jobs(): Generator<number, void, void> {
+    const { offsets } = this;
+    for (let at = this.entryFrom(this.at); at < offsets.length; at = this.entryFrom(at + 1)) {
+      yield offsets[at];
+    }
+  }
+
+  private entryFrom(at: number): number {
+    const { offsets, places } = this;
+    while (at < offsets.length && places.get(offsets[at]) !== this) at += 1;
+    return at;
+  }
+}
+
+/**
+ * Returns a negative number if the left line is served first. Plain round robin would let a key with
+ * slow jobs occupy every worker, so the key with fewer running jobs precedes.
+ */
+export function compareLines(left: Line, right: Line): number {
+  return Number(left.key.isLimited) - Number(right.key.isLimited) ||
+    left.key.running - right.key.running || left.turn - right.turn ||
+    left.sequence - right.sequence;
+}

@@ -1,0 +1,189 @@
+/** These tests check the turns and the limits of keys in a group with the setting `perKey`. */
+
+import { assert, assertEquals } from "@std/assert";
+import { FairWorld, keysOf } from "./fair_world.ts";
+import { offsetsOf, TestWorker } from "./work_world.ts";
+
+const HIGH = { "trilog-priority": "high" };
+const BRIEFLY = { maxWaitMs: 300 };
+
+async function started(world: FairWorld): Promise<TestWorker> {
+  await world.counts();
+  return new TestWorker(world, "w");
+}
+
+Deno.test("keys take turns across partitions, and the jobs without a key share one turn", async () => {
+  const world = new FairWorld({}, 3);
+  world.add("a", 20, 0);
+  for (const key of "bc") world.add(key, 3, 1);
+  for (const partition of [0, 1, 2]) world.add(null, 1, partition);
+  const worker = await started(world);
+  const order = keysOf(await worker.run(14));
+  assertEquals([0, 4, 8].map((at) => [...order.slice(at, at + 4)].sort().join("")), [
+    "-abc",
+    "-abc",
+    "-abc",
+  ]);
+  assertEquals(order.slice(12), "aa");
+});
+
+Deno.test("a new key goes before the key that was served last, but cannot starve it", async () => {
+  const world = new FairWorld();
+  world.add("a", 50);
+  const worker = await started(world);
+  let order = keysOf(await worker.run(2));
+  for (let at = 0; at < 6; at += 1) {
+    if (!order.endsWith("ba")) world.add("b");
+    await world.counts();
+    order += keysOf(await worker.run(1));
+  }
+  assertEquals(order, "aabababa");
+});
+
+Deno.test("a key with slow jobs does not occupy every worker", async () => {
+  const world = new FairWorld();
+  for (const key of "sf") world.add(key, 20);
+  const worker = await started(world);
+  const [slow, fast] = await worker.take(2);
+  await worker.report([fast], "done");
+  assertEquals([keysOf([slow]), keysOf(await worker.run(5))], ["s", "fffff"]);
+});
+
+Deno.test("the concurrency limit spans partitions, priorities, workers and failovers", async () => {
+  const world = new FairWorld({ concurrency: 2 }, 2);
+  for (const partition of [0, 1]) world.add("a", 3, partition);
+  world.add("a", 3, 0, HIGH);
+  world.add(null, 4, 1);
+  const worker = await started(world);
+  const jobs = await worker.take(100);
+  assertEquals([...keysOf(jobs)].sort().join(""), "----aa");
+  const other = new TestWorker(world, "other");
+  assertEquals(await other.take(100, BRIEFLY), []);
+  assertEquals((await world.counts()).blocked, 0);
+
+  world.readMs = 50;
+  world.newLeader();
+  const partitionRefs = [{ topic: "jobs", partition: 1 }];
+  assertEquals(await other.take(100, { ...BRIEFLY, partitionRefs }), []);
+  assertEquals(await world.keys(), { rows: [["a", 7, 2], [null, 0, 4]], isComplete: true });
+  await worker.report([jobs.find(({ key }) => key !== null)!], "done");
+  assertEquals(keysOf(await other.take(100)), "a");
+});
+
+Deno.test("a running job whose key cannot be read counts against every key", async () => {
+  const world = new FairWorld({ concurrency: 1 });
+  world.add("a", 2);
+  const worker = await started(world);
+  const jobs = await worker.take(100);
+  world.startOffset = 1;
+  world.newLeader();
+  const other = new TestWorker(world, "other");
+  assertEquals(await other.take(100, BRIEFLY), []);
+  await worker.report(jobs, "done");
+  assertEquals(offsetsOf(await other.take(100)), [1]);
+});
+
+Deno.test("a job in backoff holds no slot, and a cancelled one keeps its slot until it stops", async () => {
+  const world = new FairWorld({ concurrency: 1 }, 1, {
+    backoffMs: 45_000,
+    longestBackoffMs: 45_000,
+  });
+  world.add("a", 3);
+  const worker = await started(world);
+  await worker.report(await worker.take(100), "retry");
+  const cancelled = await worker.take(100);
+  assertEquals(offsetsOf(cancelled), [1]);
+  const [owner] = world.machine.sharePartitionsOf("g");
+  await world.settle(world.leader.changeJobs(owner, "cancel", 1, 2));
+  const other = new TestWorker(world, "other");
+  assertEquals(await other.take(100, BRIEFLY), []);
+  await worker.report(cancelled, "done");
+  assertEquals(offsetsOf(await other.run(5)), [2]);
+  assertEquals(offsetsOf(await other.take(100, { maxWaitMs: 55_000 })), [0]);
+});
+
+Deno.test("the rate of a key outlasts its jobs and a failed entry, and is then forgotten", async () => {
+  const world = new FairWorld({ rate: { limit: 2, periodMs: 10_000 } });
+  world.add("a", 2);
+  const worker = await started(world);
+  const firstMs = world.nowMs;
+  assertEquals(keysOf(await worker.run(5)), "aa");
+  world.add("b");
+  world.fault = () => "lost";
+  await worker.take().catch(() => {});
+  world.fault = () => "none";
+  world.add("a", 3);
+  world.add("c");
+  assertEquals(keysOf(await worker.run(5)), "bc");
+  const jobs = await worker.take(100, { maxWaitMs: 20_000 });
+  const waitedMs = world.nowMs - firstMs;
+  assert(waitedMs >= 10_000 && waitedMs < 10_030, `${waitedMs} ms`);
+  await worker.report(jobs, "done");
+  await world.run(20_000);
+  await worker.run(5);
+  await world.run(11_000);
+  assertEquals([[...world.groupKeys.all()], world.groupKeys.bytes], [[], 0]);
+});
+
+Deno.test("the setting can be added, changed and removed while jobs run", async () => {
+  const world = new FairWorld();
+  world.setPerKey(null);
+  world.add("a", 10);
+  world.add("b", 10);
+  const worker = await started(world);
+  assertEquals(keysOf(await worker.take(2)), "aa");
+  const take = async () => keysOf(await worker.take(100, BRIEFLY));
+  world.setPerKey({ concurrency: 2 });
+  await world.keys();
+  assertEquals(await take(), "bb");
+  world.setPerKey({ concurrency: 3 });
+  assertEquals(await take(), "ab");
+  world.setPerKey(null);
+  assertEquals((await take()).length, 14);
+});
+
+Deno.test("limits for each key stop prefetching, and fairness alone does not", async () => {
+  for (const [perKey, count] of [[{}, 3], [{ concurrency: 5 }, 1]] as const) {
+    const world = new FairWorld(perKey);
+    world.add("a", 3);
+    assertEquals((await (await started(world)).take(3, { immediate: 1 })).length, count);
+  }
+});
+
+Deno.test("a key that fills the lines leaves room for others, and its jobs keep their order", async () => {
+  const world = new FairWorld({ concurrency: 1 });
+  world.limits.lineBytes = 8_000;
+  world.add("a", 600);
+  world.add("b", 2);
+  const worker = await started(world);
+  for (const _ of [1, 2]) {
+    const { rows: [[key, waiting], second], isComplete } = await world.keys();
+    assertEquals([key, waiting < 300, second, isComplete], ["a", true, ["b", 2, 0], false]);
+    assert(world.groupKeys.bytes <= 8_000);
+    world.newLeader();
+    await world.keys();
+  }
+  world.afterRound = () => {};
+  const first = await worker.run(300);
+  world.add("a", 5);
+  const jobs = [...first, ...await worker.run(1_000)];
+  assertEquals([keysOf(jobs.slice(0, 4)), jobs.length], ["abab", 607]);
+  const offsets = offsetsOf(jobs.filter((job) => keysOf([job]) === "a"));
+  assertEquals(offsets, offsets.toSorted((left, right) => left - right));
+  assertEquals(await world.keys(), { rows: [], isComplete: true });
+});
+
+Deno.test("rate counters are never evicted, so new keys wait while they fill the memory", async () => {
+  const world = new FairWorld({ rate: { limit: 1, periodMs: 30_000 } });
+  world.limits.lineBytes = 4_000;
+  for (let at = 0; at < 30; at += 1) world.add(`k${at}`);
+  const worker = await started(world);
+  const { length } = await worker.run(100);
+  assert(length < 30 && world.groupKeys.bytes < 12_000, `${length} jobs`);
+  for (let left = 30 - length; left > 0;) {
+    const jobs = await worker.take(100, { maxWaitMs: 40_000 });
+    assert(jobs.length > 0);
+    left -= jobs.length;
+    await worker.report(jobs, "done");
+  }
+});
