@@ -159,9 +159,10 @@ export class HistoryAudit {
   /** A restore is no excuse, because its gap covers all that has ended since the last entry. */
   private excuseSince(fromMs: number): ExcuseName | null {
     const { history, messages } = this.world;
+    // Workers create a lost group again without its history, so later endings are excused too.
     const loss = history.losses.find(({ topic, cause }) =>
-      (topic === HISTORY || topic === COORDINATOR_TOPIC) && cause.outcome !== "refused" &&
-      cause.effectUntilMs >= fromMs
+      cause.outcome !== "refused" &&
+      (topic === COORDINATOR_TOPIC || (topic === HISTORY && cause.effectUntilMs >= fromMs))
     );
     return loss?.excuse ?? (messages.mayHaveExpired(HISTORY, fromMs) ? "retention" : null);
   }

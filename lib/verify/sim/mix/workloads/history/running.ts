@@ -7,9 +7,11 @@ import { parseJobAddress } from "../../../../../queue/client/jobs/job_address.ts
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 import type { WorkloadPlan } from "../../plan.ts";
+import type { Program } from "../../programs.ts";
 import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
+import { RESTART_MS } from "../jobs/handler.ts";
 import { backlogOf } from "../steps/backlog.ts";
 import { HistoryAudit } from "./audit.ts";
 import { HistoryReplicas, type Refusal } from "./replicas.ts";
@@ -56,9 +58,17 @@ export class RunningHistory implements RunningWorkload {
   async setUp(): Promise<void> {
     await this.open();
     for (let number = 1; number <= this.plan.settings.workers; number += 1) {
-      const launch = (session: Session) => this.startWorker(session);
+      const launch = (session: Session) =>
+        this.startWorker(session, () => {
+          if (program.session === session) program.kill(RESTART_MS);
+        });
       const name = `order-worker${number}`;
-      this.world.startProgram({ name, user: this.plan.user, role: "worker", launch });
+      const program: Program = this.world.startProgram({
+        name,
+        user: this.plan.user,
+        role: "worker",
+        launch,
+      });
     }
   }
 
@@ -165,19 +175,29 @@ export class RunningHistory implements RunningWorkload {
       const code = await job.result({ timeoutMs: PROBE_WAIT_MS })
         .then(() => null, (thrown) => toTrilogError(thrown).code);
       if (code === null || code === "forgotten") return true;
-      if (code === "job_failed" || code === "no_such_job") return false;
+      if (code === "deadline_exceeded") continue;
+      // A salvage that has outlasted the faults may have undone the settings again.
+      await this.open();
+      return false;
     }
   }
 
-  private startWorker(session: Session) {
-    const { steps } = this.plan.settings;
-    return this.queueOf(session).process(async (job) => {
+  private startWorker(session: Session, exit: () => void) {
+    const { world: { history, judge }, plan: { settings: { steps } } } = this;
+    const worker = this.queueOf(session).process(async (job) => {
       const { id, data: { failures, ending } } = job.data;
       if (steps) await job.step("charge", () => id);
       if (job.attempt <= failures) throw new Error(`${id} has failed`);
       if (ending === "dead") throw new PermanentError(`${id} has failed`);
       return id;
     }, { concurrency: 4, onError() {} });
+    worker.finished.catch(({ code, message }) => {
+      const isExplained = code === "not_authorized" || code === "unauthorized" ||
+        history.losses.length > 0;
+      judge.require(isExplained, "A worker outlasts every fault", () => message);
+      exit();
+    });
+    return worker;
   }
 
   private async cancelDeadJobs(): Promise<void> {
