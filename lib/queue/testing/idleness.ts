@@ -10,7 +10,7 @@ export interface Observer {
 }
 
 const SAMPLE =
-  /^trilog_(jobs|jobs_(?:outbox_bytes|unsent_dead_letters|(?:completed|cancelled|expired|lost)_total))\{(.*)\} (\S+)$/gm;
+  /^trilog_(jobs|jobs_(?:outbox_bytes|history_lag_seconds|unsent_dead_letters|(?:completed|cancelled|expired|lost)_total))\{(.*)\} (\S+)$/gm;
 
 interface Sample {
   /** The state of the counted jobs, or else the name of the metric. */
@@ -52,5 +52,6 @@ function activityOf(
     const cause = isPaused ? " and is paused" : workers === 0 ? " and no worker" : "";
     return `has ${counted(ready, "ready job")}${cause}`;
   }
+  if (sum("jobs_history_lag_seconds") > 0) return "has jobs that are not in its history yet";
   return sum("jobs_outbox_bytes", "jobs_unsent_dead_letters") > 0 ? "has unsent messages" : null;
 }

@@ -4,7 +4,8 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { levelOfBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { levelText } from "../../../lib/cli/cluster/level.ts";
-import { omitsResults } from "../../../lib/queue/coordinator/service/backup_service.ts";
+import { omissionsOf } from "../../../lib/queue/coordinator/service/backup_service.ts";
+import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
 import { restoreJobsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { beforeRequests, World } from "./world.ts";
@@ -60,17 +61,25 @@ Deno.test("a restore warns of a group that keeps its own settings", async () => 
   ]);
 });
 
-Deno.test("one request of a backup by an earlier release is reported as omitting results", () => {
+Deno.test("one request of a backup by an earlier release is reported with what it omits", () => {
+  const perKey = { concurrency: 1, rate: null };
   const machine = {
+    group: (name: string) => ({
+      settings: { ...DEFAULT_WORK_SETTINGS, ...name === "fair" && { perKey } },
+    }),
     results: { of: (group: string) => group === "kept" ? {} : undefined },
     sharePartitionsOf: () => [{ number: 1 }, { number: 2 }],
   };
   const omits = ({ level = 3, number = 2, ...changes }) => {
     const request = { group: "kept", from: 0, limit: 10, ...changes };
-    return omitsResults({ machine }, request, { number }, { caller: { level } });
+    return omissionsOf({ machine }, request, { number }, { caller: { level } });
   };
   const others = [{ level: 4 }, { number: 1 }, { group: "plain" }, { from: 1 }, { limit: 1 }];
-  assertEquals([omits({}), others.filter(omits)], [true, []]);
+  assertEquals([omits({}), others.flatMap(omits)], [["results"], []]);
+  assertEquals([4, 5].map((level) => omits({ group: "fair", level })), [
+    ["the setting perKey"],
+    [],
+  ]);
 });
 
 Deno.test("cluster level names --max-level if that flag may hold the level back", () => {

@@ -21,5 +21,8 @@ Deno.test("a queue is not idle while a job is in transit, or while its metrics a
   assertEquals(await activities(jobs("suspended", 1), jobs("suspended", 2)), [
     "q is still changing",
   ]);
+  assertEquals(await twice(`${QUIET}trilog_jobs_history_lag_seconds{group="q"} 0.1\n`), [
+    "q has jobs that are not in its history yet",
+  ]);
   assertEquals(await twice(""), ["q is still changing"]);
 });

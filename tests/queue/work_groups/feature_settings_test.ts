@@ -4,8 +4,11 @@ import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from 
 import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import { featureOptionsOf } from "../../../lib/cli/group/feature_flags.ts";
 import { settingsLines } from "../../../lib/cli/group/work_view.ts";
+import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
+import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { TrilogError } from "../../../lib/queue/client/mod.ts";
-import { World } from "../../cli/backup/world.ts";
+import { addUserMethod } from "../../../lib/queue/protocol/mod.ts";
+import { PASSWORD, World } from "../../cli/backup/world.ts";
 import { RestWorld } from "../http/rest_world.ts";
 
 const DAY_MS = 86_400_000;
@@ -192,3 +195,33 @@ Deno.test("the HTTP API sets, describes and removes the settings", () =>
       [null, { quiet_seconds: 0.5, longest_seconds: 5 }, null],
     );
   }));
+
+Deno.test("a history needs the permission to produce, and a worker waits for its topics", async () => {
+  const world = await World.start(1);
+  await world.settle(world.client.createTopic("mail", { untilDone: true }));
+  const verifiers = verifiersOf(PASSWORD, () => new Uint8Array(16), MIN_ITERATIONS);
+  const grants = {
+    admin: [{ right: "admin", topics: "*" }],
+    reader: [{ right: "consume", topics: "mail" }],
+    worker: [{ right: "consume", topics: "mail" }, { right: "produce", topics: "mail.history*" }],
+  } as const;
+  for (const [user, granted] of Object.entries(grants)) {
+    await world.ask(addUserMethod, { requestId: user, user, verifiers, grants: granted });
+    await world.cluster.run(500);
+    world.logIn("admin");
+  }
+  const admin = world.client;
+  world.logIn("reader");
+  const call = world.client.jobs("mail").configure({ topics: ["mail"], history: true });
+  assertStringIncludes(await refusal(world, call), "lacks the produce permission for mail.history");
+  world.logIn("worker");
+  const worker = world.client.queue("mail", { history: true }).process(() => {});
+  await world.cluster.run(3_000);
+  assertEquals(await world.settle(admin.jobs("mail").exists()), false);
+  for (const topic of [HISTORY.topic, HISTORY.logTopic]) {
+    await world.settle(admin.createTopic(topic));
+  }
+  await world.settle(worker.ready);
+  assertEquals((await featuresOf(world)).history.topic, HISTORY.topic);
+  await world.settle(worker.stop());
+});

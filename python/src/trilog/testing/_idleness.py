@@ -1,12 +1,13 @@
 """Decides whether work groups are idle, as lib/queue/testing/DESIGN.md explains."""
 
+import math
 import re
 from collections import Counter
 
 from .._options import Fields
 
 _SAMPLE = re.compile(
-    r"^trilog_(jobs|jobs_(?:outbox_bytes|unsent_dead_letters"
+    r"^trilog_(jobs|jobs_(?:outbox_bytes|history_lag_seconds|unsent_dead_letters"
     r"|(?:completed|cancelled|expired|lost)_total))\{(.*)\} (\S+)$",
     re.MULTILINE,
 )
@@ -29,7 +30,7 @@ def _counts_of(metrics: str, group: str) -> Counter[str]:
     for metric, labels, value in _SAMPLE.findall(metrics):
         if f'group="{group}"' in labels:
             state = re.search(r'\bstate="(\w+)"', labels)
-            counts[state[1] if state else metric] += int(float(value))
+            counts[state[1] if state else metric] += math.ceil(float(value))
     return counts
 
 
@@ -44,6 +45,8 @@ def _activity_of(group: Fields, counts: Counter[str]) -> str | None:
             " and is paused" if group["paused"] else "" if group["workers"] else " and no worker"
         )
         return f"has {_jobs(ready, 'ready')}{cause}"
+    if counts["jobs_history_lag_seconds"]:
+        return "has jobs that are not in its history yet"
     is_sending = counts["jobs_outbox_bytes"] or counts["jobs_unsent_dead_letters"]
     return "has unsent messages" if is_sending else None
 
