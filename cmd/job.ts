@@ -11,6 +11,7 @@ import {
   showJob,
 } from "../lib/cli/job/jobs.ts";
 import { listResults, resultsFlags, waitFlags, waitForJob } from "../lib/cli/job/job_results.ts";
+import { findJobs, searchFlags } from "../lib/cli/job/job_search.ts";
 import { signalFlags, signalJob } from "../lib/cli/job/job_signal.ts";
 import { defineCommand } from "../lib/terminal/command.ts";
 
@@ -31,6 +32,24 @@ const list = defineCommand({
   positionals: { group },
   flags: listFlags,
   run: listJobs,
+});
+
+const search = defineCommand({
+  name: "search",
+  summary: "find finished and unfinished jobs in one work group or in all, newest first",
+  details: "A finished job has the time at which it finished, and any other job the time at\n" +
+    "which it was added. Finished jobs are found in the group's history, or else among\n" +
+    "its results. Warnings name what could not be searched, and the command fails\n" +
+    "after its output if a group was unavailable.",
+  examples: [
+    "trilog job search --id-prefix order-42",
+    "trilog job search hooks --text timeout --since 24h --json",
+  ],
+  positionals: {
+    group: { ...group, help: "name of the work group; all by default", optional: true },
+  },
+  flags: searchFlags,
+  run: findJobs,
 });
 
 const show = defineCommand({
@@ -123,7 +142,7 @@ const cancel = defineCommand({
 
 export const command = defineCommand({
   name: "job",
-  summary: "list, show, await, signal, retry and cancel the jobs of a work group",
+  summary: "list, find, show, await, signal, retry and cancel the jobs of a work group",
   examples: ["trilog job list senders --state dead", "trilog job retry senders mail/0/1234"],
-  subcommands: [list, show, wait, signal, results, retry, cancel],
+  subcommands: [list, search, show, wait, signal, results, retry, cancel],
 });

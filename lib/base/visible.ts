@@ -52,7 +52,12 @@ export function printable(text: string, allowedControl = ""): string {
  * below U+0020.
  */
 export function printableJson(value: unknown): string {
-  return JSON.stringify(value).replace(
+  return withoutControls(JSON.stringify(value));
+}
+
+/** Escapes the control characters of JSON that has no white space between its tokens. */
+export function withoutControls(json: string): string {
+  return json.replace(
     CONTROLS,
     (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, "0")}`,
   );

@@ -3,6 +3,7 @@
 import asyncio
 import os
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 
 import pytest
 from processes import BINARY, fails_with
@@ -164,3 +165,39 @@ def test_a_handler_resumes_from_a_given_cursor(trilog_run):
 
     run = trilog_run(queue, None, cursors={"page": 7})
     assert (run.result, run.steps) == (7, {"page": 8})
+
+
+def test_a_test_finds_the_jobs_that_its_application_has_added(trilog_server):
+    hooks = client.queue("hooks", history=True, retries=1, backoff=0)
+
+    @hooks.handler
+    def call(job):
+        if job.attempt == 1:
+            raise TimeoutError("no response")
+        return 200
+
+    hooks.add({"name": "Müller"}, id="order-42", key="shop")
+    mail.add("welcome", id="order-43")
+    trilog_server.work(hooks)
+    trilog_server.idle(hooks)
+    [job] = hooks.search(text="MÜLLER", since=timedelta(hours=1), until=None).jobs
+    assert (job.id, job.state, job.key) == ("order-42", "done", "shop")
+    assert (job.data, job.result, job.time) == ({"name": "Müller"}, 200, job.ended_at)
+    assert "no response" in job.errors[0].message
+    assert hooks.search(until=datetime.now() - timedelta(hours=1)).jobs == []
+
+    found, kinds, after = [], [], None
+    while (page := client.search_jobs(id_prefix="order-4", limit=1, after=after)).next:
+        found, kinds, after = found + page.jobs, kinds + page.omissions, page.next
+    assert sorted(job.queue for job in found + page.jobs) == ["hooks", "mail"]
+    assert [(one.queue, one.kind) for one in kinds + page.omissions] == [("mail", "no_history")]
+
+    async def search():
+        async with trilog.AsyncClient(**LOGIN) as other:
+            return await other.search_jobs(key="shop"), await other.queue("mail").search()
+
+    assert [page.jobs[0].id for page in asyncio.run(search())] == ["order-42", "order-43"]
+    with fails_with("invalid_argument", "neither a datetime"):
+        hooks.search(since=1)
+    with fails_with("invalid_argument", "not the value of next"):
+        client.search_jobs(after="x" * 20_000)

@@ -61,6 +61,12 @@ export const BENCHMARKS: Scripts = {
       "sleeping jobs (--only steps,children,sleeping); writes tables of " +
       "docs/figures.md and docs/figures/capacity.md",
   },
+  "search": {
+    script: "tools/bench/search.ts",
+    needsBinary: true,
+    description: "measure searches in a history of a million jobs, and how they delay other jobs " +
+      "(--jobs N); writes a table of docs/figures/capacity.md",
+  },
   "job-memory": {
     script: "tools/bench/job_memory.ts",
     needsBinary: true,

@@ -19,7 +19,7 @@ const CELL_CHARACTERS = 60;
  * Returns a job for `--json`. If its key, its value or any header value is not UTF-8, all of them
  * are encoded in base64 and `encoding` is set, as in `trilog consume`.
  */
-export function jobObject(job: JobDetails): object {
+export function jobObject(job: Pick<JobDetails, "key" | "value" | "headers">): object {
   const toObject = (text: (bytes: Uint8Array) => string) => ({
     ...job,
     key: job.key && text(job.key),
@@ -42,8 +42,7 @@ export function jobRow(job: JobDetails, nowMs: number): (string | number)[] {
     : isDueLater(state)
     ? `in ${roundedDuration(Math.max(0, atMs - nowMs))}`
     : `${roundedDuration(Math.max(0, nowMs - atMs))} ago`;
-  const start = value === null ? "" : displayText(value.subarray(0, 4 * CELL_CHARACTERS + 1));
-  const valueText = job.isMessageHidden ? "(hidden)" : cell(start);
+  const valueText = job.isMessageHidden ? "(hidden)" : valueCell(value);
   return [address, state, attempts, when, id ?? "-", valueText, cell(errors.at(-1)?.message)];
 }
 
@@ -144,6 +143,10 @@ function attemptLines({ attempt, atMs, worker, message, stack }: JobAttempt): st
 
 function indented(text: string): string[] {
   return text.trimEnd().split(/\r?\n/).map((line) => `  ${printable(line, "\t")}`);
+}
+
+export function valueCell(value: Uint8Array | null): string {
+  return cell(value === null ? "" : displayText(value.subarray(0, 4 * CELL_CHARACTERS + 1)));
 }
 
 export function cell(text = ""): string {

@@ -8,6 +8,7 @@ import type { KeyValueStore } from "../client/store/kv_types.ts";
 import { clusterHandlers } from "./cluster.ts";
 import type { Declaration, Declarations } from "./declaration.ts";
 import type { Exchange, Handlers, Queue, Route } from "./exchange.ts";
+import { searchHandlers } from "./search_routes.ts";
 import { resultHandlers } from "./result_routes.ts";
 import { stepHandlers } from "./step_routes.ts";
 import { groupHandlers } from "./group_routes.ts";
@@ -42,6 +43,9 @@ const BULK_WITH_KEY: RouteFlags = {
   extraMs: (parameters) => parameters.optionalText("key") === null ? 0 : BULK.extraMs!(parameters),
 };
 
+/** A search waits for the groups that are unavailable, and then returns the jobs of the others. */
+const SEARCH: RouteFlags = { extraMs: () => 25_000 };
+
 const LONG_POLL: RouteFlags = {
   extraMs: (parameters) => longPollMs(parameters.optionalWhole("wait_seconds") ?? 0),
 };
@@ -72,6 +76,8 @@ const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
   "POST /topics/{topic}/groups/{group}/save": BATCH,
   "POST /topics/{topic}/groups/{group}/wait": BATCH,
   "POST /groups/{group}/job/signal": BATCH,
+  "GET /jobs/search": SEARCH,
+  "POST /jobs/search": SEARCH,
   "POST /groups/{group}/jobs/retry": BULK,
   "POST /groups/{group}/jobs/cancel": BULK,
 };
@@ -87,6 +93,7 @@ export class HttpApi extends HttpRouter {
       ...jobLogHandlers(queue),
       ...groupHandlers(queue),
       ...resultHandlers(queue),
+      ...searchHandlers(queue),
       ...stepHandlers(queue),
       ...scheduleHandlers(queue),
       ...storeHandlers({ kv: queue.kv, clock: queue.clock, access }),

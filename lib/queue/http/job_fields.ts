@@ -113,7 +113,7 @@ export function jobFields(job: JobDetails): ValueOf<typeof listedJob> {
   };
 }
 
-function attemptFields({ attempt, atMs, worker, message, stack }: JobAttempt) {
+export function attemptFields({ attempt, atMs, worker, message, stack }: JobAttempt) {
   return { attempt, time: timeOf(atMs), worker, message, stack };
 }
 

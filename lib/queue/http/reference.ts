@@ -15,6 +15,7 @@ import { STEP_ROUTES } from "./declarations/steps.ts";
 import { STORE_ROUTES } from "./declarations/store.ts";
 import { TOPIC_ROUTES } from "./declarations/topics.ts";
 import { RESULT_ROUTES } from "./declarations/results.ts";
+import { SEARCH_ROUTES } from "./declarations/search.ts";
 import { WORKER_ROUTES } from "./declarations/workers.ts";
 import type { Field } from "./object_schema.ts";
 
@@ -25,7 +26,7 @@ export const SUBJECTS = {
   messages: MESSAGE_ROUTES,
   workers: { ...WORKER_ROUTES, ...JOB_LOG_ROUTES },
   groups: GROUP_ROUTES,
-  results: RESULT_ROUTES,
+  results: { ...RESULT_ROUTES, ...SEARCH_ROUTES },
   steps: STEP_ROUTES,
   schedules: SCHEDULE_ROUTES,
   store: STORE_ROUTES,
@@ -42,6 +43,7 @@ export const ROUTES = {
   ...JOB_LOG_ROUTES,
   ...GROUP_ROUTES,
   ...RESULT_ROUTES,
+  ...SEARCH_ROUTES,
   ...STEP_ROUTES,
   ...SCHEDULE_ROUTES,
   ...STORE_ROUTES,

@@ -38,6 +38,7 @@ from ._records import (
 )
 from ._registrations import AsyncConsumer, AsyncProducer, Consumer, Producer
 from ._schedules import AsyncSchedules, ScheduleOptions, Schedules
+from ._search import FoundJob, SearchFilter, SearchOmission, SearchPage
 from ._worker.worker import Worker
 
 __all__ = [
@@ -63,6 +64,7 @@ __all__ = [
     "Duration",
     "Event",
     "FailedAttempt",
+    "FoundJob",
     "History",
     "Job",
     "JobFailedError",
@@ -90,6 +92,9 @@ __all__ = [
     "Schedule",
     "ScheduleOptions",
     "Schedules",
+    "SearchFilter",
+    "SearchOmission",
+    "SearchPage",
     "SendOptions",
     "Settings",
     "Signal",

@@ -15,6 +15,7 @@ from ._options import Duration, Settings, fields_of
 from ._queue import AsyncQueue, Queue
 from ._records import Input, Output
 from ._registrations import AsyncConsumer, AsyncProducer, Consumer, Producer, register
+from ._search import SearchFilter, SearchPage, page_of, search_request
 from ._transport import Transport
 
 
@@ -121,6 +122,16 @@ class Client(_BaseClient):
         definition.client_middleware = self._middleware
         definition.strict_values = strict_values
         return Event(self._transport, definition)
+
+    def search_jobs(
+        self, *, after: str | None = None, limit: int = 100, **where: Unpack[SearchFilter]
+    ) -> SearchPage:
+        """Returns a page of matching jobs, newest first, from all queues that the user may read.
+
+        A page may be short or empty, so pass its `next` as `after` until that is None. Its
+        `omissions` say what could not be searched.
+        """
+        return page_of(self._transport.send(search_request(None, after, limit, where)))
 
     def register_producer(self, topic: str) -> Producer:
         """Registers a producer, and creates the topic if it does not exist."""
@@ -229,6 +240,12 @@ class AsyncClient(_BaseClient):
         definition.client_middleware = self._middleware
         definition.strict_values = strict_values
         return AsyncEvent(self._transport, definition)
+
+    async def search_jobs(
+        self, *, after: str | None = None, limit: int = 100, **where: Unpack[SearchFilter]
+    ) -> SearchPage:
+        """See `Client.search_jobs`."""
+        return page_of(await self._transport.send(search_request(None, after, limit, where)))
 
     async def register_producer(self, topic: str) -> AsyncProducer:
         """See `Client.register_producer`."""

@@ -19,6 +19,7 @@ from ._options import AddOptions, Fields, SendOptions, Settings, fields_of, mess
 from ._records import Child, Counts, Ending, Input, JobResult, KeyList, NewJob, Output, Statistics
 from ._requests import RESPONSE_TIMEOUT, Operation, Request, request_id
 from ._schedules import AsyncSchedules, Schedules
+from ._search import SearchFilter, SearchPage, page_of, search_request
 from ._transport import Transport
 
 log = logging.getLogger("trilog")
@@ -395,6 +396,13 @@ class ManagedQueue(BaseQueue[Input, Output]):
         """Returns stored results, newest first. Their values are not converted."""
         return self._run(self._results(limit, state))
 
+    def search(
+        self, *, after: str | None = None, limit: int = 100, **where: Unpack[SearchFilter]
+    ) -> SearchPage:
+        """Like `Client.search_jobs`, for the finished and unfinished jobs of this queue."""
+        request = search_request(self.name, after, limit, where)
+        return page_of(self._run(self._definition.send(request)))
+
     def statistics(self) -> Statistics:
         """Returns percentiles of the waiting and running times, and the size of the results."""
         return self._run(self._statistics())
@@ -490,6 +498,13 @@ class AsyncManagedQueue(BaseQueue[Input, Output]):
     ) -> builtins.list[JobResult]:
         """See `Queue.results`."""
         return await self._run(self._results(limit, state))
+
+    async def search(
+        self, *, after: str | None = None, limit: int = 100, **where: Unpack[SearchFilter]
+    ) -> SearchPage:
+        """See `Queue.search`."""
+        request = search_request(self.name, after, limit, where)
+        return page_of(await self._run(self._definition.send(request)))
 
     async def statistics(self) -> Statistics:
         """See `Queue.statistics`."""

@@ -22,7 +22,7 @@ export const idsUpTo = (count: number, prefix = "job") =>
 
 /** Adds jobs, and runs them until they have ended. */
 export async function runAll(queue, jobs, handler = (_job) => "ok") {
-  const worker = queue.process(handler, { concurrency: 50 });
+  const worker = queue.process(handler, { concurrency: 50, onError() {} });
   const added = await queue.addMany(jobs.map((job) => job.id ? job : { data: job, id: job }));
   await Promise.all(added.map((job) => job.result().catch(() => {})));
   await worker.stop();

@@ -3,6 +3,7 @@
  * the HTTP API and the command line share it.
  */
 
+import { type JsonText, optionalJsonText } from "../../../base/json_text.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
 import { inputOf, parsedJson } from "../jobs/job_json.ts";
 import { NEWEST } from "../../protocol/search.ts";
@@ -25,7 +26,7 @@ const MIN_READ_JOBS = 4;
 /** A page that has a job ends after this much work, so that a recent job is shown at once. */
 const PAGE_WORK = { bytes: 4 * 1024 * 1024, ms: 1_000 };
 /** A caller takes an empty page for the end more readily than a short one, so it searches longer. */
-const EMPTY_PAGE_WORK = { bytes: 512 * 1024 * 1024, ms: 5_000 };
+const EMPTY_PAGE_WORK = { bytes: 512 * 1024 * 1024, ms: 3_000 };
 /** A page ends once its inputs have this size, so that its memory is bounded. */
 const PAGE_INPUT_BYTES = 8 * 1024 * 1024;
 
@@ -153,7 +154,7 @@ export function publicPageOf<Input, Result>(
   };
 }
 
-function publicJobOf(job: SearchedJob, values: ValueOptions): FoundJob {
+export function publicJobOf(job: SearchedJob, values: ValueOptions = {}): FoundJob {
   const { queue, count, id, timeMs, attempts, input, key, value, headers, errors } = job;
   const { enqueuedAtMs, readyAtMs, endedAtMs, runMs } = job;
   return {
@@ -169,7 +170,7 @@ function publicJobOf(job: SearchedJob, values: ValueOptions): FoundJob {
     value,
     headers,
     data: input === "kept" ? inputOf(value, values) : undefined,
-    result: resultOf(job.result, values),
+    result: readResult(job, (text) => parsedJson(text, values)),
     errors,
     enqueuedAtMs,
     readyAtMs,
@@ -178,10 +179,15 @@ function publicJobOf(job: SearchedJob, values: ValueOptions): FoundJob {
   };
 }
 
+/** Returns the result of a job for a response that passes it on as it was written. */
+export function resultJsonOf(job: SearchedJob): JsonText | null {
+  return readResult(job, optionalJsonText) ?? null;
+}
+
 /** Any producer of a history can write an entry, and one that is invalid must not fail a search. */
-function resultOf(text: string | null, values: ValueOptions): unknown {
+function readResult<T>({ result }: SearchedJob, read: (text: string | null) => T): T | undefined {
   try {
-    return parsedJson(text, values);
+    return read(result);
   } catch {
     return undefined;
   }

@@ -142,6 +142,11 @@ const jobRows: readonly Row[] = [
   groupRow("GET /groups/{group}/job/stream", { id: "welcome" }),
   groupRow("GET /groups/{group}/results"),
   groupRow("GET /groups/{group}/statistics"),
+  ...(["GET /jobs/search", "POST /jobs/search"] as const).map((route) =>
+    row(CONSUME, route, async (user) => ({ group: await objects.workGroup(user) }), {
+      note: "all topics of each group, and the topic of its history for the jobs in that",
+    })
+  ),
   groupRow("GET /groups/{group}/job/timeline", { id: "welcome" }),
   row(PRODUCE, "POST /groups/{group}/job/signal", async (user) => {
     return { group: await objects.workGroup(user), id: "welcome", name: "go" };

@@ -1,0 +1,78 @@
+/** This module implements the HTTP routes that search for jobs. */
+
+import { formatJobAddress } from "../client/jobs/job_address.ts";
+import { resultJsonOf, type SearchedJob, searchJobs } from "../client/search/job_search.ts";
+import type {
+  FoundJobState,
+  JobSearchFilter,
+  JobSearchOmission,
+} from "../client/search/search_types.ts";
+import { callerClient } from "./caller_client.ts";
+import type { InputOf } from "./declaration.ts";
+import type {
+  foundJob,
+  SEARCH_ROUTES,
+  searchConditions,
+  searchOmission,
+} from "./declarations/search.ts";
+import type { Exchange, Handlers, Queue } from "./exchange.ts";
+import { attemptFields, optionalTime, timeOf } from "./job_fields.ts";
+import { success } from "./message.ts";
+import { contentFields } from "./message_fields.ts";
+import type { ValuesOf } from "./object_schema.ts";
+import type { ValueOf } from "./schema.ts";
+
+type SearchInput = InputOf<typeof SEARCH_ROUTES["GET /jobs/search"]>;
+
+export function searchHandlers(queue: Queue): Handlers<typeof SEARCH_ROUTES> {
+  const search = async (exchange: Exchange, input: SearchInput) => {
+    const { group = null, after, limit } = input;
+    const options = { ...searchFilterOf(exchange, input), after, limit };
+    const page = await searchJobs(callerClient(queue, exchange), group, options);
+    return success({
+      jobs: page.jobs.map(foundJobFields),
+      omissions: page.omissions.map(omissionFields),
+      searched_back_to: optionalTime(page.searchedBackToMs),
+      next: page.next,
+    });
+  };
+  return { "GET /jobs/search": search, "POST /jobs/search": search };
+}
+
+export function searchFilterOf(
+  { parameters }: Exchange,
+  { address, id_prefix: idPrefix, key, state, text }: ValuesOf<typeof searchConditions>,
+): JobSearchFilter {
+  // The declaration accepts what `Date.parse` does, which guesses at ambiguous dates.
+  const [since, until] = ["since", "until"].map((name) =>
+    parameters.optionalTime(name) ?? undefined
+  );
+  return { address, idPrefix, key, state, text, since, until };
+}
+
+function foundJobFields(job: SearchedJob): ValueOf<typeof foundJob> {
+  const { queue: group, count, id, attempts, input, runMs } = job;
+  return {
+    group,
+    address: formatJobAddress(job),
+    count,
+    id,
+    state: job.state as FoundJobState,
+    time: timeOf(job.timeMs),
+    attempts,
+    input,
+    headers: {},
+    ...contentFields(job),
+    result: resultJsonOf(job),
+    errors: job.errors.map(attemptFields),
+    enqueued_at: optionalTime(job.enqueuedAtMs),
+    ready_at: optionalTime(job.readyAtMs),
+    ended_at: optionalTime(job.endedAtMs),
+    run_seconds: runMs === null ? null : runMs / 1_000,
+  };
+}
+
+export function omissionFields(omission: JobSearchOmission): ValueOf<typeof searchOmission> {
+  const { queue: group, kind, fromMs, toMs, message } = omission;
+  return { group, kind, since: optionalTime(fromMs), until: optionalTime(toMs), message };
+}
