@@ -98,7 +98,7 @@ export function limitsForEarlierServers(limits: LimitsUpdate): LimitsUpdate {
 
 /** Validates the option `from` of a group or a worker, and returns it as the setting `begins`. */
 export function startOption(from: JobGroupOptions["from"]): SettingsUpdate["begins"] {
-  return from === undefined ? null : choiceOption("from", from, ["earliest", "latest"]);
+  return from === undefined ? null : choiceOption("from", from, ["earliest", "latest"] as const);
 }
 
 /** Converts stored settings to the form that {@link settingsRequestOf} accepts. */
