@@ -6,6 +6,7 @@ import { kafkaAdministrationMutants } from "./kafka_administration.ts";
 import { misleadingReportMutants } from "./misleading_reports.ts";
 import { backupMutants } from "./backups.ts";
 import { bulkMutants } from "./bulk.ts";
+import { debounceMutants } from "./debounce.ts";
 import { deadLetterMutants } from "./dead_letters.ts";
 import { jobFailureMutants } from "./job_failures.ts";
 import { jobModelMutants } from "./job_model.ts";
@@ -117,6 +118,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...jobModelMutants,
   ...jobOperationMutants,
   ...jobSupplyMutants,
+  ...debounceMutants,
   ...ticketMutants,
   ...kafkaDataMutants,
   ...kafkaGroupMutants,
