@@ -20,6 +20,7 @@ import { eventMutants } from "./events.ts";
 import { foundByMixMutants } from "./found_by_mix.ts";
 import { fullDiskMutants } from "./full_disks.ts";
 import { gradingMutants } from "./grading.ts";
+import { jobHistoryMutants } from "./job_history.ts";
 import { joinMutants } from "./joins.ts";
 import { eventLoopMutants } from "./event_loop.ts";
 import { bridgeMutants } from "./bridges.ts";
@@ -138,6 +139,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...storeBackupMutants,
   ...betweenFeatureMutants,
   ...foundByMixMutants,
+  ...jobHistoryMutants,
   ...eventMutants,
   ...queueMutants,
   ...handlerMutants,

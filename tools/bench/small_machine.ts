@@ -1,6 +1,7 @@
 /**
  * This benchmark (`deno task bench small-machine`) runs one server in 256 MiB. It holds a million
  * waiting jobs in 100 queues, while workers complete jobs with results and a producer replaces them.
+ * Every queue has a history.
  * The server is then killed and restarted, and the load continues. The benchmark fails if the server
  * exceeds the limit, exits, or stops completing jobs. It needs Linux.
  *
@@ -146,7 +147,10 @@ async function measure(harness: Harness, minutes: number): Promise<void> {
   await server.start();
   const client = await Client.connect({ bootstrap: [server.address] });
   harness.defer(() => client.close());
-  const queues = Array.from({ length: QUEUES }, (_, at) => client.queue<string, string>(`q${at}`));
+  const queues = Array.from(
+    { length: QUEUES },
+    (_, at) => client.queue<string, string>(`q${at}`, { history: true }),
+  );
   const total = async (countOf: (queue: Queue<string, string>) => Promise<number>) =>
     (await Promise.all(queues.map(countOf))).reduce((sum, count) => sum + count, 0);
   const rows: string[][] = [];

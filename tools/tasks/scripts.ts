@@ -73,6 +73,11 @@ export const BENCHMARKS: Scripts = {
     description: "measure memory during ten minutes of jobs with retries, dead jobs and killed " +
       "workers (--minutes N); writes a table of docs/figures/capacity.md",
   },
+  history: {
+    script: "tools/bench/history.ts",
+    needsBinary: true,
+    description: "compare the jobs a second and the memory of a queue with and without a history",
+  },
   "small-machine": {
     script: "tools/bench/small_machine.ts",
     needsBinary: true,
