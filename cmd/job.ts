@@ -10,7 +10,9 @@ import {
   showFlags,
   showJob,
 } from "../lib/cli/job/jobs.ts";
+import { rerunCommand, rerunFlags } from "../lib/cli/job/job_rerun.ts";
 import { listResults, resultsFlags, waitFlags, waitForJob } from "../lib/cli/job/job_results.ts";
+import { logsFlags, showJobLogs } from "../lib/cli/job/job_logs.ts";
 import { findJobs, searchFlags } from "../lib/cli/job/job_search.ts";
 import { signalFlags, signalJob } from "../lib/cli/job/job_signal.ts";
 import { defineCommand } from "../lib/terminal/command.ts";
@@ -63,6 +65,17 @@ const show = defineCommand({
   positionals: { group, address },
   flags: showFlags,
   run: showJob,
+});
+
+const logs = defineCommand({
+  name: "logs",
+  summary: "print the log lines of a running or finished job",
+  details: "The group must have a history (trilog group set GROUP --history TOPIC). Each line\n" +
+    "begins with its time and the number of its attempt.",
+  examples: ["trilog job logs hooks hooks/0/1234", "trilog job logs hooks --id order-42"],
+  positionals: { group, address },
+  flags: logsFlags,
+  run: showJobLogs,
 });
 
 const wait = defineCommand({
@@ -123,6 +136,22 @@ const retry = defineCommand({
   run: retryJobs,
 });
 
+const rerun = defineCommand({
+  name: "rerun",
+  summary: "add new jobs with the inputs of finished or dead ones",
+  details: "A new job has the id ID~rerun-TAG, and no delay, expiry or parent. With a filter,\n" +
+    "the oldest job comes first, and warnings name the jobs that were left out, such as\n" +
+    "those without a stored input. The command refuses a debounced group, and a topic\n" +
+    "that several work groups read.",
+  examples: [
+    "trilog job rerun hooks hooks/0/1234",
+    "trilog job rerun hooks --state done --text timeout --since 24h --tag fix-1",
+  ],
+  positionals: { group, address },
+  flags: rerunFlags,
+  run: rerunCommand,
+});
+
 const cancel = defineCommand({
   name: "cancel",
   summary: "cancel jobs, so that they count as finished and do not run",
@@ -144,5 +173,5 @@ export const command = defineCommand({
   name: "job",
   summary: "list, find, show, await, signal, retry and cancel the jobs of a work group",
   examples: ["trilog job list senders --state dead", "trilog job retry senders mail/0/1234"],
-  subcommands: [list, search, show, wait, signal, results, retry, cancel],
+  subcommands: [list, search, show, logs, wait, signal, results, retry, rerun, cancel],
 });

@@ -9,6 +9,7 @@ import { bulkMutants } from "./bulk.ts";
 import { debounceMutants } from "./debounce.ts";
 import { deadLetterMutants } from "./dead_letters.ts";
 import { jobFailureMutants } from "./job_failures.ts";
+import { jobLogMutants } from "./job_logs.ts";
 import { jobModelMutants } from "./job_model.ts";
 import { jobOperationMutants } from "./job_operations.ts";
 import { leaderFitnessMutants } from "./leader_fitness.ts";
@@ -116,6 +117,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...dashboardMutants,
   ...jobFailureMutants,
   ...deadLetterMutants,
+  ...jobLogMutants,
   ...jobModelMutants,
   ...jobOperationMutants,
   ...jobSupplyMutants,

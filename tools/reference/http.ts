@@ -36,6 +36,7 @@ const TITLES: Readonly<Record<keyof typeof SUBJECTS, string>> = {
   workers: "Workers",
   groups: "Work groups and their jobs",
   results: "Results of jobs",
+  rerun: "Running jobs again",
   steps: "Steps, waits and signals",
   schedules: "Schedules",
   store: "The key-value store",

@@ -122,10 +122,16 @@ function memberBlocks(owner: string, def: Definition, exports: Exports): string[
     linked(propertyType(property), exports),
     docOf(property).join(" "),
   ]);
-  const callables = [...constructors, ...methods.filter(({ kind }) => kind === "method")];
+  // The last of several methods with one name implements their overloads, and cannot be called.
+  const isImplementation = (method: Member, at: number) =>
+    methods[at - 1]?.name === method.name && methods[at + 1]?.name !== method.name;
+  const callables = [
+    ...constructors,
+    ...methods.filter((method, at) => method.kind === "method" && !isImplementation(method, at)),
+  ];
   return [
     ...rows.length === 0 ? [] : [md.table(["property", "type", "meaning"], rows)],
-    ...callables.flatMap((member) => {
+    ...callables.flatMap((member, at) => {
       const { name, isStatic, optional, functionDef } = member;
       const title = name === "constructor" ? `new ${owner}` : `${owner}.${name}`.replace(".[", "[");
       const called = name === "constructor" || isStatic ? title : name + (optional ? "?" : "");
@@ -136,7 +142,9 @@ function memberBlocks(owner: string, def: Definition, exports: Exports): string[
       // `Queue.job` would otherwise have the anchor of `QueueJob`.
       const isTaken = exports.keys().some((other) => md.anchorOf(other) === md.anchorOf(title));
       return [
-        `#### ${md.escaped(title)}${isTaken ? " (method)" : ""}`,
+        ...callables[at - 1]?.name === name
+          ? []
+          : [`#### ${md.escaped(title)}${isTaken ? " (method)" : ""}`],
         md.codeBlock("text", text),
         ...docOf(member),
         ...types.length === 0 ? [] : [md.paragraph(`See ${links}.`)],

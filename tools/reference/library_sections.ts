@@ -36,6 +36,7 @@ export const LIBRARIES: readonly Library[] = [
       "Managing jobs": "JobGroup JobGroupOptions JobGroupSettings JobRate JobGroupSummary " +
         "JobGroupDescription JobWorker JobCounts JobState JobReference JobFilter JobListOptions " +
         "JobRetryOptions JobCancelOptions " +
+        "RerunOptions RerunReport LeftOutJobs LeftOutReason " +
         "JobPage JobDetails JobAttempt JobAddress parseJobAddress formatJobAddress " +
         "JobKeyListOptions JobKeyList JobKeyCounts",
       "Fairness, debouncing and history":

@@ -19,6 +19,7 @@ import { type Observation, observationHandlers } from "./observation.ts";
 import { openApiDocument } from "./openapi.ts";
 import { REFERENCE, type RouteName, ROUTES, SUBJECTS } from "./reference.ts";
 import { HttpRouter, type HttpRouterOptions } from "./router.ts";
+import { rerunHandlers } from "./rerun_routes.ts";
 import { scheduleHandlers } from "./schedule_routes.ts";
 import { type ServedStore, storeHandlers } from "./store_routes.ts";
 import { topicHandlers } from "./topic_routes.ts";
@@ -80,6 +81,7 @@ const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
   "POST /jobs/search": SEARCH,
   "POST /groups/{group}/jobs/retry": BULK,
   "POST /groups/{group}/jobs/cancel": BULK,
+  "POST /groups/{group}/rerun": BULK,
 };
 
 export class HttpApi extends HttpRouter {
@@ -94,6 +96,7 @@ export class HttpApi extends HttpRouter {
       ...groupHandlers(queue),
       ...resultHandlers(queue),
       ...searchHandlers(queue),
+      ...rerunHandlers(queue),
       ...stepHandlers(queue),
       ...scheduleHandlers(queue),
       ...storeHandlers({ kv: queue.kv, clock: queue.clock, access }),

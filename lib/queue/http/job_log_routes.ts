@@ -3,13 +3,20 @@
  * not the names of deliveries, because the last lines of a job may arrive after its outcome.
  */
 
+import { batched } from "../../base/batched.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { principalName } from "../access/access.ts";
 import { callCoordinatorOf } from "../client/connection/coordinators.ts";
 import { parseJobAddress } from "../client/jobs/job_address.ts";
 import { appendLogMessages } from "../client/logs/log_append.ts";
 import { LogLimit } from "../client/logs/log_limit.ts";
-import { linesOfText, logKeyOf, type LogLine } from "../protocol/job_logs.ts";
+import {
+  linesOfText,
+  LOG_MESSAGE_BYTES,
+  logKeyOf,
+  type LogLine,
+  sizeOfLine,
+} from "../protocol/job_logs.ts";
 import { describeWorkMethod } from "../protocol/mod.ts";
 import { callerClient } from "./caller_client.ts";
 import type { JOB_LOG_ROUTES } from "./declarations/job_logs.ts";
@@ -40,7 +47,7 @@ export function jobLogHandlers(queue: Queue): Handlers<typeof JOB_LOG_ROUTES> {
         ? queue.newRequestId()
         : new RequestHash(principalName(exchange.principal), request_id, JSON.stringify(items)).id;
       const nowMs = Math.floor(queue.clock.wallMs());
-      const messages = items.map((item, index) => {
+      const messages = items.flatMap((item, index) => {
         const job = parseJobAddress(item.address);
         const raftGroupId = job.topic === topic && partitions[job.partition]?.raftGroupId;
         if (!raftGroupId) {
@@ -48,7 +55,9 @@ export function jobLogHandlers(queue: Queue): Handlers<typeof JOB_LOG_ROUTES> {
           throw new TrilogError("invalid_argument", message);
         }
         const key = logKeyOf({ ...job, group, raftGroupId });
-        return { key, id: `${id}.${index}`, lines: keptLines(item.lines, item.attempt, nowMs) };
+        const kept = keptLines(item.lines, item.attempt, nowMs);
+        return [...batched(kept, sizeOfLine, LOG_MESSAGE_BYTES)]
+          .map((lines, part) => ({ key, id: `${id}.${index}.${part}`, lines }));
       });
       await appendLogMessages(client, logTopic, messages, exchange.remainingMs());
       return success({ stored: true });

@@ -10,6 +10,7 @@ import { GROUP_ROUTES } from "./declarations/groups.ts";
 import { JOB_LOG_ROUTES } from "./declarations/job_logs.ts";
 import { MESSAGE_ROUTES } from "./declarations/messages.ts";
 import { REGISTRATION_ROUTES } from "./declarations/registrations.ts";
+import { RERUN_ROUTES } from "./declarations/rerun.ts";
 import { SCHEDULE_ROUTES } from "./declarations/schedules.ts";
 import { STEP_ROUTES } from "./declarations/steps.ts";
 import { STORE_ROUTES } from "./declarations/store.ts";
@@ -27,6 +28,7 @@ export const SUBJECTS = {
   workers: { ...WORKER_ROUTES, ...JOB_LOG_ROUTES },
   groups: GROUP_ROUTES,
   results: { ...RESULT_ROUTES, ...SEARCH_ROUTES },
+  rerun: RERUN_ROUTES,
   steps: STEP_ROUTES,
   schedules: SCHEDULE_ROUTES,
   store: STORE_ROUTES,
@@ -44,6 +46,7 @@ export const ROUTES = {
   ...GROUP_ROUTES,
   ...RESULT_ROUTES,
   ...SEARCH_ROUTES,
+  ...RERUN_ROUTES,
   ...STEP_ROUTES,
   ...SCHEDULE_ROUTES,
   ...STORE_ROUTES,

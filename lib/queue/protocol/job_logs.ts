@@ -9,6 +9,11 @@ export const MAX_LINE_BYTES = 2 * 1024;
 /** An attempt keeps this much of the beginning of its log, and {@link LOG_TAIL_BYTES} of the end. */
 export const LOG_HEAD_BYTES = 48 * 1024;
 export const LOG_TAIL_BYTES = 16 * 1024;
+/**
+ * A message takes no further lines at this size. JSON can make a text six times as long, and a search
+ * returns only the first 256 KiB of a message.
+ */
+export const LOG_MESSAGE_BYTES = 32 * 1024;
 /** What a line counts in addition to its text, so that empty lines are limited too. */
 const LINE_OVERHEAD_BYTES = 16;
 /** The latest time that RFC 3339 can express. */

@@ -37,6 +37,7 @@ from ._records import (
     Step,
 )
 from ._registrations import AsyncConsumer, AsyncProducer, Consumer, Producer
+from ._rerun import LeftOutJobs, RerunReport
 from ._schedules import AsyncSchedules, ScheduleOptions, Schedules
 from ._search import FoundJob, SearchFilter, SearchOmission, SearchPage
 from ._worker.worker import Worker
@@ -75,6 +76,7 @@ __all__ = [
     "JobStatus",
     "KeyCounts",
     "KeyList",
+    "LeftOutJobs",
     "Message",
     "Middleware",
     "NewJob",
@@ -88,6 +90,7 @@ __all__ = [
     "Queue",
     "Rate",
     "Release",
+    "RerunReport",
     "Retry",
     "Schedule",
     "ScheduleOptions",

@@ -18,6 +18,7 @@ from ._middleware import DeclaredMiddleware, declare_middleware
 from ._options import AddOptions, Fields, SendOptions, Settings, fields_of, message_of
 from ._records import Child, Counts, Ending, Input, JobResult, KeyList, NewJob, Output, Statistics
 from ._requests import RESPONSE_TIMEOUT, Operation, Request, request_id
+from ._rerun import RerunReport, report_of, rerun_fields
 from ._schedules import AsyncSchedules, Schedules
 from ._search import SearchFilter, SearchPage, page_of, search_request
 from ._transport import Transport
@@ -306,6 +307,16 @@ class AddableQueue(BaseQueue[Input, Output]):
                 raise AddManyError(failure, added + [None] * (len(messages) - len(added)))
         return added
 
+    def _rerun(
+        self, job: str | None, id: str | None, tag: str | None, where: Fields
+    ) -> Operation[Fields | RerunReport]:
+        path, fields = self._definition.group_path("rerun"), rerun_fields(job, id, tag, where)
+        response = yield from self._definition.send(Request("POST", path, fields, _BULK_TIMEOUT))
+        if "address" not in response:
+            return report_of(response)
+        # A job with a new tag can exist only because the response to this call was lost.
+        return {**response, "duplicate": tag is not None and response["existing"] > 0}
+
     def _delete(self) -> Operation[bool]:
         queue = self._definition
         try:
@@ -446,6 +457,29 @@ class Queue(ManagedQueue[Input, Output], AddableQueue[Input, Output]):
         """Adds jobs in few requests. If only some are stored, it raises `AddManyError`."""
         return self._run(self._add_many(jobs, self._added))
 
+    @overload
+    def rerun(self, address: str, /, *, tag: str | None = None) -> AddedJob[Output]: ...
+    @overload
+    def rerun(self, /, *, id: str, tag: str | None = None) -> AddedJob[Output]: ...
+    @overload
+    def rerun(self, /, *, tag: str | None = None, **where: Unpack[SearchFilter]) -> RerunReport: ...
+    def rerun(
+        self,
+        job: str | None = None,
+        /,
+        *,
+        id: str | None = None,
+        tag: str | None = None,
+        **where: Any,
+    ) -> Any:
+        """Adds a new job with the input of a finished or dead one, and the id `ID~rerun-TAG`.
+
+        With the filter of a search, it does so for each matching job, oldest first, and reports
+        those that it has left out. For an hour, a call with the same `tag` adds no job twice.
+        """
+        done = self._run(self._rerun(job, id, tag, where))
+        return done if isinstance(done, RerunReport) else self._added(done)
+
     def delete(self) -> bool:
         """Deletes the queue with its jobs, results and schedules. Returns whether it existed.
 
@@ -547,6 +581,27 @@ class AsyncQueue(AsyncManagedQueue[Input, Output], AddableQueue[Input, Output]):
     ) -> builtins.list[AsyncAddedJob[Output]]:
         """See `Queue.add_many`."""
         return await self._run(self._add_many(jobs, self._added))
+
+    @overload
+    async def rerun(self, address: str, /, *, tag: str | None = None) -> AsyncAddedJob[Output]: ...
+    @overload
+    async def rerun(self, /, *, id: str, tag: str | None = None) -> AsyncAddedJob[Output]: ...
+    @overload
+    async def rerun(
+        self, /, *, tag: str | None = None, **where: Unpack[SearchFilter]
+    ) -> RerunReport: ...
+    async def rerun(
+        self,
+        job: str | None = None,
+        /,
+        *,
+        id: str | None = None,
+        tag: str | None = None,
+        **where: Any,
+    ) -> Any:
+        """See `Queue.rerun`."""
+        done = await self._run(self._rerun(job, id, tag, where))
+        return done if isinstance(done, RerunReport) else self._added(done)
 
     async def delete(self) -> bool:
         """See `Queue.delete`."""

@@ -10,7 +10,7 @@ import { LogWriter, MAX_UNSENT_BYTES } from "../../../lib/queue/client/logs/log_
 import { runJob } from "../../../lib/queue/testing/mod.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { RestWorld, SEND, WORK } from "../http/rest_world.ts";
-import { scenario } from "../results/scenario.ts";
+import { smallScenario as scenario } from "../results/scenario.ts";
 
 async function linesOf(client, address: string, group = "q") {
   const job = parseJobAddress(address);

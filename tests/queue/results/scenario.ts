@@ -7,8 +7,13 @@ import { TrilogError } from "../../../lib/queue/client/mod.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { World } from "../../cli/backup/world.ts";
 
-export async function scenario(test, level?: number) {
-  const world = await World.start(1, {}, level);
+/** A cluster without replicas takes much less processor time. */
+export function smallScenario(test) {
+  return scenario(test, undefined, { managers: 1, brokers: 1 });
+}
+
+export async function scenario(test, level?: number, options = {}) {
+  const world = await World.start(1, options, level);
   const { client } = world;
   const printed: string[] = [];
   const { error } = console;

@@ -1,6 +1,6 @@
-/** This module reads the log lines of one job. */
+/** This module reads the log lines of one job. The brokers search for its key, newest first. */
 
-import { equalBytes, utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import {
   type LoggedJob,
@@ -10,23 +10,28 @@ import {
   logMessageOf,
   sizeOfLine,
 } from "../../protocol/job_logs.ts";
-import { PartitionReads, recordsFrom } from "../consumer/partition_reads.ts";
+import { ANY_JOB, MAX_FOUND_JOBS, NEWEST, searchMethod } from "../../protocol/search.ts";
+import { PartitionReads } from "../consumer/partition_reads.ts";
 import type { LogAccess } from "./log_append.ts";
 import type { JobLogLine } from "./log_types.ts";
 
-/** When a job was added and when it ended, which limits the search. Null means no limit. */
+/** When a job was added and when it ended, which shortens the search. Null means unknown. */
 export interface JobPeriod {
   readonly enqueuedAtMs: number | null;
   readonly endedAtMs: number | null;
+}
+
+interface LogPartition {
+  readonly topic: string;
+  readonly partition: number;
 }
 
 /** A job with many attempts or runs may have more lines than a response can hold. */
 export const MAX_READ_BYTES = 1024 * 1024;
 const OMISSION_NOTICE = "[Earlier lines are not shown, because the log exceeds 1 MiB.]";
 /** Allows for clocks that differ, and for a worker that sends its lines after an outage. */
-const SLACK_MS = 120_000;
-const FETCH_BYTES = 1024 * 1024;
-const REQUEST_TIMEOUT_MS = 5_000;
+const SLACK_MS = 600_000;
+const REQUEST_OPTIONS = { deadlineMs: 5_000 };
 
 /**
  * Returns the newest mebibyte of a job's lines, oldest first, or none if the topic does not exist.
@@ -37,53 +42,71 @@ export async function readJobLines(
   logTopic: string,
   job: LoggedJob & JobPeriod,
 ): Promise<JobLogLine[]> {
-  const partitions = await access.topic(logTopic).then(({ partitions }) => partitions, (thrown) => {
-    if (toTrilogError(thrown).code !== "no_such_topic") throw thrown;
-    return [];
-  });
-  const messages = new Map<string, readonly LogLine[]>();
-  const sizeOf = (lines: readonly LogLine[]) =>
-    lines.reduce((sum, one) => sum + sizeOfLine(one), 0);
-  let [bytes, isShortened] = [0, false];
-  // The key's partition has changed if partitions were added to the topic.
-  for (const { partition } of partitions) {
-    for await (const { id, lines } of messagesOf(access, { topic: logTopic, partition }, job)) {
-      if (messages.has(id)) continue;
-      messages.set(id, lines);
-      bytes += sizeOf(lines);
-      for (const [oldest, own] of messages) {
-        if (bytes <= MAX_READ_BYTES) break;
-        messages.delete(oldest);
-        bytes -= sizeOf(own);
-        isShortened = true;
+  try {
+    const messages = new Map<string, readonly LogLine[]>();
+    let bytes = 0;
+    // The key's partition has changed if partitions were added to the topic.
+    for (const { partition } of (await access.topic(logTopic)).partitions) {
+      for await (const { id, lines } of messagesOf(access, { topic: logTopic, partition }, job)) {
+        if (messages.has(id)) continue;
+        bytes += lines.reduce((sum, line) => sum + sizeOfLine(line), id.length);
+        if (bytes > MAX_READ_BYTES) break;
+        messages.set(id, lines);
       }
     }
+    // The last lines of an attempt may be stored after the first lines of the next one.
+    const lines = [...messages.values()].reverse().flat().sort((a, b) => a.atMs - b.atMs);
+    const isShortened = bytes > MAX_READ_BYTES && lines.length > 0;
+    return isShortened ? [{ ...lines[0], text: OMISSION_NOTICE }, ...lines] : lines;
+  } catch (thrown) {
+    if (toTrilogError(thrown).code !== "no_such_topic") throw thrown;
+    return [];
   }
-  // The last lines of an attempt may be stored after the first lines of the next one.
-  const lines = [...messages.values()].flat().sort((one, other) => one.atMs - other.atMs);
-  if (isShortened && lines.length > 0) lines.unshift({ ...lines[0], text: OMISSION_NOTICE });
-  return lines;
 }
 
 async function* messagesOf(
   access: LogAccess,
-  partition: { readonly topic: string; readonly partition: number },
+  partition: LogPartition,
   job: LoggedJob & JobPeriod,
 ): AsyncGenerator<LogMessage> {
-  const reads = new PartitionReads(access, partition, () => ({ deadlineMs: REQUEST_TIMEOUT_MS }));
-  const key = utf8(logKeyOf(job));
-  let offset = await reads.offset("time", Math.max(0, (job.enqueuedAtMs ?? 0) - SLACK_MS));
+  const reads = new PartitionReads(access, partition, () => REQUEST_OPTIONS);
   const end = job.endedAtMs === null
-    ? await reads.offset("latest")
+    ? NEWEST
     : await reads.offset("time", job.endedAtMs + SLACK_MS);
-  while (offset < end) {
-    const records = recordsFrom(await reads.fetch(offset, FETCH_BYTES), offset);
-    if (records.length === 0) return;
-    for (const record of records) {
-      const message = record.key !== null && equalBytes(record.key, key) &&
-        logMessageOf(record.value);
-      if (message) yield message;
+  let isEmpty = true;
+  for await (const message of messagesBetween(access, partition, job, 0, end)) {
+    isEmpty = false;
+    yield message;
+  }
+  // One message from a worker whose clock is ahead can make the end seem too early.
+  if (isEmpty) yield* messagesBetween(access, partition, job, end, NEWEST);
+}
+
+async function* messagesBetween(
+  access: LogAccess,
+  { topic, partition }: LogPartition,
+  job: LoggedJob & JobPeriod,
+  from: number,
+  end: number,
+): AsyncGenerator<LogMessage> {
+  // The producer's clock may be ahead too.
+  const startMs = Math.min(job.enqueuedAtMs ?? 0, job.endedAtMs ?? access.clock.wallMs());
+  const sinceMs = Math.max(0, Math.floor(startMs - SLACK_MS));
+  const filter = { ...ANY_JOB, key: utf8(logKeyOf(job)), sinceMs };
+  const fields = { filter, history: null, textMatches: [], limit: MAX_FOUND_JOBS };
+  for (let to = end; to > from;) {
+    const request = { ...fields, ranges: [{ from, to }] };
+    const found = await access.partitionRequest(
+      topic,
+      partition,
+      searchMethod,
+      request,
+      REQUEST_OPTIONS,
+    );
+    for (const { value } of found.messages) {
+      const message = logMessageOf(value);
+      if (message !== null) yield message;
     }
-    offset = records.at(-1)!.offset + 1;
+    to = found.next ?? from;
   }
 }

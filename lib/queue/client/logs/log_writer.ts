@@ -7,7 +7,7 @@ import { sleep, type Timer } from "../../../base/clock.ts";
 import { isCausedByClosedClient, toTrilogError } from "../../../base/errors.ts";
 import { resolvesWithin } from "../../../base/retry.ts";
 import { counted } from "../../../base/units.ts";
-import { type LogLine, sizeOfLine } from "../../protocol/job_logs.ts";
+import { LOG_MESSAGE_BYTES, type LogLine, sizeOfLine } from "../../protocol/job_logs.ts";
 import type { LogOutput } from "./attempt_log.ts";
 import { appendLogMessages, type KeyedLogMessage, type LogAccess } from "./log_append.ts";
 import { LogLimit } from "./log_limit.ts";
@@ -60,7 +60,7 @@ export class LogWriter {
     let messageCount = 0;
     let dropped: { readonly line: LogLine; readonly count: number } | null = null;
     const append = (line: LogLine) => {
-      if (message === null || message.isSent) {
+      if (message === null || message.isSent || message.bytes >= LOG_MESSAGE_BYTES) {
         message = { key, id: `${attemptId}.${messageCount++}`, lines: [], bytes: 0, isSent: false };
       }
       this.append(topic, message, line);

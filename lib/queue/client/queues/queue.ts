@@ -10,6 +10,11 @@ import { formatJobAddress, type JobAddress, parseJobAddress } from "../jobs/job_
 import { ownHistoryTopics } from "../jobs/group_configuration.ts";
 import { AddedJob } from "../jobs/job_handle.ts";
 import { jsonOf, validated } from "../jobs/job_json.ts";
+import { rerunJobs } from "../rerun/bulk_rerun.ts";
+import { isJobReference, rerunJob } from "../rerun/rerun_job.ts";
+import type { RerunOptions, RerunReport } from "../rerun/rerun_types.ts";
+import type { JobReference } from "../jobs/job_types.ts";
+import type { JobSearchFilter } from "../search/search_types.ts";
 import { isGroupGone } from "../jobs/work_group_deletion.ts";
 import { requireKnownOptions } from "../options.ts";
 import { AddManyError, checkingRequests, type RowSending, sendInChunks } from "./queue_batches.ts";
@@ -161,6 +166,28 @@ export class Queue<
     );
     if (error !== null) throw new AddManyError(error, added);
     return added as AddedJob<Result>[];
+  }
+
+  /**
+   * Adds a new job with the input, key, headers and priority of one that has finished or is dead. Its
+   * id is `ID~rerun-TAG`. Rejects with `no_such_job`, and with `invalid_argument` if the whole input
+   * is not stored, if the queue is debounced, or if another work group reads its topic.
+   */
+  rerun(job: JobReference, options?: RerunOptions): Promise<AddedJob<Result>>;
+  /**
+   * Runs all jobs that match a filter again, oldest first, and reports those that it has left out.
+   * If it fails after it has added some, its error names the tag with which to resume it.
+   */
+  rerun(filter: JobSearchFilter, options?: RerunOptions): Promise<RerunReport>;
+  async rerun(
+    jobs: JobReference | JobSearchFilter,
+    options: RerunOptions = {},
+  ): Promise<AddedJob<Result> | RerunReport> {
+    const { client, name } = this;
+    await this.setup.create();
+    if (!isJobReference(jobs)) return await rerunJobs(client, name, jobs, options);
+    const rerun = await rerunJob(client, name, jobs, options);
+    return await this.added(rerun, rerun.id, rerun.duplicate);
   }
 
   /** Describes a job of this queue for `job.children`. This queue must have `steps: true` too. */

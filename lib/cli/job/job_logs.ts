@@ -1,0 +1,45 @@
+/** This module implements `trilog job logs`. */
+
+import { TrilogError } from "../../base/errors.ts";
+import { printable, printableJson } from "../../base/visible.ts";
+import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
+import { targetOf } from "../../queue/client/jobs/job_status_reader.ts";
+import { readJobLines } from "../../queue/client/logs/log_reader.ts";
+import { findJob } from "../../queue/client/search/find_job.ts";
+import type { Invocation } from "../../terminal/command.ts";
+import { queueFlags } from "../../terminal/common_flags.ts";
+import type { FlagValues } from "../../terminal/flags.ts";
+import { printError, printLines } from "../../terminal/terminal.ts";
+import { withClient } from "../shared/queue_client.ts";
+import { idFlag, type JobArgs, referenceOf } from "./job_arguments.ts";
+
+export const logsFlags = { ...idFlag, ...queueFlags } as const;
+
+export function showJobLogs(
+  { flags, args, terminal, json }: Invocation<FlagValues<typeof logsFlags>, JobArgs>,
+): Promise<number> {
+  const { group } = args;
+  const target = targetOf(referenceOf("show the log of a job", args, flags.id));
+  return withClient(flags, async (client) => {
+    const logTopic = (await client.jobs(group).describe()).settings.history?.logTopic;
+    if (!logTopic) {
+      const reason = `work group ${group} stores no log lines. ` +
+        `Run trilog group set ${group} --history ${group}.history`;
+      throw new TrilogError("invalid_argument", `Cannot show the log of a job: ${reason}`);
+    }
+    const job = await findJob(client, group, target);
+    const address = formatJobAddress(job);
+    const lines = await readJobLines(client, logTopic, { ...job, group });
+    if (json) await terminal.print(printableJson({ group, address, lines }));
+    else if (lines.length === 0) printError(terminal, `job ${address} has no stored log lines`);
+    else {
+      await printLines(
+        terminal,
+        lines.map(({ atMs, attempt, text }) =>
+          `${new Date(atMs).toISOString()}  #${attempt}  ${printable(text, "\t")}`
+        ),
+      );
+    }
+    return 0;
+  });
+}

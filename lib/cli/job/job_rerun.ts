@@ -1,0 +1,87 @@
+/** This module implements `trilog job rerun`. */
+
+import { counted } from "../../base/units.ts";
+import { printable, printableJson } from "../../base/visible.ts";
+import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
+import { rerunJobs } from "../../queue/client/rerun/bulk_rerun.ts";
+import { rerunJob } from "../../queue/client/rerun/rerun_job.ts";
+import { tagOf } from "../../queue/client/rerun/rerun_message.ts";
+import type { LeftOutJobs } from "../../queue/client/rerun/rerun_types.ts";
+import type { Invocation } from "../../terminal/command.ts";
+import { queueFlags } from "../../terminal/common_flags.ts";
+import type { FlagValues } from "../../terminal/flags.ts";
+import { printError } from "../../terminal/terminal.ts";
+import { withClient } from "../shared/queue_client.ts";
+import { idFlag, type JobArgs, referenceOf, usageError } from "./job_arguments.ts";
+import { conditionFlags, filterOf, warningsOf } from "./job_search.ts";
+
+const { address: _address, ...filterFlags } = conditionFlags;
+/** A warning names this many of the jobs that were left out. */
+const NAMED_JOBS = 3;
+
+export const rerunFlags = {
+  ...idFlag,
+  ...filterFlags,
+  tag: {
+    type: "string",
+    help: "end of the new ids; the tag of an interrupted command resumes it (default: random)",
+  },
+  ...queueFlags,
+} as const;
+
+type RerunInvocation = Invocation<FlagValues<typeof rerunFlags>, JobArgs>;
+
+export function rerunCommand(invocation: RerunInvocation): Promise<number> {
+  const { flags, args } = invocation;
+  const names = Object.keys(filterFlags) as (keyof typeof filterFlags)[];
+  const hasFilter = names.some((name) => flags[name] !== undefined);
+  if (hasFilter === ((args.address ?? flags.id) !== undefined)) {
+    throw usageError("run jobs again", "an address, --id or a filter such as --state", args.group);
+  }
+  return hasFilter ? rerunMatching(invocation) : rerunOne(invocation);
+}
+
+function rerunOne({ flags, args, terminal, json }: RerunInvocation): Promise<number> {
+  const { group } = args;
+  const reference = referenceOf("run a job again", args, flags.id);
+  return withClient(flags, async (client) => {
+    const rerun = await rerunJob(client, group, reference, { tag: flags.tag });
+    const { id, tag, duplicate } = rerun;
+    const address = formatJobAddress(rerun);
+    const text = duplicate
+      ? `added nothing: job ${address} has the id ${id}`
+      : `added job ${address} with the id ${id}`;
+    await terminal.print(
+      json ? printableJson({ group, address, id, tag, duplicate }) : printable(text),
+    );
+    return 0;
+  });
+}
+
+function rerunMatching({ flags, args: { group }, terminal, json }: RerunInvocation) {
+  return withClient(flags, async (client) => {
+    const filter = filterOf({ ...flags, address: undefined }, client.clock.wallMs());
+    const tag = tagOf({ tag: flags.tag }, client.newRequestId);
+    // After Ctrl-C or a crash, no error can name the tag.
+    if (flags.tag === undefined) printError(terminal, `if interrupted, resume with --tag ${tag}`);
+    const report = await rerunJobs(client, group, filter, { tag });
+    const { added, existing, leftOut, omissions } = report;
+    const earlier = existing === 0 ? "" : `, and ${counted(existing, "job")} had been added before`;
+    await terminal.print(
+      json ? printableJson({ group, ...report }) : `added ${counted(added, "job")}${earlier}`,
+    );
+    await terminal.flush();
+    for (const warning of [...leftOut.map(warningOf), ...warningsOf(omissions)]) {
+      printError(terminal, `warning: ${warning}`);
+    }
+    return 0;
+  });
+}
+
+function warningOf({ message, addresses, count }: LeftOutJobs): string {
+  const named = addresses.slice(0, NAMED_JOBS);
+  if (named.length === 0) return message;
+  return `${message.slice(0, -1)}: ${named.join(", ")}${
+    count > named.length ? " and others" : ""
+  }.`;
+}

@@ -1,0 +1,54 @@
+/** PURE. This module declares the route that runs finished jobs again. */
+
+import { type Declarations, groupField } from "../declaration.ts";
+import { optional, record, required } from "../object_schema.ts";
+import { list, text, whole, word } from "../schema.ts";
+import { jobAddress, jobId } from "./messages.ts";
+import { searchConditions, searchOmission } from "./search.ts";
+
+const { address: _address, ...filter } = searchConditions;
+const FILTER_NAMES = Object.keys(filter) as (keyof typeof filter)[];
+
+const leftOutJobs = record("LeftOutJobs", {
+  reason: required(
+    word("unfinished", "no_input", "shortened_input", "same_id", "other_topic", "changed"),
+    "Why the jobs were not run again.",
+  ),
+  count: required(whole, "Their number."),
+  addresses: required(list(text), "The addresses of up to 100 of them."),
+  message: required(text, "A sentence with their number and the reason."),
+});
+
+export const RERUN_ROUTES = {
+  "POST /groups/{group}/rerun": {
+    operation: "rerunJobs",
+    does:
+      "add a new job with the input of a finished or dead one, or of each that matches a filter",
+    path: { group: groupField },
+    takes: {
+      address: optional(jobAddress, "The address of one job."),
+      id: optional(jobId, "The id of one job. It names the newest job that has it."),
+      ...filter,
+      tag: optional(
+        text,
+        "The end of the new ids, `ID~rerun-TAG`. For an hour, a request with the same tag adds no job twice, so pass one to resume after a failure.",
+      ),
+    },
+    rules: {
+      needsOneOf: ["address", "id", ...FILTER_NAMES],
+      excludes: { address: ["id", ...FILTER_NAMES], id: FILTER_NAMES },
+    },
+    answers: {
+      tag: required(text, "The given tag, or else a random one."),
+      added: required(whole, "The number of jobs that this request has added."),
+      existing: required(
+        whole,
+        "The number of jobs that an earlier request with the tag had added.",
+      ),
+      left_out: required(list(leftOutJobs), "The jobs that matched the filter and were left out."),
+      omissions: required(list(searchOmission), "What the search could not examine."),
+      address: optional(text, "For one job, the address of the new job."),
+      id: optional(text, "For one job, the id of the new job."),
+    },
+  },
+} satisfies Declarations;

@@ -1,0 +1,37 @@
+/** This module implements the HTTP route that runs finished jobs again. */
+
+import { formatJobAddress } from "../client/jobs/job_address.ts";
+import { rerunJobs } from "../client/rerun/bulk_rerun.ts";
+import { rerunJob } from "../client/rerun/rerun_job.ts";
+import { callerClient } from "./caller_client.ts";
+import type { RERUN_ROUTES } from "./declarations/rerun.ts";
+import type { Handlers, Queue } from "./exchange.ts";
+import { success } from "./message.ts";
+import { omissionFields, searchFilterOf } from "./search_routes.ts";
+
+export function rerunHandlers(queue: Queue): Handlers<typeof RERUN_ROUTES> {
+  return {
+    async "POST /groups/{group}/rerun"(exchange, { group, address, id, tag, ...given }) {
+      const client = callerClient(queue, exchange);
+      if ((address ?? id) !== undefined) {
+        const rerun = await rerunJob(client, group, address ?? { id: id! }, { tag });
+        return success({
+          tag: rerun.tag,
+          added: rerun.duplicate ? 0 : 1,
+          existing: rerun.duplicate ? 1 : 0,
+          left_out: [],
+          omissions: [],
+          address: formatJobAddress(rerun),
+          id: rerun.id,
+        });
+      }
+      const filter = searchFilterOf(exchange, given);
+      const { leftOut, omissions, ...counts } = await rerunJobs(client, group, filter, { tag });
+      return success({
+        ...counts,
+        left_out: leftOut.map((jobs) => ({ ...jobs })),
+        omissions: omissions.map(omissionFields),
+      });
+    },
+  };
+}

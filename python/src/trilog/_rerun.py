@@ -1,0 +1,57 @@
+"""Running finished jobs again."""
+
+import uuid
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from ._errors import invalid
+from ._json import convert
+from ._options import Fields
+from ._search import SearchOmission, filter_fields, omissions_of
+
+
+@dataclass(frozen=True)
+class LeftOutJobs:
+    """The jobs that matched a filter, and that were not run again for one reason."""
+
+    reason: Literal[
+        "unfinished", "no_input", "shortened_input", "same_id", "other_topic", "changed"
+    ]
+    count: int
+    #: The addresses of up to 100 of them.
+    addresses: list[str]
+    message: str
+
+
+@dataclass(frozen=True)
+class RerunReport:
+    """What became of the jobs that matched a filter."""
+
+    #: The tag in the ids of the new jobs.
+    tag: str
+    added: int
+    #: The jobs that an earlier request with this tag had added, also one whose response was lost.
+    existing: int
+    left_out: list[LeftOutJobs]
+    #: What the search could not examine, so that further jobs may have matched.
+    omissions: list[SearchOmission]
+
+
+def rerun_fields(
+    job: str | None, id: str | None, tag: str | None, where: Mapping[str, Any]
+) -> Fields:
+    """The tag is chosen here, so that a repeated request adds no job twice."""
+    # A condition that was dropped would select more jobs than intended.
+    if None in where.values():
+        raise invalid("run jobs again", "a condition is None")
+    if "address" in where:
+        raise invalid("run jobs again", "an address is no filter. Pass it as the first argument")
+    named = {name: value for name, value in (("address", job), ("id", id)) if value is not None}
+    return {**named, **filter_fields(where), "tag": uuid.uuid4().hex[:12] if tag is None else tag}
+
+
+def report_of(response: Fields) -> RerunReport:
+    left_out = convert(list[LeftOutJobs], response["left_out"], "read the report")
+    added, existing = response["added"], response["existing"]
+    return RerunReport(response["tag"], added, existing, left_out, omissions_of(response))

@@ -1,0 +1,166 @@
+/** These tests check running finished jobs again, one at a time and by a filter. */
+
+import { assertEquals, assertMatch, assertNotEquals, assertRejects } from "@std/assert";
+import { command as jobCommand } from "../../../cmd/job.ts";
+import { rerunJobs } from "../../../lib/queue/client/rerun/bulk_rerun.ts";
+import { parseCommand, resolveCommand } from "../../../lib/terminal/parse.ts";
+import { FakeTerminal } from "../../terminal/fake_terminal.ts";
+import { RestWorld, SEND, WORK } from "../http/rest_world.ts";
+import { failure, smallScenario as scenario } from "../results/scenario.ts";
+
+const reasonsOf = ({ leftOut }) =>
+  leftOut.map(({ reason, count, addresses }) => [reason, count, ...addresses]).sort();
+
+Deno.test("a rerun has the input, key and headers of its original, but not its delay or expiry", () =>
+  scenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { history: true, retries: 0 });
+    const seen = [];
+    const worker = queue.process((job) => {
+      seen.push(job);
+      if (job.data === "bad") throw new Error("refused");
+      return job.data;
+    }, { onError() {} });
+    const options = { key: "k", headers: { h: "1" }, delayMs: 500, expiresInMs: 1e9 };
+    await (await queue.add({ order: 42 }, { id: "a", ...options })).result();
+    await wait(1_000);
+    const rerun = await queue.rerun("q/0/0", { tag: "t" });
+    assertEquals([await rerun.result(), rerun.address], [{ order: 42 }, "q/0/1"]);
+    assertEquals([seen[1].id, seen[1].key, seen[1].headers], ["a~rerun-t", "k", { h: "1" }]);
+    assertEquals(seen[1].job.headers.map(({ key }) => key), ["h", "trilog-id"]);
+    assertNotEquals(seen[1].idempotencyKey, seen[0].idempotencyKey);
+    const again = await queue.rerun({ id: "a" }, { tag: "t" });
+    assertEquals([again.address, again.duplicate], ["q/0/1", true]);
+
+    await (await queue.rerun(rerun.address)).result();
+    assertMatch(seen[2].id, /^a~rerun-[0-9a-f]{12}$/);
+    for (const [data, id] of [["bad", undefined], ["long", "é".repeat(256)]]) {
+      const job = await queue.add(data, { id });
+      await job.result().catch(() => {});
+      await (await queue.rerun(job.address, { tag: "t" })).result().catch(() => {});
+    }
+    assertEquals(seen[4].id, "q/0/3~rerun-t");
+    assertMatch(seen[6].id, /^é{128}~[0-9a-f]{32}~rerun-t$/);
+    await worker.stop();
+  }));
+
+Deno.test("a job or a group that cannot be run again is refused, and nothing is added", () =>
+  scenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { history: true });
+    const worker = queue.process(() => {});
+    await queue.add("x".repeat(300_000));
+    await queue.add("later", { delayMs: 1e9 });
+    await queue.cancel((await queue.add("never", { delayMs: 1e9 })).address);
+    await (await queue.add("fine")).result();
+    await wait(2_000);
+    const refused = (jobs, text: string, options?) =>
+      failure(queue.rerun(jobs, options), "invalid_argument", text);
+    await refused("q/0/0", "only a part of its input");
+    await refused("q/0/1", "it is still delayed");
+    await refused("q/0/2", "never ran");
+    await refused("q/0/3", "a tag has", { tag: "a b" });
+    await refused({ idPrefix: "" }, "the filter is empty");
+    await refused({ stat: "done" }, "stat");
+    await failure(queue.rerun({ id: "nothing" }), "no_such_job");
+    const report = await queue.rerun({ since: 0 });
+    assertEquals([report.added, ...reasonsOf(report)], [
+      1,
+      ["no_input", 1, "q/0/2"],
+      ["shortened_input", 1, "q/0/0"],
+      ["unfinished", 1, "q/0/1"],
+    ]);
+    await worker.stop();
+
+    await client.jobs("audit").configure({ topics: ["q"] });
+    for (const jobs of ["q/0/3", { state: "done" }]) {
+      await refused(jobs, "audit also reads topic q");
+    }
+    assertEquals(await client.offset("q", 0, "latest"), 5);
+    const debounced = client.queue("d", { history: true, debounce: { quietMs: 0 } });
+    await failure(debounced.rerun({ state: "done" }), "invalid_argument", "debounced");
+  }));
+
+Deno.test("a bulk rerun keeps the order, resumes by its tag, and never repeats its own jobs", () =>
+  scenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { history: true, ordered: true });
+    const seen: number[] = [];
+    const worker = queue.process((job) => wait(3).then(() => void seen.push(job.data)));
+    const numbers = Array.from({ length: 30 }, (_, at) => at);
+    const jobs = await queue.addMany(numbers.map((data) => ({ data, id: `o-${data}`, key: "k" })));
+    await jobs.at(-1).result();
+    // Small periods make it search again for each few jobs, while its earlier reruns finish.
+    const rerun = (access, tag: string) =>
+      rerunJobs(access, "q", { idPrefix: "o-", state: "done" }, { tag }, 2_000);
+    let appends = 0;
+    const failing = Object.create(client, {
+      partitionRequest: {
+        value: (...request) =>
+          request[2].name === "broker.append_unique" && (appends += 1) > 3
+            ? Promise.reject(new Error("interrupted"))
+            : client.partitionRequest(...request),
+      },
+    });
+    await failure(rerun(failing, "t"), "internal", "repeat the call with the tag t");
+    await wait(1_000);
+    const first = seen.length - 30;
+    const { added, existing, leftOut } = await rerun(client, "t");
+    await wait(1_000);
+    assertEquals([first > 0, added, existing, leftOut], [true, 30 - first, first, []]);
+    assertEquals(seen, [...numbers, ...numbers]);
+
+    const next = await queue.rerun({ idPrefix: "o-" });
+    assertEquals([next.added, next.leftOut[0].reason, next.leftOut[0].count], [30, "same_id", 30]);
+    await worker.stop();
+  }));
+
+Deno.test("the HTTP API runs one job again, or all that match a filter", () =>
+  RestWorld.run({ brokers: 1 }, async (world) => {
+    const history = { topic: "past" };
+    await world.ok("PUT /groups/senders", { topics: ["mail"], keep_results_seconds: 600, history });
+    await world.ok(SEND, { messages: [{ text: "one", id: "a" }, { text: "two", id: "ab" }] });
+    const [{ job }] = await world.take(1);
+    await world.ok(`POST ${WORK}/done`, { job });
+    await world.sleep(1_000);
+    const route = "POST /groups/senders/rerun";
+    assertEquals(await world.ok(route, { id: "a", tag: "t" }), {
+      ...{ tag: "t", added: 1, existing: 0, left_out: [], omissions: [] },
+      ...{ address: "mail/0/2", id: "a~rerun-t" },
+    });
+    const { added, existing, left_out } = await world.ok(route, { id_prefix: "a", tag: "t" });
+    assertEquals([added, existing, left_out[0].addresses], [0, 1, ["mail/0/1"]]);
+    for (const wrong of [{}, { address: "mail/0/1" }, { id: "a", state: "done" }]) {
+      assertEquals((await world.ask(route, wrong)).http, 400);
+    }
+    assertEquals(await world.refusal(route, { address: "mail/0/9" }), "404 no_such_job");
+  }));
+
+Deno.test("the commands run jobs again, and print their lines without control characters", () =>
+  scenario(async ({ world: { cluster: { deployment, program } }, client, wait }) => {
+    const run = async (line: string) => {
+      const environment = { TRILOG_BOOTSTRAP: deployment.peers[0].address };
+      const terminal = new FakeTerminal({ environment });
+      const { command, words } = resolveCommand(jobCommand, line.split(" "));
+      const parsed = parseCommand(command, words, (name) => terminal.environment(name));
+      const { clock, random, sockets } = program;
+      const runtime = { clock, random, sockets, newRequestId: program.client.newRequestId };
+      await command.run({ ...parsed, flags: { ...parsed.flags, runtime }, terminal });
+      return terminal.stdout + terminal.stderr;
+    };
+    const queue = client.queue("q", { history: true });
+    const worker = queue.process((job) => job.log(job.data));
+    await queue.add("later", { id: "b", delayMs: 1e9 });
+    await (await queue.add("a\x1b[2J\x9b", { id: "a" })).result();
+    await wait(1_000);
+    assertMatch(await run("logs q --id a"), /^\S+Z {2}#1 {2}a\\u\{1b\}\[2J\\u\{9b\}\n$/);
+    assertMatch(await run("logs q q/0/1 --json"), /"text":"a\\u001b\[2J\\u009b"/);
+    assertEquals(await run("logs q q/0/0"), "job q/0/0 has no stored log lines\n");
+    assertEquals(await run("rerun q q/0/1 --tag t"), "added job q/0/2 with the id a~rerun-t\n");
+    assertEquals((await run("rerun q --since 1h --tag t")).split("\n"), [
+      "added 0 jobs, and 1 job had been added before",
+      "warning: Left out 1 job still waiting or running: q/0/0.",
+      "",
+    ]);
+    for (const line of ["rerun q", "rerun q q/0/1 --state done"]) {
+      await assertRejects(() => run(line), Error, "give either");
+    }
+    await worker.stop();
+  }));
