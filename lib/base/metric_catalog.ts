@@ -266,6 +266,10 @@ const JOB_METRICS = {
     "Partitions from which the group accepts no new jobs, because its table of jobs is full.",
     ...QUEUE,
   ),
+  trilog_jobs_full_lines: gauge(
+    "Partitions with due jobs that found no room in the lines of their keys. It needs `perKey`.",
+    ...QUEUE,
+  ),
   trilog_jobs_workers: gauge("Workers of the whole group.", ...QUEUE),
   trilog_jobs_since_request_seconds: gauge(
     "Time since a client of any protocol asked the group for jobs. It is absent after five minutes.",

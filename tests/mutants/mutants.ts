@@ -12,6 +12,7 @@ import { jobFailureMutants } from "./job_failures.ts";
 import { jobLogMutants } from "./job_logs.ts";
 import { jobModelMutants } from "./job_model.ts";
 import { jobOperationMutants } from "./job_operations.ts";
+import { keyLineMutants } from "./key_lines.ts";
 import { leaderFitnessMutants } from "./leader_fitness.ts";
 import { jobIdMutants } from "./job_ids.ts";
 import { sqsQueueMutants } from "./sqs_queues.ts";
@@ -121,6 +122,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...jobModelMutants,
   ...jobOperationMutants,
   ...jobSupplyMutants,
+  ...keyLineMutants,
   ...debounceMutants,
   ...ticketMutants,
   ...kafkaDataMutants,

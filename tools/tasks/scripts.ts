@@ -67,6 +67,12 @@ export const BENCHMARKS: Scripts = {
     description: "measure searches in a history of a million jobs, and how they delay other jobs " +
       "(--jobs N); writes a table of docs/figures/capacity.md",
   },
+  "keys": {
+    script: "tools/bench/keys.ts",
+    needsBinary: true,
+    description: "measure fair queues with 10,000 keys and a million jobs (--only latency," +
+      "throughput,scaling,earlier); writes a table of docs/figures/capacity.md",
+  },
   "job-memory": {
     script: "tools/bench/job_memory.ts",
     needsBinary: true,

@@ -25,6 +25,7 @@ import { explainLoss, explainSubject } from "../../monitor/explain/subjects.ts";
 import { findingLines, withBootstrapFlag } from "../../monitor/explain/format_findings.ts";
 import { type ManagerCall, serverCaller } from "../shared/managers_client.ts";
 import { outputWidth } from "../shared/cluster_view.ts";
+import { withLongestLines } from "./longest_lines.ts";
 
 const PROGRESS_TIMEOUT_MS = 1_000;
 const GROUPS_TIMEOUT_MS = 700;
@@ -55,7 +56,7 @@ export async function explain(
     systemClock.wallMs(),
   );
   const { behind: _, ...startSettings } = recentHistory;
-  const jobs = allJobReports(contacts.values());
+  const jobs = await withLongestLines(allJobReports(contacts.values()), status, callServer);
   const observations = { stale, contacts, progress, stuck, lags, jobs, ...startSettings };
   const evidence = evidenceOf(status, observations);
   const rawFindings = flags.ifDown === undefined || stale

@@ -4,6 +4,7 @@
  */
 
 import { counted, groupedNumber, roundedDuration } from "../../base/units.ts";
+import { visible } from "../../base/visible.ts";
 import { JOB_STATES } from "../../queue/protocol/jobs.ts";
 import { sqsGroupOf } from "../../queue/protocol/sqs.ts";
 import { eventOfGroup } from "../../queue/protocol/subscriptions.ts";
@@ -39,6 +40,7 @@ const QUEUE_RULES: readonly QueueRule[] = [
   waitingJobs,
   lostJobs,
   fullTable,
+  fullLines,
   unsentLetters,
   deadJobs,
   stuckKey,
@@ -182,8 +184,15 @@ function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null
   return {
     ...codeAndLevel("jobs_behind"),
     text: `Group ${group} is ${roundedDuration(oldestReadyMs)} behind, and ${jobs} in ${topic}`,
-    advice: "Add workers for this topic, or check the group's rate and concurrency limits",
-    command: command(`group describe ${group}`),
+    ...typeof queue.fullLines === "number"
+      ? {
+        advice: "One key may be waiting for its limit while the others are served. To see the keys",
+        command: command(`group keys ${group}`),
+      }
+      : {
+        advice: "Add workers for this topic, or check the group's rate and concurrency limits",
+        command: command(`group describe ${group}`),
+      },
   };
 }
 
@@ -256,6 +265,25 @@ function fullTable(queue: QueueReport, command: CommandLine): Statement | null {
     advice: "New jobs are accepted as these finish. Cancel dead, delayed or suspended jobs " +
       "that are no longer needed, or add partitions",
     command: command(`group describe ${group}`),
+  };
+}
+
+function fullLines(queue: QueueReport, command: CommandLine): Statement | null {
+  const { group, topic, longestLine } = queue;
+  if (!queue.fullLines) return null;
+  const owner = longestLine?.key === null
+    ? "the jobs without a key"
+    : `key ${visible(longestLine?.key ?? "")}`;
+  const longest = longestLine === undefined
+    ? ""
+    : `. The longest of ${counted(longestLine.keyCount, "line")} is that of ${owner}, with at ` +
+      `least ${counted(longestLine.waiting, "job")}`;
+  return {
+    ...codeAndLevel("jobs_lines_full"),
+    text: `Group ${group} has no room for more jobs in the lines of its keys, so some jobs in ` +
+      `${topic} wait in offset order${longest}`,
+    advice: "Add workers, raise the limits for each key, or cancel jobs. To see the keys",
+    command: command(`group keys ${group}`),
   };
 }
 

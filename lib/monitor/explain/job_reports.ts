@@ -29,6 +29,14 @@ export interface QueueReport {
   readonly failedAttempts: number;
   readonly lost: number;
   readonly fullPartitions: number;
+  /** The partitions with jobs outside the lines of their keys. It is null without `perKey`. */
+  readonly fullLines: number | null;
+  /** The key with the most waiting jobs. `trilog explain` adds it if the lines are full. */
+  readonly longestLine?: {
+    readonly key: string | null;
+    readonly waiting: number;
+    readonly keyCount: number;
+  };
   /** The age of the oldest ready job, or 0 if no job is ready. */
   readonly oldestReadyMs: number;
   /**
@@ -167,6 +175,7 @@ function queueValues(valueOf: (name: string, ...labels: string[]) => number | un
     failedAttempts: valueOf("_failed_attempts_total") ?? 0,
     lost: valueOf("_lost_total") ?? 0,
     fullPartitions: valueOf("_full_partitions") ?? 0,
+    fullLines: valueOf("_full_lines") ?? null,
     oldestReadyMs: (valueOf("_oldest_ready_seconds") ?? 0) * 1_000,
     stuckKeyMs: (valueOf("_stuck_key_seconds") ?? 0) * 1_000,
     sinceDeathMs: (valueOf("_since_death_seconds") ?? Infinity) * 1_000,

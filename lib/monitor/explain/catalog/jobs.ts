@@ -227,6 +227,11 @@ export const JOB_FINDINGS = {
         "Retry or cancel dead, delayed and suspended jobs, or add partitions.",
     },
   },
+  jobs_lines_full: {
+    level: "warning",
+    meaning: "The lines of a group with `perKey` are full, so some jobs wait in offset order.",
+    label: "lines full",
+  },
   results_evicted: {
     level: "warning",
     meaning: "A result was deleted before its group's `--keep-results` time in the last " +

@@ -24,6 +24,7 @@ export function coordinatorFamilies(
         logTimeMs: coordinatorPartition.replica.logTimeMs(),
         counts: work.countsOf(group.name),
         sinceRequestMs: work.recentRequests.sinceMs(group.name),
+        fullLines: work.fullLinesOf(group.name),
         letters: work.deadLetters.lagOf(group.name),
         statistics: work.results.statisticsOf(group.name),
         evictionCause: work.results.evictionCauseOf(group.name),

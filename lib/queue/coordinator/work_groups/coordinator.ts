@@ -394,6 +394,12 @@ export class WorkGroupCoordinator {
     return { counts, partitions };
   }
 
+  /** Returns the share partitions with due jobs that have found no room in the lines of their keys. */
+  fullLinesOf(name: string): SharePartition[] {
+    return this.options.machine.sharePartitionsOf(name)
+      .filter((sharePartition) => this.thirdLevelSupply.hasFullLines(sharePartition));
+  }
+
   /** Returns the waiting and running jobs of each key of a group. Rejects with `no_such_group`. */
   async countKeys(name: string): Promise<CountedKeys> {
     const { machine, messages, logTimeMs } = this.options;

@@ -9,7 +9,7 @@ import { MetricCollector, type MetricWith } from "../../../base/metric_catalog.t
 import type { MetricFamily } from "../../../base/metrics.ts";
 import type { LetterLag } from "../../protocol/dead_letters.ts";
 import type { GroupJobCounts, JobCounts } from "../../protocol/work.ts";
-import type { WorkGroup } from "../machine.ts";
+import type { SharePartition, WorkGroup } from "../machine.ts";
 import { type Attempts, RecentAttempts } from "./recent_activity.ts";
 import { classesOf, SUSPENDED } from "./table/job_states.ts";
 import type { WorkTable } from "./table/work_table.ts";
@@ -43,6 +43,8 @@ export interface CoordinatedGroup {
   /** The time since the last request for jobs, or null if there was none recently. */
   readonly sinceRequestMs: number | null;
   readonly letters: readonly LetterLag[];
+  /** The share partitions with due jobs that have found no room in the lines of their keys. */
+  readonly fullLines: readonly SharePartition[];
 }
 
 type QueueLabels = readonly [group: string, topic: string];
@@ -55,6 +57,7 @@ interface Queue {
   /** Returns a count, summed over the partitions. */
   readonly sum: (name: Exclude<keyof JobCounts, "oldestReadyAgeMs">) => number;
   readonly fullPartitions: number;
+  readonly fullLines: number | null;
   readonly oldest: number;
   readonly stuck: number;
   readonly sinceDeath: number | null;
@@ -80,6 +83,7 @@ const VALUES: readonly (readonly [MetricWith<QueueLabels>, (queue: Queue) => num
   ["trilog_jobs_since_loss_seconds", (queue) => queue.sinceLoss],
   ["trilog_jobs_stuck_key_seconds", (queue) => queue.stuck],
   ["trilog_jobs_full_partitions", (queue) => queue.fullPartitions],
+  ["trilog_jobs_full_lines", (queue) => queue.fullLines],
   ["trilog_jobs_workers", (queue) => queue.workers],
   ["trilog_jobs_since_request_seconds", (queue) => queue.sinceRequest],
   ["trilog_jobs_recent_completions", (queue) => queue.recent.completed],
@@ -137,7 +141,7 @@ export class JobMetrics {
   }
 
   private queueOf(
-    { group, workers, logTimeMs, sinceRequestMs, letters: allLetters }: CoordinatedGroup,
+    { group, workers, logTimeMs, sinceRequestMs, letters: allLetters, fullLines }: CoordinatedGroup,
     topic: string,
     partitions: GroupJobCounts["partitions"],
   ): Queue {
@@ -155,6 +159,9 @@ export class JobMetrics {
       isPaused: group.settings.concurrency === 0,
       sum: (name) => partitions.reduce((sum, { counts }) => sum + counts[name], 0),
       fullPartitions: partitions.filter(({ isFull }) => isFull).length,
+      fullLines: group.settings.perKey
+        ? fullLines.filter((one) => one.topic === topic).length
+        : null,
       oldest: highest(partitions, ({ counts }) => counts.oldestReadyAgeMs ?? 0) / 1_000,
       stuck: Math.round(highest(tables, (table) => this.stuckMs(table))) / 1_000,
       sinceDeath: secondsSince(highest(tables, (table) => table.dueAt(DEAD, Infinity).latestMs)),
