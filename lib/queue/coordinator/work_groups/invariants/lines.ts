@@ -2,9 +2,9 @@
 
 import { assert } from "../../../../base/assert.ts";
 import type { PartitionJobs } from "../dispatch/partition_jobs.ts";
-import type { GroupKeys, KeyState } from "../keys/group_keys.ts";
+import type { GroupKeys } from "../keys/group_keys.ts";
 import { keyNameOf } from "../keys/key_names.ts";
-import { compareLines, type Place } from "../keys/line.ts";
+import { compareLines, type KeyState, type Place } from "../keys/line.ts";
 import type { PartitionLines } from "../keys/partition_lines.ts";
 
 type Counts = Record<Place["state"], number>;

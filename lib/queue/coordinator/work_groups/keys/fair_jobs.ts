@@ -7,8 +7,7 @@
 import type { OffsetRange } from "../../../batch/record_selection.ts";
 import { DueJobs } from "../dispatch/due_jobs.ts";
 import type { WorkTable } from "../table/work_table.ts";
-import type { KeyState } from "./group_keys.ts";
-import type { Line } from "./line.ts";
+import type { KeyState, Line, LineQueue } from "./line.ts";
 import { LineHeap } from "./line_heap.ts";
 
 /** The part of a share partition that owns the places of jobs. */
@@ -25,7 +24,7 @@ export interface LineOwner {
 const MIN_CHECKED_JOBS = 32;
 const CHECKED_JOBS_PER_START = 4;
 
-export class FairJobs extends DueJobs {
+export class FairJobs extends DueJobs implements LineQueue {
   override readonly isScattered = true;
   readonly lines = new LineHeap();
   jobCount = 0;

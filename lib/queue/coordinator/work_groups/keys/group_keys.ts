@@ -9,9 +9,8 @@ import type { Clock, Timer } from "../../../../base/clock.ts";
 import type { PerKeySetting } from "../../../protocol/work_features.ts";
 import type { OffsetMap } from "../dispatch/offset_map.ts";
 import { type Rate, RateLimit } from "../limits/rate_limit.ts";
-import type { FairJobs } from "./fair_jobs.ts";
 import type { KeyName } from "./key_names.ts";
-import { Line, type Place } from "./line.ts";
+import { KeyState, Line, type LineQueue, type Place } from "./line.ts";
 
 export interface GroupKeysOptions {
   readonly clock: Clock;
@@ -24,34 +23,6 @@ const KEY_BYTES = 250;
 const LINE_BYTES = 200;
 const RATE_BYTES = 300;
 const RATE_SLOT_BYTES = 90;
-
-export class KeyState {
-  /** The jobs in its lines. */
-  waiting = 0;
-  /** The leased jobs, and the cancelled ones whose workers may still run them. */
-  running = 0;
-  cancelled = 0;
-  upcoming = 0;
-  /** Whether it is at one of its limits. */
-  isLimited = false;
-  lines: readonly Line[] = [];
-  /** It exists until one period after the last start, even if the key has no job left. */
-  rate: RateLimit | null = null;
-  rateBytes = 0;
-  startedAtMs = 0;
-  /** Whether a wake-up for its rate is scheduled. */
-  isSleeping = false;
-
-  constructor(readonly name: KeyName) {}
-
-  get isUnused(): boolean {
-    return this.waiting + this.running + this.upcoming === 0 && this.rate === null;
-  }
-
-  lineIn(queue: FairJobs): Line | undefined {
-    return this.lines.find((line) => line.queue === queue);
-  }
-}
 
 export class GroupKeys {
   /** The running jobs whose keys have not been read, or cannot be. They count against every key. */
@@ -121,7 +92,7 @@ export class GroupKeys {
    * Adds a line to a queue. It goes just before the line that was served last. At the front, keys
    * that get one job at a time would starve the others, since a key without jobs is forgotten.
    */
-  addLine(key: KeyState, queue: FairJobs, places: OffsetMap<Place>): Line {
+  addLine(key: KeyState, queue: LineQueue, places: OffsetMap<Place>): Line {
     const turn = key.lines.find((line) => line.queue.number === queue.number)?.turn ??
       this.lastTurn - 1;
     const line = new Line(key, queue, places, turn, this.lastSequence += 1);

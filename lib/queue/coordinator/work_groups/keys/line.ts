@@ -1,11 +1,47 @@
 /**
  * PURE. This module defines a line, which lists the due jobs of one key in one queue of a share
- * partition, and the order in which lines are served.
+ * partition, the state of its key, and the order in which lines are served.
  */
 
 import type { OffsetMap } from "../dispatch/offset_map.ts";
-import type { FairJobs } from "./fair_jobs.ts";
-import type { KeyState } from "./group_keys.ts";
+import type { RateLimit } from "../limits/rate_limit.ts";
+import type { KeyName } from "./key_names.ts";
+
+/** What a line and its key need of their queue. */
+export interface LineQueue {
+  readonly number: number;
+  readonly lines: Record<"add" | "delete" | "update", (line: Line) => void>;
+  jobCount: number;
+}
+
+/** The jobs and the limits of one key, across all partitions of its group. */
+export class KeyState {
+  /** The jobs in its lines. */
+  waiting = 0;
+  /** The leased jobs, and the cancelled ones whose workers may still run them. */
+  running = 0;
+  cancelled = 0;
+  upcoming = 0;
+  /** Whether it is at one of its limits. */
+  isLimited = false;
+  lines: readonly Line[] = [];
+  /** It exists until one period after the last start, even if the key has no job left. */
+  rate: RateLimit | null = null;
+  rateBytes = 0;
+  startedAtMs = 0;
+  /** Whether a wake-up for its rate is scheduled. */
+  isSleeping = false;
+
+  constructor(readonly name: KeyName) {}
+
+  get isUnused(): boolean {
+    return this.waiting + this.running + this.upcoming === 0 && this.rate === null;
+  }
+
+  lineIn(queue: LineQueue): Line | undefined {
+    return this.lines.find((line) => line.queue === queue);
+  }
+}
 
 /** A job that is running, or that becomes due within seconds. */
 export interface JobOutsideLine {
@@ -39,7 +75,7 @@ export class Line {
   /** The line with the lower `turn` is served first, and then that with the lower `sequence`. */
   constructor(
     readonly key: KeyState,
-    readonly queue: FairJobs,
+    readonly queue: LineQueue,
     private readonly places: OffsetMap<Place>,
     public turn: number,
     public sequence: number,

@@ -21,10 +21,10 @@ import {
 } from "../table/job_states.ts";
 import type { WorkTable } from "../table/work_table.ts";
 import { FairJobs, type LineOwner } from "./fair_jobs.ts";
-import type { GroupKeys, KeyState } from "./group_keys.ts";
+import type { GroupKeys } from "./group_keys.ts";
 import { type KeyName, keyNameOf } from "./key_names.ts";
 import { KeyReader, type KeyReaderOptions, type ReadLines } from "./key_reader.ts";
-import type { Line, Place } from "./line.ts";
+import type { KeyState, Line, Place } from "./line.ts";
 
 export interface PartitionLinesOptions extends KeyReaderOptions {
   readonly keys: GroupKeys;
