@@ -60,7 +60,8 @@ const show = defineCommand({
   details: "In a group with steps, the command also draws the job's timeline, and lists its\n" +
     "parent and its children. In the bars, = is a step, - is a wait, > means that the\n" +
     "wait still lasts, x is a failed attempt, and * is a signal that is not consumed.\n" +
-    "A job's timeline is deleted when the job finishes.",
+    "A finished job has only its result, unless the group has a history. The command\n" +
+    "then also shows its message, its errors, its timeline and the end of its log.",
   examples: ["trilog job show senders mail/0/1234", "trilog job show senders --id welcome-42"],
   positionals: { group, address },
   flags: showFlags,

@@ -201,3 +201,32 @@ def test_a_test_finds_the_jobs_that_its_application_has_added(trilog_server):
         hooks.search(since=1)
     with fails_with("invalid_argument", "not the value of next"):
         client.search_jobs(after="x" * 20_000)
+
+
+def test_a_test_reads_the_history_of_a_job(trilog_server):
+    orders = client.queue("orders", history=True, steps=True, backoff=0)
+
+    @orders.handler
+    def charge(job):
+        total = job.step("add", lambda step: job.data["order"] + 1)
+        job.log("attempt", job.attempt)
+        if job.attempt == 1:
+            raise TimeoutError("no response")
+        return total
+
+    orders.add({"order": 42}, id="order-42")
+    trilog_server.work(orders)
+    trilog_server.idle(orders)
+    history = orders.job(id="order-42").history()
+    assert (history.state, history.data, history.result) == ("done", {"order": 42}, 43)
+    assert [(step["name"], step["value"]) for step in history.steps] == [("add", 43)]
+    assert ["no response" in error.message for error in history.errors] == [True]
+    assert [line.attempt for line in history.lines] == [1, 2]
+
+    async def read():
+        async with trilog.AsyncClient(**LOGIN) as other:
+            return await other.queue("orders").job(history.address).history()
+
+    assert asyncio.run(read()) == history
+    with fails_with("no_such_job", "order-4"):
+        orders.job(id="order-4").history()

@@ -25,7 +25,7 @@ export const LIBRARIES: readonly Library[] = [
         "JobOutcome JobFailedError JobResult JobResultListOptions JobResultPage JobStatistics " +
         "JobPercentiles",
       "Searching for jobs":
-        "JobSearchFilter JobSearchOptions JobSearchPage FoundJob FoundJobState " +
+        "JobSearchFilter JobSearchOptions JobSearchPage JobHistory FoundJob FoundJobState " +
         "FoundInput JobSearchOmission JobSearchOmissionKind",
       "Topics": "CreateTopicOptions AlterTopicOptions TopicDetails",
       "Adding jobs": "EnqueueOptions Enqueued Schedules ScheduleOptions Schedule ScheduleRun",

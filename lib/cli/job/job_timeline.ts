@@ -43,7 +43,7 @@ export function timelineObject(timeline: Timeline): object {
 
 /** Returns the timeline and the tables of children, or nothing if the job has stored nothing. */
 export function timelineLines(
-  job: JobDetails,
+  job: Pick<JobDetails, "errors"> & { readonly state: string },
   { steps, signals }: Timeline,
   nowMs: number,
   maxWidth: number,
@@ -95,7 +95,7 @@ export function timelineLines(
   ];
 }
 
-function entryOf(step: Step, state: JobDetails["state"]): Entry {
+function entryOf(step: Step, state: string): Entry {
   const { kind, name, startedAtMs: startMs, endedAtMs: endMs, attempt } = step;
   const isWork = kind === "step" || kind === "cursor";
   const retried = isWork && attempt > 1 ? ` (attempt ${attempt})` : "";

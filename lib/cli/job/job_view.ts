@@ -112,10 +112,14 @@ export function statusObject(job: WireJobStatus): object {
 }
 
 /** Returns the description of a finished job. */
-export function resultLines(job: WireJobStatus): string[] {
+export function resultLines(
+  job: WireJobStatus,
+  more: Readonly<Record<string, string | null>> = {},
+): string[] {
   const { state, attempts, runMs, error } = job;
   const fields = Object.entries({
     id: job.id,
+    ...more,
     successor: successorOf(job),
     enqueued: timeText(job.enqueuedAtMs),
     ended: timeText(job.endedAtMs),
@@ -134,14 +138,14 @@ export function resultLines(job: WireJobStatus): string[] {
   ];
 }
 
-function attemptLines({ attempt, atMs, worker, message, stack }: JobAttempt): string[] {
+export function attemptLines({ attempt, atMs, worker, message, stack }: JobAttempt): string[] {
   const title = `attempt ${attempt} failed at ${timeText(atMs)}${worker && ` on ${worker}`}:`;
   // A JavaScript stack trace begins with the error message, which is then not printed separately.
   const texts = stack?.split("\n", 1)[0].endsWith(message) ? [stack] : [message, stack ?? ""];
   return ["", printable(title), ...texts.filter((text) => text !== "").flatMap(indented)];
 }
 
-function indented(text: string): string[] {
+export function indented(text: string): string[] {
   return text.trimEnd().split(/\r?\n/).map((line) => `  ${printable(line, "\t")}`);
 }
 

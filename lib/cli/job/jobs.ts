@@ -6,6 +6,8 @@ import { counted } from "../../base/units.ts";
 import { visible } from "../../base/visible.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { JobAction } from "../../queue/client/jobs/job_changes.ts";
+import { targetOf } from "../../queue/client/jobs/job_status_reader.ts";
+import { readJobHistory } from "../../queue/client/search/job_history.ts";
 import { readTimeline } from "../../queue/client/steps/job_signals.ts";
 import type {
   JobCancelOptions,
@@ -25,6 +27,7 @@ import type { FlagValues } from "../../terminal/flags.ts";
 import { printError, printLines, printResult } from "../../terminal/terminal.ts";
 import { withClient } from "../shared/queue_client.ts";
 import { idFlag, type JobArgs, referenceOf, usageError } from "./job_arguments.ts";
+import { historyLines, historyObject } from "./job_history.ts";
 import { timelineLines, timelineObject } from "./job_timeline.ts";
 import { jobLines, jobObject, jobRow, jobTable, resultLines, statusObject } from "./job_view.ts";
 
@@ -101,13 +104,40 @@ export function showJob(
   const reference = referenceOf("show job", { group, address }, flags.id);
   return withClient(flags, async (client) => {
     const job = await client.jobs(group).reading(optionalJsonText).get(reference);
-    const status = job === null ? await statusOf(client, group, reference) : null;
     if (job !== null) await printJob(client, group, job, output);
-    else if (status !== null && RESULT_OUTCOMES.some((outcome) => outcome === status.state)) {
-      await printResult(output, statusObject(status), resultLines(status));
-    } else throw noSuchJob("show", group, reference);
+    else await printFinishedJob(client, group, reference, output);
     return 0;
   });
+}
+
+/** A user who may only inspect the group cannot read its history, and still gets the stored result. */
+async function printFinishedJob(
+  client: Client,
+  group: string,
+  reference: JobReference,
+  output: Pick<Invocation, "terminal" | "json">,
+): Promise<void> {
+  let failure: unknown = noSuchJob("show", group, reference);
+  const { settings } = await client.jobs(group).describe();
+  const history = settings.history &&
+    await readJobHistory(client, group, targetOf(reference)).catch((thrown) => {
+      failure = thrown;
+    });
+  if (history) {
+    const width = output.terminal.stdoutIsTerminal ? output.terminal.columns() : Infinity;
+    return await printResult(output, historyObject(history), historyLines(history, width));
+  }
+  const status = await statusOf(client, group, reference);
+  if (status === null || !RESULT_OUTCOMES.some((outcome) => outcome === status.state)) {
+    throw failure;
+  }
+  if (settings.history) {
+    printError(
+      output.terminal,
+      `warning: only the result is shown. ${toTrilogError(failure).message}`,
+    );
+  }
+  await printResult(output, statusObject(status), resultLines(status));
 }
 
 async function printJob(

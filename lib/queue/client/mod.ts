@@ -222,6 +222,7 @@ export type {
   JobStatusState,
   JobWaitOptions,
 } from "./jobs/job_status_types.ts";
+export type { JobHistory } from "./search/history_types.ts";
 export type {
   FoundInput,
   FoundJob,

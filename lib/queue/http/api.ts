@@ -12,6 +12,7 @@ import { searchHandlers } from "./search_routes.ts";
 import { resultHandlers } from "./result_routes.ts";
 import { stepHandlers } from "./step_routes.ts";
 import { groupHandlers } from "./group_routes.ts";
+import { jobHistoryHandlers } from "./job_history_routes.ts";
 import { jobLogHandlers } from "./job_log_routes.ts";
 import { type HttpResponse, success, text } from "./message.ts";
 import { messageHandlers } from "./message_routes.ts";
@@ -77,6 +78,7 @@ const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
   "POST /topics/{topic}/groups/{group}/save": BATCH,
   "POST /topics/{topic}/groups/{group}/wait": BATCH,
   "POST /groups/{group}/job/signal": BATCH,
+  "GET /groups/{group}/job/history": SEARCH,
   "GET /jobs/search": SEARCH,
   "POST /jobs/search": SEARCH,
   "POST /groups/{group}/jobs/retry": BULK,
@@ -97,6 +99,7 @@ export class HttpApi extends HttpRouter {
       ...resultHandlers(queue),
       ...searchHandlers(queue),
       ...rerunHandlers(queue),
+      ...jobHistoryHandlers(queue),
       ...stepHandlers(queue),
       ...scheduleHandlers(queue),
       ...storeHandlers({ kv: queue.kv, clock: queue.clock, access }),

@@ -7,6 +7,7 @@
 import type { Declaration } from "./declaration.ts";
 import { API_ROUTES, CLUSTER_ROUTES } from "./declarations/cluster.ts";
 import { GROUP_ROUTES } from "./declarations/groups.ts";
+import { JOB_HISTORY_ROUTES } from "./declarations/job_history.ts";
 import { JOB_LOG_ROUTES } from "./declarations/job_logs.ts";
 import { MESSAGE_ROUTES } from "./declarations/messages.ts";
 import { REGISTRATION_ROUTES } from "./declarations/registrations.ts";
@@ -27,7 +28,7 @@ export const SUBJECTS = {
   messages: MESSAGE_ROUTES,
   workers: { ...WORKER_ROUTES, ...JOB_LOG_ROUTES },
   groups: GROUP_ROUTES,
-  results: { ...RESULT_ROUTES, ...SEARCH_ROUTES },
+  results: { ...RESULT_ROUTES, ...JOB_HISTORY_ROUTES, ...SEARCH_ROUTES },
   rerun: RERUN_ROUTES,
   steps: STEP_ROUTES,
   schedules: SCHEDULE_ROUTES,
@@ -45,6 +46,7 @@ export const ROUTES = {
   ...JOB_LOG_ROUTES,
   ...GROUP_ROUTES,
   ...RESULT_ROUTES,
+  ...JOB_HISTORY_ROUTES,
   ...SEARCH_ROUTES,
   ...RERUN_ROUTES,
   ...STEP_ROUTES,

@@ -50,7 +50,7 @@ export function searchFilterOf(
   return { address, idPrefix, key, state, text, since, until };
 }
 
-function foundJobFields(job: SearchedJob): ValueOf<typeof foundJob> {
+export function foundJobFields(job: SearchedJob): ValueOf<typeof foundJob> {
   const { queue: group, count, id, attempts, input, runMs } = job;
   return {
     group,

@@ -11,6 +11,7 @@ from ._event import (
     SubscriptionOptions,
 )
 from ._handle import AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle
+from ._history import JobHistory, LogLine
 from ._job import AsyncJob, Job
 from ._logs import JobLogFilter, JobLogHandler
 from ._middleware import Middleware
@@ -70,6 +71,7 @@ __all__ = [
     "Job",
     "JobFailedError",
     "JobHandle",
+    "JobHistory",
     "JobLogFilter",
     "JobLogHandler",
     "JobResult",
@@ -77,6 +79,7 @@ __all__ = [
     "KeyCounts",
     "KeyList",
     "LeftOutJobs",
+    "LogLine",
     "Message",
     "Middleware",
     "NewJob",

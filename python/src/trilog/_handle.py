@@ -9,6 +9,7 @@ from typing import Any, Generic
 from ._async_transport import AsyncTransport
 from ._definition import Definition, topic_exists
 from ._errors import TrilogError, invalid
+from ._history import JobHistory, history_of
 from ._json import convert
 from ._options import Duration, Fields, seconds_of
 from ._records import JobFailedError, JobStatus, Output
@@ -16,6 +17,8 @@ from ._requests import RESPONSE_TIMEOUT, Operation, Pause, Request, is_outage, r
 from ._transport import Transport
 
 _LONG_POLL_SECONDS = 20
+#: An old job is found by a search of the history.
+_HISTORY_TIMEOUT = 35
 #: A long poll lasts whole seconds, so the last fraction of a wait consists of short polls.
 _SHORT_POLL_SECONDS = 0.05
 
@@ -186,6 +189,11 @@ class _Handle:
         response = yield from self._send(request)
         return {name: response[name] for name in ("parent", "steps", "signals")}
 
+    def _history(self) -> Operation[JobHistory]:
+        path = self._queue.group_path("job", "history")
+        request = Request("GET", path, self._reference, _HISTORY_TIMEOUT)
+        return history_of((yield from self._send(request)))
+
 
 class JobHandle(_Handle, Generic[Output]):
     """One job. Its methods raise `no_such_job` if it never existed or its id is forgotten."""
@@ -223,6 +231,13 @@ class JobHandle(_Handle, Generic[Output]):
         """Returns the `parent`, `steps` and `signals` of an unfinished job, as the API does."""
         return self._run(self._timeline())
 
+    def history(self) -> JobHistory:
+        """Returns the input, result, errors, steps and log lines, without converting them.
+
+        Once the job has finished, its queue needs a history for that.
+        """
+        return self._run(self._history())
+
 
 class AsyncJobHandle(_Handle, Generic[Output]):
     """The asyncio form of `JobHandle`."""
@@ -255,6 +270,10 @@ class AsyncJobHandle(_Handle, Generic[Output]):
     async def timeline(self) -> dict[str, Any]:
         """See `JobHandle.timeline`."""
         return await self._run(self._timeline())
+
+    async def history(self) -> JobHistory:
+        """See `JobHandle.history`."""
+        return await self._run(self._history())
 
 
 class AddedJob(JobHandle[Output]):

@@ -131,11 +131,11 @@ def omissions_of(response: Fields) -> list[SearchOmission]:
 
 def page_of(response: Fields) -> SearchPage:
     reached = response["searched_back_to"] and time_of(response["searched_back_to"])
-    jobs = [_job_of(job) for job in response["jobs"]]
+    jobs = [found_job_of(job) for job in response["jobs"]]
     return SearchPage(jobs, omissions_of(response), reached, response["next"])
 
 
-def _job_of(job: Fields) -> FoundJob:
+def found_job_of(job: Fields) -> FoundJob:
     encoded = job.get("message_base64")
     value = job["message"].encode() if encoded is None else base64.b64decode(encoded)
     try:

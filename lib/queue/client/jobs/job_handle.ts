@@ -5,7 +5,6 @@ import { unwrapDiskFull } from "../../../base/retry.ts";
 import { counted } from "../../../base/units.ts";
 import { printable } from "../../../base/visible.ts";
 import { hasEnded, MAX_RESULT_BYTES, type WireJobStatus } from "../../protocol/mod.ts";
-import type { PartitionRequests } from "../connection/access.ts";
 import { formatJobAddress } from "./job_address.ts";
 import { jsonOf, parsedJson } from "./job_json.ts";
 import { publicTimelineOf, readTimeline, sendSignal } from "../steps/job_signals.ts";
@@ -20,6 +19,9 @@ import type { JobStatus, JobStatusState, JobWaitOptions } from "./job_status_typ
 import type { JobAttempt } from "./job_types.ts";
 import { successorOf, supersededFields } from "./superseded.ts";
 import { numberOption, requireKnownOptions } from "../options.ts";
+import type { JobHistory } from "../search/history_types.ts";
+import { publicHistoryOf, readJobHistory } from "../search/job_history.ts";
+import type { SearchAccess } from "../search/job_search.ts";
 import type { JobTimeline } from "../steps/step_types.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 
@@ -88,7 +90,7 @@ export function resultTextOf(
 
 /** What a handle needs from its group or its queue. */
 export interface HandleSource<Result> {
-  readonly client: Pick<PartitionRequests, "partitionRequest"> & { newRequestId(): string };
+  readonly client: SearchAccess & { newRequestId(): string };
   readonly group: string;
   readonly target: JobTarget;
   readonly reader: JobStatusReader;
@@ -154,6 +156,16 @@ export class JobHandle<Result = unknown> {
     const { client, group, reader, values } = this.source;
     const timeline = await readTimeline(client, group, (await reader.read()).job);
     return publicTimelineOf(timeline, (text) => parsedJson(text, values));
+  }
+
+  /**
+   * Returns the job's input, result, errors, steps and log lines, without validation. Its queue needs a
+   * history for that once the job has finished, and an id then names the job for as long as it has an
+   * entry. It needs the consume permission.
+   */
+  async history<Input = unknown>(): Promise<JobHistory<Input, Result>> {
+    const { client, group, target, values } = this.source;
+    return publicHistoryOf(await readJobHistory(client, group, target), values);
   }
 
   /** Parses the JSON texts of a status. */

@@ -18,7 +18,11 @@ export async function findJob(
   let after: string | null = null;
   do {
     const page = await searchJobs(client, group, { ...filter, after });
-    const job = page.jobs.find((found) => address !== null || found.id === id);
+    const job = page.jobs.find((found) =>
+      address === null
+        ? found.id === id
+        : found.raftGroupId === (address.raftGroupId ?? found.raftGroupId)
+    );
     if (job !== undefined) return job;
     omissions.push(...page.omissions);
     after = page.next;

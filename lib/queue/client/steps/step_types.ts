@@ -148,7 +148,7 @@ export interface ParentJob {
   readonly address: string;
 }
 
-/** What an unfinished job has done so far. A job's steps are deleted when it finishes. */
+/** What an unfinished job has done so far. Only a history keeps the steps of a finished job. */
 export interface JobTimeline {
   /** The job that has created this one, or null. */
   readonly parent: ParentJob | null;

@@ -142,6 +142,9 @@ const jobRows: readonly Row[] = [
   groupRow("GET /groups/{group}/job/stream", { id: "welcome" }),
   groupRow("GET /groups/{group}/results"),
   groupRow("GET /groups/{group}/statistics"),
+  row(CONSUME, "GET /groups/{group}/job/history", async (user) => {
+    return { group: await objects.workGroup(user), id: "welcome" };
+  }, { note: "all topics of the group, and the topics of its history for what is in them" }),
   ...(["GET /jobs/search", "POST /jobs/search"] as const).map((route) =>
     row(CONSUME, route, async (user) => ({ group: await objects.workGroup(user) }), {
       note: "all topics of each group, and the topic of its history for the jobs in that",

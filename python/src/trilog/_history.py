@@ -1,0 +1,44 @@
+"""All that is stored about one job."""
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Literal
+
+from ._json import convert
+from ._options import Fields
+from ._search import FoundJob, found_job_of
+
+
+@dataclass(frozen=True)
+class LogLine:
+    """A line that a handler has logged. Escape its `text` where you show it."""
+
+    time: datetime
+    attempt: int
+    text: str
+
+
+@dataclass(frozen=True)
+class JobHistory(FoundJob):
+    """A finished or unfinished job with its input, result, errors, steps and log lines."""
+
+    #: `parent`, `steps` and `signals` are as `JobHandle.timeline` returns them.
+    parent: dict[str, Any] | None
+    steps: list[dict[str, Any]]
+    signals: list[dict[str, Any]]
+    #: Whether `errors` and `steps` are complete, were too large, or are not available.
+    details: Literal["kept", "shortened", "missing"]
+    #: The address of the job that has superseded this one.
+    successor: str | None
+    lines: list[LogLine]
+    #: Whether `lines` is empty because the user may not consume from their topic.
+    lines_hidden: bool
+
+
+def history_of(response: Fields) -> JobHistory:
+    names = ("parent", "steps", "signals", "details", "successor", "lines_hidden")
+    return JobHistory(
+        **vars(found_job_of(response["job"])),
+        **{name: response[name] for name in names},
+        lines=convert(list[LogLine], response["lines"], "read the history"),
+    )
