@@ -25,6 +25,8 @@ const HARMLESS_SHARES: readonly ShareName[] = [
   "open_ids",
   "read_ahead",
   "entry_caches",
+  "debounced_keys",
+  "key_lines",
 ];
 /** The tables that their leaders reduce to a share at once. */
 const EVICTED_SHARES = ["results", "failures"] as const;

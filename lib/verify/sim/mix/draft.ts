@@ -17,6 +17,8 @@ export class Draft {
     readonly workloads: readonly string[],
     /** The faults that the caller has selected, some of which need a certain setting. */
     readonly kinds: readonly string[] = [],
+    /** Whether a preset has chosen the workloads. */
+    readonly isPreset = false,
   ) {}
 
   /** Raises a lowered limit at which the servers would rightly stop a workload. */

@@ -126,6 +126,7 @@ function drawSetting(seed: number, random: Prng, selection: Selection): Setting 
     frontEnds,
     names,
     selection.kinds,
+    selection.workloads !== undefined,
   );
   const workloads = chosen.map((workload) => ({
     name: workload.name,

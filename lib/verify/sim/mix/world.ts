@@ -13,6 +13,7 @@ import { Injector } from "./faults/injector.ts";
 import { RequestWatch } from "./faults/requests.ts";
 import { type Call, History, type Period } from "./history.ts";
 import { Judge } from "./judge.ts";
+import { KeyWatch } from "./keys/watch.ts";
 import { MessageLedger } from "./messages.ts";
 import type { Plan } from "./plan.ts";
 import { Program, type ProgramDefinition, type ProgramRole } from "./programs.ts";
@@ -48,6 +49,7 @@ export class MixWorld {
   readonly injector: Injector;
   readonly requests: RequestWatch;
   readonly clocks: Clocks;
+  readonly keys = new KeyWatch(this);
   readonly programs: Program[] = [];
   /** The counts of the result's `operations`. Every workload counts `acknowledged` and `reads`. */
   readonly operations = new Counts();

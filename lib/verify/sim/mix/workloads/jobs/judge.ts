@@ -1,9 +1,10 @@
 /** This module judges the deliveries of the workload `jobs` at the end of a run. */
 
 import { KEY_CLAIMS_LEVEL } from "../../../../../base/levels.ts";
+import type { Call } from "../../history.ts";
 import { firstLevelOf } from "../../plan.ts";
 import type { Attempts } from "./attempts.ts";
-import type { Delivery, Job, JobLedger } from "./ledger.ts";
+import type { Delivery, Job, JobLedger, Selection } from "./ledger.ts";
 
 /** The allowance for the drift and the rounding of clocks. */
 export const TOLERANCE_MS = 150;
@@ -51,7 +52,8 @@ export class DeliveryJudge {
   }
 
   mayBeCancelled(job: Job, atMs: number): boolean {
-    return this.ledger.commandsFor(job, "cancel_job").some(({ call }) => call.startMs <= atMs);
+    return this.ledger.commandsFor(job, "cancel_job").some(({ call }) => call.startMs <= atMs) ||
+      this.ledger.world.keys.mayBeSuperseded(job.message.topic, job.address);
   }
 
   mayHaveExpired({ plan, message: { call } }: Job, atMs: number): boolean {
@@ -118,8 +120,8 @@ export class DeliveryJudge {
   private judgeEnded({ job, poll }: Delivery): void {
     const { ledger } = this;
     const isCancelled = ledger.commandsFor(job, "cancel_job").some(({ call, selection }) =>
-      selection.address === job.address && call.value === 1 && call.endMs < poll.sentMs &&
-      call.startMs > job.message.call.effectUntilMs
+      (selection.address === job.address && call.value === 1 || this.coversKey(call, selection)) &&
+      call.endMs < poll.sentMs && call.startMs > job.message.call.effectUntilMs
     );
     // A group without order accepts a result even after the lease has expired.
     const isDone = !ledger.valuesOf("ordered").includes(true) &&
@@ -132,6 +134,14 @@ export class DeliveryJudge {
       "A finished job does not run again",
       () => `was ${isDone ? "done" : "cancelled"}, but reached ${poll.session.name}`,
     );
+  }
+
+  /** Returns whether a call has cancelled all jobs of a key. A full table leaves some unscanned. */
+  private coversKey({ outcome, startMs, endMs }: Call, { key, state }: Selection): boolean {
+    const { ledger } = this;
+    return key !== undefined && state === undefined && outcome === "done" &&
+      ledger.world.plan.cluster.limits?.tableSpans === undefined &&
+      ledger.faultsBetween(startMs, endMs).length === 0;
   }
 
   /** Compares a delivery with the previous one of its job. */

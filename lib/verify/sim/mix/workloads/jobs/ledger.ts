@@ -71,6 +71,7 @@ export interface Selection {
   readonly address?: string;
   readonly id?: string;
   readonly state?: "ready" | "delayed" | "blocked" | "running" | "dead";
+  readonly key?: string;
   readonly freeId?: boolean;
 }
 
@@ -275,6 +276,7 @@ export class JobLedger {
       const isDisturbed = this.faultsBetween(call.startMs, call.effectUntilMs).length > 0;
       if (call.effectUntilMs < message.call.startMs && !isDisturbed) return false;
       if (selection.address === undefined && selection.id === undefined) {
+        if (selection.key !== undefined && selection.key !== message.key) return false;
         return (selection.state ?? state) === (state ?? selection.state);
       }
       const isNamed = selection.address === address ||

@@ -5,8 +5,10 @@ import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/units.ts";
 import { drawDuration } from "../../faults/machines.ts";
 import { hasThreeMachines } from "../../faults/time.ts";
+import { keyTraitsOf } from "../../keys/settings.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import type { Isolation } from "./early_deliveries.ts";
+import { KEY_ACTIONS } from "./key_actions.ts";
 import { RunningJobs } from "./running.ts";
 import { drawChange, drawJob, drawSettings, HOUR_MS, type Settings, type Via } from "./settings.ts";
 import { VIEWS } from "./views.ts";
@@ -281,11 +283,14 @@ export const jobs: Workload<Settings, RunningJobs> = {
   ],
   favours: ["crash", "revoke"],
   plan: drawSettings,
-  describe: ({ group, topic, workers, declared }) =>
-    `the group ${group} with ${JSON.stringify(declared)} runs the jobs of ${topic} ` +
+  describe: ({ group, topic, workers, declared, keySettings }) =>
+    `the group ${group} with ${
+      JSON.stringify({ ...declared, ...keySettings })
+    } runs the jobs of ${topic} ` +
     `in ${counted(workers.length, "worker")} (${workers.join(", ")})`,
   traits: ({ group, topic, declared, workers, shares, behaviours, uniqueForMs, ...rest }) => [
     ...new Set([...workers, ...behaviours.filter((one) => one !== "done")]),
+    ...keyTraitsOf(rest.keySettings),
     ...Object.entries({
       queue: group === topic,
       partitions: rest.partitions > 1,
@@ -308,6 +313,7 @@ export const jobs: Workload<Settings, RunningJobs> = {
   actions: {
     ...CLIENT_ACTIONS,
     ...COMMANDS,
+    ...KEY_ACTIONS,
     early_loss: earlyLoss,
     lost_delivery: lostDelivery,
     lost_acknowledgements: lostAcknowledgements,

@@ -5,6 +5,7 @@ import type { JobGroup } from "../../../../../queue/client/jobs/job_group.ts";
 import type { JobPage } from "../../../../../queue/client/jobs/job_types.ts";
 import { describeWork, resetWorkTo } from "../../../../../queue/client/jobs/work_groups.ts";
 import type { Call } from "../../history.ts";
+import { keyOptionsOf } from "../../keys/settings.ts";
 import type { Session } from "../../session.ts";
 import type { JobLedger, Selection } from "./ledger.ts";
 import { type Change, HOUR_MS, type Via } from "./settings.ts";
@@ -22,8 +23,9 @@ export class JobOperator {
 
   /** Creates the group if it is missing, and undoes the settings that would hold back its jobs. */
   async open(): Promise<void> {
-    const { world, settings: { declared } } = this.ledger;
-    const settings = { ...declared, concurrency: null, rate: null };
+    const { world, settings: { declared, keySettings } } = this.ledger;
+    const keys = keyOptionsOf(world, keySettings);
+    const settings = { ...declared, concurrency: null, rate: null, ...keys };
     const isOpen = async () =>
       (await this.configure(settings)).outcome === "done" &&
       (await this.setPaused(false, "library")).outcome === "done";
@@ -49,7 +51,7 @@ export class JobOperator {
 
   /** Retries or cancels jobs, and resolves with a call whose value is their number. */
   act(verb: "retry" | "cancel", selection: Selection, via: Via, session = this.session) {
-    const { commands, settings: { group, topic } } = this.ledger;
+    const { commands, world, settings: { group, topic } } = this.ledger;
     const { freeId, ...named } = selection;
     const target = Object.keys(named).length > 0 ? named : { topic };
     const needs = [["consume", topic]] as const;
@@ -61,7 +63,10 @@ export class JobOperator {
         return (await session.http<{ count: number }>(route, { ...target, free_id: freeId })).count;
       }
       const jobs = named.address ?? (named.id === undefined ? target : { id: named.id });
-      return await session.client.jobs(group)[verb](jobs, freeId === undefined ? {} : { freeId });
+      // The warnings of a selection by key would otherwise be printed.
+      const onWarning = (line: string) => world.scheduler.addTraceLine(`warning ${line}`);
+      const options = { ...freeId !== undefined && { freeId }, ...named.key && { onWarning } };
+      return await session.client.jobs(group)[verb](jobs, options);
     });
   }
 

@@ -1,6 +1,7 @@
 /** This module runs the workload `jobs`: it supervises the workers, and brings all jobs to an end. */
 
 import type { Call } from "../../history.ts";
+import { afterUpgrade, keyOptionsOf } from "../../keys/settings.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Program } from "../../programs.ts";
 import type { Session } from "../../session.ts";
@@ -33,6 +34,7 @@ export class RunningJobs implements RunningWorkload {
     this.operator = new JobOperator(this.ledger);
     this.views = new JobViews(this.ledger);
     this.early = new EarlyDeliveries(world.deployment, plan.settings.group);
+    if (plan.settings.keySettings) world.keys.add(plan.settings.group);
     world.atHealing(() => {
       this.early.disarm();
       this.ledger.onDelivery = null;
@@ -46,6 +48,9 @@ export class RunningJobs implements RunningWorkload {
   async setUp(): Promise<void> {
     await this.operator.open();
     this.world.judge.watch(this.watchCoordinator());
+    const { world, plan: { settings: { keySettings } } } = this;
+    const applyKeys = () => this.operator.configure(keyOptionsOf(world, keySettings));
+    if (keySettings) world.judge.watch(afterUpgrade(world, applyKeys));
     this.workers = this.plan.settings.workers.map((kind, at) => this.startWorker(kind, at + 1));
   }
 
@@ -77,6 +82,8 @@ export class RunningJobs implements RunningWorkload {
     this.isAssisting = false;
     await auditJobs(this.ledger, this.views);
     this.adder.judge();
+    const { world, plan: { settings: { group, keySettings } } } = this;
+    if (keySettings) await world.keys.listKeys(world.operator, group);
     if (!this.plan.settings.declared.earlyDelivery) return;
     for (const [name, count] of Object.entries(this.early.counts)) {
       this.world.operations.add(name, count);

@@ -4,6 +4,7 @@ import { FOURTH_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import type { JobGroupSettings } from "../../../../../queue/client/jobs/job_types.ts";
 import type { Draft } from "../../draft.ts";
+import { drawKeys, type KeySettings } from "../../keys/settings.ts";
 import { firstLevelOf } from "../../plan.ts";
 
 export const DEAD_LETTERS = "emails.dead";
@@ -14,7 +15,7 @@ const FEW_IDS = 4;
 export type Via = "library" | "http" | "kafka";
 /** An `http` worker has an identity, and an `anonymous` one uses HTTP without one. */
 export type WorkerKind = Via | "anonymous";
-export type Change = Partial<JobGroupSettings>;
+export type Change = Partial<Omit<JobGroupSettings, keyof KeySettings>> & Partial<KeySettings>;
 
 /**
  * What a handler does in one run. `hang` outlasts the timeout, `block` holds the event loop, and
@@ -39,6 +40,8 @@ export interface Settings {
   readonly shares: Readonly<Record<"id" | "key" | "delay" | "expiry", number>>;
   /** The lifetime of most ids. */
   readonly uniqueForMs: number;
+  /** The operator applies them once the feature level allows it. */
+  readonly keySettings?: KeySettings;
 }
 
 export interface JobPlan {
@@ -53,6 +56,14 @@ export interface JobPlan {
 }
 
 export function drawSettings(random: Prng, draft: Draft): Settings {
+  const settings = drawGroup(random, draft);
+  const { keySettings } = drawKeys(random, draft);
+  if (keySettings === undefined) return settings;
+  const declared = { ...settings.declared, ordered: keySettings.debounce !== null };
+  return { ...settings, declared, shares: { ...settings.shares, key: 0.8 }, keySettings };
+}
+
+function drawGroup(random: Prng, draft: Draft): Settings {
   if (random.chance(0.2)) {
     const limits = { ...draft.cluster.limits, jobIds: random.between(2, FEW_IDS) };
     draft.cluster = { ...draft.cluster, limits };

@@ -149,8 +149,17 @@ export class StepLedger {
   /** Returns whether a job may have been cancelled. A filter that has failed may have had an effect. */
   mayBeCancelled(job: JobLife): boolean {
     const isPossible = ({ outcome, details }: Call) => outcome !== "refused" || details!.filter;
-    return this.callsFor(job, "cancel_job").some(isPossible) ||
+    return this.callsFor(job, "cancel_job").some(isPossible) || this.mayBeSuperseded(job) ||
       (job.parent !== null && (this.mayBeCancelled(job.parent) || this.mayHaveTimedOut(job)));
+  }
+
+  /** A job that has run, has a parent or has accepted a signal is never superseded. */
+  private mayBeSuperseded(job: JobLife): boolean {
+    return job.runs === 0 && job.parent === null &&
+      this.world.keys.mayBeSuperseded(job.plan.queue, job.address) &&
+      !this.signalsTo(job).some(({ value, details }) =>
+        value === true && details!.job === job.name
+      );
   }
 
   /** Returns whether a cancellation of a job was acknowledged. */

@@ -5,8 +5,10 @@ import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/units.ts";
 import { WAKE_SIGNAL } from "../../../../../queue/protocol/job_steps.ts";
 import { drawDuration } from "../../faults/machines.ts";
+import { keyTraitsOf } from "../../keys/settings.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import { LONG_WAIT_MS, type Route } from "./application.ts";
+import { KEY_ACTIONS } from "./key_actions.ts";
 import type { JobLife } from "./ledger.ts";
 import { RunningSteps } from "./running.ts";
 import { drawSettings, LARGE_VALUE_BYTES, type Settings } from "./settings.ts";
@@ -285,9 +287,9 @@ export const steps: Workload<Settings, RunningSteps> = {
   plan: drawSettings,
   describe: ({ queues, leaseMs }) =>
     `jobs with steps and leases of ${formatDuration(leaseMs)} run in ` +
-    queues.map(({ name, isOrdered, hasRetries, workers }) =>
+    queues.map(({ name, isOrdered, hasRetries, workers, keySettings }) =>
       `${name} (${counted(workers, "worker")}${isOrdered ? ", ordered" : ""}` +
-      `${hasRetries ? "" : ", no retries"})`
+      `${hasRetries ? "" : ", no retries"}${keySettings ? `, ${JSON.stringify(keySettings)}` : ""})`
     ).join(", "),
   traits: ({ queues, targets, kinds, limits, shares, leaseMs, maxValueBytes, ...rest }) => [
     ...rest.hasChildQueue ? ["child_queue"] : [],
@@ -295,6 +297,7 @@ export const steps: Workload<Settings, RunningSteps> = {
     ...rest.hasDelays ? ["delays"] : [],
     ...maxValueBytes === LARGE_VALUE_BYTES ? ["large_values"] : [],
     ...leaseMs > LONG_LEASE_MS ? ["long_lease"] : [],
+    ...new Set(queues.flatMap(({ keySettings }) => keyTraitsOf(keySettings))),
     ...new Set(kinds.map((kind) => kind === "steps" ? "values" : kind)),
     ...queues.some(({ isOrdered }) => isOrdered) ? ["ordered"] : [],
     ...targets.some(({ isCompacted }) => isCompacted) && shares.send > 0 ? ["compacted"] : [],
@@ -309,6 +312,7 @@ export const steps: Workload<Settings, RunningSteps> = {
     ...JOB_COMMANDS,
     ...QUEUE_COMMANDS,
     ...SITUATIONS,
+    ...KEY_ACTIONS,
     waiter_offline: waiterOffline,
   },
 };

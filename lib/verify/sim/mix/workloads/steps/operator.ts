@@ -6,6 +6,7 @@ import type { JobFilter } from "../../../../../queue/client/jobs/job_types.ts";
 import type { QueueSettings } from "../../../../../queue/client/queues/queue_types.ts";
 import { WAKE_SIGNAL } from "../../../../../queue/protocol/job_steps.ts";
 import type { Call } from "../../history.ts";
+import { keyOptionsOf } from "../../keys/settings.ts";
 import { recordDeletion } from "../../operator/topics.ts";
 import { firstLevelOf } from "../../plan.ts";
 import type { MixWorld } from "../../world.ts";
@@ -43,7 +44,9 @@ export class QueueOperator {
   }
 
   change(action: "retry" | "cancel", name: string, filter: JobFilter): Promise<Call> {
-    return this.call(`${action}_job`, name, { filter }, (queue) => queue[action](filter));
+    // The warnings of a selection by key would otherwise be printed.
+    const options = filter.key === undefined ? {} : { onWarning: () => {} };
+    return this.call(`${action}_job`, name, { filter }, (queue) => queue[action](filter, options));
   }
 
   retry({ name, plan, address }: JobLife): Promise<Call> {
@@ -79,7 +82,9 @@ export class QueueOperator {
 
   /** Creates a queue if it is missing, and undoes the settings that would hold back its jobs. */
   async open(name: string): Promise<void> {
-    const settings = { steps: true, outcomes: OUTCOMES_TOPIC, concurrency: null };
+    const { keySettings } = this.ledger.settings.queues.find((queue) => queue.name === name)!;
+    const keys = keyOptionsOf(this.world, keySettings);
+    const settings = { steps: true, outcomes: OUTCOMES_TOPIC, concurrency: null, ...keys };
     while ((await this.configure(name, settings)).outcome !== "done") await this.world.sleep(200);
     while ((await this.setPaused(name, false)).outcome !== "done") await this.world.sleep(200);
   }

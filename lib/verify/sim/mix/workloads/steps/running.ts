@@ -1,5 +1,6 @@
 /** This module runs the workload `steps`: it supervises the workers, and brings all jobs to an end. */
 
+import { afterUpgrade, keyOptionsOf } from "../../keys/settings.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Program } from "../../programs.ts";
 import type { Session } from "../../session.ts";
@@ -31,6 +32,7 @@ export class RunningSteps implements RunningWorkload {
     this.ledger = new StepLedger(world, plan.settings);
     this.application = new Application(this.ledger, () => world.session(plan.user));
     this.operator = new QueueOperator(this.ledger);
+    for (const { name, keySettings } of plan.settings.queues) if (keySettings) world.keys.add(name);
   }
 
   /** A process that adds no jobs, and only waits for results. */
@@ -44,7 +46,10 @@ export class RunningSteps implements RunningWorkload {
 
   async setUp(): Promise<void> {
     await Promise.all(this.queues.map((queue) => this.operator.open(queue)));
-    for (const { name, workers: length } of this.plan.settings.queues) {
+    const { world, operator } = this;
+    for (const { name, workers: length, keySettings } of this.plan.settings.queues) {
+      const applyKeys = () => operator.configure(name, keyOptionsOf(world, keySettings));
+      if (keySettings) world.judge.watch(afterUpgrade(world, applyKeys));
       this.workers.set(name, Array.from({ length }, (_, at) => this.startWorker(name, at + 1)));
     }
   }

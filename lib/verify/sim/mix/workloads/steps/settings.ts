@@ -3,6 +3,7 @@
 import type { Prng } from "../../../../../base/prng.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../../../base/server_limits.ts";
 import type { Draft } from "../../draft.ts";
+import { drawKeys, type KeySettings } from "../../keys/settings.ts";
 import type { ClusterPlan } from "../../plan.ts";
 
 export const OUTCOMES_TOPIC = "outcomes";
@@ -17,6 +18,8 @@ export interface QueuePlan {
   readonly isOrdered: boolean;
   readonly hasRetries: boolean;
   readonly workers: number;
+  /** The operator applies them once the feature level allows it. */
+  readonly keySettings?: KeySettings;
 }
 
 export interface Settings {
@@ -58,6 +61,19 @@ export interface Settings {
 const QUEUE_NAMES = [["exports", "reports", "reviews"], ["bookings", "refunds", "trips"]];
 
 export function drawSettings(random: Prng, draft: Draft): Settings {
+  const settings = drawQueues(random, draft);
+  const [first, ...others] = settings.queues;
+  const withKeys = (queue: QueuePlan): QueuePlan => {
+    const { keySettings } = drawKeys(random, draft);
+    return keySettings
+      ? { ...queue, isOrdered: keySettings.debounce !== null, keySettings }
+      : queue;
+  };
+  const main = withKeys(first);
+  return main === first ? settings : { ...settings, queues: [main, ...others.map(withKeys)] };
+}
+
+function drawQueues(random: Prng, draft: Draft): Settings {
   draft.cluster = withLowerLimits(random, draft.cluster);
   const { jobRecordsBytes, stepsPerJob, stepBytesPerJob, messagesPerStep } = {
     ...DEFAULT_LIMITS,

@@ -45,10 +45,11 @@ export function drawWorkflow(random: Prng, settings: Settings): JobPlan {
 /** No descendant of a job with a key has one, because ordered queues refuse that. */
 function drawJob(random: Prng, settings: Settings, depth: number, isUnderKey: boolean): JobPlan {
   const { queues, keys, kinds, shares, limits, maxValueBytes } = settings;
-  const { name: queue, isOrdered } = random.pick(
+  const { name: queue, isOrdered, keySettings } = random.pick(
     !settings.hasChildQueue ? queues : depth === 0 ? queues.slice(0, -1) : queues.slice(-1),
   );
-  const key = !isUnderKey && random.chance(isOrdered ? 0.8 : 0.2) ? random.pick(keys) : null;
+  const keyShare = isOrdered || keySettings ? 0.8 : 0.2;
+  const key = !isUnderKey && random.chance(keyShare) ? random.pick(keys) : null;
   const drawChild = () => drawJob(random, settings, depth + 1, isUnderKey || key !== null);
   const parts = Array.from({ length: random.between(1, depth === 0 ? 4 : 2) }, () => {
     const kind = random.pick(kinds);

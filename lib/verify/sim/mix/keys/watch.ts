@@ -1,0 +1,151 @@
+/**
+ * This module watches the rounds of all coordinators, for the groups with `perKey` or `debounce`.
+ * These promises concern the order and the times of one leader's decisions, which no client sees.
+ */
+
+import type {
+  RoundObserver,
+  WorkGroupCoordinator,
+  WorkGroupCoordinatorOptions,
+} from "../../../../queue/coordinator/work_groups/coordinator.ts";
+import type { MessageSource } from "../../../../queue/coordinator/work_groups/message_source.ts";
+import type { Deployment } from "../../deployment/deployment.ts";
+import type { Machine } from "../../deployment/machine.ts";
+import type { Call } from "../history.ts";
+import type { Session } from "../session.ts";
+import { GroupJudge, type JudgeContext, type KeyCounts, type Leadership } from "./group_judge.ts";
+import { GroupView, ReadMessages } from "./group_view.ts";
+
+const CHECK_INTERVAL_MS = 250;
+/** A read of chosen messages does not wait for new ones, so it takes longer only under a fault. */
+const SLOW_READ_MS = 100;
+
+interface WatchContext extends JudgeContext {
+  readonly deployment: Deployment;
+  sleep(forMs: number): Promise<void>;
+}
+
+interface Watched {
+  readonly isOver: () => boolean;
+  readonly judges: () => readonly GroupJudge[];
+}
+
+export class KeyWatch {
+  private readonly groups = new Set<string>();
+  private readonly messages = new ReadMessages();
+  /** The addresses of the jobs whose supersession any leader has proposed. */
+  private readonly superseded = new Set<string>();
+  private leaderships: Watched[] = [];
+
+  constructor(private readonly world: WatchContext) {}
+
+  /** Judges a group from now on. It must be called before the servers start. */
+  add(group: string): void {
+    const { world } = this;
+    this.groups.add(group);
+    if (this.groups.size > 1) return;
+    world.deployment.observeRounds = (...given) => this.observe(...given);
+    world.judge.watch(this.checkRegularly());
+  }
+
+  /** A job whose address is not known may be any job of its topic. */
+  mayBeSuperseded(topic: string, address: string | null): boolean {
+    if (address !== null) return this.superseded.has(address);
+    return this.superseded.values().some((one) => one.startsWith(`${topic}/`));
+  }
+
+  /** Lists the keys of a group, and compares them with its table if that has not changed meanwhile. */
+  async listKeys(session: Session, group: string): Promise<Call> {
+    const { history, judge } = this.world;
+    const before = this.countsOf(group);
+    const description = { kind: "list_job_keys", subject: group };
+    const call = await session.call(description, () => session.client.jobs(group).keys());
+    const after = this.countsOf(group);
+    if (!call.value?.isComplete || before === null || after?.judge !== before.judge) return call;
+    const [listed, expected, later] = [call.value, before, after].map(({ keys }) =>
+      keys.map(({ key, waiting, running }) => `${key} ${waiting}/${running}`).sort().join()
+    );
+    const isStill = before.entries === after.entries && expected === later &&
+      history.periodsBetween(null, call.startMs, call.endMs).length === 0;
+    judge.require(
+      !isStill || listed === expected,
+      "The list of keys agrees with the jobs",
+      () => `${group} lists [${listed}], but has [${expected}]`,
+    );
+    return call;
+  }
+
+  private countsOf(group: string): KeyCounts | null {
+    const judges = this.leaderships.filter(({ isOver }) => !isOver())
+      .flatMap(({ judges }) => judges()).filter(({ view }) => view.name === group);
+    return judges.length === 1 ? judges[0].keyCounts() : null;
+  }
+
+  private observe(
+    { process }: Machine,
+    coordinator: WorkGroupCoordinator,
+    options: WorkGroupCoordinatorOptions,
+  ): RoundObserver {
+    const leadership: Leadership = { coordinator, options, lastSlowReadMs: this.tap(options) };
+    const byGroup = new Map<string, GroupJudge>();
+    const views = [...this.groups].map((name) =>
+      new GroupView(options.machine, this.messages, name)
+    );
+    const judges = () =>
+      views.filter(({ group, name }) => group !== undefined || byGroup.has(name)).map((view) =>
+        byGroup.getOrInsertComputed(view.name, () => new GroupJudge(this.world, leadership, view))
+      );
+    this.leaderships.push({ isOver: () => !process.alive || options.isOver(), judges });
+    return (round) => {
+      for (const { change, job } of views.flatMap((view) => view.changesOf(round))) {
+        if (change.kind === "supersede") this.superseded.add(job.address);
+      }
+      const checks = options.isOver() ? [] : judges().map((judge) => judge.judgeRound(round));
+      return () => checks.forEach((check) => check());
+    };
+  }
+
+  /** Records what a coordinator reads. Returns {@link Leadership.lastSlowReadMs}. */
+  private tap({ messages: source, clock }: WorkGroupCoordinatorOptions): () => number {
+    const [read, readRanges] = [source.read.bind(source), source.readRanges.bind(source)];
+    const running = new Set<{ readonly sinceMs: number }>();
+    let slowMs = -Infinity;
+    const record = async <
+      Fetched extends Awaited<ReturnType<MessageSource["read" | "readRanges"]>>,
+    >(
+      raftGroupId: string,
+      reading: Promise<Fetched>,
+    ) => {
+      const fetched = await reading.catch((thrown) => {
+        slowMs = clock.monotonicMs();
+        throw thrown;
+      });
+      for (const message of fetched.records) this.messages.add(raftGroupId, message);
+      return fetched;
+    };
+    const lastSlowReadMs = () => {
+      const nowMs = clock.monotonicMs();
+      if (running.values().some(({ sinceMs }) => nowMs - sinceMs > SLOW_READ_MS)) slowMs = nowMs;
+      return slowMs;
+    };
+    source.read = (partition, ...rest) => record(partition.raftGroupId, read(partition, ...rest));
+    source.readRanges = (partition, ...rest) => {
+      const call = { sinceMs: clock.monotonicMs() };
+      running.add(call);
+      return record(partition.raftGroupId, readRanges(partition, ...rest)).finally(() => {
+        lastSlowReadMs();
+        running.delete(call);
+      });
+    };
+    return lastSlowReadMs;
+  }
+
+  private async checkRegularly(): Promise<void> {
+    for (;; await this.world.sleep(CHECK_INTERVAL_MS)) {
+      this.leaderships = this.leaderships.filter(({ isOver }) => !isOver());
+      for (const judge of this.leaderships.flatMap(({ judges }) => judges())) {
+        judge.judgeWaitingWorkers();
+      }
+    }
+  }
+}
