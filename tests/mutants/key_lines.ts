@@ -81,6 +81,15 @@ export const keyLineMutants: readonly Mutant[] = [
     killers: COSTS,
   },
   {
+    name: "fair-workers-prefetch-as-usual",
+    file: `${CODE}/requests/responses.ts`,
+    find: "isFair: Boolean(settings.perKey),",
+    put: "isFair: false,",
+    breaks: "A new key's job waits behind the jobs that its worker has prefetched.",
+    killers: [`${TESTS}/fair_cluster_test.ts`],
+    filter: "prefetches",
+  },
+  {
     name: "fair-table-has-the-spans-of-a-plain-one",
     file: "lib/base/server_limits.ts",
     find: "FAIR_SPANS_FACTOR = 2;",

@@ -79,6 +79,7 @@ export function workHandlers(queue: Queue): Handlers<typeof WORKER_ROUTES> {
         ...response.log !== null && { keeps_logs: true },
         ...response.highestSequence > 0 && { repeated: true },
         ...immediate !== null && { may_prefetch: response.mayPrefetch },
+        ...immediate !== null && response.isFair && { fair: true },
         ...response.jobs.some(({ steps }) => steps !== null) && { retries },
       });
     },

@@ -397,6 +397,8 @@ export const workMethod = omittingLaterFields(method("groups.work", {
     })),
     null,
   ),
+  /** Whether the group has the setting `perKey`, whose turns prefetched jobs would delay. */
+  isFair: t.since(PER_KEY_LEVEL, t.flag, false),
 }, WORK));
 export type WorkRequest = RequestOf<typeof workMethod>;
 export type WorkResponse = ResponseOf<typeof workMethod>;

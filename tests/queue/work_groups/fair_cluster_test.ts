@@ -79,3 +79,23 @@ Deno.test("a suspended parent holds no slot, and its children are limited by the
   await untilCompleted(cluster, queue, 8);
   assert(mostRunning === 1, `${mostRunning} children ran at once`);
 });
+
+Deno.test("a worker prefetches no slow jobs that a new key would wait for, but does quick ones", async () => {
+  const cluster = await VirtualCluster.start(1, ONE_SERVER);
+  const { client, clock } = cluster.program;
+  const queue = client.queue("mail", { perKey: { fair: true } });
+  const addLarge = (data, length) =>
+    cluster.settle(queue.addMany(Array.from({ length }, () => ({ data, key: "large" }))));
+  await addLarge("slow", 8);
+  await addLarge("quick", 200);
+  const started: string[] = [];
+  let mostHeld = 0;
+  queue.process(async ({ data }) => {
+    if (started.push(data) === 5) await queue.add("other", { key: "small" });
+    if (data === "slow") await sleep(clock, 80);
+    if (started.length === 100) mostHeld = (await queue.counts()).running;
+  });
+  await untilCompleted(cluster, queue, 209);
+  assertEquals(started.indexOf("other"), 5);
+  assert(mostHeld > 4, `the worker held ${mostHeld} jobs`);
+});

@@ -67,6 +67,7 @@ Deno.test("a retried request is answered with the current lease length", async (
     mayPrefetch: true,
     ...{ dead: null, keepsResults: false, retries: 12, refused: null, isEarly: false, log: null },
     highestSequence: 0,
+    isFair: false,
   });
 });
 

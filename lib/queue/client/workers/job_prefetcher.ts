@@ -47,6 +47,7 @@ import { RunningJobs } from "./running_jobs.ts";
 import { printWarning } from "../system_stderr.ts";
 import { StepSender } from "../steps/step_sender.ts";
 import type { WorkAccess, WorkOptions } from "./work_options.ts";
+import { FairPrefetch } from "./fair_prefetch.ts";
 
 interface PendingOutcome extends WorkResult {
   readonly job: WorkJob;
@@ -148,6 +149,8 @@ export class JobPrefetcher {
    * disables prefetching.
    */
   private window = 1;
+  /** It exists while the group has the setting `perKey`. */
+  private fairPrefetch: FairPrefetch | null = null;
   private fetchedMs = 0;
   /** Whether the last fetch returned as many jobs as it requested. */
   private wasLastFetchFull = false;
@@ -327,6 +330,8 @@ export class JobPrefetcher {
     const jobs = maxJobs === 1 && this.fetched.length > 0
       ? [this.fetched.shift()!.job]
       : this.fetched.splice(0, maxJobs).map(({ job }) => job);
+    this.fairPrefetch?.recordRequest(nowMs);
+    this.fairPrefetch?.recordTaken(jobs.length, nowMs);
     if (nowMs - this.fetchedMs > SHRINK_WINDOW_AFTER_MS) {
       this.window = Math.max(1, Math.floor(this.window / 2));
       this.fetchedMs = nowMs;
@@ -359,6 +364,9 @@ export class JobPrefetcher {
   private fetchMore(): void {
     if (this.isFetching || this.isStopped || this.failure !== null) return;
     if (!this.mayPrefetch || this.prefetch === 0) this.window = 1;
+    if (this.fairPrefetch !== null) {
+      this.window = Math.min(this.window, this.fairPrefetch.maxWindow);
+    }
     // Prefetch when fewer than half a window of jobs remain.
     const isLow = this.window > 1 && this.fetched.length * 2 < this.window;
     if (this.waiters.length === 0 && !isLow) return;
@@ -420,6 +428,9 @@ export class JobPrefetcher {
     while (jobs.length > 0 && this.waiters.length > 0) {
       const { maxJobs, resolve } = this.waiters.shift()!;
       resolve(jobs.splice(0, maxJobs));
+    }
+    if (jobs.length < response.jobs.length) {
+      this.fairPrefetch?.recordTaken(response.jobs.length - jobs.length, sinceMs);
     }
     for (const job of jobs) {
       if (this.isStopped) this.release(job);
@@ -607,6 +618,7 @@ export class JobPrefetcher {
     this.leaseMs = leaseMs;
     this.timeoutMs = timeoutMs;
     this.mayPrefetch = mayPrefetch;
+    this.fairPrefetch = response.isFair ? this.fairPrefetch ?? new FairPrefetch() : null;
     if (lost.length > 0) {
       const lostKeys = new Set(lost.map(keyOf));
       this.fetched = this.fetched.filter(({ job }) => !lostKeys.has(keyOf(job)));

@@ -189,6 +189,10 @@ export const WORKER_ROUTES = {
         flag,
         "With `immediate`, whether the next request may ask for more jobs than start at once.",
       ),
+      fair: optional(
+        flag,
+        "With `immediate`, true if keys take turns, which prefetched jobs delay. Prefetch little.",
+      ),
       retries: optional(
         whole,
         "The group's retries if it has steps, each of which resets `attempt`.",

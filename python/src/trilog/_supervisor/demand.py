@@ -10,6 +10,8 @@ from .identity import MAX_HELD
 
 #: The worker prefetches as many jobs as it runs in this time.
 _PREFETCH_SECONDS = 0.1
+#: In a fair queue it prefetches less, because a new key's job waits behind those jobs.
+_FAIR_PREFETCH_SECONDS = 0.025
 
 
 class Demand:
@@ -18,6 +20,7 @@ class Demand:
         self._mean_run_seconds = math.inf
         #: The cluster forbids prefetching while suspects are ready.
         self.may_prefetch = True
+        self.is_fair = False
 
     def record_run(self, seconds: float) -> None:
         """A job that has never started takes for ever, which ends prefetching until the next."""
@@ -28,7 +31,8 @@ class Demand:
         """Returns the fields of a poll for the processes that accept jobs, if one is worthwhile."""
         slots = sum(one.plan.concurrency for one in assignments)
         immediate = sum(max(0, one.free_slots) for one in assignments)
-        ahead = slots * _PREFETCH_SECONDS / max(self._mean_run_seconds, 1e-6)
+        seconds = _FAIR_PREFETCH_SECONDS if self.is_fair else _PREFETCH_SECONDS
+        ahead = slots * seconds / max(self._mean_run_seconds, 1e-6)
         ahead = min(self._prefetch, int(ahead)) if self.may_prefetch else 0
         room = max(immediate, ahead + sum(one.free_slots for one in assignments))
         room = min(room, MAX_BATCH, MAX_HELD - leased)

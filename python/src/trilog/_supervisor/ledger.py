@@ -47,6 +47,7 @@ class Ledger:
     def receive(self, response: Fields, immediate: int) -> None:
         """The process for which a job was taken may have been retired or blocked meanwhile."""
         self._demand.may_prefetch = response["may_prefetch"]
+        self._demand.is_fair = response.get("fair", False)
         self.renewals.schedule()
         accepting, jobs = self._accepting(), response.pop("jobs")
         shares: defaultdict[Assignment, list[Fields]] = defaultdict(list)

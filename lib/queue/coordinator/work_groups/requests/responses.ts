@@ -134,6 +134,7 @@ export class Responses {
       isEarly,
       highestSequence: 0,
       log: this.logOf(settings.history?.logTopic ?? null, jobs),
+      isFair: Boolean(settings.perKey),
     });
   }
 
