@@ -115,7 +115,8 @@ def test_a_job_or_all_that_match_a_filter_run_again(client, name, work):
     job.result(PATIENCE)
     waiting = queue.add(1, id="ab", delay=3_600)
     again = queue.rerun(job.address, tag="t")
-    assert (again.result(PATIENCE), again.id, again.duplicate) == (42, "a~rerun-t", False)
+    assert (again.result(PATIENCE), again.duplicate) == (42, False)
+    assert again.status().id == "a~rerun-t"
     assert queue.rerun(id="a", tag="t").duplicate
     report = queue.rerun(id_prefix="a", tag="t")
     assert (report.added, report.existing) == (0, 1)
