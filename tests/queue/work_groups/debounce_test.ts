@@ -18,6 +18,7 @@ import {
 import { resultFields, statusFields } from "../../../lib/queue/http/job_fields.ts";
 import { resultLines, statusObject } from "../../../lib/cli/job/job_view.ts";
 import { callCoordinatorOf } from "../../../lib/queue/client/connection/coordinators.ts";
+import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
 import { World } from "../../cli/backup/world.ts";
 import { failure, scenario } from "../results/scenario.ts";
 
@@ -238,6 +239,28 @@ Deno.test("a backlog is never thinned, whether it was scanned or not, and also a
     await one.settle(queue.job("q/0/8").result().then(() => worker.stop()));
     assertEquals(ran, [0, 1, 2, 3, 4, 5, 8]);
   }
+});
+
+Deno.test("a group from feature level 4 is debounced after the upgrade, apart from its backlog", async () => {
+  const world = await World.start(1, { managers: 1, brokers: 1 }, FOURTH_LEVEL);
+  const { client, cluster, cluster: { deployment } } = world;
+  const queue = client.queue("q", { ordered: true });
+  const configure = () => world.settle(client.jobs("q").configure({ debounce }));
+  await world.settle(queue.addMany(edits(2)));
+  await failure(configure(), "unsupported_version");
+  for (const machine of deployment.machines) {
+    machine.stop("kill");
+    machine.maxLevel = HIGHEST_LEVEL;
+    machine.start();
+  }
+  await cluster.run(5_000);
+  await world.ask(levelMethod, { raise: true, deadlineMs: 10_000 });
+  await cluster.run(5_000);
+  await configure();
+  const last = (await world.settle(queue.addMany(edits(5).slice(2)))).at(-1);
+  const { ran, worker } = record(client, queue);
+  await world.settle(last.result().then(() => worker.stop()));
+  assertEquals(ran, [0, 1, 4]);
 });
 
 Deno.test("a new group does not thin the messages that its topic has already", () =>
