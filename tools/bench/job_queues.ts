@@ -153,7 +153,7 @@ async function restoreScatteredJobs(client: Client, count: number): Promise<void
       const timestampMs = startMs + 1_000 * random.below(DAY_MS / 1_000);
       return { count: 1, state: "waiting", attempts: 0, timestampMs, details: null } as const;
     });
-    const totals = { finished: 0, lost: 0, totals: null };
+    const totals = { finished: 0, lost: 0, totals: null, backlogEnd: 0 };
     const page = { topic: SCATTERED, partition: 0, first, jobs, ...totals };
     const request = { group: SCATTERED, settings: DEFAULT_WORK_SETTINGS, page };
     await callCoordinatorOf(client, SCATTERED, restoreJobsMethod, request, TIMEOUT_MS);

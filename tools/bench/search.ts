@@ -46,6 +46,7 @@ function entryOf(at: number, endedAtMs: number): HistoryMessage {
       endedAtLogMs: endedAtMs,
       sequence: at + 1,
       runMs: 5,
+      successor: null,
       input: "kept",
       details: "kept",
     },

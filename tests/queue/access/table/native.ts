@@ -244,6 +244,7 @@ const sharePartition = {
   lost: 0,
   jobs: [],
   totals: null,
+  backlogEnd: 0,
 };
 const workGroup = async (user: UserSession) => {
   const group = await objects.workGroup(user);
