@@ -19,6 +19,7 @@ import { sqsQueueMutants } from "./sqs_queues.ts";
 import { jobSupplyMutants } from "./job_supply.ts";
 import { dashboardMutants } from "./dashboard.ts";
 import { eventMutants } from "./events.ts";
+import { searchMutants } from "./search.ts";
 import { foundByMixMutants } from "./found_by_mix.ts";
 import { fullDiskMutants } from "./full_disks.ts";
 import { gradingMutants } from "./grading.ts";
@@ -145,6 +146,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...foundByMixMutants,
   ...jobHistoryMutants,
   ...eventMutants,
+  ...searchMutants,
   ...queueMutants,
   ...handlerMutants,
 ];

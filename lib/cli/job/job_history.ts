@@ -39,7 +39,7 @@ function statusOf({ job }: StoredHistory): WireJobStatus {
     runMs,
     value: resultJsonOf(job)?.text ?? null,
     error: state === "done" ? null : errors.at(-1) ?? null,
-    successor: job.entry?.summary.successor ?? null,
+    successor: job.successor,
   });
 }
 

@@ -13,7 +13,7 @@ import { timelineFields } from "./step_fields.ts";
 export function jobHistoryHandlers(queue: Queue): Handlers<typeof JOB_HISTORY_ROUTES> {
   return {
     async "GET /groups/{group}/job/history"(exchange, { group, address, id }) {
-      const { job, timeline, details, successor, lines, areLinesHidden } = await readJobHistory(
+      const { job, timeline, details, lines, areLinesHidden } = await readJobHistory(
         callerClient(queue, exchange),
         group,
         targetOf(address ?? { id: id! }),
@@ -22,7 +22,6 @@ export function jobHistoryHandlers(queue: Queue): Handlers<typeof JOB_HISTORY_RO
         job: foundJobFields(job),
         ...timelineFields(timeline),
         details,
-        successor,
         lines: lines.map(({ atMs, attempt, text }) => ({ time: timeOf(atMs), attempt, text })),
         lines_hidden: areLinesHidden,
       });

@@ -1,6 +1,7 @@
 /** This module implements the HTTP routes that search for jobs. */
 
 import { formatJobAddress } from "../client/jobs/job_address.ts";
+import { supersededFields } from "../client/jobs/superseded.ts";
 import { resultJsonOf, type SearchedJob, searchJobs } from "../client/search/job_search.ts";
 import type {
   FoundJobState,
@@ -69,6 +70,7 @@ export function foundJobFields(job: SearchedJob): ValueOf<typeof foundJob> {
     ready_at: optionalTime(job.readyAtMs),
     ended_at: optionalTime(job.endedAtMs),
     run_seconds: runMs === null ? null : runMs / 1_000,
+    ...supersededFields(job),
   };
 }
 

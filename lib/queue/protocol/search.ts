@@ -150,6 +150,8 @@ const foundJob = t.record({
   readyAtMs: t.nullable(t.whole),
   endedAtMs: t.nullable(t.whole),
   runMs: t.nullable(t.whole),
+  /** The offset of the job that has superseded a cancelled one. */
+  successor: t.nullable(t.whole),
   /** The job's message, or null if it has been deleted. */
   message: t.nullable(foundMessage),
 });

@@ -28,15 +28,13 @@ class JobHistory(FoundJob):
     signals: list[dict[str, Any]]
     #: Whether `errors` and `steps` are complete, were too large, or are not available.
     details: Literal["kept", "shortened", "missing"]
-    #: The address of the job that has superseded this one.
-    successor: str | None
     lines: list[LogLine]
     #: Whether `lines` is empty because the user may not consume from their topic.
     lines_hidden: bool
 
 
 def history_of(response: Fields) -> JobHistory:
-    names = ("parent", "steps", "signals", "details", "successor", "lines_hidden")
+    names = ("parent", "steps", "signals", "details", "lines_hidden")
     return JobHistory(
         **vars(found_job_of(response["job"])),
         **{name: response[name] for name in names},

@@ -69,6 +69,10 @@ class FoundJob:
     ready_at: datetime | None
     ended_at: datetime | None
     run_seconds: float | None
+    #: Whether the job is cancelled because a newer job of a debounced queue has replaced it.
+    superseded: bool
+    #: The address of that newer job.
+    successor: str | None
 
 
 @dataclass(frozen=True)
@@ -148,6 +152,8 @@ def found_job_of(job: Fields) -> FoundJob:
         value=value,
         data=data,
         errors=convert(list[FailedAttempt], job["errors"], "read the search"),
+        superseded=job.get("superseded", False),
+        successor=job.get("successor"),
         **times,
         **{name: job[name] for name in _PLAIN},
     )

@@ -15,8 +15,7 @@ export interface JobHistory<Input = unknown, Result = unknown>
    *   history that the caller may read, or the history has lost them.
    */
   readonly details: "kept" | "shortened" | "missing";
-  /** The address of the job that has superseded this one, or null. */
-  readonly successor: string | null;
+
   /** The lines that its handlers have logged, oldest first. */
   readonly lines: readonly JobLogLine[];
   /** Whether `lines` is empty because the caller may not consume from their topic. */

@@ -17,7 +17,6 @@ import {
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 import { parsedJson } from "../jobs/job_json.ts";
 import type { JobTarget } from "../jobs/job_status_reader.ts";
-import { successorOf } from "../jobs/superseded.ts";
 import { readJobLines } from "../logs/log_reader.ts";
 import type { JobLogLine } from "../logs/log_types.ts";
 import { publicTimelineOf, readTimeline } from "../steps/job_signals.ts";
@@ -32,7 +31,6 @@ export interface StoredHistory {
   readonly job: SearchedJob;
   readonly timeline: Omit<WireTimeline, "next">;
   readonly details: DetailsState;
-  readonly successor: string | null;
   readonly lines: readonly JobLogLine[];
   readonly areLinesHidden: boolean;
 }
@@ -62,14 +60,13 @@ export async function readJobHistory(
   );
   const progress = await progressOf(client, found, settings);
   const { job } = progress;
-  const successor = successorOf({ ...job, successor: job.entry?.summary.successor ?? null });
   const logTopic = settings.history?.logTopic ?? null;
   // A job that had no entry a moment ago has just finished, whatever this machine's clock says.
   const isRecent = found.entry === null && job.entry !== null;
   const ageMs = isRecent ? 0 : Math.max(0, client.clock.wallMs() - (job.endedAtMs ?? 0));
   if (logTopic !== null && ageMs < LAST_LINES_MS) await sleep(client.clock, LAST_LINES_MS - ageMs);
   const lines = logTopic === null ? [] : await linesOf(client, logTopic, job);
-  return { ...progress, successor, lines: lines ?? [], areLinesHidden: lines === null };
+  return { ...progress, lines: lines ?? [], areLinesHidden: lines === null };
 }
 
 async function progressOf(

@@ -6,6 +6,7 @@
 import { type JsonText, optionalJsonText } from "../../../base/json_text.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
 import { inputOf, parsedJson } from "../jobs/job_json.ts";
+import { supersededFields } from "../jobs/superseded.ts";
 import { NEWEST } from "../../protocol/search.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 import { decodeCursor, encodeCursor, type Source } from "./search_cursor.ts";
@@ -176,6 +177,7 @@ export function publicJobOf(job: SearchedJob, values: ValueOptions = {}): FoundJ
     readyAtMs,
     endedAtMs,
     runMs,
+    ...supersededFields(job),
   };
 }
 

@@ -87,6 +87,10 @@ export interface FoundJob<Input = unknown, Result = unknown> {
   readonly endedAtMs: number | null;
   /** The duration of the attempt that completed the job, or null. */
   readonly runMs: number | null;
+  /** True if the job is cancelled because a newer job of a debounced queue has replaced it. */
+  readonly superseded?: true;
+  /** The address of that newer job. */
+  readonly successor?: string;
 }
 
 /**

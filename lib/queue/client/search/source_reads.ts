@@ -183,6 +183,7 @@ function jobOf(entry: HistoryEntry, offset: number | undefined): SearchedJob {
     readyAtMs: null,
     endedAtMs,
     runMs,
+    successor: summary.successor,
     entry,
   };
 }

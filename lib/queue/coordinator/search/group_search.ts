@@ -52,13 +52,14 @@ export function factsOfResult(
   stored: StoredResult,
 ): JobFacts {
   const { offset, count, id, outcome: state, attempts, value, enqueuedAtMs, runMs } = stored;
+  const { successor } = stored;
   const { endedAtMs, error } = datesOf(context, stored);
   const { group, details, time, nowMs } = context;
   const kept = details.of(group.name, stored.sequence)?.errors ?? [];
   const errors = kept.map((one) => ({ ...one, atMs: time.toDate(one.atMs, nowMs) }));
   if (errors.length === 0 && error !== null) errors.push(error);
   const job = { topic, partition, offset, count, raftGroupId, id, state, attempts, errors };
-  return { ...job, result: value, enqueuedAtMs, readyAtMs: null, endedAtMs, runMs };
+  return { ...job, result: value, enqueuedAtMs, readyAtMs: null, endedAtMs, runMs, successor };
 }
 
 /** Returns one job in any state, or null if it is finished and has no result. */
@@ -89,6 +90,7 @@ export function factsAt(
     readyAtMs: job?.readyAtMs ?? null,
     endedAtMs: job?.diedAtMs ?? null,
     runMs: null,
+    successor: null,
   };
 }
 

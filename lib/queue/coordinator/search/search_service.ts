@@ -82,6 +82,7 @@ function searchedGroupOf({ access }: JobServiceOptions, call: GroupCall): Search
   const cursor = topic === null || isHistoryHidden ? null : results?.cursor;
   const { next: sequence = 0, gap = null } = cursor ?? {};
   const [first] = results?.oldestFirst(sequence) ?? [];
+  const logMs = (first ?? results?.newest)?.endedAtMs ?? (cursor ? appliedTimeMs(call) : 0);
   return {
     ...unreadable,
     isReadable: true,
@@ -89,7 +90,7 @@ function searchedGroupOf({ access }: JobServiceOptions, call: GroupCall): Search
       .map(({ topic, partition, raftGroupId }) => ({ topic, partition, raftGroupId })),
     historyTopic: isHistoryHidden ? null : topic,
     isHistoryHidden,
-    uncopied: { sequence, logMs: (first ?? results?.newest)?.endedAtMs ?? Math.floor(nowMs) },
+    uncopied: { sequence, logMs },
     gap: gap &&
       {
         ...gap,
@@ -100,6 +101,14 @@ function searchedGroupOf({ access }: JobServiceOptions, call: GroupCall): Search
     nextSequence: results?.nextSequence ?? null,
     evictedResults: results?.evictedCount ?? 0,
   };
+}
+
+/** Returns a log time before which no later result ends. Entries in flight are older than the present. */
+function appliedTimeMs(call: GroupCall): number {
+  const { replica } = call.partition;
+  const isStored = replica.appliedIndex >= replica.store.firstIndex();
+  const [entry] = isStored ? replica.readCommitted(replica.appliedIndex, 1) : [];
+  return entry?.timeMs ?? call.context().group.createdAtMs;
 }
 
 function groupSearchOf(

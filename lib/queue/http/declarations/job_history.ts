@@ -3,7 +3,7 @@
 import { DETAILS_STATES } from "../../protocol/job_history.ts";
 import type { Declarations } from "../declaration.ts";
 import { record, required } from "../object_schema.ts";
-import { flag, list, nullable, text, time, whole, word } from "../schema.ts";
+import { flag, list, text, time, whole, word } from "../schema.ts";
 import { oneJob } from "./results.ts";
 import { foundJob } from "./search.ts";
 import { timeline } from "./steps.ts";
@@ -26,7 +26,6 @@ export const JOB_HISTORY_ROUTES = {
         word(...DETAILS_STATES),
         "It is `kept` if the errors and steps are complete.",
       ),
-      successor: required(nullable(text), "The address of the job that has superseded this one."),
       lines: required(list(logLine), "The log lines, oldest first."),
       lines_hidden: required(
         flag,

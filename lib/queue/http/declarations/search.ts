@@ -5,7 +5,18 @@ import { MAX_FOUND_JOBS } from "../../protocol/search.ts";
 import { DEFAULT_FOUND_JOBS, SEARCHED_STATES } from "../../client/search/search_options.ts";
 import { type Declarations, groupField } from "../declaration.ts";
 import { optional, record, required, withDefault } from "../object_schema.ts";
-import { integer, list, name, nullable, seconds, text, time, whole, word } from "../schema.ts";
+import {
+  flag,
+  integer,
+  list,
+  name,
+  nullable,
+  seconds,
+  text,
+  time,
+  whole,
+  word,
+} from "../schema.ts";
 import { attempt } from "./groups.ts";
 import { addressField, jobAddress, storedContent } from "./messages.ts";
 import { anyJson } from "./workers.ts";
@@ -42,6 +53,8 @@ export const foundJob = record("FoundJob", {
   ready_at: required(nullable(time), "The time at which the job becomes or became ready."),
   ended_at: required(nullable(time), "The time at which the job finished or died."),
   run_seconds: required(nullable(seconds()), "The duration of the attempt that completed the job."),
+  superseded: optional(flag, "It is true if a newer job has replaced this one, or else absent."),
+  successor: optional(text, "The address of the job that has superseded this one."),
 });
 
 export const searchOmission = record("SearchOmission", {

@@ -5,6 +5,7 @@ import { counted, formatDuration } from "../../../../../base/units.ts";
 import { drawDuration } from "../../faults/machines.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import { RunningHistory } from "./running.ts";
+import { drawSearch } from "./searches.ts";
 import { drawOrder, drawSettings, HISTORY, QUEUE, type Settings } from "./settings.ts";
 
 const action = actionsOf<Settings, RunningHistory>();
@@ -29,6 +30,18 @@ const cancelOrder = action({
   draw: (random) => ({ number: random.below(random.pick([1, 6, 100])) }),
   describe: () => `a program cancels a job of ${QUEUE}`,
   run: ({ number }, running) => running.cancel(number),
+});
+
+const searchOrders = action({
+  role: "client",
+  summary: "a program reads all pages of a search for jobs",
+  weight: 4,
+  atMost: 10,
+  draw: drawSearch,
+  describe: ({ by, limit, pauseMs, isEverywhere }) =>
+    `a program searches ${isEverywhere ? "all queues" : QUEUE} by ${by}, with pages of ` +
+    `${counted(limit, "job")} and pauses of ${formatDuration(pauseMs)}`,
+  run: (plan, running) => running.search(plan),
 });
 
 const stallHistory = action({
@@ -63,5 +76,10 @@ export const history: Workload<Settings, RunningHistory> = {
     ...sizes.length > 1 ? ["large"] : [],
   ],
   start: (world, plan) => new RunningHistory(world, plan),
-  actions: { add_orders: addOrders, cancel_order: cancelOrder, stall_history: stallHistory },
+  actions: {
+    add_orders: addOrders,
+    cancel_order: cancelOrder,
+    search_orders: searchOrders,
+    stall_history: stallHistory,
+  },
 };

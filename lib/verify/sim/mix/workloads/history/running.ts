@@ -15,6 +15,7 @@ import { RESTART_MS } from "../jobs/handler.ts";
 import { backlogOf } from "../steps/backlog.ts";
 import { HistoryAudit } from "./audit.ts";
 import { HistoryReplicas, type Refusal } from "./replicas.ts";
+import { JudgedSearch, type SearchPlan } from "./searches.ts";
 import {
   DEAD_LETTERS,
   HISTORY,
@@ -33,6 +34,13 @@ const PROBE: OrderPlan = {
   delayMs: 0,
   failures: 0,
   ending: "done",
+};
+const FULL_SEARCH: SearchPlan = {
+  by: "nothing",
+  number: 0,
+  limit: 7,
+  pauseMs: 0,
+  isEverywhere: false,
 };
 const PROBE_WAIT_MS = 2_000;
 
@@ -96,6 +104,7 @@ export class RunningHistory implements RunningWorkload {
     while (this.pending().length > 0) await this.world.sleep(200);
     this.isAssisting = false;
     await new HistoryAudit(this.world, this.plan.settings, this.replicas.endings).run();
+    await this.search(FULL_SEARCH, this.world.operator);
   }
 
   /** A queue object remembers that it has created its queue, so a process keeps it. */
@@ -151,6 +160,12 @@ export class RunningHistory implements RunningWorkload {
     const job = this.pick(number);
     const cancel = () => this.queueOf(session).cancel(job!.address);
     return job !== null && session.call({ kind: "cancel_order", subject: QUEUE }, cancel);
+  }
+
+  search(plan: SearchPlan, session = this.session): Promise<Call> {
+    return new JudgedSearch(this.world, this.plan.settings, this.replicas.endings, plan).run(
+      session,
+    );
   }
 
   stall(code: Refusal, forMs: number): void {

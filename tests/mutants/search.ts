@@ -1,0 +1,63 @@
+/** These mutants make a search miss a job, list one twice, or show one to the wrong user. */
+
+import type { Mutant } from "./mutant.ts";
+
+const PLANS = "tests/verify/sim/mix/plans_slow_test.ts";
+const SEARCH = "tests/queue/search/search_test.ts";
+
+export const searchMutants: readonly Mutant[] = [
+  {
+    name: "search-skips-jobs-that-finish-meanwhile",
+    file: "lib/queue/coordinator/search/unfinished_search.ts",
+    find: "if (results === undefined || !mayMatchFinished(matcher)) return [];",
+    put: "return [];",
+    breaks: "A search misses the jobs that finish between two of its pages.",
+    killers: [PLANS],
+    filter: "search-skips-jobs-that-finish-meanwhile",
+  },
+  {
+    name: "search-skips-uncopied-results",
+    file: "lib/queue/client/search/search_sources.ts",
+    find: "!hasHistory || uncopied.sequence < nextSequence",
+    put: "!hasHistory",
+    breaks: "A search misses the finished jobs whose entries have not been appended yet.",
+    killers: ["tests/queue/search/interfaces_test.ts"],
+    filter: "the command prints",
+  },
+  {
+    name: "search-lists-first-ending-twice",
+    file: "lib/queue/coordinator/search/search_service.ts",
+    find: "(cursor ? appliedTimeMs(call) : 0)",
+    put: "Math.floor(nowMs)",
+    breaks: "A job whose ending is being committed when a search begins is listed twice.",
+    killers: [PLANS],
+    filter: "search-lists-first-ending-twice",
+  },
+  {
+    name: "search-lists-copies-of-entries",
+    file: "lib/queue/client/search/source_reads.ts",
+    find: " && !runs.some((run) => covers(run, entry.summary))",
+    put: "",
+    breaks: "A search lists a job twice if a new coordinator has appended its entry again.",
+    killers: [SEARCH],
+    filter: "copies of entries",
+  },
+  {
+    name: "search-screens-out-gaps",
+    file: "lib/queue/broker/search/batch_screen.ts",
+    find: "this.isHistory && bytes.includes(GAP_HEADER)",
+    put: "false",
+    breaks: "A search that finds nothing does not report the gap in which the job has finished.",
+    killers: [SEARCH],
+    filter: "copies of entries",
+  },
+  {
+    name: "search-reads-messages-without-permission",
+    file: "lib/queue/coordinator/search/search_service.ts",
+    find: "    group.requireToConsume();\n",
+    put: "",
+    breaks: "With the cursor of another user, a search shows the inputs of any queue.",
+    killers: ["tests/queue/search/interfaces_test.ts"],
+    filter: "a user finds only",
+  },
+];
