@@ -86,3 +86,13 @@ def test_an_old_missed_start_causes_no_pause():
     turns = Turns(1)
     turns.record_missed_start("other", 100)
     assert [turns.pause_after("blocking", 2, now) for now in (102, 110)] == [0.25, 0]
+
+
+@pytest.mark.parametrize(("fields", "wanted"), [({}, 26), ({"fair": True}, 7)])
+def test_a_fair_queue_prefetches_fewer_jobs(fields, wanted):
+    queue, assignment = queue_with(Turns(START_SECONDS), ["first"], 1)
+    queue._demand._prefetch = 1_000
+    queue._demand.record_run(1 / 256)
+    queue.receive({"jobs": [], "may_prefetch": True, **fields}, 0)
+    idle = mock.Mock(plan=assignment.plan, free_slots=1)
+    assert queue._demand.of([idle], 0) == {"max": wanted, "immediate": 1}

@@ -1,6 +1,8 @@
 /** These tests check the turns and the limits of keys in a group with the setting `perKey`. */
 
 import { assert, assertEquals } from "@std/assert";
+import { EMPTY_WORK } from "../../../lib/queue/coordinator/work_groups/results/result_tracker.ts";
+import { JobChanges } from "../../../lib/queue/coordinator/work_groups/table/changes.ts";
 import { FairWorld, keysOf } from "./fair_world.ts";
 import { offsetsOf, TestWorker } from "./work_world.ts";
 
@@ -186,4 +188,15 @@ Deno.test("rate counters are never evicted, so new keys wait while they fill the
     left -= jobs.length;
     await worker.report(jobs, "done");
   }
+});
+
+Deno.test("the lines follow an entry that is committed after it seemed to have failed", async () => {
+  const world = new FairWorld({ concurrency: 1 });
+  world.add("a", 2);
+  const worker = await started(world);
+  const [{ sharePartition, offset }] = await worker.take();
+  const changes = new JobChanges();
+  changes.add(sharePartition, "finish", offset, offset + 1);
+  world.apply({ ...EMPTY_WORK, sharePartitions: changes.encode() });
+  assertEquals(offsetsOf(await worker.take()), [1]);
 });
