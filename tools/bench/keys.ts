@@ -4,7 +4,7 @@
  * out or the loads are scaled.
  *
  *     --only PARTS       run only these of: latency, throughput, scaling, earlier
- *     --rounds N         the number of measurements of throughput (default 3)
+ *     --rounds N         the number of measurements of throughput (default 2)
  *     --earlier FOLDER   the checkout whose build and client library the part `earlier` compares
  *     --scale X          multiply all sizes and waits by X, to try the benchmark itself
  */
@@ -18,7 +18,7 @@ import { memoryMiB } from "./processor_time.ts";
 
 const flags = parseArgs(Deno.args, {
   string: ["only", "rounds", "earlier", "scale"],
-  default: { rounds: "3", scale: "1" },
+  default: { rounds: "2", scale: "1" },
 });
 const scaled = (size: number) => Math.ceil(size * Number(flags.scale));
 
@@ -30,7 +30,7 @@ const INTERLEAVED: Backlog = { ...PLAIN, perKey: FAIR };
 const TOGETHER: Backlog = { ...INTERLEAVED, layout: "together" };
 const LATENCY_SAMPLES = 21;
 /** V8 starts to release memory 8 seconds after a load. */
-const SETTLE_MS = scaled(12_000);
+const SETTLE_MS = scaled(20_000);
 
 type Row = readonly [what: string, figure: string, target: string];
 
@@ -93,11 +93,15 @@ async function measureThroughput(queues: KeyedQueues): Promise<Row[]> {
 async function measureScaling(queues: KeyedQueues): Promise<Row[]> {
   const restingMiB = async () => {
     await sleep(SETTLE_MS);
-    return memoryMiB(...queues.pids);
+    return queues.pids.map((pid) => memoryMiB(pid));
   };
   const before = await restingMiB();
   const name = await queues.fill({ ...TOGETHER, jobs: 10 * JOBS });
-  const addedMiB = await restingMiB() - before;
+  // A server that releases the memory of an earlier load must not hide the growth of another.
+  const addedMiB = (await restingMiB()).reduce(
+    (sum, mib, at) => sum + Math.max(0, mib - before[at]),
+    0,
+  );
   const moreJobs = await queues.finish(name, 2 * JOBS);
   await queues.delete(name);
   const base = await queues.run(TOGETHER);
