@@ -50,7 +50,7 @@ export const keyLineMutants: readonly Mutant[] = [
   },
   {
     name: "rate-of-an-idle-key-is-forgotten",
-    file: `${CODE}/keys/group_keys.ts`,
+    file: `${CODE}/keys/line.ts`,
     find: " === 0 && this.rate === null;",
     put: " === 0;",
     breaks: "A key whose line runs empty exceeds its rate.",
