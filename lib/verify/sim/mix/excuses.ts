@@ -51,6 +51,10 @@ export const EXCUSES = {
     sentence: "A receive also counts if a fault keeps its response from the client",
   },
   sqs_purge: { page: "sqs.md", sentence: "It takes effect at once, and may be repeated" },
+  rerun: {
+    page: "jobs/logs.md",
+    sentence: "adds a new job with the input, key, headers and priority of one that has finished",
+  },
   sqs_move: { page: "sqs.md", sentence: "moves dead letters back to their queues" },
   sqs_returned_letter: {
     page: "sqs.md",

@@ -20,6 +20,7 @@ import type { Message } from "../../messages.ts";
 import type { MixWorld } from "../../world.ts";
 import { machineOf } from "../steps/backlog.ts";
 import type { Ending } from "./replicas.ts";
+import { auditReruns, isIdOfRerun } from "./reruns.ts";
 import { HISTORY, type OrderPlan, QUEUE, type Settings } from "./settings.ts";
 
 const COMPLETE = "Every ending has an entry or lies in a gap";
@@ -44,6 +45,7 @@ export class HistoryAudit {
     operations.add("history_gaps", this.gaps.length);
     for (const [identity, ending] of this.endings) this.auditEnding(identity, ending);
     for (const message of messages.sentTo(QUEUE)) this.auditJob(message);
+    auditReruns(this.world, this.entries.values());
     for (const { reason, fromMs, toMs } of this.gaps) {
       const evidence = () => `${HISTORY} has a gap from ${fromMs} to ${toMs}, called ${reason}`;
       judge.require(this.hasCause(reason), "A history has no gap without its cause", evidence);
@@ -100,7 +102,8 @@ export class HistoryAudit {
     const message = messages.identify(value);
     if (message === null || displayText(value!) !== message.body) return "has a foreign input";
     const isSame = (key && displayText(key)) === message.key &&
-      id === ((message.data as OrderPlan).hasId ? message.id : null) &&
+      (id === ((message.data as OrderPlan).hasId ? message.id : null) ||
+        isIdOfRerun(id, message)) &&
       (summary.state !== "done" || details.result === JSON.stringify(message.id));
     return isSame ? null : `has the input of ${message.id}, but not its key, id and result`;
   }

@@ -4,6 +4,7 @@ import { JOB_HISTORY_LEVEL } from "../../../../../base/levels.ts";
 import { counted, formatDuration } from "../../../../../base/units.ts";
 import { drawDuration } from "../../faults/machines.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
+import { drawRerun } from "./reruns.ts";
 import { RunningHistory } from "./running.ts";
 import { drawSearch } from "./searches.ts";
 import { drawOrder, drawSettings, HISTORY, QUEUE, type Settings } from "./settings.ts";
@@ -44,6 +45,25 @@ const searchOrders = action({
   run: (plan, running) => running.search(plan),
 });
 
+const readOrderLog = action({
+  role: "client",
+  summary: "a program reads the log lines of a job",
+  atMost: 6,
+  draw: (random) => ({ number: random.below(random.pick([1, 6, 100])) }),
+  describe: () => `a program reads the log of a job of ${QUEUE}`,
+  run: ({ number }, running) => running.readLog(number),
+});
+
+const rerunOrders = action({
+  role: "client",
+  summary: "a program runs finished jobs again",
+  weight: 2,
+  atMost: 6,
+  draw: drawRerun,
+  describe: ({ by, tag }) => `a program runs jobs of ${QUEUE} again, by ${by} and with tag ${tag}`,
+  run: (plan, running) => running.rerun(plan),
+});
+
 const stallHistory = action({
   role: "fault",
   summary: "the topic of a history refuses entries",
@@ -69,9 +89,10 @@ export const history: Workload<Settings, RunningHistory> = {
   describe: ({ steps, inputs, workers }) =>
     `${QUEUE} has ${counted(workers, "worker")}${steps ? ", steps" : ""} and a history ` +
     `${inputs ? "with" : "without"} inputs`,
-  traits: ({ steps, inputs, keepDeadMs, sizes }) => [
+  traits: ({ steps, inputs, logs, keepDeadMs, sizes }) => [
     ...steps ? ["steps"] : [],
     ...inputs ? ["inputs"] : [],
+    ...logs ? ["logs"] : [],
     ...keepDeadMs ? ["listed_dead"] : [],
     ...sizes.length > 1 ? ["large"] : [],
   ],
@@ -80,6 +101,8 @@ export const history: Workload<Settings, RunningHistory> = {
     add_orders: addOrders,
     cancel_order: cancelOrder,
     search_orders: searchOrders,
+    read_order_log: readOrderLog,
+    rerun_orders: rerunOrders,
     stall_history: stallHistory,
   },
 };

@@ -14,12 +14,15 @@ import type { MixWorld } from "../../world.ts";
 import { RESTART_MS } from "../jobs/handler.ts";
 import { backlogOf } from "../steps/backlog.ts";
 import { HistoryAudit } from "./audit.ts";
+import { OrderLogs } from "./logs.ts";
+import { rerunOrders, type RerunPlan } from "./reruns.ts";
 import { HistoryReplicas, type Refusal } from "./replicas.ts";
 import { JudgedSearch, type SearchPlan } from "./searches.ts";
 import {
   DEAD_LETTERS,
   HISTORY,
   KEEP_RESULTS_MS,
+  LOGS,
   type OrderPlan,
   QUEUE,
   type Settings,
@@ -52,10 +55,12 @@ interface Input {
 export class RunningHistory implements RunningWorkload {
   readonly replicas: HistoryReplicas;
   private readonly queues = new WeakMap<Session, Queue<Input, string>>();
+  private readonly logs: OrderLogs | null;
   private isAssisting = false;
 
   constructor(readonly world: MixWorld, private readonly plan: WorkloadPlan<Settings>) {
     this.replicas = new HistoryReplicas(world);
+    this.logs = plan.settings.logs ? new OrderLogs(world) : null;
     world.messages.addCleanup(HISTORY, { retentionMs: DEFAULT_KEEP_MS });
   }
 
@@ -105,6 +110,7 @@ export class RunningHistory implements RunningWorkload {
     this.isAssisting = false;
     await new HistoryAudit(this.world, this.plan.settings, this.replicas.endings).run();
     await this.search(FULL_SEARCH, this.world.operator);
+    await this.logs?.audit(this.queueOf(this.world.operator));
   }
 
   /** A queue object remembers that it has created its queue, so a process keeps it. */
@@ -116,7 +122,7 @@ export class RunningHistory implements RunningWorkload {
         session.client.queue<Input, string>(QUEUE, {
           partitions,
           steps,
-          history: { topic: HISTORY, logTopic: null, inputs },
+          history: { topic: HISTORY, logTopic: this.logs && LOGS, inputs },
           keepResultsMs: KEEP_RESULTS_MS,
           ...keepDeadMs !== null && { deadLetters: DEAD_LETTERS, keepDeadMs },
           retries: 8,
@@ -168,6 +174,18 @@ export class RunningHistory implements RunningWorkload {
     );
   }
 
+  readLog(number: number): Promise<Call> | false {
+    const { logs, session } = this;
+    const job = this.pick(number);
+    return logs !== null && job !== null && logs.read(session, this.queueOf(session), job.address);
+  }
+
+  rerun(plan: RerunPlan): Promise<Call> | false {
+    const { session } = this;
+    const job = this.pick(plan.number);
+    return job !== null && rerunOrders(session, this.queueOf(session), job, plan);
+  }
+
   stall(code: Refusal, forMs: number): void {
     const refusal = { code };
     this.replicas.refusals.add(refusal);
@@ -202,6 +220,7 @@ export class RunningHistory implements RunningWorkload {
     const worker = this.queueOf(session).process(async (job) => {
       const { id, data: { failures, ending } } = job.data;
       if (steps) await job.step("charge", () => id);
+      this.logs?.write(job);
       if (job.attempt <= failures) throw new Error(`${id} has failed`);
       if (ending === "dead") throw new PermanentError(`${id} has failed`);
       return id;

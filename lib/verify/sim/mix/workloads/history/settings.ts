@@ -6,6 +6,7 @@ import { leaveRoomForProducers } from "../streams/support.ts";
 
 export const QUEUE = "orders";
 export const HISTORY = "orders.history";
+export const LOGS = "orders.logs";
 export const DEAD_LETTERS = "orders.dead";
 export const KEEP_RESULTS_MS = 600_000;
 
@@ -17,6 +18,7 @@ export interface Settings {
   readonly workers: number;
   readonly steps: boolean;
   readonly inputs: boolean;
+  readonly logs?: boolean;
   /** How long a job stays listed after its dead letter was sent, or null without dead letters. */
   readonly keepDeadMs: number | null;
   /** The sizes of inputs. Large ones fill segments, so that retention deletes finished jobs. */
@@ -38,6 +40,8 @@ export function drawSettings(random: Prng, draft: Draft): Settings {
   const keepDeadMs = random.pick([null, null, 0, 1.5 * KEEP_RESULTS_MS]);
   draft.topic({ name: QUEUE, partitions, untilDone: true });
   draft.topic({ name: HISTORY, partitions: random.pick([1, 1, 2]) });
+  const logs = random.chance(0.6);
+  if (logs) draft.topic({ name: LOGS, partitions: random.pick([1, 2]) });
   if (keepDeadMs !== null) draft.topic({ name: DEAD_LETTERS, partitions: 1 });
   draft.raiseLimit("jobIds", MIN_JOB_IDS);
   leaveRoomForProducers(draft);
@@ -46,6 +50,7 @@ export function drawSettings(random: Prng, draft: Draft): Settings {
     workers: random.between(1, 2),
     steps: random.chance(0.5),
     inputs: random.chance(0.85),
+    logs,
     keepDeadMs,
     sizes: random.pick([[0], [0, 0, 12_000]]),
   };

@@ -1,0 +1,59 @@
+/** This module lets the jobs of the workload `history` log lines, and judges what is read back. */
+
+import type { Queue } from "../../../../../queue/client/queues/queue.ts";
+import type { QueueJob } from "../../../../../queue/client/queues/queue_job.ts";
+import type { Call } from "../../history.ts";
+import type { Session } from "../../session.ts";
+import type { MixWorld } from "../../world.ts";
+import { QUEUE } from "./settings.ts";
+
+const OWN_LINES = "A job's log has only its own lines, each once";
+const ALL_LINES = "A job's log has all its lines";
+/** The audit reads the logs of so many of the newest jobs. */
+const AUDITED_JOBS = 5;
+const DELIVERY_MS = 3_000;
+/** These periods concern only the topic of entries. */
+const HARMLESS_PERIODS = ["stalled_history", "full_history"];
+
+type Orders = Pick<Queue<unknown, unknown>, "job">;
+
+export class OrderLogs {
+  /** The lines that handlers have logged, by address. No two lines are equal. */
+  private readonly logged = new Map<string, string[]>();
+  private count = 0;
+
+  constructor(private readonly world: MixWorld) {}
+
+  write(job: QueueJob): void {
+    const text = `line ${this.count += 1}`;
+    this.logged.getOrInsert(job.address, []).push(text);
+    job.log(text);
+  }
+
+  read(session: Session, queue: Orders, address: string): Promise<Call<string[]>> {
+    return session.call({ kind: "read_order_log", subject: QUEUE }, async () => {
+      const texts = (await queue.job(address).history()).lines.map(({ text }) => text);
+      const own = this.logged.get(address) ?? [];
+      this.world.operations.add("log_lines", texts.length);
+      this.world.judge.require(
+        texts.every((text, at) => own.includes(text) && texts.indexOf(text) === at),
+        OWN_LINES,
+        () => `${address} has logged [${own}], but its log is [${texts}]`,
+      );
+      return texts;
+    });
+  }
+
+  /** Workers may drop lines after any fault, so only a run without one must have them all. */
+  async audit(queue: Orders): Promise<void> {
+    const { history, isDisturbed, judge, operator, plan } = this.world;
+    const isQuiet = !isDisturbed && plan.cluster.memory === undefined &&
+      history.periods.every(({ kind }) => HARMLESS_PERIODS.includes(kind));
+    if (isQuiet) await this.world.sleep(DELIVERY_MS);
+    for (const [address, own] of [...this.logged].slice(-AUDITED_JOBS)) {
+      const { value: texts = own } = await this.read(operator, queue, address);
+      const evidence = () => `${address} has logged [${own}], but its log is [${texts}]`;
+      judge.require(!isQuiet || texts.length === own.length, ALL_LINES, evidence);
+    }
+  }
+}
