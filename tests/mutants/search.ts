@@ -9,8 +9,8 @@ export const searchMutants: readonly Mutant[] = [
   {
     name: "search-skips-jobs-that-finish-meanwhile",
     file: "lib/queue/coordinator/search/unfinished_search.ts",
-    find: "if (results === undefined || !mayMatchFinished(matcher)) return [];",
-    put: "return [];",
+    find: "if (results === undefined || !mayMatchFinished(matcher))",
+    put: "if (true)",
     breaks: "A search misses the jobs that finish between two of its pages.",
     killers: [PLANS],
     filter: "search-skips-jobs-that-finish-meanwhile",

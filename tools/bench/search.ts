@@ -24,6 +24,8 @@ const RECENT_JOBS = 20;
 const COPIED_AFTER_MS = 600;
 const DELAY_SAMPLE_MS = 4_000;
 const CROWD = 32;
+/** Every batch has this text, but no job does, so all entries are decoded. */
+const UNSCREENED = { text: "trilog-history" };
 
 /** Returns the entry of an old job. Every hundredth has failed once. */
 function entryOf(at: number, endedAtMs: number): HistoryMessage {
@@ -115,7 +117,7 @@ async function jobTimes(client: Client, queue: Queue<string, string>, searches: 
     }
   };
   const search = async () => {
-    while (!isOver()) await countAll(client, { text: "山田" }, isOver);
+    while (!isOver()) await countAll(client, UNSCREENED, isOver);
   };
   await Promise.all([runJobs(), ...Array.from({ length: searches }, search)]);
   return times;

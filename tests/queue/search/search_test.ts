@@ -17,10 +17,11 @@ Deno.test("each filter finds jobs in every state, with and without a history", (
     for (const history of [true, undefined]) {
       const queue = client.queue(history ? "kept" : "plain", { history, backoffMs: 10 });
       const search = searchOf(queue);
+      const { promise: released, resolve: release } = Promise.withResolvers<void>();
       const add = (id: string, options = {}) => queue.add({ to: `${id}@Shop` }, { id, ...options });
       const worker = queue.process(async (job) => {
         if (job.id === "order-dead") throw new PermanentError("card Declined");
-        if (job.id === "order-running") await wait(20_000);
+        if (job.id === "order-running") await released;
         if (job.attempt === 1) throw new Error("first Timeout");
         return { receipt: "R-7" };
       }, { concurrency: 5 });
@@ -68,17 +69,20 @@ Deno.test("each filter finds jobs in every state, with and without a history", (
       for (const [filter, ids] of expected) {
         assertEquals((await search(filter)).ids, ids, JSON.stringify(filter));
       }
+      release();
       await worker.stop();
     }
     const everywhere = await allPages((page) => client.searchJobs(page), {
       idPrefix: "order-d",
       limit: 1,
     });
-    assertEquals(everywhere.jobs.map(({ queue, id }) => `${queue} ${id}`), [
-      "plain order-dead",
-      "plain order-done",
-      "kept order-dead",
-      "kept order-done",
+    const times = everywhere.jobs.map(({ timeMs }) => timeMs);
+    assertEquals(times, times.toSorted((left, right) => right - left));
+    assertEquals(everywhere.jobs.map(({ queue }) => queue).sort(), [
+      "kept",
+      "kept",
+      "plain",
+      "plain",
     ]);
   }));
 
@@ -169,7 +173,7 @@ Deno.test("a search says what retention has removed", () =>
     for (const job of jobs) await runAll(kept, [job]);
     await runAll(plain, jobs);
     await runAll(plain, ["last"]);
-    await wait(10_000);
+    await wait(3_000);
     const all = await searchOf(kept)();
     assert(all.ids.length < 60);
     assertEquals([all.ids, kindsOf(all)], [idsUpTo(60).reverse().slice(0, all.ids.length), [
@@ -198,6 +202,42 @@ Deno.test("large inputs and scattered jobs fill several short pages", () =>
     const large = await searchOf(queue)({ text: "needle" });
     assertEquals(large.ids, idsUpTo(5, "large").reverse());
     assertEquals([large.jobs[0].input, large.jobs[0].data], ["shortened", undefined]);
+  }));
+
+Deno.test("a period of a long history is found exactly, also by many searches at once", () =>
+  scenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { history: true });
+    const worker = queue.process(() => wait(20));
+    await queue.addMany(idsUpTo(20).map((id) => ({ id, data: "x".repeat(250_000) })));
+    await awaitHistory(client, hasEntries(20));
+    await worker.stop();
+    await wait(1_000);
+    const { jobs, ids } = await searchOf(queue)();
+    assertEquals(ids, idsUpTo(20).reverse());
+    for (const at of [0, 6, 11, 17]) {
+      const period = { until: jobs[at].timeMs, since: jobs[at + 2].timeMs };
+      assertEquals((await searchOf(queue)(period)).ids, ids.slice(at, at + 3));
+    }
+    const crowd = idsUpTo(150).map(() => searchOf(queue)({ since: jobs[0].timeMs, key: "none" }));
+    assertEquals((await Promise.all(crowd)).flatMap(({ omissions }) => omissions), []);
+  }));
+
+Deno.test("a text is found behind more jobs than one request examines, and in a large batch", () =>
+  scenario(async ({ client }) => {
+    const queue = client.queue("q");
+    await runAll(queue, ["failed"], () => {
+      throw new PermanentError("needle");
+    });
+    await client.alterTopic("q", { maxMessageBytes: 4_000_000 });
+    const producer = client.producer({ compression: "lz4" });
+    await producer.send("q", { value: `${"x".repeat(3_000_000)} needle` });
+    await Promise.all(idsUpTo(12_000).map((value) => producer.send("q", { value })));
+    await producer.stop();
+    const { jobs } = await searchOf(queue)({ text: "needle" });
+    assertEquals(jobs.map(({ address, input }) => `${address} ${input}`), [
+      "q/0/1 shortened",
+      "q/0/0 kept",
+    ]);
   }));
 
 Deno.test("invalid searches and older clusters get clear refusals", async () => {

@@ -5,39 +5,94 @@
 
 import { Buffer } from "node:buffer";
 import { utf8 } from "../../../base/bytes.ts";
-import { GAP_HEADER } from "../../protocol/job_history.ts";
+import { pack } from "../../../base/msgpack.ts";
+import { GAP_HEADER, type InputState } from "../../protocol/job_history.ts";
 import type { SearchFilter } from "../../protocol/search.ts";
 import { foldedText } from "../../protocol/search_matching.ts";
 
-/** The characters that JSON encoders do not escape, and that stand for themselves in a pattern. */
-const PLAIN_RUN = /[a-z0-9 _,:@-]+/g;
+/**
+ * A part of a text without backslashes and combining marks. A backslash may or may not be escaped, and
+ * marks may be stored in another order.
+ */
+const SIMPLE_RUN = /(?:[^\\\p{M}](?!\p{M}))+/gu;
+/** The characters that no JSON encoder escapes. */
+const NEVER_ESCAPED = /[\w ,.:@-]/;
+const SHORT_ESCAPES: Readonly<Record<string, string>> = {
+  '"': '"',
+  "/": "/",
+  "\b": "b",
+  "\f": "f",
+  "\n": "n",
+  "\r": "r",
+  "\t": "t",
+};
+/** The letters that fold to another one without being its upper case. */
+const OTHER_FORMS: Readonly<Record<string, string>> = { "σ": "ς", "ß": "ẞ" };
 /** The time to match a pattern grows with its length if the data repeats a part of it. */
-const MAX_PATTERN_LENGTH = 24;
+const MAX_PATTERN_CHARACTERS = 24;
+/** An entry that stands for a range of jobs has one of these, and names only its first offset. */
+const INPUTS_OF_RANGES: readonly InputState[] = ["never_ran", "missing"];
 
 /** Returns a string with one character for each byte, in which the runtime searches quickly. */
 function latin1(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
 }
 
-/** Returns a pattern for the longest part of a text that has the same bytes in every encoding. */
+function hex(code: number, digits: number): string {
+  return code.toString(16).padStart(digits, "0");
+}
+
+function bytePattern(text: string): string {
+  return Array.from(utf8(text), (byte) => `\\x${hex(byte, 2)}`).join("");
+}
+
+/** The flag `i` would make some alternatives equal, and matching could then take exponential time. */
+function eitherCase(letter: string): string {
+  return `[${letter.toLowerCase()}${letter.toUpperCase()}]`;
+}
+
+function anyOf(patterns: readonly string[]): string {
+  return `(?:${[...new Set(patterns)].join("|")})`;
+}
+
+/** Returns a pattern for a code point in UTF-8 or as a JSON escape. */
+function encodingsOf(point: string): string {
+  if (/[a-zA-Z]/.test(point)) return eitherCase(point);
+  if (NEVER_ESCAPED.test(point)) return bytePattern(point);
+  const units = point.split("")
+    .map((unit) => `\\\\u${hex(unit.charCodeAt(0), 4).replace(/[a-f]/g, eitherCase)}`);
+  const short = point in SHORT_ESCAPES ? [bytePattern(`\\${SHORT_ESCAPES[point]}`)] : [];
+  return anyOf([bytePattern(point), units.join(""), ...short]);
+}
+
+/** Returns a pattern for the bytes of a part of a text, in any case, composition and escaping. */
 function patternOf(text: string): RegExp | null {
-  const runs: readonly string[] = foldedText(text).match(PLAIN_RUN) ?? [];
+  const runs: readonly string[] = foldedText(text).match(SIMPLE_RUN) ?? [];
   const longest = runs.reduce((best, run) => run.length > best.length ? run : best, "");
   // Identifiers of one kind share their beginning, so the end rules out more.
-  return longest.length < 2 ? null : new RegExp(longest.slice(-MAX_PATTERN_LENGTH), "i");
+  const patterns = [...longest].slice(-MAX_PATTERN_CHARACTERS).map((character) => {
+    const forms = [character, character.toUpperCase(), OTHER_FORMS[character] ?? character]
+      .flatMap((form) => [form, form.normalize("NFD")]);
+    return anyOf(forms.map((form) => Array.from(form, encodingsOf).join("")));
+  });
+  return longest === "" ? null : new RegExp(patterns.join(""));
 }
 
 export class BatchScreen {
-  private readonly exact: readonly string[];
+  /** A batch with a match contains at least one text of each of these lists. */
+  private readonly required: (readonly string[])[] = [];
   private readonly pattern: RegExp | null;
 
-  constructor({ idPrefix, key, state, text }: SearchFilter, private readonly isHistory: boolean) {
-    const parts = [
-      idPrefix === null ? null : utf8(idPrefix),
-      key,
-      isHistory && state ? utf8(state) : null,
-    ];
-    this.exact = parts.filter((part) => part !== null).map(latin1);
+  constructor(filter: SearchFilter, private readonly isHistory: boolean) {
+    const { address, idPrefix, key, state, text } = filter;
+    if (idPrefix !== null) this.required.push([latin1(utf8(idPrefix))]);
+    if (key !== null) this.required.push([latin1(key)]);
+    if (isHistory && state !== null) this.required.push([state]);
+    if (isHistory && address !== null) {
+      // The three fields are adjacent in a summary. The first byte would begin their own list.
+      const fields = pack([address.topic, address.partition, address.offset]).subarray(1);
+      this.required.push([latin1(fields), ...INPUTS_OF_RANGES]);
+    }
     this.pattern = text === null ? null : patternOf(text);
   }
 
@@ -47,9 +102,10 @@ export class BatchScreen {
    */
   mayMatch(records: Uint8Array, needsText: boolean): boolean {
     const pattern = needsText ? this.pattern : null;
-    if (pattern === null && this.exact.length === 0) return true;
+    if (pattern === null && this.required.length === 0) return true;
     const bytes = latin1(records);
-    return (this.exact.every((part) => bytes.includes(part)) && (pattern?.test(bytes) ?? true)) ||
+    const hasParts = this.required.every((parts) => parts.some((part) => bytes.includes(part)));
+    return (hasParts && (pattern?.test(bytes) ?? true)) ||
       (this.isHistory && bytes.includes(GAP_HEADER));
   }
 }

@@ -35,7 +35,7 @@ const MAX_DURATION_MS = 1_000;
 /** A response that exceeds this by one message still fits into a frame. */
 const RESPONSE_BYTES = 512 * 1024;
 /** A search yields to the event loop after this many records, however small they are. */
-const RECORDS_PER_TURN = 1_000;
+const RECORDS_PER_TURN = 250;
 
 export async function searchPartition(
   partition: ServedPartition,

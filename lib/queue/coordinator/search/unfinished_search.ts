@@ -18,7 +18,6 @@ import {
 import type { JobMatcher } from "../../protocol/search_matching.ts";
 import type { SharePartition } from "../machine.ts";
 import { STORED_STATES, visibleStateOf } from "../work_groups/job_search.ts";
-import type { StoredResult } from "../work_groups/results/group_results.ts";
 import {
   factsAt,
   FoundJobList,
@@ -36,6 +35,14 @@ type Request = RequestOf<typeof searchUnfinishedMethod>;
 
 /** The number of spans of the table after which a request takes no further ones. */
 const MAX_SPANS = 2_000;
+/** The number of jobs whose errors or results one request looks up. */
+const MAX_OFFSETS = 10_000;
+
+/** Some ranges, which are complete from an offset on. */
+interface RangesFrom {
+  readonly from: number;
+  readonly ranges: OffsetRange[];
+}
 
 /** The jobs that one request examines. */
 interface Candidates {
@@ -104,34 +111,43 @@ function candidatesOf(
   const { table } = owner;
   const lowest = address?.offset ?? 0;
   const to = Math.min(request.before, address === null ? NEWEST : address.offset + 1);
-  const late = lateResults(context, owner, matcher, request.nextSequence, { from: lowest, to });
   const spans = newestSpans(context, owner, matcher, { from: lowest, to });
-  const ranges = [
-    ...spans.ranges,
-    ...late.map(({ offset, count }) => ({ from: offset, to: offset + count })),
-  ];
+  const late = lateResults(context, owner, matcher, request.nextSequence, { from: spans.from, to });
+  const ranges = [...spans.ranges, ...late.ranges];
   if (state === null || state === "unscanned") ranges.push({ from: table.next, to });
-  const merged = mergedRanges(ranges, spans.from, to);
-  const rangesFrom = merged.at(-MAX_SEARCHED_RANGES - 1)?.to ?? spans.from;
+  const merged = mergedRanges(ranges, late.from, to);
+  const rangesFrom = merged.at(-MAX_SEARCHED_RANGES - 1)?.to ?? late.from;
   const { from, ...details } = matcher.filter.text === null
     ? { from: rangesFrom, textMatches: [], undecided: [] }
-    : matchingDetails(context, owner, matcher, late, { from: rangesFrom, to });
+    : matchingDetails(
+      context,
+      owner,
+      matcher,
+      mergedRanges(merged, rangesFrom, table.next),
+      rangesFrom,
+    );
   return { from, ranges: mergedRanges(merged, from, to), ...details, isLast: from <= lowest };
 }
 
-/** Returns the results of the jobs in a range that have finished since the search began. */
+/** Returns the jobs at the end of a range that have finished since the search began. */
 function lateResults(
   { results }: SearchedContext,
   { number }: SharePartition,
   matcher: JobMatcher,
   nextSequence: number | null,
   { from, to }: OffsetRange,
-): StoredResult[] {
-  if (results === undefined || !mayMatchFinished(matcher)) return [];
-  return results.oldestFirst(nextSequence ?? 0).filter((one) =>
+): RangesFrom {
+  if (results === undefined || !mayMatchFinished(matcher)) return { from, ranges: [] };
+  const late = results.oldestFirst(nextSequence ?? 0).filter((one) =>
     one.sharePartition === number && one.offset < to && one.offset + one.count > from &&
     matcher.hasState(one.outcome) && (one.id === null || matcher.hasId(one.id))
   ).toArray();
+  // Sorting a whole table of results would hold the event loop.
+  const highest = late.reduce((highest, { offset }) => Math.max(highest, offset), 0);
+  const start = late.length > MAX_SPANS ? Math.max(from, highest - MAX_OFFSETS) : from;
+  const ranges = late.filter(({ offset, count }) => offset + count > start)
+    .map(({ offset, count }) => ({ from: offset, to: offset + count }));
+  return { from: start, ranges };
 }
 
 /**
@@ -143,7 +159,7 @@ function newestSpans(
   { table }: SharePartition,
   { filter: { state } }: JobMatcher,
   range: OffsetRange,
-): { readonly from: number; readonly ranges: OffsetRange[] } {
+): RangesFrom {
   const states = STORED_STATES[(state ?? "any") as keyof typeof STORED_STATES] ?? [];
   const lowest = Math.max(range.from, table.first);
   const ranges: OffsetRange[] = [];
@@ -176,36 +192,35 @@ export function mergedRanges(ranges: readonly OffsetRange[], from = 0, to = NEWE
 }
 
 /**
- * Finds the jobs at the end of a range whose errors or results have the text. `from` is the offset at
- * which one step's worth of texts was used up.
+ * Finds the jobs in some ranges whose errors or results have the text, newest first. `from` is the
+ * offset at which one step's worth of work was used up, or else `lowest`.
  */
 function matchingDetails(
   context: SearchedContext,
   owner: SharePartition,
   matcher: JobMatcher,
-  late: readonly StoredResult[],
-  range: OffsetRange,
+  ranges: readonly OffsetRange[],
+  lowest: number,
 ): Pick<Candidates, "from" | "textMatches" | "undecided"> {
-  const detailed = late.filter(({ count }) => count === 1).map(({ offset }) => offset);
-  const offsets = Float64Array.from([
-    ...context.failures.offsetsOf(owner, range.from),
-    ...detailed,
-  ]);
+  const { failures, results } = context;
   const [textMatches, undecided]: number[][] = [[], []];
-  let [bytes, from] = [0, range.to];
-  for (const offset of offsets.sort().reverse()) {
-    if (offset >= from || offset < range.from) continue;
-    if (bytes >= STEP_TEXT_BYTES || textMatches.length === MAX_SEARCHED_RANGES) {
-      return { from, textMatches, undecided };
+  let [bytes, offsets] = [0, 0];
+  for (const { from, to } of ranges.toReversed()) {
+    for (let offset = to - 1; offset >= from; offset -= 1) {
+      const isOver = bytes >= STEP_TEXT_BYTES || ++offsets > MAX_OFFSETS ||
+        textMatches.length === MAX_SEARCHED_RANGES;
+      if (isOver) return { from: offset + 1, textMatches, undecided };
+      if (failures.of(owner, offset).length === 0 && !results?.resultOf(owner.number, offset)) {
+        continue;
+      }
+      const facts = factsAt(context, owner, offset);
+      if (facts === null) continue;
+      if (matcher.hasTextInDetails(facts.result, facts.errors)) textMatches.push(offset);
+      else if (lacksErrors(facts)) undecided.push(offset);
+      bytes += textBytesOf(facts.result, facts.errors);
     }
-    const facts = factsAt(context, owner, offset);
-    const { result = null, errors = [] } = facts ?? {};
-    if (matcher.hasTextInDetails(result, errors)) textMatches.push(offset);
-    else if (facts !== null && lacksErrors(facts)) undecided.push(offset);
-    bytes += textBytesOf(result, errors);
-    from = offset;
   }
-  return { from: range.from, textMatches, undecided };
+  return { from: lowest, textMatches, undecided };
 }
 
 /** Adds the matching jobs to `found`. Returns the offset at which it has stopped early, or null. */
