@@ -21,6 +21,7 @@ import { dashboardMutants } from "./dashboard.ts";
 import { eventMutants } from "./events.ts";
 import { searchMutants } from "./search.ts";
 import { foundByMixMutants } from "./found_by_mix.ts";
+import { keyPromiseMutants } from "./key_promises.ts";
 import { fullDiskMutants } from "./full_disks.ts";
 import { gradingMutants } from "./grading.ts";
 import { jobHistoryMutants } from "./job_history.ts";
@@ -145,6 +146,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...betweenFeatureMutants,
   ...foundByMixMutants,
   ...jobHistoryMutants,
+  ...keyPromiseMutants,
   ...eventMutants,
   ...searchMutants,
   ...queueMutants,

@@ -85,7 +85,6 @@ export class GroupJudge {
       "No job is delivered early under a setting for keys",
       () => `job ${early!.job.address} was`,
     );
-    if (deliveries.length > 0) this.stall = null;
     if (changes.length > 0) {
       this.entries += 1;
       const isFair = perKey !== null && this.knowsAllLines(REBUILD_MS);
@@ -115,6 +114,8 @@ export class GroupJudge {
   judgeWaitingWorkers(): void {
     const { world, view, nowMs } = this;
     this.followSettings();
+    // The tables do not show yet what a round in flight has delivered.
+    if (this.isProposing && this.mustDeliver()) return;
     const pairs = this.mustDeliver() ? this.waitingPairs() : [];
     const lasting = this.stall?.pairs.filter((pair) => pairs.includes(pair)) ?? [];
     const sinceMs = lasting.length > 0 ? this.stall!.sinceMs : nowMs;
