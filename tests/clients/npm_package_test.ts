@@ -96,6 +96,7 @@ function writeManualPrograms(project: string): string[] {
     "node_modules/node-22-types/sqlite.d.ts",
     "example/web.ts",
     "example/worker.ts",
+    "example/tenants.ts",
     "example/unit_tests.ts",
     "orders/worker.ts",
     "orders/services.ts",

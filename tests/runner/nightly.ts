@@ -121,6 +121,7 @@ function stepsOf(seed: number): [name: string, words: string[]][] {
     "suites/localstack": ["task", "suite", "localstack"],
     "suites/openapi": ["task", "suite", "openapi"],
     "suites/relay": ["task", "suite", "relay"],
+    "suites/tenants": ["task", "suite", "tenants"],
     "suites/restic": ["task", "suite", "restic"],
     "suites/django": ["task", "suite", "django"],
     "python-install": ["task", "suite", "python-install"],

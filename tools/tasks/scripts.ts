@@ -202,6 +202,12 @@ export const SUITES: Scripts = {
     description: "run the commands of deploy/backup with restic, against a folder and against " +
       "SeaweedFS, and restore three lost servers; installs both with micromamba",
   },
+  tenants: {
+    script: "tests/clients/tenants.ts",
+    needsBinary: true,
+    description: "run the example with 500 tenants, one of which sends 20,000 jobs, and kill " +
+      "the coordinator meanwhile",
+  },
   relay: {
     script: "tests/clients/relay/run.ts",
     description: "run the relay on PostgreSQL with Prisma, Drizzle, Knex and postgres.js, as " +
