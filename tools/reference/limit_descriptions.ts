@@ -46,6 +46,8 @@ import {
   MAX_RESULT_BYTES,
   MAX_RESULT_DEPTH,
 } from "../../lib/queue/protocol/job_results.ts";
+import { MAX_DETAILS_BYTES } from "../../lib/queue/coordinator/work_groups/history/details_buffer.ts";
+import * as history from "../../lib/queue/protocol/job_history.ts";
 import * as logs from "../../lib/queue/protocol/job_logs.ts";
 import { MAX_SENT_BYTES, MAX_SENT_MESSAGES } from "../../lib/queue/protocol/job_messages.ts";
 import * as steps from "../../lib/queue/protocol/job_steps.ts";
@@ -276,6 +278,20 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "Progress of a job",
       `${size(MAX_PROGRESS_BYTES)} of JSON`,
       "The value is refused with `value_too_large`.",
+    ],
+    [
+      "Entry of a job in a history",
+      `${size(history.MAX_ENTRY_INPUT_BYTES)} of input, ${
+        size(history.MAX_ENTRY_LABEL_BYTES)
+      } of key and headers, and ${
+        size(history.MAX_ENTRY_DETAILS_BYTES)
+      } of result, errors and steps`,
+      "The part is shortened, and the entry says so.",
+    ],
+    [
+      "Errors and steps that wait for their entries, on one broker",
+      size(MAX_DETAILS_BYTES),
+      "The oldest are dropped, and their entries say so.",
     ],
     ["Log line of a job", size(logs.MAX_LINE_BYTES), "The line is shortened."],
     [
