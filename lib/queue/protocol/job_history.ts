@@ -135,7 +135,7 @@ export type EntryDetails = t.Decoded<typeof entryDetails>;
 
 export interface HistoryGap {
   readonly group: string;
-  /** The jobs that lack entries have ended between these two dates, inclusive. */
+  /** The jobs that lack entries have ended between these two dates, inclusive. 0 means unknown. */
   readonly fromMs: number;
   readonly toMs: number;
   readonly reason: GapReason;

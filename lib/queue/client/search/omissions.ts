@@ -21,9 +21,11 @@ function date(timeMs: number): string {
 }
 
 export function gapOmission({ group, fromMs, toMs, reason }: HistoryGap): JobSearchOmission {
-  const message = `The history of ${group} lacks jobs that finished from ${date(fromMs)} to ` +
-    `${date(toMs)}, because ${GAP_CAUSES[reason]}.`;
-  return { ...omission(group, "gap", message), fromMs, toMs };
+  const period = fromMs === 0 ? `before ${date(toMs)}` : `from ${date(fromMs)} to ${date(toMs)}`;
+  const message = `The history of ${group} lacks jobs that finished ${period}, because ${
+    GAP_CAUSES[reason]
+  }.`;
+  return { ...omission(group, "gap", message), fromMs: fromMs || null, toMs };
 }
 
 export function removedEntries(group: string, toMs: number | null): JobSearchOmission {

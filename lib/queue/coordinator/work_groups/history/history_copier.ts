@@ -174,8 +174,8 @@ export class HistoryCopier {
     if (gap !== null) {
       const toMs = dateOf(gap.toMs);
       // A backup has no cursor, but the restored topic shows how far the history had come.
-      const coveredMs = gap.reason === "restored" ? await writer.lastTimeMs() : null;
-      const fromMs = Math.min(coveredMs ?? dateOf(gap.fromMs), toMs);
+      const coveredMs = gap.reason === "restored" ? await writer.lastTimeMs() : dateOf(gap.fromMs);
+      const fromMs = Math.min(coveredMs, toMs);
       await writer.append([encodeGap({ group: group.name, fromMs, toMs, reason: gap.reason })]);
     }
     await writer.append(encodedEntries(jobs, found, inputs, dateOf));

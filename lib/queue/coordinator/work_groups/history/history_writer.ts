@@ -54,9 +54,9 @@ export class HistoryWriter {
     if (builder !== null) await this.transport.append(this.target, builder.finish());
   }
 
-  /** Returns the date of the group's last entry or gap, or null if none is among the last messages. */
-  async lastTimeMs(): Promise<number | null> {
-    let timeMs = null;
+  /** Returns the date of the group's last entry or gap, or 0 if none is among the last messages. */
+  async lastTimeMs(): Promise<number> {
+    let timeMs = 0;
     for await (const record of this.transport.tail(this.target, SEARCHED_MESSAGES)) {
       if ((summaryOf(record) ?? gapOf(record))?.group === this.group) timeMs = record.timestampMs;
     }
