@@ -159,15 +159,16 @@ export class HistoryAudit {
       false;
   }
 
-  /** A restore is no excuse, because its gap covers all that has ended since the last entry. */
+  /** A restore has a gap, so it is an excuse only if its backup had no data, and thus no group. */
   private excuseSince(fromMs: number): ExcuseName | null {
     const { history, messages } = this.world;
     // Workers create a lost group again without its history, so later endings are excused too.
-    const loss = history.losses.find(({ topic, cause }) =>
+    const found = history.losses.find(({ topic, cause, ...loss }) =>
       cause.outcome !== "refused" &&
-      (topic === COORDINATOR_TOPIC || (topic === HISTORY && cause.effectUntilMs >= fromMs))
+      (topic === COORDINATOR_TOPIC || (topic === null && loss.fromMs === 0) ||
+        (topic === HISTORY && cause.effectUntilMs >= fromMs))
     );
-    return loss?.excuse ?? (messages.mayHaveExpired(HISTORY, fromMs) ? "retention" : null);
+    return found?.excuse ?? (messages.mayHaveExpired(HISTORY, fromMs) ? "retention" : null);
   }
 
   /** A failover is the cause of no gap. */
