@@ -53,6 +53,15 @@ export const debounceMutants: readonly Mutant[] = [
     filter: "never thinned",
   },
   {
+    name: "order-outlasts-debouncing",
+    file: `${GROUPS}/limits/feature_settings.ts`,
+    find: "ordered && !isOrderImplied",
+    put: "ordered",
+    breaks: "A group that was ordered only for its debouncing stays so after a rollback.",
+    killers: ["tests/queue/work_groups/feature_settings_test.ts"],
+    filter: "the order ends",
+  },
+  {
     name: "signalled-job-is-superseded",
     file: `${GROUPS}/superseding.ts`,
     find: "records.get(number, from) === undefined && ",

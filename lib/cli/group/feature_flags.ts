@@ -4,6 +4,7 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { defaultLongestWait } from "../../queue/client/jobs/feature_options.ts";
 import type { JobGroup } from "../../queue/client/jobs/job_group.ts";
 import type { JobFeatureOptions, JobGroupSettings } from "../../queue/client/jobs/job_types.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
@@ -28,9 +29,9 @@ export const featureFlags = {
   },
   longestWait: {
     type: "duration",
-    help: "the longest delay of a debounced job; at first, ten times --debounce",
+    help: "the longest delay of a debounced job; by default, ten times --debounce",
   },
-  noDebounce: { type: "boolean", help: "stop debouncing; the group stays ordered" },
+  noDebounce: { type: "boolean", help: "stop debouncing, and end the order that it has implied" },
   history: {
     type: "name",
     help: "topic that keeps finished jobs; it and TOPIC.logs are created if missing",
@@ -112,7 +113,9 @@ function debounceOf(flags: Flags, { debounce }: Current): JobFeatureOptions["deb
   if (quietMs === undefined) {
     throw unusable("--longest-wait", "the group is not debounced. Add --debounce");
   }
-  return { quietMs, longestMs: flags.longestWait ?? debounce?.longestMs };
+  // A default that stayed behind would refuse a longer quiet time, or leave a burst no room.
+  const isDefault = !debounce || debounce.longestMs === defaultLongestWait(debounce.quietMs);
+  return { quietMs, longestMs: flags.longestWait ?? (isDefault ? undefined : debounce.longestMs) };
 }
 
 function historyOf(flags: Flags, { history }: Current): JobFeatureOptions["history"] {

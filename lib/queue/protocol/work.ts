@@ -131,6 +131,8 @@ export const workSettings = t.record({
   /** The fairness and the limits for each key, or null. A group with them is not ordered. */
   perKey: t.since(PER_KEY_LEVEL, t.nullable(perKeySetting), null),
   debounce: t.since(DEBOUNCE_LEVEL, t.nullable(debounceSetting), null),
+  /** Whether the group is ordered only because it is debounced, so that both end together. */
+  isOrderImplied: t.since(DEBOUNCE_LEVEL, t.flag, false),
   history: t.since(JOB_HISTORY_LEVEL, t.nullable(historySetting), null),
 });
 export type WorkSettings = t.Decoded<typeof workSettings>;

@@ -53,6 +53,21 @@ Deno.test("a release that does not declare a setting keeps it, and null removes 
   assertEquals((await world.settle(mail.describe())).settings.ordered, true);
 });
 
+Deno.test("the order ends with the debouncing, unless it was asked for", async () => {
+  const world = await World.start(1, { managers: 1, brokers: 1 });
+  const [on, off] = [{ debounce: { quietMs: 500 } }, { debounce: null }];
+  const isOrderedAfter = async (one: World, ...releases: object[]) => {
+    for (const options of releases) await startWorker(one, options);
+    return (await one.settle(one.client.jobs("mail").describe())).settings.ordered;
+  };
+  assertEquals(await isOrderedAfter(world, {}, on, on, { retries: 3 }), true);
+  const restored = await World.restored(await world.backUp());
+  assertEquals(await isOrderedAfter(restored, off), false);
+  assertEquals(await isOrderedAfter(world, { ...off, perKey: { fair: true } }), false);
+  assertEquals(await isOrderedAfter(world, { ...on, perKey: null }, { ordered: true }, off), true);
+  assertEquals(await isOrderedAfter(world, on, off), true);
+});
+
 Deno.test("unsupported combinations are refused with their reasons, and create no topic", async () => {
   const world = await World.start(1);
   await world.createTopic("mail");
@@ -169,7 +184,9 @@ Deno.test("a flag of trilog group set changes only its part of a setting", async
     "history: topic old, log lines in old.logs, without inputs, kept for 1d",
   ]);
   await set({ noFair: true, clearHistory: true, debounce: 5_000 });
-  assertEquals(await set({ longestWait: 60_000 }), ["debounce: quiet time 5s, longest wait 1m"]);
+  assertEquals(await set({ debounce: 60_000 }), ["debounce: quiet time 1m, longest wait 10m"]);
+  await set({ longestWait: 60_000 });
+  assertEquals(await set({ debounce: 5_000 }), ["debounce: quiet time 5s, longest wait 1m"]);
 });
 
 Deno.test("the HTTP API sets, describes and removes the settings", () =>

@@ -38,6 +38,10 @@ export function defaultLogTopic(historyTopic: string): string {
   return `${historyTopic}.logs`;
 }
 
+export function defaultLongestWait(quietMs: number): number {
+  return Math.min(quietMs * LONGEST_WAIT_FACTOR, MAX_DELAY_MS);
+}
+
 function perKeyOf(options: PerKeyOptions): PerKeySetting | null {
   requireFields("perKey", options, ["fair", "concurrency", "rate"]);
   const { fair, concurrency = null, rate = null } = options;
@@ -61,7 +65,7 @@ function perKeyOf(options: PerKeyOptions): PerKeySetting | null {
 function debounceOf(options: DebounceOptions): DebounceSetting {
   requireFields("debounce", options, ["quietMs", "longestMs"]);
   const quietMs = integerOption("debounce.quietMs", options.quietMs, 0);
-  const { longestMs = Math.min(quietMs * LONGEST_WAIT_FACTOR, MAX_DELAY_MS) } = options;
+  const { longestMs = defaultLongestWait(quietMs) } = options;
   return { quietMs, longestMs: integerOption("debounce.longestMs", longestMs, 0) };
 }
 

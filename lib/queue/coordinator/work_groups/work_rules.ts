@@ -31,6 +31,7 @@ export const DEFAULT_WORK_SETTINGS: WorkSettings = {
   earlyDelivery: false,
   perKey: null,
   debounce: null,
+  isOrderImplied: false,
   history: null,
 };
 
@@ -47,6 +48,7 @@ export function mergeSettings(current: WorkSettings, requested: SettingsUpdate):
     leaseMs: requested.leaseMs ?? current.leaseMs,
     deadLetters: deadLetters === null ? current.deadLetters : deadLetters || null,
     ordered: requested.ordered ?? current.ordered,
+    isOrderImplied: current.isOrderImplied && requested.ordered === null,
     begins: requested.begins ?? current.begins,
   };
 }

@@ -118,7 +118,7 @@ const settings = {
   per_key: required(nullable(perKey), "The fairness and the limits for each key, if any."),
   debounce: required(
     nullable(debounce),
-    "Makes only the last job of a burst with one key run, if set. It switches `ordered` on.",
+    "Makes only the last job of a burst with one key run, if set. The group is ordered meanwhile.",
   ),
   history: required(
     nullable(history),

@@ -30,10 +30,16 @@ export function withFeatures(
     ...settings,
     ...perKey && { perKey: perKey.value },
     ...debounce && { debounce: debounce.value },
-    ...debounce?.value && { ordered: update.ordered ?? true },
+    ...debounce && update.ordered === null && impliedOrder(settings, debounce.value !== null),
     ...history && { history: history.value },
     ...history?.value && { keepResultsMs: settings.keepResultsMs ?? HISTORY_RESULTS_MS },
   };
+}
+
+/** Debouncing orders a group for as long as it lasts. An order that was asked for outlasts it. */
+function impliedOrder({ ordered, isOrderImplied }: WorkSettings, isDebounced: boolean) {
+  const isAskedFor = ordered && !isOrderImplied;
+  return { ordered: isAskedFor || isDebounced, isOrderImplied: isDebounced && !isAskedFor };
 }
 
 /** Returns why a group that consumes `topics` cannot have these settings, or null if it can. */
@@ -50,7 +56,7 @@ export function featureConflict(
     return "a debounced group runs the jobs of a key in order, so it cannot also have fairness " +
       "or limits for each key. Remove one of the two settings";
   }
-  return perKeyConflict(settings) ?? debounceConflict(settings) ??
+  return perKeyConflict(settings) ?? debounceConflict(group, settings) ??
     (history ? historyConflict(settings, topics) : null);
 }
 
@@ -79,9 +85,12 @@ function perKeyConflict({ perKey, ordered }: WorkSettings): string | null {
     ", because the counters start again after a failover";
 }
 
-function debounceConflict({ debounce, ordered }: WorkSettings): string | null {
+function debounceConflict(group: string, { debounce, ordered }: WorkSettings): string | null {
   if (!debounce) return null;
-  if (!ordered) return "a debounced group is ordered. Leave the order on, or remove the debouncing";
+  if (!ordered) {
+    return "a debounced group is ordered. Leave the order on, or remove the debouncing with " +
+      `trilog group set ${group} --no-debounce`;
+  }
   if (debounce.longestMs >= debounce.quietMs) return null;
   const quiet = formatDuration(debounce.quietMs);
   return `the longest wait is shorter than the quiet time, which is ${quiet}`;
