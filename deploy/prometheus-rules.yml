@@ -388,7 +388,7 @@ groups:
           summary: "No group works on {{ $labels.topic }}"
           description: >-
             An `--until-done` topic has had messages for 60 s, but no group reads it. Start a
-            worker.
+            worker, or create the subscriptions of the event.
 
       - alert: TrilogJobsFail
         expr: |

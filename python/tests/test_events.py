@@ -10,6 +10,7 @@ from processes import PATIENCE, fails_with
 
 import trilog
 import trilog.outbox
+from trilog._definition import topic_exists
 from trilog._requests import Request
 from trilog._worker import targets
 from trilog.testing import run_job
@@ -30,21 +31,25 @@ def test_each_subscription_gets_the_typed_events_since_its_creation(client, name
     assert paid.publish(Order(2), id="2") == trilog.Published(f"{name}/0/1", False)
     with fails_with("invalid_argument", "number is of type str"):
         paid.publish({"number": "three"})
-    work(receipt, audit)
+    work(paid)
     assert receipt.job(id="2").result(PATIENCE) == 20
     assert [audit.job(id=id).result(PATIENCE) for id in "12"] == [1, 2]
     assert [result.id for result in receipt.results()] == ["2"]
+    with fails_with("forgotten", f"older than {name}.receipt"):
+        receipt.job(id="1").result(PATIENCE)
 
 
 def test_a_cancellation_or_a_deletion_affects_no_other_subscription(server, name):
     async def scenario(client):
         paid = client.event(name)
-        receipt, stock = paid.subscription("receipt"), paid.subscription("stock")
+        receipt, stock = paid.subscription("receipt", history=True), paid.subscription("stock")
         await paid.create()
         await paid.publish(1, id="1")
         assert await receipt.cancel(id="1") == 1
         assert (await paid.publish(1, id="1")).duplicate
         assert [await receipt.delete(), await receipt.delete()] == [True, False]
+        for topic in (f"{name}.receipt.history", f"{name}.receipt.history.logs"):
+            assert not await client._transport.run(topic_exists(topic))
         await paid.publish(2, id="2")
         with fails_with("no_such_job", "does not exist"):
             await receipt.job(id="2").status()

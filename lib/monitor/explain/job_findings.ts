@@ -322,7 +322,10 @@ function withoutGroup(
       "messages until they are done",
     fact: `${server} reports that the oldest has waited ${roundedDuration(oldestMs)}`,
     ageMs: ageOf(server, evidence),
-    advice: "Start a worker",
+    // The cluster cannot tell an event without subscriptions from a queue without a group.
+    advice: "If it is an event, create its subscriptions, which get these messages only with " +
+      "the start `earliest`. If it needs none, run `trilog topic alter` with " +
+      "`--until-done off` and a `--retention-time`. If it is a queue, start a worker",
     command: `${command(`work ${topic} --group GROUP`)} -- COMMAND`,
   }];
 }

@@ -171,6 +171,16 @@ class BaseEvent(Generic[Input]):
         return self._definition.send(Request("POST", path, {**message, **request_id()}))
 
 
+def runnable_queues(given: BaseQueue[Any, Any] | BaseEvent[Any]) -> list[BaseQueue[Any, Any]]:
+    """For a worker, an event stands for those of its subscriptions that have a handler."""
+    if not isinstance(given, BaseEvent):
+        return [given]
+    if not (handled := given._handled_subscriptions()):
+        reason = "no subscription of it has a handler. Import the modules that declare them"
+        raise invalid(f"start a worker of event {given.name}", reason)
+    return handled
+
+
 def _delete(subscription: Definition, event: EventDefinition) -> Operation[bool]:
     topics = yield from topics_of_group(subscription.name)
     subscription.require_no_other_topic("delete", topics)
@@ -188,11 +198,13 @@ def _delete(subscription: Definition, event: EventDefinition) -> Operation[bool]
         existed = bool(topics)
     event.subscriptions.definitions.pop(subscription.name, None)
     subscription.is_created = False
-    for topic in history:
+    for at, topic in enumerate(history):
         try:
             yield from ensure_deleted(Request("DELETE", "/topics", {"name": topic}))
         except TrilogError as error:
-            reason = f"topic {topic} of its history may remain. {error}"
+            # A repeated call would find no group, and so no history.
+            advice = f"Delete {' and '.join(history[at:])} with trilog topic delete"
+            reason = f"its history may remain. {advice}. {error}"
             message = f"Cannot finish the deletion of {subscription.label}: {reason}"
             raise TrilogError("outcome_unknown", message) from error
     return existed
@@ -218,7 +230,8 @@ class Subscription(ManagedQueue[Input, Output]):
     def delete(self) -> bool:
         """Deletes the subscription with its jobs and results. Returns whether it existed.
 
-        The event and its other subscriptions remain, and `publish` no longer creates this one.
+        Its history is deleted too, if the topics have their default names. The event and its other
+        subscriptions remain, and `publish` no longer creates this one.
         """
         return self._run(_delete(self._definition, self._event))
 

@@ -74,6 +74,19 @@ function killCoordinator({ cluster }: World): Promise<void> {
   return cluster.run(8_000);
 }
 
+Deno.test("the advice for an event that needs no subscription ends its finding", async () => {
+  const world = await queue(1);
+  const { client } = world;
+  await world.settle(client.event("jobs").publish(1));
+  await world.cluster.run(61_000);
+  const [{ advice }] = await findings(world);
+  assertStringIncludes(advice, "`--until-done off` and a `--retention-time`");
+  await world.settle(client.alterTopic("jobs", { untilDone: false, retentionMs: DAY_MS }));
+  await world.settle(client.event("jobs").publish(2));
+  await world.cluster.run(3_000);
+  assertEquals(await texts(world), []);
+});
+
 Deno.test("jobs without a group, and then without a worker, are reported until they run", async () => {
   const world = await queue(1);
   await world.produce("jobs", "a", "b", "c");

@@ -35,6 +35,7 @@ Deno.test("each subscription gets the events since its creation, with its own st
       }, options),
     ];
     assertEquals(await audit.job({ id: "1" }).result(), "audited");
+    await failure(receipt.job({ id: "1" }).result(), "forgotten", "older than paid.receipt");
     const advice = "Pass steps: true to event.subscription";
     await failure(audit.job({ id: "2" }).result(), "job_failed", advice);
     await receipt.job({ id: "2" }).signal("opened", "yes");
@@ -165,6 +166,11 @@ Deno.test("create reports a missing permission for a subscription, and publish i
     const { client } = await cluster.addUser("mailer", "consume paid");
     await client.event("paid").subscription("receipt").create();
     assertEquals((await client.jobs("paid.receipt").describe()).topics, ["paid"]);
+    await cluster.root.client.event("paid").subscription("stock", { history: true }).create();
+    const stock = (await cluster.addUser("owner", "admin paid")).client.event("paid")
+      .subscription("stock");
+    const advice = "Delete paid.stock.history and paid.stock.history.logs with";
+    await failure(stock.delete(), "outcome_unknown", advice);
   }));
 
 Deno.test("runJob runs the handler of a subscription with its event's validator", async () => {

@@ -86,7 +86,7 @@ export const JOB_FINDINGS = {
       severity: "warning",
       summary: "No group works on {{ $labels.topic }}",
       description: `An \`--until-done\` topic has had messages for ${MAX_WAIT_SECONDS} s, but no ` +
-        "group reads it. Start a worker.",
+        "group reads it. Start a worker, or create the subscriptions of the event.",
     },
   },
   jobs_failing: {

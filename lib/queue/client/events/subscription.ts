@@ -56,9 +56,12 @@ export class Subscription<
     const existed = await client.jobs(name).delete();
     this.declarations.delete(name);
     setup.reset();
-    for (const topic of ownHistoryTopics(name, history)) {
+    const topics = ownHistoryTopics(name, history);
+    for (const [at, topic] of topics.entries()) {
       await client.deleteTopic(topic).catch((cause) => {
-        const reason = `topic ${topic} of its history may remain. ${toTrilogError(cause).message}`;
+        // A repeated call would find no group, and so no history.
+        const reason = `its history may remain. Delete ${topics.slice(at).join(" and ")} with ` +
+          `trilog topic delete. ${toTrilogError(cause).message}`;
         const message = `Cannot finish the deletion of subscription ${name}: ${reason}`;
         throw new TrilogError("outcome_unknown", message, { cause });
       });

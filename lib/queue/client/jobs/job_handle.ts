@@ -5,6 +5,7 @@ import { unwrapDiskFull } from "../../../base/retry.ts";
 import { counted } from "../../../base/units.ts";
 import { printable } from "../../../base/visible.ts";
 import { hasEnded, MAX_RESULT_BYTES, type WireJobStatus } from "../../protocol/mod.ts";
+import { eventOfGroup } from "../../protocol/subscriptions.ts";
 import { formatJobAddress } from "./job_address.ts";
 import { jsonOf, parsedJson } from "./job_json.ts";
 import { publicTimelineOf, readTimeline, sendSignal } from "../steps/job_signals.ts";
@@ -84,7 +85,9 @@ export function resultTextOf(
     throw new TrilogError("results_not_kept", `${action}: ${reason}`);
   }
   if (state !== "forgotten") throw timeoutError(job, timeoutMs);
-  const reason = "it is finished, but its result has expired, was evicted or was never stored";
+  const reason = eventOfGroup(group) === job.topic
+    ? `it is older than ${group}, or its result has expired, was evicted or was never stored`
+    : "it is finished, but its result has expired, was evicted or was never stored";
   throw new TrilogError("forgotten", `${action}: ${reason}`);
 }
 

@@ -8,6 +8,7 @@ import subprocess
 from typing import Any
 
 from .._errors import TrilogError, invalid
+from .._event import BaseEvent, runnable_queues
 from .._options import Duration, seconds_of
 from .._queue import BaseQueue
 from .channel import Channel
@@ -30,19 +31,20 @@ class Worker:
     `concurrency` replaces that of each handler. While jobs are short, up to `prefetch` of each
     queue are fetched ahead. A stop lets running jobs continue for `grace`, which defaults to 30
     seconds, or to 25 in Kubernetes. `name` appears in stored errors, and defaults to the host's
-    name and the process id.
+    name and the process id. An event stands for those of its subscriptions that have a handler.
     """
 
     def __init__(
         self,
-        *queues: BaseQueue[Any, Any],
+        *queues: BaseQueue[Any, Any] | BaseEvent[Any],
         concurrency: int | None = None,
         prefetch: int = 1_000,
         grace: Duration | None = None,
         name: str | None = None,
     ) -> None:
         self._options = WorkerOptions(concurrency, prefetch, grace_seconds_of(grace), name)
-        self._host = Host([queue._definition for queue in queues], self._options)
+        chosen = dict.fromkeys(queue for given in queues for queue in runnable_queues(given))
+        self._host = Host([queue._definition for queue in chosen], self._options)
         self._has_run = False
         #: Is set once all queues exist and have their settings, so that the worker receives jobs.
         self.ready = self._host.ready

@@ -13,6 +13,7 @@ from typing_extensions import Self
 from .. import _redirection
 from .._client import Client
 from .._errors import TrilogError
+from .._event import BaseEvent
 from .._options import Duration, Fields, seconds_of
 from .._queue import BaseQueue
 from .._requests import Request, path_of, request_id
@@ -60,7 +61,9 @@ class Server:
             worker.stop(0)
         self._stack.close()
 
-    def work(self, *queues: BaseQueue[Any, Any], concurrency: int | None = None) -> Worker:
+    def work(
+        self, *queues: BaseQueue[Any, Any] | BaseEvent[Any], concurrency: int | None = None
+    ) -> Worker:
         """Starts a worker in a thread, and returns when it is ready. It stops with the server."""
         worker = Worker(*queues, concurrency=concurrency)
         self._workers.append(worker)
