@@ -150,7 +150,7 @@ async function compareWithEarlier(queues: KeyedQueues, folder: string): Promise<
 // Memory is measured first, while the servers have little garbage to release.
 const PARTS = { scaling: measureScaling, latency: measureLatency, throughput: measureThroughput };
 const NAMES = [...Object.keys(PARTS), "earlier"];
-const chosen = flags.only?.split(",") ?? NAMES;
+const chosen = typeof flags.only === "string" ? flags.only.split(",") : NAMES;
 if (chosen.some((name) => !NAMES.includes(name))) {
   console.error(`Cannot run --only ${flags.only}: the parts are ${NAMES.join(", ")}`);
   Deno.exit(2);
@@ -166,6 +166,7 @@ await withHarness(async (harness) => {
   const mark = isComplete && Number(flags.scale) === 1 ? "keys" : null;
   if (rows.length > 0) await report(mark, ["what", "figure", "target"], rows);
   if (!chosen.includes("earlier")) return;
-  if (flags.earlier === undefined) console.error("The part `earlier` needs --earlier FOLDER.");
-  else await compareWithEarlier(queues, flags.earlier);
+  if (typeof flags.earlier !== "string") {
+    console.error("The part `earlier` needs --earlier FOLDER.");
+  } else await compareWithEarlier(queues, flags.earlier);
 });
