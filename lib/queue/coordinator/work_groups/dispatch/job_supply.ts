@@ -268,7 +268,7 @@ export class JobSupply implements JobSource {
   checkLines(): number {
     const byKeys = Map.groupBy(this.partitions.values(), ({ lines }) => lines?.keys);
     return this.fairGroups.all().reduce(
-      (sum, keys) => sum + checkLines(keys, byKeys.get(keys) ?? []),
+      (sum, keys) => sum + checkLines(keys, byKeys.get(keys) ?? [], (one) => this.isCurrent(one)),
       0,
     );
   }

@@ -12,20 +12,26 @@ type Counts = Record<Place["state"], number>;
 /**
  * Throws an `AssertionError` unless the lines equal those that the tables and the cached messages
  * would give, and the group holds no other keys. Returns the number of jobs that it has examined.
+ * The table of a partition that is no longer current, as after a reset, misses later entries.
  */
-export function checkLines(keys: GroupKeys, partitions: readonly PartitionJobs[]): number {
+export function checkLines(
+  keys: GroupKeys,
+  partitions: readonly PartitionJobs[],
+  isCurrent: (partition: PartitionJobs) => boolean,
+): number {
   const counts = new Map<KeyState, Counts>();
   let jobCount = 0;
   for (const partition of partitions) {
     const lines = partition.lines!;
+    const followsTable = lines.isCurrent && isCurrent(partition);
     for (const offset of lines.places.offsetsIn(0, Infinity)) {
       const { key, state } = lines.places.get(offset)!;
       counts.getOrInsert(key, { due: 0, running: 0, upcoming: 0 })[state] += 1;
       assert(key === keys.unknown || keys.find(key.name) === key, "the key of a job is listed");
-      if (lines.isCurrent) checkPlace(partition, lines, offset);
+      if (followsTable) checkPlace(partition, lines, offset);
       jobCount += 1;
     }
-    if (lines.isCurrent) checkMissingJobs(partition, lines);
+    if (followsTable) checkMissingJobs(partition, lines);
     checkQueues(lines);
   }
   for (const key of [...keys.all(), keys.unknown]) {
