@@ -21,8 +21,8 @@ export const searchMutants: readonly Mutant[] = [
     find: "!hasHistory || uncopied.sequence < nextSequence",
     put: "!hasHistory",
     breaks: "A search misses the finished jobs whose entries have not been appended yet.",
-    killers: ["tests/queue/search/interfaces_test.ts"],
-    filter: "the command prints",
+    killers: [SEARCH],
+    filter: "as soon as it has finished",
   },
   {
     name: "search-lists-first-ending-twice",

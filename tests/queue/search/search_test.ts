@@ -114,6 +114,17 @@ Deno.test("text is found in any case, escaped or not, and in every kind of batch
     await check();
   }));
 
+Deno.test("a job is found with its errors as soon as it has finished", () =>
+  scenario(async ({ client }) => {
+    const queue = client.queue("q", { history: true, backoffMs: 1 });
+    const worker = queue.process(({ id, attempt }) => assert(attempt > 1, `error of ${id}`));
+    for (const id of idsUpTo(3)) {
+      await (await queue.add(1, { id })).result();
+      assertEquals((await searchOf(queue)({ text: `error of ${id}` })).ids, [id]);
+    }
+    await worker.stop();
+  }));
+
 Deno.test("jobs that finish between two pages are listed once", () =>
   scenario(async ({ client, wait }) => {
     const queue = client.queue("q", { history: true, partitions: 2 });
