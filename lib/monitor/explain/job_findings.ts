@@ -174,8 +174,7 @@ function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null
     return {
       ...codeAndLevel("jobs_no_worker"),
       text: `Group ${group} has no worker, and ${jobs} in ${topic}`,
-      advice: "Start a worker",
-      command: `${command(`work ${topic} --group ${group}`)} -- COMMAND`,
+      ...workerAdvice(queue, command),
     };
   }
   // More workers would not help a group that is held back, which has its own finding.
@@ -193,6 +192,19 @@ function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null
         advice: "Add workers for this topic, or check the group's rate and concurrency limits",
         command: command(`group describe ${group}`),
       },
+  };
+}
+
+/** The queues of the libraries have the name of their topic, and their handlers are not commands. */
+function workerAdvice({ group, topic }: QueueReport, command: CommandLine) {
+  if (group === topic) {
+    const advice = "Start the application's worker, which calls `process` in TypeScript, or is " +
+      "run by `python -m trilog worker` in Python. To see the jobs";
+    return { advice, command: command(`job list ${group}`) };
+  }
+  return {
+    advice: "Start the program that handles these jobs. If that is a shell command",
+    command: `${command(`work ${topic} --group ${group}`)} -- COMMAND`,
   };
 }
 

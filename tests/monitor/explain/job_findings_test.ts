@@ -52,6 +52,16 @@ Deno.test("an abandoned subscription is reported with the command that deletes i
   assertEquals(command.startsWith("trilog group delete logs.mail"), true);
 });
 
+Deno.test("the queue of a library is not told to start a shell worker", () => {
+  const commandFor = (group: string) => {
+    const unattended = { ...HEALTHY, group, ready: 3, oldestReadyMs: 60_000, workers: 0 };
+    return explainSubject("cluster", evidence({ queues: [unattended] }))
+      .find(({ code }) => code === "jobs_no_worker").command;
+  };
+  assertStringIncludes(commandFor("logs"), "trilog job list logs");
+  assertStringIncludes(commandFor("g"), "trilog work logs --group g");
+});
+
 Deno.test("waiting jobs are a problem only if nothing will run them", () => {
   const waiting = { ready: 4_000, unscanned: 1_000, oldestReadyMs: 60_000, workers: 0 };
   assertEquals(problemsOf(waiting), [
