@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import type { Page } from "playwright-core";
 import { assertAccessible, HORIZONTAL_OVERFLOW, launch, openPage } from "./browser.ts";
+import { useJobHistory } from "./job_history_page.ts";
 import { findChromium } from "../support/programs.ts";
 import { eventually, type Harness, skippedIf } from "../e2e/harness.ts";
 import { RetryingClient } from "../e2e/http_client.ts";
@@ -170,6 +171,19 @@ async function manageSchedules(page: Page, api: RetryingClient): Promise<void> {
   await page.click(".job >> text=Delete");
   await page.click(CONFIRM);
   await page.waitForSelector("text=have no schedules");
+  await Promise.all(
+    range(10, 35).map((at) =>
+      api.sendWithRetries(`PUT /topics/mail/schedules/tenant-${at}`, {
+        cron: "0 3 1 7 *",
+        text: "",
+      })
+    ),
+  );
+  await page.reload();
+  await page.click("button:text-is('Next')");
+  await page.waitForSelector(".job:first-child:has-text('tenant-30')");
+  await page.fill(".toolbar input", "tenant-17");
+  await page.waitForSelector(".job:only-child:has-text('tenant-17')");
 }
 
 inBrowser.test("the Jobs page shows jobs as text, and retries, cancels, sends, pauses and schedules them", async (harness) => {
@@ -210,8 +224,8 @@ const VIEWS = {
   "jobs/senders/schedules": ".note.empty",
 };
 
-inBrowser.test("the Jobs page is accessible and fits its window, light and dark, wide and narrow", async (harness) => {
-  const { url } = await serverWithJobs(harness);
+inBrowser.test("the Jobs page is accessible and fits its window, also with a history and a search", async (harness) => {
+  const { api, url } = await serverWithJobs(harness);
   await using browser = await launch(path!);
   const { page, errors } = await openPage(await browser.newContext(), `${url}/`);
   const check = async (what: string) => {
@@ -230,6 +244,21 @@ inBrowser.test("the Jobs page is accessible and fits its window, light and dark,
   await page.click("text=Add a schedule");
   await check("a dialog");
   assertEquals(errors, []);
+  await page.click("dialog >> text=Close");
+  await page.click(".tabs .dead");
+  const { y: top } = (await page.locator(job(0)).boundingBox())!;
+  assert(
+    top + await page.evaluate<number>("scrollY") < 700,
+    `the first job begins at ${top} pixels`,
+  );
+  await page.fill("input[name=job]", "order-42-paid-hook");
+  assert(await page.$eval("input[name=job]", (input) => input.scrollWidth <= input.clientWidth));
+  await useJobHistory(page, api, url, async (what) => {
+    await assertAccessible(page, what);
+    assertEquals(await page.evaluate(HORIZONTAL_OVERFLOW), 0, what);
+  });
+  // The page polls a deleted queue until it has left the list of queues.
+  assertEquals(errors.filter((error) => !error.includes("status of 404")), []);
 });
 
 /** An expression for the choices of all selects whose text is wider than their select. */

@@ -123,6 +123,6 @@ function stateDifference(
     equalBytes(leftState.fullMachine.snapshot(), rightState.fullMachine.snapshot())
   ) return null;
   const text =
-    "the deduplication state for retried requests, or the data of the dashboard's History page";
+    "the deduplication state for retried requests, or the data of the dashboard's cluster history";
   return { what: "hidden state", left: text, right: "not the same" };
 }

@@ -46,6 +46,15 @@ import schedules from "./page/schedules.js" with { type: "text" };
 import keys from "./page/keys.js" with { type: "text" };
 import key_text from "./page/key_text.js" with { type: "text" };
 import keysStyle from "./page/keys.css" with { type: "text" };
+import queue_actions from "./page/queue_actions.js" with { type: "text" };
+import queue_forms from "./page/queue_forms.js" with { type: "text" };
+import queue_keys from "./page/queue_keys.js" with { type: "text" };
+import job_log from "./page/job_log.js" with { type: "text" };
+import rerun_forms from "./page/rerun_forms.js" with { type: "text" };
+import search from "./page/search.js" with { type: "text" };
+import search_form from "./page/search_form.js" with { type: "text" };
+import search_pages from "./page/search_pages.js" with { type: "text" };
+import searchStyle from "./page/search.css" with { type: "text" };
 import dialog from "./page/dialog.js" with { type: "text" };
 import jobsStyle from "./page/jobs.css" with { type: "text" };
 import type { Route } from "../../queue/http/exchange.ts";
@@ -57,7 +66,9 @@ const VIEWS = { overview, server, topics, groups, work, messages, raft, history,
 const PARTS = { parts, table, findings, past, timeline, topic_bars, dialog };
 const QUEUES = { queues, queue_health, queue_list, queue_settings, queue_statistics, schedules };
 const JOBS = { jobs, job_list, job_pages, job_lookup, job_card, job_chart, job_forms, job_text };
-const RESULTS = { result_list, result_card };
+const QUEUE_PARTS = { queue_actions, queue_forms, queue_keys };
+const RESULTS = { result_list, result_card, job_log, rerun_forms };
+const SEARCH = { search, search_form, search_pages };
 const STEPS = { job_timeline, timeline_entries, signal_form };
 const STORE = { keys, key_text };
 
@@ -90,7 +101,9 @@ export function fileRoutes(module: PageModule = "app.js"): Route[] {
     ...VIEWS,
     ...PARTS,
     ...QUEUES,
+    ...QUEUE_PARTS,
     ...JOBS,
+    ...SEARCH,
     ...RESULTS,
     ...STEPS,
     ...STORE,
@@ -99,6 +112,7 @@ export function fileRoutes(module: PageModule = "app.js"): Route[] {
     fileRoute("/dashboard", page.replace("app.js", module), "html"),
     fileRoute("/dashboard/dashboard.css", style),
     fileRoute("/dashboard/jobs.css", jobsStyle),
+    fileRoute("/dashboard/search.css", searchStyle),
     fileRoute("/dashboard/keys.css", keysStyle),
     fileRoute("/dashboard/icon.svg", icon),
     // The folder `page` is not part of the URL, and one `..` too many would leave a proxy's path.

@@ -6,6 +6,7 @@
 import { delegatedPartitions } from "../../queue/access/delegation.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { groupProgress } from "../../queue/client/consumer/group_offsets.ts";
+import { ownHistoryTopics } from "../../queue/client/jobs/group_configuration.ts";
 import { EVENT_STREAM_HEADERS } from "../../queue/http/event_stream.ts";
 import type { Exchange, Route } from "../../queue/http/exchange.ts";
 import {
@@ -116,14 +117,26 @@ async function inspectedWork(
   throw new TrilogError("not_authorized", `Cannot show work group ${group}: ${reason}`);
 }
 
-/** Serves what decides which buttons the Jobs page offers to a user for a work group. */
+/**
+ * Serves what decides which buttons the Jobs page offers to a user for a work group. `ownTopics` are
+ * those that the libraries delete with a queue, or null if the user may not delete it.
+ */
 function queueRoute(client: Client): Route {
   return viewRoute("queue", async (exchange) => {
     const { settings, lanes } = await inspectedWork(client, exchange);
     const topics = [...new Set(lanes.map(({ topic }) => topic))];
+    const group = exchange.parameters.text("group");
+    const ownTopics = [
+      ...topics.length === 1 && topics[0] === group ? topics : [],
+      ...ownHistoryTopics(group, settings.history ?? undefined),
+    ];
+    const mayConsume = topics.every((topic) => exchange.may("consume", topic));
+    const mayDelete = mayConsume && ownTopics.every((topic) => exchange.may("admin", topic));
     return {
       hasSteps: settings.steps,
-      mayConsume: topics.every((topic) => exchange.may("consume", topic)),
+      hasLogs: Boolean(settings.history?.logTopic),
+      mayConsume,
+      ownTopics: mayDelete ? ownTopics : null,
       mayProduce: topics.filter((topic) => exchange.may("produce", topic)),
     };
   });

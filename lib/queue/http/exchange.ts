@@ -45,7 +45,7 @@ export interface Exchange {
   /** Returns whether the client may read the Raft logs of a topic. See `Access.mayReadLog`. */
   mayReadLog(topic: string): boolean;
   /** Returns whether the client has a permission for a topic. */
-  may(permission: "inspect" | "consume" | "produce", topic: string): boolean;
+  may(permission: "inspect" | "consume" | "produce" | "admin", topic: string): boolean;
   /**
    * Checks the login and the route's permission again after a wait, and throws if either is no
    * longer valid.

@@ -214,7 +214,7 @@ export class HttpRouter {
         signal: AbortSignal.any([request.signal, timeout.signal, ...poll ? [poll.signal] : []]),
         isServerStopping: request.isServerStopping ?? (() => false),
         mayReadLog: (topic: string) => admission.access.mayReadLog(principal, topic),
-        may: (permission: "inspect" | "consume" | "produce", topic: string) =>
+        may: (permission: "inspect" | "consume" | "produce" | "admin", topic: string) =>
           admission.access.allows(principal, permission, topic),
         remainingMs: () => Math.max(1, Math.floor(endMs - clock.monotonicMs())),
       };

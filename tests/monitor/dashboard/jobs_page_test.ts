@@ -13,6 +13,14 @@ import {
   progressParts,
 } from "../../../lib/monitor/dashboard/page/job_text.js";
 import { healthOf, summaryOf } from "../../../lib/monitor/dashboard/page/queue_health.js";
+import { totalsOf } from "../../../lib/monitor/dashboard/page/queue_list.js";
+import { schedulePage } from "../../../lib/monitor/dashboard/page/schedules.js";
+import {
+  bulkRerunOf,
+  conditionsOf,
+  continueSearch,
+  NOTHING_FOUND,
+} from "../../../lib/monitor/dashboard/page/search_pages.js";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { dashboardStateOf } from "../../../lib/monitor/dashboard/state.ts";
 import { allJobReports, jobReportsIn } from "../../../lib/monitor/explain/job_reports.ts";
@@ -181,4 +189,73 @@ Deno.test("the chart joins the history and the page's samples, and leaves unknow
     bars.map(({ isKnown, completed, failed }) => isKnown ? [completed, failed] : null),
     [[50, 5], [50, 5], [0, 0], null, [7, 0], [2, 0]],
   );
+});
+
+Deno.test("the chart draws whole jobs, and all of them, wherever an interval begins", () => {
+  for (let fromMs = 0; fromMs < 60_000; fromMs += 7_500) {
+    for (const count of [1, 2, 7]) {
+      const interval = { fromMs, untilMs: fromMs + 120_000, completed: count, failed: count };
+      const bars = barsOf([interval], { lengthMs: 180_000, stepMs: 60_000 }, 180_000);
+      for (const heights of [bars.map((bar) => bar.completed), bars.map((bar) => bar.failed)]) {
+        assert(heights.every(Number.isInteger), heights.join());
+        assertEquals(heights.reduce((sum, height) => sum + height), count);
+      }
+    }
+  }
+});
+
+Deno.test("the totals of all queues count the unfinished jobs of every state", () => {
+  const queues = [
+    queue(1, { ready: 1, unscanned: 2, delayed: 4, blocked: 0, suspended: 0 }),
+    queue(1, { running: 1, delayed: 0, blocked: 5_000, suspended: 0 }),
+  ];
+  assertEquals(totalsOf(queues), "3 ready, 1 running, 4 delayed, 5,000 blocked, 0 dead");
+});
+
+Deno.test("500 schedules are searched and paged, and those with a problem come first", () => {
+  const schedules = Array.from({ length: 500 }, (_, at) => (
+    { name: `tenant-${at}`, topic: "t", cron: "0 3 * * *", problem: at === 300 ? "full" : null }
+  ));
+  const view = (text: string, start: number) => {
+    const { shown, count, starts, next } = schedulePage(schedules, text, start);
+    return [shown[0]?.name, shown.length, count, starts.length, next];
+  };
+  assertEquals(view("", 0), ["tenant-300", 20, 500, 1, 20]);
+  assertEquals(view("", 480), ["tenant-480", 20, 500, 25, null]);
+  assertEquals(view(" Tenant-49", 480), ["tenant-49", 11, 11, 1, null]);
+  assertEquals(view("none", 0), [undefined, 0, 0, 1, null]);
+});
+
+Deno.test("the search box takes a text for an address only if it names a queue's topic", () => {
+  assertEquals(["mail/0/7", "2030/1/31"].map((text) => conditionsOf({ text }, ["mail"])), [
+    { address: "mail/0/7" },
+    { text: "2030/1/31" },
+  ]);
+});
+
+Deno.test("a search reads past empty pages, keeps their gaps, and waits after a limited effort", async () => {
+  const read = ({ after = 0 }) => ({
+    jobs: after === 9 ? ["found"] : [],
+    omissions: after < 2 ? [{ kind: "gap", message: "a gap" }] : [],
+    searched_back_to: after,
+    next: after === 10 ? null : after + 1,
+  });
+  const proceed = async (found) => (await Array.fromAsync(continueSearch(found, {}, read))).at(-1);
+  const first = await proceed(NOTHING_FOUND);
+  assertEquals([first.jobs, first.next], [[], 8]);
+  const { jobs, omissions, next } = await proceed(first);
+  assertEquals([jobs, omissions.length, next], [["found"], 1, null]);
+});
+
+Deno.test("running all found jobs again needs a condition, and excludes the jobs that end later", () => {
+  const job = (group: string, time: string, hasEnded = true) => (
+    { group, time, ended_at: hasEnded ? time : null, input: "kept" }
+  );
+  const [early, late] = ["2030-01-31T12:00:00.000Z", "2030-01-31T13:00:00.000Z"];
+  const found = { jobs: [job("c", late, false), job("a", late), job("b", early), job("a", early)] };
+  assertEquals(bulkRerunOf({ text: "42" }, found), {
+    counts: new Map([["a", 2], ["b", 1]]),
+    filter: { text: "42", until: late },
+  });
+  assertEquals(bulkRerunOf({ group: "a" }, found), null);
 });

@@ -7,6 +7,7 @@ import { ago, Note, time } from "./parts.js";
 import { SignIn, SignOut, ThemeButton } from "./frame.js";
 import { Overview } from "./overview.js";
 import { Jobs } from "./jobs.js";
+import { Search } from "./search.js";
 import { Topics } from "./topics.js";
 import { Groups } from "./groups.js";
 import { Keys } from "./keys.js";
@@ -22,7 +23,8 @@ import { Server } from "./server.js";
 const VIEWS = {
   "": { title: "Overview", View: Overview },
   jobs: { title: "Jobs", View: Jobs },
-  history: { title: "History", View: History },
+  search: { title: "Find a job", View: Search, within: "jobs" },
+  history: { title: "Cluster history", View: History },
   topics: { title: "Topics", View: Topics },
   groups: { title: "Groups", View: Groups },
   store: { title: "Store", View: Keys },
@@ -47,8 +49,9 @@ function useRoute() {
     addEventListener("hashchange", changed);
     return () => removeEventListener("hashchange", changed);
   }, []);
-  const [name = "", ...segments] = hash.replace(/^#\/?/, "").split("/").map(decodeSegment);
-  return { name: name in VIEWS ? name : "", segments };
+  const [, path, query] = /^#?\/?([^?]*)(.*)$/.exec(hash);
+  const [name = "", ...segments] = path.split("/").map(decodeSegment);
+  return { name: name in VIEWS ? name : "", segments, query: new URLSearchParams(query) };
 }
 
 function DataSource() {
@@ -75,7 +78,7 @@ function ConnectionBanner() {
 
 function App() {
   useStore();
-  const { name, segments } = useRoute();
+  const { name, segments, query } = useRoute();
   const { title, View } = VIEWS[name];
   useEffect(() => {
     document.title = `${title} · trilog`;
@@ -100,7 +103,7 @@ function App() {
             ? html`<${SignIn} />`
             : isLoading
             ? html`<${Note} kind="loading">Loading the cluster status …<//>`
-            : html`<${View} segments=${segments} />`}</main>
+            : html`<${View} segments=${segments} query=${query} />`}</main>
   `;
 }
 

@@ -51,15 +51,19 @@ export function Findings({ findings: [first, ...otherFindings], level = first.le
  * time of the observation, and is omitted if the observation is current.
  */
 export function Reason({ fact, seenMs, advice, command }) {
-  return html`<p class="soft small">Because ${fact}${
-    seenMs === undefined ? "" : ` (seen ${ago(seenMs)})`
-  }.</p>
-    ${
-    advice !== null &&
+  return html`
+    <p class="soft small">Because ${fact}${seenMs === undefined
+      ? ""
+      : ` (seen ${ago(seenMs)})`}.</p>
+    <${Advice} advice=${advice} command=${command} />
+  `;
+}
+
+export function Advice({ advice, command }) {
+  return advice !== null &&
     html`<p class="small">${withCode(advice)}${command === null ? "." : ": "}${
       command !== null && html`<${Command} text=${command} />`
-    }</p>`
-  }`;
+    }</p>`;
 }
 
 /** Shows the parts of a text that are between backticks as code. */

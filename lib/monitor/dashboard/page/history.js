@@ -35,7 +35,7 @@ export function History() {
   if (states.length === 0) {
     return isRead && failure === null
       ? html`<${Note} kind="empty">No history has been recorded yet. Recording starts within a minute.<//>`
-      : html`<${Waiting} failure=${failure} text="Loading the history …" />`;
+      : html`<${Waiting} failure=${failure} text="Loading the cluster's history …" />`;
   }
   // The default range is the shortest that covers the whole history.
   const ageMs = nowMs - states[0].timeMs;
@@ -49,7 +49,7 @@ export function History() {
   const untilMs = isSelectionInRange ? nowMs : Math.min(nowMs, chosenMs + lengthMs / 2);
   return html`
     <section class="card">
-      <div class="row"><h2>The last day</h2>
+      <div class="row"><h2>The cluster's last day</h2>
         <label>Show <select value=${range ?? defaultRange} onChange=${(event) =>
           setRange(event.target.value)}>${options(Object.keys(RANGES))}</select></label>
         <button type="button" disabled=${chosenMs === null} onClick=${() =>

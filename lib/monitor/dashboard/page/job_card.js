@@ -5,6 +5,7 @@
 import { html } from "./preact.js";
 import { Body, bodyOf, formatInteger, linkTo, previewOf, RelativeTime } from "./parts.js";
 import { CancelDialog, RETRY_LABELS, retryJob } from "./job_forms.js";
+import { UnfinishedJobLog } from "./job_log.js";
 import { printable, progressParts } from "./job_text.js";
 import { JobTimeline } from "./job_timeline.js";
 import { STATES } from "./queue_list.js";
@@ -16,7 +17,7 @@ const PARENT_HEADER = "trilog-parent";
 /** Shows a job. `toggle` expands or collapses it, and is omitted if the job is always expanded. */
 export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
   const { state, priority, progress = null, errors } = job;
-  const { hasSteps, mayConsume, sendableTopics, revision } = actions;
+  const { hasSteps, hasLogs, mayConsume, sendableTopics, revision } = actions;
   const button = (label, act) => html`<button type="button" onClick=${act}>${label}</button>`;
   return html`
     <li class="job ${state}">
@@ -43,6 +44,7 @@ export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
         ${errors.length > 0 &&
           html`<p class="preview error">${previewOf({ text: errors.at(-1).message })}</p>`}
       `}
+      ${isOpen && hasLogs && mayConsume && html`<${UnfinishedJobLog} group=${group} job=${job} />`}
     </li>
   `;
 }
@@ -96,30 +98,35 @@ function Progress({ progress, address, isOpen }) {
 }
 
 function Details({ job }) {
-  const fields = [
-    ...(job.key === null ? [] : [["Key", job.key]]),
-    ...Object.entries(job.headers ?? {}).filter(([name]) => name !== PARENT_HEADER),
-  ];
   return html`
     <div class="job-details">
       <div>
         <${Body} ...${bodyOf(job)} />
-        ${fields.length > 0 && html`<dl class="headers small">${
-          fields.map(([name, value]) =>
-            html`
-              <dt>${printable(name)}</dt>
-              <dd class="mono">${printable(value)}</dd>
-            `
-          )
-        }</dl>`}
+        <${KeyAndHeaders} job=${job} />
       </div>
-      <${Attempts} job=${job} />
+      <${Attempts} errors=${job.errors} failures=${job.attempts -
+        Number(job.state === "running")} />
     </div>
   `;
 }
 
+export function KeyAndHeaders({ job }) {
+  const fields = [
+    ...(job.key === null ? [] : [["Key", job.key]]),
+    ...Object.entries(job.headers ?? {}).filter(([name]) => name !== PARENT_HEADER),
+  ];
+  return fields.length > 0 && html`<dl class="headers small">${
+    fields.map(([name, value]) =>
+      html`
+        <dt>${printable(name)}</dt>
+        <dd class="mono">${printable(value)}</dd>
+      `
+    )
+  }</dl>`;
+}
+
 /** Shows a failed attempt, with its stack expanded if `isOpen`. */
-export function Attempt({ attempt, time, worker, message, stack, isOpen }) {
+function Attempt({ attempt, time, worker, message, stack, isOpen }) {
   return html`<li>
     <p class="small soft"><strong>Attempt ${attempt}</strong> · <${RelativeTime} time=${time} />${
     worker && ` · ${printable(worker)}`
@@ -136,9 +143,11 @@ export function Attempt({ attempt, time, worker, message, stack, isOpen }) {
   </li>`;
 }
 
-/** Shows the failed attempts, newest first. Only the newest has its stack expanded. */
-function Attempts({ job: { errors, attempts, state } }) {
-  const failures = attempts - Number(state === "running");
+/**
+ * Shows the errors of the failed attempts, newest first. Only the newest has its stack expanded.
+ * `failures` is the number of attempts that are known to have failed.
+ */
+export function Attempts({ errors, failures }) {
   const attempt = (error, at) =>
     html`<${Attempt} key=${`${error.attempt} ${error.time}`} ...${error} isOpen=${at === 0} />`;
   return html`

@@ -18,8 +18,8 @@ const LEFT = 40;
 
 /**
  * Sums intervals into the bars of a range. An interval has `fromMs`, `untilMs`, `completed` and
- * `failed`, and is spread evenly over the bars that it overlaps. A bar that no interval overlaps
- * has `isKnown` set to false.
+ * `failed`, and is spread over the bars that it overlaps, in whole jobs. A bar that no interval
+ * overlaps has `isKnown` set to false.
  */
 export function barsOf(intervals, { lengthMs, stepMs }, nowMs) {
   const startMs = Math.ceil(nowMs / stepMs) * stepMs - lengthMs;
@@ -29,10 +29,11 @@ export function barsOf(intervals, { lengthMs, stepMs }, nowMs) {
   for (const { fromMs, untilMs, completed, failed } of intervals) {
     const indexOf = (atMs) => Math.max(0, (atMs - startMs) / stepMs);
     for (const bar of bars.slice(Math.floor(indexOf(fromMs)), Math.ceil(indexOf(untilMs)))) {
-      const overlapMs = Math.min(untilMs, bar.atMs + stepMs) - Math.max(fromMs, bar.atMs);
-      if (overlapMs <= 0) continue;
-      bar.completed += completed * overlapMs / (untilMs - fromMs);
-      bar.failed += failed * overlapMs / (untilMs - fromMs);
+      const [beginMs, endMs] = [Math.max(fromMs, bar.atMs), Math.min(untilMs, bar.atMs + stepMs)];
+      if (endMs <= beginMs) continue;
+      const countUntil = (count, atMs) => Math.round(count * (atMs - fromMs) / (untilMs - fromMs));
+      bar.completed += countUntil(completed, endMs) - countUntil(completed, beginMs);
+      bar.failed += countUntil(failed, endMs) - countUntil(failed, beginMs);
       bar.isKnown = true;
     }
   }
@@ -78,8 +79,7 @@ export function JobChart({ queue }) {
     ? sampledIntervals(queue.samples)
     : recordedIntervals(moments, queue);
   const bars = barsOf(intervals, range, queue.atMs);
-  const total = (field) =>
-    formatInteger(Math.round(bars.reduce((sum, bar) => sum + bar[field], 0)));
+  const total = (field) => formatInteger(bars.reduce((sum, bar) => sum + bar[field], 0));
   const choose = (key) => {
     localStorage.setItem("chart", key);
     setName(key);
@@ -123,7 +123,7 @@ function Bars({ bars, range, label }) {
   const bar = ({ atMs, completed, failed, isKnown }, at) => {
     const place = { x: LEFT + at * step, width: Math.max(1, step - (step > 6 ? 2 : 1)) };
     const [upper, lower] = [heightOf(completed), heightOf(failed)];
-    const [done, failures] = [completed, failed].map((count) => formatInteger(Math.round(count)));
+    const [done, failures] = [completed, failed].map(formatInteger);
     return html`
       <g key=${atMs}>
         <title>${clock(atMs)}: ${isKnown

@@ -11,7 +11,7 @@ import { groupPath } from "./queues.js";
 /** The label of the retry button, for each state in which a job can be retried. */
 export const RETRY_LABELS = { dead: "Retry", delayed: "Run now", suspended: "Run now" };
 
-const countJobs = (count) => `${formatInteger(count)} job${count === 1 ? "" : "s"}`;
+export const countJobs = (count) => `${formatInteger(count)} job${count === 1 ? "" : "s"}`;
 
 /** Retries or cancels the selected jobs, and returns the response. */
 const changeJobs = (group, verb, selection) =>
@@ -57,7 +57,7 @@ export function CancelDialog({ group, job: { address, state, id }, perform, clos
 
 /** Confirms an action on all jobs that match a filter. `count` is their number, if it is known. */
 export function BulkDialog({ group, verb, filter, count, perform, close }) {
-  const { state, topic, error } = filter;
+  const { state, topic, error, key } = filter;
   const isRetry = verb === "retry";
   const run = async ({ freeId, includeMissingErrors }) => {
     const response = await changeJobs(group, verb, {
@@ -77,7 +77,8 @@ export function BulkDialog({ group, verb, filter, count, perform, close }) {
     } ${state} jobs?`}
       action=${action} isDestructive=${!isRetry} submit=${(values) =>
         perform(() => run(values))} close=${close}>
-      <p>This applies to every ${state} job of ${group}${topic && ` in ${topic}`}${error &&
+      <p>This applies to every ${state} job of ${group}${topic && ` in ${topic}`}${key &&
+        ` for the key "${printable(key)}"`}${error &&
         ` with an error that contains "${printable(error)}"`}, on all pages${count !== null &&
         ` (${countJobs(count)} at the moment)`}.${" "}
         ${isRetry ? "They become ready at once." : "Cancelled jobs cannot be retried."}${isRetry &&

@@ -15,6 +15,7 @@ import {
   useJobPages,
 } from "./job_pages.js";
 import { printable } from "./job_text.js";
+import { KeyFilter } from "./queue_keys.js";
 
 const EMPTY_TEXTS = {
   ready: "No job waits for a worker.",
@@ -25,12 +26,15 @@ const EMPTY_TEXTS = {
   dead: "No job has run out of attempts or was rejected.",
 };
 
-export function JobList({ queue, state, actions }) {
+/** Lists the jobs of `jobKey`, or those of all keys if it is null. */
+export function JobList({ queue, state, jobKey, actions }) {
   const { group, topics, counts } = queue;
-  const list = { route: "jobs", fixed: { state }, read: readExactly };
+  const fixed = { state, ...jobKey !== null && { key: jobKey } };
+  const list = { route: "jobs", fixed, read: readExactly };
   const pages = useJobPages(group, list, actions.revision);
   const { search, page } = pages;
   return html`
+    ${jobKey !== null && html`<${KeyFilter} group=${group} state=${state} jobKey=${jobKey} />`}
     <div class="row toolbar">
       <${SearchForm} label=${`Search ${state} jobs`} apply=${pages.applySearch}>
         ${topics.length > 1 && html`<select name="topic" aria-label="Topic">
@@ -38,10 +42,13 @@ export function JobList({ queue, state, actions }) {
         <input type="search" name="error" aria-label="Error contains" placeholder="Error contains" />
       <//>
       ${search.job === undefined && page?.jobs.length > 0 && actions.mayConsume &&
-        html`<${BulkButtons} queue=${queue} filter=${{ state, ...search }} actions=${actions} />`}
+        html`<${BulkButtons} queue=${queue} filter=${{
+          ...fixed,
+          ...search,
+        }} actions=${actions} />`}
     </div>
     <${JobPage} group=${group} actions=${actions} pages=${pages} state=${state}
-      empty=${EMPTY_TEXTS[state]} />
+      empty=${jobKey === null ? EMPTY_TEXTS[state] : `No job with this key is ${state}.`} />
     ${state === "ready" && counts.unscanned > 0 && html`
       <p
         class="small soft">${formatInteger(
@@ -70,7 +77,9 @@ function BulkButtons({ queue: { group, counts }, filter, actions }) {
 /** Shows one job, and follows it through its states to its result. */
 export function SingleJob({ queue: { group }, address, actions }) {
   const read = async (previous) =>
-    document.hidden && previous ? previous : { job: await findByAddress(group, address) };
+    document.hidden && previous
+      ? previous
+      : { job: await findByAddress(group, address, previous?.job) };
   const { answer, failure } = useResponse(address, POLL_INTERVAL_MS, read, actions.revision);
   if (answer === null) return html`<${Waiting} failure=${failure} text="Loading the job …" />`;
   return html`

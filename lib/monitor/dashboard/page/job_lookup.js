@@ -1,15 +1,15 @@
 // This module finds one job by its address (`TOPIC/PARTITION/OFFSET`) or its id, in any state. The
-// API describes a finished job by its result, which this module marks with `isFinished`.
+// API describes a finished job by its result, which this module marks with `isFinished`. A job
+// whose result is no longer kept is looked up in the queue's history.
 
 import { readExactly } from "./store.js";
+import { ADDRESS } from "./job_text.js";
 import { groupPath } from "./queues.js";
-
-const ADDRESS = /^[\w.-]+\/\d+\/\d+$/;
 
 export const asFinished = (result) => ({ ...result, isFinished: true });
 
 /** Returns a handler that turns the errors with these codes into null. */
-const nullIf = (...codes) => (error) => {
+export const nullIf = (...codes) => (error) => {
   if (codes.includes(error.code)) return null;
   throw error;
 };
@@ -36,8 +36,36 @@ async function readInAnyState(group, reference) {
   return status?.ended ? asFinished(status) : null;
 }
 
-/** Returns the job at an address, or null. */
-export function findByAddress(group, address) {
+/** Returns the input, errors, steps and log lines of a job. Each call is a search. */
+export function readHistory(group, reference) {
+  return readExactly(`${groupPath(group)}/job/history?${new URLSearchParams(reference)}`);
+}
+
+/** Like `readHistory`, but returns null if the cluster or the user has no access to one. */
+export function optionalHistory(group, reference) {
+  return readHistory(group, reference)
+    .catch(nullIf("no_such_job", "not_authorized", "unsupported_version"));
+}
+
+/**
+ * Returns `job` if its state is known, or else the job from the history. `previous` is what the last
+ * poll has returned, so that the history is searched only once.
+ */
+async function withHistory(job, group, reference, previous) {
+  if (job !== null && job.state !== "forgotten") return job;
+  if (previous?.history) return previous;
+  if (previous === null || previous?.state === "forgotten") return job;
+  const history = await optionalHistory(group, reference);
+  if (history === null || history.job.ended_at === null) return job;
+  return asFinished({ ...history.job, error: history.job.errors.at(-1) ?? null, history });
+}
+
+/** Returns the job at an address, or null. `previous` is the result of the last such call. */
+export async function findByAddress(group, address, previous) {
+  return await withHistory(await readByAddress(group, address), group, { address }, previous);
+}
+
+function readByAddress(group, address) {
   return readInAnyState(group, { address }).catch((error) => {
     if (error.code !== "unsupported_version") throw error;
     return readUnfinished(group, address);
@@ -54,9 +82,9 @@ async function findById(group, id) {
 }
 
 /** Returns the job that has `text` as its address or else as its id, or null. */
-export async function findJob(group, text) {
+export async function findJob(group, text, previous) {
   const job = ADDRESS.test(text)
-    ? await findByAddress(group, text).catch(nullIf("invalid_argument"))
+    ? await findByAddress(group, text, previous).catch(nullIf("invalid_argument"))
     : null;
-  return job ?? await findById(group, text);
+  return job ?? await withHistory(await findById(group, text), group, { id: text }, previous);
 }

@@ -11,7 +11,8 @@ import { ResultCard } from "./result_card.js";
 const PAGE_SIZE = 20;
 export const POLL_INTERVAL_MS = 2_000;
 
-export const NOT_FOUND_HINT = "A finished job is found only while its result is kept.";
+export const NOT_FOUND_HINT =
+  "A finished job is found only while its result or its history is kept.";
 
 const withoutEmpty = (fields) =>
   Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== ""));
@@ -33,7 +34,7 @@ export function useJobPages(group, { route, fixed = {}, read }, revision) {
   const poll = async (previous) => {
     if (document.hidden && previous !== undefined) return previous;
     if (search.job === undefined) return await read(path);
-    const job = await findJob(group, search.job);
+    const job = await findJob(group, search.job, previous && (previous.jobs[0] ?? null));
     return { jobs: job === null ? [] : [job], next: null };
   };
   const { answer, failure } = useResponse(path, POLL_INTERVAL_MS, poll, revision);
@@ -105,7 +106,7 @@ export function SearchForm({ label, apply, children }) {
   return html`
     <form class="row" role="search" aria-label=${label} onSubmit=${submit} onInput=${input}>
       ${children}
-      <input type="search" name="job" aria-label="Id or address" placeholder="Id or address" />
+      <input type="search" name="job" class="long" aria-label="Id or address" placeholder="Id or address" />
       <button>Search</button>
     </form>
   `;

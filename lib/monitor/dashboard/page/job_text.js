@@ -1,5 +1,8 @@
 // PURE. This module prepares users' text for display, and parses what users type into the forms.
 
+/** Matches the address of a job, `TOPIC/PARTITION/OFFSET`. */
+export const ADDRESS = /^[\w.-]+\/\d+\/\d+$/;
+
 /** Matches the characters that are invisible or change the direction of the text around them. */
 const CONTROLS =
   // deno-lint-ignore no-control-regex

@@ -24,7 +24,7 @@ const INITIAL_CHILDREN = 10;
 export const timelinePath = (group, address) =>
   `${groupPath(group)}/job/timeline?${new URLSearchParams({ address })}`;
 
-function JobLink({ group, address }) {
+export function JobLink({ group, address }) {
   return html`<a class="mono" href=${
     linkTo("jobs", group, "job", ...address.split("/"))
   }>${address}</a>`;
@@ -34,8 +34,14 @@ export function JobTimeline({ group, job, revision }) {
   const path = timelinePath(group, job.address);
   const read = (previous) => document.hidden && previous ? previous : readExactly(path);
   const { answer, failure } = useResponse(path, POLL_INTERVAL_MS, read, revision);
-  const entries = answer === null ? [] : timelineEntries(answer, job, Date.now() + store.offsetMs);
-  const { parent = null } = answer ?? {};
+  return html`<${TimelineView} timeline=${answer} job=${job} failure=${failure} />`;
+}
+
+/** `timeline` is null while it is loading. */
+export function TimelineView({ timeline, job, failure = null }) {
+  const nowMs = Date.now() + store.offsetMs;
+  const entries = timeline === null ? [] : timelineEntries(timeline, job, nowMs);
+  const { parent = null } = timeline ?? {};
   return html`
     <section class="job-timeline" aria-label=${`Timeline of ${job.address}`}>
       <div class="row"><h3>Timeline</h3>
@@ -50,7 +56,7 @@ export function JobTimeline({ group, job, revision }) {
           entries.map((entry) => html`<${Entry} key=${entry.key} entry=${entry} />`)
         }</ol>`
         : html`<p class="small soft">${
-          answer === null ? "Loading the timeline …" : "The job has no stored step."
+          timeline === null ? "Loading the timeline …" : "The job has no stored step."
         }</p>`}
     </section>
   `;

@@ -1,14 +1,17 @@
 // This module shows the Jobs page: all queues (work groups), or one queue with a tab for each state
-// of its jobs. Its URLs are `#/jobs/GROUP/TAB` and `#/jobs/GROUP/job/TOPIC/PARTITION/OFFSET`.
+// of its jobs. Its URLs are `#/jobs/GROUP/TAB`, optionally with `?key=KEY`, and
+// `#/jobs/GROUP/job/TOPIC/PARTITION/OFFSET`.
 
 import { html, useState } from "./preact.js";
-import { callApi } from "./store.js";
-import { duration, Failure, formatInteger, linkTo, Note, useResponse, Waiting } from "./parts.js";
-import { ClientCommand } from "./findings.js";
+import { callApi, store } from "./store.js";
+import { duration, Failure, formatInteger, linkTo, Note, Waiting, withQuery } from "./parts.js";
+import { Advice, ClientCommand } from "./findings.js";
 import { JobChart } from "./job_chart.js";
 import { SendDialog } from "./job_forms.js";
 import { JobList, SingleJob } from "./job_list.js";
+import { useAbilities, useActions } from "./queue_actions.js";
 import { oldestReadyAgeMs, waitingJobs } from "./queue_health.js";
+import { QueueKeys } from "./queue_keys.js";
 import {
   formatWorkers,
   HealthBadges,
@@ -19,35 +22,35 @@ import {
 } from "./queue_list.js";
 import { QueueSettings } from "./queue_settings.js";
 import { Percentiles, useStatistics } from "./queue_statistics.js";
-import { groupPath, refreshQueues, useQueues } from "./queues.js";
+import { groupPath, useQueues } from "./queues.js";
 import { ResultList } from "./result_list.js";
 import { Schedules } from "./schedules.js";
 import { Workers } from "./work.js";
 
-export function Jobs({ segments: [name = "", ...segments] }) {
+export function Jobs({ segments: [name = "", ...segments], query }) {
   const { queues, failure } = useQueues();
+  const [changes, actionsView] = useActions([name, ...segments].join("/"));
   if (queues === null) return html`<${Waiting} failure=${failure} text="Loading the queues …" />`;
-  if (queues.length === 0) {
-    return html`
-      <${Failure} text=${failure} />
-      <${NoQueues} />
-    `;
-  }
-  if (name === "") {
-    return html`
-      <${Failure} text=${failure} />
-      <${QueueCards} queues=${queues} />
-    `;
-  }
   const queue = queues.find(({ group }) => group === name);
+  const content = queues.length === 0
+    ? html`<${NoQueues} />`
+    : name === ""
+    ? html`<${QueueCards} queues=${queues} />`
+    : html`
+      <div class="jobs-page">
+        <${QueueLinks} queues=${queues} chosen=${name} />
+        ${queue === undefined
+          ? html`<${Note} kind="empty">There is no queue ${name}, or you may not inspect its topics.<//>`
+          : html`
+            <${Queue} key=${name} queue=${queue} queues=${queues} segments=${segments}
+              jobKey=${query.get("key") || null} changes=${changes} />
+          `}
+      </div>
+    `;
   return html`
     <${Failure} text=${failure} />
-    <div class="jobs-page">
-      <${QueueLinks} queues=${queues} chosen=${name} />
-      ${queue === undefined
-        ? html`<${Note} kind="empty">There is no queue ${name}, or you may not inspect its topics.<//>`
-        : html`<${Queue} key=${name} queue=${queue} segments=${segments} />`}
-    </div>
+    ${content}
+    ${actionsView}
   `;
 }
 
@@ -69,65 +72,17 @@ function NoQueues() {
   `;
 }
 
-const ABILITIES_INTERVAL_MS = 5_000;
 const JOB_TABS = { ...STATES, completed: "Completed" };
-const OTHER_TABS = { schedules: "Schedules", workers: "Workers", settings: "Settings" };
+const OTHER_TABS = {
+  "by-key": "Keys",
+  schedules: "Schedules",
+  workers: "Workers",
+  settings: "Settings",
+};
 
-/**
- * Returns the functions with which the views change a queue. `perform` runs an action that returns
- * a message for the user, and then reloads the views, which depend on `revision`. `attempt` does
- * the same, and shows the error if the action fails. `open` shows a dialog. This hook renders the
- * dialog, so the dialog stays open even if the job or row that opened it disappears.
- */
-function useActions(location) {
-  const [notice, setNotice] = useState(null);
-  const [dialog, setDialog] = useState(null);
-  const [revision, setRevision] = useState(0);
-  const perform = async (action) => {
-    try {
-      setNotice({ location, kind: "done", content: await action() });
-    } finally {
-      // A bulk action that fails may have changed some jobs.
-      setRevision((before) => before + 1);
-      void refreshQueues();
-    }
-  };
-  const attempt = (action) =>
-    perform(action).catch((error) =>
-      setNotice({ location, kind: "failed", content: error.message })
-    );
-  const open = (View, properties) => setDialog({ View, properties });
-  const view = html`
-    ${notice?.location === location && html`
-      <div class="notice">
-        <${Note} kind=${notice.kind}>${notice.content}<//>
-            <button type="button" aria-label="Dismiss" onClick=${() =>
-              setNotice(null)}>✕</button></div>
-    `}
-    ${dialog !== null &&
-      html`<${dialog.View} ...${dialog.properties} perform=${perform} close=${() =>
-        setDialog(null)} />`}
-  `;
-  return [{ attempt, open, revision }, view];
-}
-
-/**
- * Returns whether a queue has steps, and what the user may do in it. If that cannot be read, all
- * buttons are offered, because the server checks each action anyway.
- */
-function useAbilities({ group, topics }) {
-  const path = `/dashboard/queue?${new URLSearchParams({ group })}`;
-  const { answer, failure } = useResponse(path, ABILITIES_INTERVAL_MS);
-  const isAssumed = failure !== null;
-  const { hasSteps = false, mayConsume = isAssumed, mayProduce } = answer ?? {};
-  const sendableTopics = topics.filter((topic) => mayProduce?.includes(topic) ?? isAssumed);
-  return { hasSteps, mayConsume, sendableTopics };
-}
-
-function Queue({ queue, segments }) {
+function Queue({ queue, queues, segments, jobKey, changes }) {
   const { group, counts } = queue;
-  const [changes, actionsView] = useActions(segments.join("/"));
-  const actions = { ...changes, ...useAbilities(queue) };
+  const actions = { ...changes, ...useAbilities(queue, changes.revision) };
   const statistics = useStatistics(group, actions.revision);
   // The first tab is chosen once, so that it does not change while the user reads it.
   const [firstTab] = useState(
@@ -139,25 +94,29 @@ function Queue({ queue, segments }) {
     : firstTab;
   const shared = { queue, actions };
   const content = {
-    job: () => html`<${SingleJob} ...${shared} address=${address.join("/")} />`,
+    job: () =>
+      html`<${SingleJob} key=${address.join("/")} ...${shared} address=${address.join("/")} />`,
     completed: () => html`<${ResultList} ...${shared} statistics=${statistics} />`,
+    "by-key": () => html`<${QueueKeys} ...${shared} />`,
     schedules: () => html`<${Schedules} ...${shared} />`,
     workers: () => html`<${Workers} name=${group} />`,
-    settings: () => html`<${QueueSettings} ...${shared} />`,
-  }[tab] ?? (() => html`<${JobList} key=${tab} ...${shared} state=${tab} />`);
+    settings: () => html`<${QueueSettings} ...${shared} queues=${queues} />`,
+  }[tab] ?? (() =>
+    html`<${JobList} key=${`${tab} ${jobKey}`} ...${shared} state=${tab} jobKey=${jobKey} />`);
   return html`
     <div class="queue-view">
-      <section class="card">
+      <section class="card queue-title">
         <${Heading} ...${shared} />
+      </section>
+      <section class="card queue-activity">
         <${JobChart} queue=${queue} />
         <${Percentiles} statistics=${statistics} />
         <${Totals} counts=${counts} />
       </section>
       <section class="card">
-        <${Tabs} ...${shared} statistics=${statistics} chosen=${tab} />
+        <${Tabs} ...${shared} statistics=${statistics} chosen=${tab} jobKey=${jobKey} />
         ${content()}
       </section>
-      ${actionsView}
     </div>
   `;
 }
@@ -174,7 +133,9 @@ function Heading({ queue, actions }) {
         : `${group} is paused. Running jobs finish, and no others start.`;
     });
   const waitMs = oldestReadyAgeMs(counts);
-  const isUnattended = health.problems.some(({ label }) => label === "no worker");
+  const noWorker = store.entries.get("cluster")?.findings.find(({ code, queue }) =>
+    code === "jobs_no_worker" && queue?.group === group
+  );
   return html`
     <div class="row queue-heading">
       <h2>${group}</h2>
@@ -193,10 +154,7 @@ function Heading({ queue, actions }) {
     )} · ${formatWorkers(workers)}${waitMs === null
       ? ""
       : ` · longest wait ${duration(waitMs)}`}</p>
-    ${isUnattended && html`<p class="small">No worker takes these jobs. Start one:${" "}
-      <${ClientCommand} words=${`work ${
-      topics.join(" ")
-    } --group ${group}`} rest=" -- COMMAND" /></p>`}
+    ${noWorker && html`<${Advice} ...${noWorker} />`}
   `;
 }
 
@@ -204,6 +162,7 @@ const TOTALS = {
   completed: "completed",
   failed_attempts: "failed attempts",
   cancelled: "cancelled",
+  superseded: "of them superseded",
   expired: "expired",
   lost: "lost to retention or recovery",
 };
@@ -217,7 +176,9 @@ function Totals({ counts }) {
   }.</p>`;
 }
 
-function Tabs({ queue: { group, counts }, actions: { hasSteps }, statistics, chosen }) {
+function Tabs({ queue: { group, counts }, actions, statistics, chosen, jobKey }) {
+  const { hasSteps, mayConsume } = actions;
+  const others = Object.entries(OTHER_TABS).filter(([name]) => name !== "by-key" || mayConsume);
   const states = Object.entries(JOB_TABS)
     .filter(([state]) =>
       isShown(state, counts) || chosen === state || (state === "suspended" && hasSteps)
@@ -230,8 +191,11 @@ function Tabs({ queue: { group, counts }, actions: { hasSteps }, statistics, cho
   };
   const tab = ([name, title]) => {
     const count = tabCounts[name];
+    const link = linkTo("jobs", group, name);
     return html`
-      <a key=${name} class=${name} href=${linkTo("jobs", group, name)}
+      <a key=${name} class=${name} href=${jobKey !== null && name in STATES
+        ? withQuery(link, { key: jobKey })
+        : link}
         aria-current=${name === chosen ? "true" : undefined}>${title}${count !== undefined &&
           html`
             <span class="count ${count > 0 ? "some" : ""}">${formatInteger(count)}</span>
@@ -239,5 +203,5 @@ function Tabs({ queue: { group, counts }, actions: { hasSteps }, statistics, cho
     `;
   };
   return html`<nav class="tabs" aria-label="Jobs by state">${states.map(tab)}
-    <div class="others">${Object.entries(OTHER_TABS).map(tab)}</div></nav>`;
+    <div class="others">${others.map(tab)}</div></nav>`;
 }

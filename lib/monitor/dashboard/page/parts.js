@@ -191,6 +191,9 @@ export function Waiting({ failure, text }) {
 /** Returns the URL of a view, for parts such as `"topics", "logs", 0`. */
 export const linkTo = (...parts) => `#/${parts.map(encodeURIComponent).join("/")}`;
 
+/** Returns the URL of a view with parameters, which are an object or a list of pairs. */
+export const withQuery = (link, fields) => `${link}?${new URLSearchParams(fields)}`;
+
 /**
  * Fetches `path` now and then every `everyMs`, or only once if `everyMs` is null. Returns the last
  * response (`answer`) and the last error (`failure`). If `read` is given, it is called instead of

@@ -9,6 +9,9 @@ const LEVELS = ["fine", "idle", "warning", "busy", "suspect", "trouble"];
  */
 export const waitingJobs = ({ ready, unscanned }) => ready + unscanned;
 
+/** Returns the number of a queue's jobs in a state, as the page shows it. */
+export const jobsIn = (state, counts) => state === "ready" ? waitingJobs(counts) : counts[state];
+
 export const oldestReadyAgeMs = ({ oldest_ready_age_seconds: seconds }) =>
   seconds === null ? null : seconds * 1_000;
 

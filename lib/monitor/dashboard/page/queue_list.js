@@ -6,11 +6,13 @@ import { Reason } from "./findings.js";
 import { Badge, duration, formatCompact, formatInteger, linkTo, Note } from "./parts.js";
 import {
   byUrgency,
+  jobsIn,
   needsAttention,
   oldestReadyAgeMs,
   summaryOf,
   waitingJobs,
 } from "./queue_health.js";
+import { SearchBox } from "./search_form.js";
 
 /** The states of a job with their titles, in the order in which they are shown. */
 export const STATES = {
@@ -26,6 +28,15 @@ export const STATES = {
 export const isShown = (state, counts) =>
   counts[state] > 0 || (state !== "blocked" && state !== "suspended");
 
+const shownStates = (queues) =>
+  Object.keys(STATES).filter((state) => queues.some(({ counts }) => isShown(state, counts)));
+
+/** Returns the numbers of the unfinished jobs of all queues, as text. */
+export function totalsOf(queues) {
+  const total = (state) => queues.reduce((sum, { counts }) => sum + jobsIn(state, counts), 0);
+  return shownStates(queues).map((state) => `${formatInteger(total(state))} ${state}`).join(", ");
+}
+
 /** The number of cards or links that are drawn. Further queues are found by searching. */
 const MAX_LISTED = 100;
 const MAX_LINKS_WITHOUT_SEARCH = 8;
@@ -39,7 +50,7 @@ export function HealthBadges({ health }) {
 
 /** Shows a count as a link to its jobs. */
 function Count({ queue: { group, counts }, state }) {
-  const count = state === "ready" ? waitingJobs(counts) : counts[state];
+  const count = jobsIn(state, counts);
   return count === 0
     ? html`<span class="soft">0</span>`
     : html`<a href=${linkTo("jobs", group, state)}>${formatInteger(count)}</a>`;
@@ -60,9 +71,7 @@ export function QueueSummary({ queues, findings }) {
       `
     );
   const figures = [
-    ...["ready", "running", "delayed", "suspended", "dead"].filter((state) =>
-      rows.some(({ counts }) => isShown(state, counts))
-    ).map((state) => [
+    ...shownStates(rows).map((state) => [
       STATES[state],
       (queue) => html`<${Count} queue=${queue} state=${state} />`,
     ]),
@@ -105,11 +114,11 @@ function useSearch(queues) {
     [group, ...topics].some((name) => name.toLowerCase().includes(term))
   );
   const field = html`
-    <input type="search" aria-label="Search queues" placeholder="Search queues"
+    <input type="search" aria-label="Filter queues" placeholder="Filter queues"
       value=${text} onInput=${(event) => setText(event.target.value)} />
   `;
   const rest = matches.length > MAX_LISTED &&
-    html`<p class="small soft">Search to find the other ${
+    html`<p class="small soft">Filter to find the other ${
       formatInteger(matches.length - MAX_LISTED)
     }.</p>`;
   return { matches: matches.slice(0, MAX_LISTED), field, rest };
@@ -117,14 +126,10 @@ function useSearch(queues) {
 
 export function QueueCards({ queues }) {
   const { matches, field, rest } = useSearch(byUrgency(queues));
-  const total = (valueOf) => formatInteger(queues.reduce((sum, queue) => sum + valueOf(queue), 0));
   return html`
+    <${SearchBox} />
     <div class="row"><h2>Queues</h2>
-      <span class="small soft">${total(({ counts }) => waitingJobs(counts))} ready,${" "}
-        ${total(({ counts }) => counts.running)} running,${" "}
-        ${queues.some(({ counts }) => counts.suspended > 0) &&
-          `${total(({ counts }) => counts.suspended)} suspended, `}
-        ${total(({ counts }) => counts.dead)} dead</span>
+      <span class="small soft">${totalsOf(queues)}</span>
       <span class="push">${field}</span></div>
     ${matches.length === 0 && html`<${Note} kind="empty">No queue matches the search.<//>`}
     <section class="queue-cards" aria-label="Queues">${matches.map((queue) =>
@@ -181,6 +186,7 @@ export function QueueLinks({ queues, chosen }) {
   return html`
     <nav class="card queue-links" aria-label="Queues">
       <a href="#/jobs">← All queues</a>
+      <${SearchBox} />
       ${queues.length > MAX_LINKS_WITHOUT_SEARCH && field}
       ${matches.map(({ group, counts, health }) =>
         html`

@@ -2,11 +2,12 @@
 
 import { html } from "./preact.js";
 import { readExactly } from "./store.js";
-import { duration, formatInteger, Note, useResponse } from "./parts.js";
+import { duration, formatInteger, Note, useResponse, withQuery } from "./parts.js";
 import { ClientCommand } from "./findings.js";
 import { asFinished } from "./job_lookup.js";
 import { JobPage, SearchForm, useJobPages } from "./job_pages.js";
 import { formatSeconds } from "./job_text.js";
+import { KeepHistoryDialog } from "./queue_forms.js";
 import { groupPath } from "./queues.js";
 import { OUTCOMES } from "./result_card.js";
 
@@ -27,7 +28,12 @@ async function readResults(path) {
 /** `statistics` is the response of `useStatistics`. */
 export function ResultList({ queue: { group }, statistics, actions }) {
   const pages = useJobPages(group, { route: "results", read: readResults }, actions.revision);
-  const { answer } = useResponse(groupPath(group), SETTINGS_POLL_INTERVAL_MS);
+  const { answer } = useResponse(
+    groupPath(group),
+    SETTINGS_POLL_INTERVAL_MS,
+    undefined,
+    actions.revision,
+  );
   const keepSeconds = answer?.settings.keep_results_seconds ?? null;
   const empty = pages.page?.refusal
     ? `${pages.page.refusal}. Until then, finished jobs are only counted.`
@@ -44,14 +50,25 @@ export function ResultList({ queue: { group }, statistics, actions }) {
           )}
         </select>
       <//>
-      ${keepSeconds > 0 &&
-        html`<span class="small soft push">Results are kept for ${
-          formatSeconds(keepSeconds)
-        }.</span>`}
+      ${answer !== null && actions.mayConsume && !pages.page?.refusal &&
+        html`<${HistoryOffer} group=${group} settings=${answer.settings} actions=${actions} />`}
     </div>
+    ${keepSeconds > 0 &&
+      html`<p class="small soft retention">${`Results are listed here for ${
+        formatSeconds(keepSeconds)
+      }.`}</p>`}
     <${Evictions} statistics=${statistics} keepSeconds=${keepSeconds} />
     <${JobPage} group=${group} actions=${actions} pages=${pages} empty=${empty} />
   `;
+}
+
+/** Links to the jobs of the queue's history, or offers to begin one. */
+function HistoryOffer({ group, settings, actions }) {
+  const keepResultsSeconds = settings.keep_results_seconds;
+  const open = () => actions.open(KeepHistoryDialog, { group, keepResultsSeconds });
+  return settings.history
+    ? html`<a class="push" href=${withQuery("#/search", { group })}>Search the job history</a>`
+    : html`<button type="button" class="push" onClick=${open}>Keep history</button>`;
 }
 
 /** Explains missing results, until every evicted result would have expired anyway. */

@@ -1,10 +1,11 @@
 // This module lists the cron schedules of a queue's topics, and adds, changes and deletes them.
 
-import { html } from "./preact.js";
+import { html, useState } from "./preact.js";
 import { callApi } from "./store.js";
 import {
   bodyOf,
   Failure,
+  formatInteger,
   Note,
   options,
   previewOf,
@@ -14,8 +15,10 @@ import {
 } from "./parts.js";
 import { Dialog, Field } from "./dialog.js";
 import { MessageFields, messageOf, PriorityField, TopicField } from "./job_forms.js";
+import { Pages } from "./job_pages.js";
 
 const POLL_INTERVAL_MS = 5_000;
+const PAGE_SIZE = 20;
 
 const schedulesPath = (topic) => `/topics/${encodeURIComponent(topic)}/schedules`;
 const schedulePath = ({ topic, name }) => `${schedulesPath(topic)}/${encodeURIComponent(name)}`;
@@ -34,11 +37,29 @@ async function readSchedules(topics) {
   };
 }
 
+/**
+ * Returns one page of the schedules whose name, topic, expression or body contains `text`. Those
+ * that cannot send come first. If the page at `start` no longer exists, the last one is returned.
+ */
+export function schedulePage(schedules, text, start) {
+  const term = text.trim().toLowerCase();
+  const matches = schedules.filter(({ name, topic, cron, message }) =>
+    [name, topic, cron, message].some((field) => field?.toLowerCase().includes(term))
+  ).sort((left, right) => Number(!left.problem) - Number(!right.problem));
+  const pageCount = Math.max(1, Math.ceil(Math.min(matches.length, start + 1) / PAGE_SIZE));
+  const starts = Array.from({ length: pageCount }, (_, page) => page * PAGE_SIZE);
+  const end = starts.at(-1) + PAGE_SIZE;
+  const next = end < matches.length ? end : null;
+  return { shown: matches.slice(starts.at(-1), end), count: matches.length, starts, next };
+}
+
 export function Schedules({ queue: { topics }, actions }) {
+  const [{ text, start }, setView] = useState({ text: "", start: 0 });
   const read = () => readSchedules(topics);
   const { answer } = useResponse(topics.join(), POLL_INTERVAL_MS, read, actions.revision);
   if (answer === null) return html`<${Waiting} failure=${null} text="Loading the schedules …" />`;
   const { schedules, failure } = answer;
+  const { shown, count, starts, next } = schedulePage(schedules, text, start);
   const edit = (schedule) => actions.open(ScheduleDialog, { topics, schedule });
   const run = (schedule) =>
     actions.attempt(async () => {
@@ -46,15 +67,19 @@ export function Schedules({ queue: { topics }, actions }) {
       return `Schedule ${schedule.name} added job ${address}.`;
     });
   return html`
-    <div
-      class="row toolbar"><span class="small soft">A schedule sends a job to its topic at each tick.</span>
+    <div class="row toolbar">
+      <input type="search" class="long" aria-label="Search schedules" placeholder="Search schedules"
+        value=${text} onInput=${(event) => setView({ text: event.target.value, start: 0 })} />
+      <span class="small soft" role="status">${schedules.length === 0
+        ? "A schedule sends a job to its topic at each tick."
+        : `${formatInteger(count)} of ${formatInteger(schedules.length)}`}</span>
       <button type="button" class="push" onClick=${() => edit(null)}>Add a schedule</button></div>
     <${Failure} text=${failure} />
     ${schedules.length === 0
       ? failure === null &&
         html`<${Note} kind="empty">The topics of this queue have no schedules.<//>`
       : html`<ol class="job-list">${
-        schedules.map((schedule) =>
+        shown.map((schedule) =>
           html`
             <${Schedule} key=${schedulePath(schedule)} schedule=${schedule} edit=${() =>
               edit(schedule)}
@@ -63,6 +88,8 @@ export function Schedules({ queue: { topics }, actions }) {
           `
         )
       }</ol>`}
+    <${Pages} starts=${starts} next=${next}
+      setStarts=${(visited) => setView({ text, start: visited.at(-1) })} />
   `;
 }
 

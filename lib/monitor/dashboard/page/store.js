@@ -161,16 +161,16 @@ function fieldsOf(response, parse = JSON.parse) {
 
 /** Calls the API. Throws an error with the server's message and `code` on failure. */
 export function callApi(path, body, method = "POST") {
-  const options = body === undefined ? {} : {
-    method,
-    headers: { "content-type": "application/json" },
-    body: JSON.stringify(body),
-  };
-  return request(path, options);
+  return request(path, optionsOf(body, method));
 }
 
-/** Fetches a response that embeds users' JSON. */
-export const readExactly = (path) => request(path, {}, parseExactly);
+/** Fetches a response that embeds users' JSON. A `body` is sent with POST. */
+export const readExactly = (path, body) => request(path, optionsOf(body, "POST"), parseExactly);
+
+function optionsOf(body, method) {
+  if (body === undefined) return {};
+  return { method, headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
+}
 
 async function request(path, options, parse) {
   let response;

@@ -19,12 +19,13 @@ export function formatLength(lengthMs) {
 
 /**
  * Returns the entries, oldest first. `from` and `to` are their positions on the axis, from 0 to 1.
- * `lengthMs` is null for an event without a duration.
+ * `lengthMs` is null for an event without a duration. The axis of a finished job leads from its
+ * sending to its end.
  */
-export function timelineEntries({ steps, signals }, { errors, state }, nowMs) {
-  const event = (time) => ({ ...PLAIN, startMs: Date.parse(time), lengthMs: null });
+export function timelineEntries({ steps, signals }, job, nowMs) {
+  const { errors, isFinished = false } = job;
   const entries = [
-    ...steps.map((step) => entryOf(step, state === "suspended", nowMs)),
+    ...steps.map((step) => entryOf(step, job, isFinished ? Date.parse(job.ended_at) : nowMs)),
     ...errors.map(({ attempt, time, message }) => ({
       ...event(time),
       key: `failure ${attempt} ${time}`,
@@ -43,6 +44,7 @@ export function timelineEntries({ steps, signals }, { errors, state }, nowMs) {
       text: "Stored, and not consumed yet",
     })),
   ].sort((left, right) => left.startMs - right.startMs);
+  if (isFinished) addEnds(entries, job);
   const endOf = ({ startMs, lengthMs }) => startMs + (lengthMs ?? 0);
   const firstMs = entries[0]?.startMs;
   const axisMs = Math.max(1, ...entries.map((entry) => endOf(entry) - firstMs));
@@ -53,9 +55,28 @@ export function timelineEntries({ steps, signals }, { errors, state }, nowMs) {
   }));
 }
 
-function entryOf(step, isSuspended, nowMs) {
+const event = (time) => ({ ...PLAIN, startMs: Date.parse(time), lengthMs: null });
+
+function addEnds(entries, { state, attempts, enqueued_at: sentAt, ended_at: endedAt }) {
+  const name = state === "done" ? `done in attempt ${attempts}` : state;
+  entries.push({ ...event(endedAt), key: "end", kind: "end", title: "Ended", name });
+  if (sentAt === null) return;
+  // The producer's clock may be ahead of the cluster's.
+  const startMs = Math.min(Date.parse(sentAt), entries[0].startMs);
+  entries.unshift({
+    ...event(sentAt),
+    startMs,
+    key: "sent",
+    kind: "sent",
+    title: "Sent",
+    name: "",
+  });
+}
+
+function entryOf(step, { state, isFinished }, nowMs) {
   const { kind, name, value, children } = step;
   const isOpen = step.ended_at === null;
+  const isSuspended = state === "suspended";
   const startMs = Date.parse(step.started_at);
   return {
     key: `step ${name}`,
@@ -67,7 +88,7 @@ function entryOf(step, isSuspended, nowMs) {
     isOpen,
     startMs,
     lengthMs: Math.max(0, (isOpen ? nowMs : Date.parse(step.ended_at)) - startMs),
-    text: outcomeOf(step, isSuspended),
+    text: isOpen && isFinished ? "The job ended during this wait" : outcomeOf(step, isSuspended),
     until: isOpen && isSuspended ? step.until : null,
   };
 }

@@ -1,0 +1,178 @@
+// This module shows a search for jobs in all queues. Its URL is `#/search?FIELD=VALUE&…`, with the
+// parameters of `GET /jobs/search`.
+
+import { html, useEffect, useState } from "./preact.js";
+import { readExactly, store } from "./store.js";
+import { Failure, formatTimestamp, linkTo, Note, previewOf, Waiting } from "./parts.js";
+import { countAttempts, Facts, Identity, moment } from "./job_card.js";
+import { countJobs } from "./job_forms.js";
+import { printable } from "./job_text.js";
+import { useActions } from "./queue_actions.js";
+import { STATES } from "./queue_list.js";
+import { useQueues } from "./queues.js";
+import { BulkRerunDialog } from "./rerun_forms.js";
+import { inputOf, outcomeOf, OUTCOMES, Successor } from "./result_card.js";
+import { SearchFilters } from "./search_form.js";
+import {
+  bulkRerunOf,
+  conditionsOf,
+  continueSearch,
+  NOTHING_FOUND,
+  SEARCH_FIELDS,
+} from "./search_pages.js";
+
+const TITLES = {
+  unscanned: "Not read yet",
+  ...STATES,
+  ...Object.fromEntries(Object.entries(OUTCOMES).map(([state, { title }]) => [state, title])),
+};
+/** Most searches have omissions of these kinds for many queues, so they are listed on request. */
+const USUAL_OMISSIONS = ["no_history", "not_authorized"];
+
+/** What the last search has found, which is shown again when the user goes back to it. */
+let lastSearch = null;
+
+export function Search({ query }) {
+  const { queues, failure } = useQueues();
+  const [repetitions, setRepetitions] = useState(0);
+  const [actions, actionsView] = useActions(query.toString());
+  if (queues === null) return html`<${Waiting} failure=${failure} text="Loading the queues …" />`;
+  const fields = Object.fromEntries(
+    [...query].filter(([name, value]) => SEARCH_FIELDS.includes(name) && value !== ""),
+  );
+  const conditions = conditionsOf(fields, queues.flatMap(({ topics }) => topics));
+  const repeat = () => {
+    lastSearch = null;
+    setRepetitions(repetitions + 1);
+  };
+  return html`
+    <section class="card search">
+      <div class="row"><h2>Find a job</h2><a class="small push" href="#/jobs">All queues</a></div>
+      <${SearchFilters} key=${query.toString()} fields=${fields} states=${TITLES} repeat=${repeat}
+        groups=${queues.map(({ group }) => group)} />
+    </section>
+    <${Results} key=${`${repetitions} ${query}`} conditions=${conditions} actions=${actions} />
+    ${actionsView}
+  `;
+}
+
+/** Begins a search, or restores it from the entry of the browser's history that began it. */
+function useSearch(conditions) {
+  const [{ id, found: restored }] = useState(() =>
+    lastSearch !== null && lastSearch.id === history.state?.search
+      ? lastSearch
+      : { id: Math.random(), found: NOTHING_FOUND }
+  );
+  const [state, setState] = useState({ found: restored, isBusy: false, failure: null });
+  const [continuations, setContinuations] = useState(0);
+  useEffect(() => {
+    if (continuations === 0 && restored !== NOTHING_FOUND) return;
+    history.replaceState({ search: id }, "");
+    let isCancelled = false;
+    const update = (fields) => isCancelled || setState((before) => ({ ...before, ...fields }));
+    const run = async () => {
+      const read = (request) => readExactly("/jobs/search", request);
+      for await (const found of continueSearch(state.found, conditions, read)) {
+        if (isCancelled) return;
+        lastSearch = { id, found };
+        update({ found });
+      }
+    };
+    update({ isBusy: true, failure: null });
+    run().catch((error) => update({ failure: error.message }))
+      .finally(() => update({ isBusy: false }));
+    return () => isCancelled = true;
+  }, [continuations]);
+  return { ...state, proceed: () => setContinuations(continuations + 1) };
+}
+
+function Results({ conditions, actions }) {
+  const { found, isBusy, failure, proceed } = useSearch(conditions);
+  const { jobs, omissions, next } = found;
+  const bulk = isBusy ? null : bulkRerunOf(conditions, found);
+  const rerunAll = () => actions.open(BulkRerunDialog, { ...bulk, isComplete: next === null });
+  const count = jobs.reduce((sum, job) => sum + job.count, 0);
+  return html`
+    <section class="card search" aria-label="Found jobs">
+      <div class="row">
+        <h2>${next === undefined
+          ? "Jobs"
+          : `${countJobs(count)}${next === null ? "" : " so far"}`}</h2>
+        ${bulk !== null &&
+          html`<button type="button" class="push" onClick=${rerunAll}>Run all again</button>`}
+      </div>
+      <${Omissions} omissions=${omissions} />
+      ${jobs.length > 0 &&
+        html`<ol class="job-list">${jobs.map((job) => html`<${FoundJob} job=${job} />`)}</ol>`}
+      ${jobs.length === 0 && next === null &&
+        html`<${Note} kind="empty">No job matches the search.<//>`}
+      <${Failure} text=${failure} />
+      ${next !== null && html`
+        <p class="row search-progress">
+          <span class="soft" role="status">${isBusy ? "Searching …" : progressOf(found)}</span>
+          <button type="button" disabled=${isBusy} onClick=${proceed}>${failure === null
+            ? "Continue"
+            : "Try again"}</button>
+        </p>
+      `}
+    </section>
+  `;
+}
+
+function progressOf({ searchedBackTo }) {
+  if (searchedBackTo === null) return "";
+  const [then, now] = [Date.parse(searchedBackTo), Date.now() + store.offsetMs].map(
+    formatTimestamp,
+  );
+  const isToday = then.slice(0, 10) === now.slice(0, 10);
+  return `Searched back to ${then.slice(isToday ? 11 : 0, 16)}.`;
+}
+
+function Omissions({ omissions }) {
+  const { usual = [], other = [] } = Object.groupBy(
+    omissions,
+    ({ kind }) => USUAL_OMISSIONS.includes(kind) ? "usual" : "other",
+  );
+  const count = new Set(usual.map(({ group }) => group)).size;
+  return html`
+    ${other.map(({ message }) =>
+      html`
+        <div class="omission small">
+          <${Note} kind="warning">${printable(message)}<//></div>
+      `
+    )}
+    ${count > 0 && html`
+      <details class="omissions small">
+        <summary>${`Some jobs of ${count} queue${
+          count === 1 ? "" : "s"
+        } could not be searched`}</summary>
+        <ul>${usual.map(({ message }) => html`<li>${printable(message)}</li>`)}</ul>
+      </details>
+    `}
+  `;
+}
+
+function FoundJob({ job }) {
+  const { group, state, count, attempts, errors, ended_at: endedAt } = job;
+  const facts = [
+    html`in <a href=${linkTo("jobs", group)}>${group}</a>`,
+    count > 1 && `${countJobs(count)} in a row`,
+    endedAt === null
+      ? moment("sent", job.time)
+      : moment(state === "dead" ? "died" : "finished", endedAt),
+    attempts > 1 && countAttempts(attempts),
+  ];
+  const title = job.superseded ? outcomeOf(job).title : TITLES[state];
+  return html`
+    <li class="job ${state in STATES ? state : `outcome-${state}`}">
+      <div class="row">
+        <${Identity} job=${job} group=${group} stateTitle=${title} />
+        <${Facts} facts=${facts} />
+      </div>
+      <p class="preview mono">${previewOf(inputOf(job))}</p>
+      ${errors.length > 0 &&
+        html`<p class="preview error">${previewOf({ text: errors.at(-1).message })}</p>`}
+      <${Successor} job=${job} group=${group} />
+    </li>
+  `;
+}
