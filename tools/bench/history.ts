@@ -155,7 +155,7 @@ const PARTS: Readonly<Record<string, (harness: Harness) => Promise<void>>> = {
 };
 
 if (import.meta.main) {
-  const parts = flags.only.split(",");
+  const parts = String(flags.only).split(",");
   if (!parts.every((part) => Object.hasOwn(PARTS, part))) {
     console.error(`Cannot measure: --only takes some of ${Object.keys(PARTS).join(", ")}`);
     Deno.exit(2);
