@@ -309,7 +309,8 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     [
       "Ids of unfinished jobs that the groups with results record in one internal partition",
       size(DEFAULT_LIMITS.openIdsBytes),
-      "Further jobs may be found by their ids only until those expire.",
+      "Further jobs may be found by their ids only until those expire, and their outcomes may " +
+      "lack the ids.",
     ],
     ["Jobs in one page of a list", count(MAX_LISTED_JOBS), "Ask for the next page with `after`."],
     [

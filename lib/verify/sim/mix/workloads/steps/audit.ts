@@ -20,6 +20,13 @@ interface Outcome {
   readonly ended_at_ms: number;
 }
 
+interface SeenEnding {
+  readonly address: string | null;
+  readonly state: string;
+  /** It is missing if the parent's record had no room for the result. */
+  readonly nonce?: number | null;
+}
+
 export class StepAudit {
   private readonly world: MixWorld;
   /** The endings of each job, in their order. */
@@ -86,7 +93,15 @@ export class StepAudit {
     const jobs = [...this.ledger.jobs.values()].filter((job) => job.address === address);
     const wasAdded = ({ workflow }: JobLife) =>
       this.world.clocks.dateAt(workflow.call.startMs) <= ended_at_ms;
-    return (jobs.length > 1 ? jobs.findLast(wasAdded) : jobs.at(0))?.name;
+    if (jobs.length === 0) return this.childAt(address);
+    return (jobs.length > 1 ? jobs.findLast(wasAdded) : jobs[0])?.name;
+  }
+
+  /** Only its parent knows the address of a child that has never run, and whose message is gone. */
+  private childAt(address: string): string | undefined {
+    const { jobs } = this.ledger;
+    return jobs.values().flatMap(childrenSeenBy)
+      .find(([name, seen]) => seen.address === address && jobs.get(name)!.address === null)?.[0];
   }
 
   private async check(job: JobLife): Promise<void> {
@@ -158,18 +173,12 @@ export class StepAudit {
 
   private checkChildren(job: JobLife): void {
     const { ledger } = this;
-    for (const [at, { kind }] of job.plan.parts.entries()) {
-      const seen = kind === "children" ? JSON.parse(job.answers.get(`${at}`) ?? "[]") : [];
-      for (const [index, outcome] of seen.entries()) {
-        const child = ledger.jobs.get(job.childName(at, index))!;
-        const { address, state, result } = this.outcomes.get(child)?.[0] ?? {};
-        const nonce = "nonce" in outcome ? result?.nonce ?? null : undefined;
-        const [left, right] = [outcome, { address, state, nonce }].map((one) =>
-          JSON.stringify(one)
-        );
-        const evidence = () => `saw ${left} of ${child.name}, and not ${right}`;
-        ledger.require(job, left === right, "A parent sees the first ending of a child", evidence);
-      }
+    for (const [name, seen] of childrenSeenBy(job)) {
+      const { address, state, result } = this.outcomes.get(ledger.jobs.get(name)!)?.[0] ?? {};
+      const nonce = "nonce" in seen ? result?.nonce ?? null : undefined;
+      const [left, right] = [seen, { address, state, nonce }].map((one) => JSON.stringify(one));
+      const evidence = () => `saw ${left} of ${name}, and not ${right}`;
+      ledger.require(job, left === right, "A parent sees the first ending of a child", evidence);
     }
   }
 
@@ -229,4 +238,14 @@ export class StepAudit {
       () => `${done} of the ${jobs.length} jobs of ${name} are done, but ${JSON.stringify(counts)}`,
     );
   }
+}
+
+/** Returns the endings that the waits of a job have returned, with the names of the children. */
+function childrenSeenBy(job: JobLife): [name: string, ending: SeenEnding][] {
+  return job.plan.parts.flatMap(({ kind }, at) => {
+    const seen: SeenEnding[] = kind === "children"
+      ? JSON.parse(job.answers.get(`${at}`) ?? "[]")
+      : [];
+    return seen.map((ending, index): [string, SeenEnding] => [job.childName(at, index), ending]);
+  });
 }
