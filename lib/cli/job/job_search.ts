@@ -87,14 +87,10 @@ export function findJobs(
     let { after, limit: remaining } = flags;
     do {
       const options = { ...filter, after, limit: Math.min(remaining, MAX_FOUND_JOBS) };
-      const page = await (group === undefined
-        ? searchJobs(client, null, options)
-        : client.jobs(group).searchedJobs(options));
+      const page = await searchJobs(client, group ?? null, options);
       if (json) {
         await printLines(terminal, page.jobs.map(jsonLine));
-      } else {rows.push(...page.jobs.map((job) =>
-          foundRow(job, client.clock.wallMs())
-        ));}
+      } else rows.push(...page.jobs.map((job) => foundRow(job, client.clock.wallMs())));
       omissions.push(...page.omissions);
       remaining -= page.jobs.length;
       after = page.next ?? undefined;

@@ -64,7 +64,7 @@ import type {
   JobReference,
   JobRetryOptions,
 } from "./job_types.ts";
-import { publicPageOf, type SearchedJobs, searchJobs } from "../search/job_search.ts";
+import { publicPageOf, searchJobs } from "../search/job_search.ts";
 import type { JobSearchOptions, JobSearchPage } from "../search/search_types.ts";
 import { KeySelection } from "./key_selection.ts";
 import { deleteWork } from "./work_group_deletion.ts";
@@ -160,12 +160,7 @@ export class JobGroup {
 
   /** Like `client.searchJobs`, for this group. It rejects if a server that it needs is unavailable. */
   async search(options: JobSearchOptions = {}): Promise<JobSearchPage> {
-    return publicPageOf(await this.searchedJobs(options));
-  }
-
-  /** @internal */
-  searchedJobs(options: JobSearchOptions): Promise<SearchedJobs> {
-    return searchJobs(this.client, this.group, options);
+    return publicPageOf(await searchJobs(this.client, this.group, options));
   }
 
   /** Returns the handle through which to read the state, the progress and the result of a job. */

@@ -27,7 +27,7 @@ import type {
   JobReference,
   JobRetryOptions,
 } from "../jobs/job_types.ts";
-import { publicPageOf } from "../search/job_search.ts";
+import { publicPageOf, searchJobs } from "../search/job_search.ts";
 import type { JobSearchOptions, JobSearchPage } from "../search/search_types.ts";
 import { integerOption, nameOption, requireKnownOptions } from "../options.ts";
 import { type EventSource, missingTopicError, QueueSetup } from "./queue_setup.ts";
@@ -143,7 +143,8 @@ export class BaseQueue<
   async search(
     options: JobSearchOptions = {},
   ): Promise<JobSearchPage<Stored<Input>, Stored<Output>>> {
-    return publicPageOf(await this.withGroup((group) => group.searchedJobs(options)), this.options);
+    const page = await this.withGroup(({ group }) => searchJobs(this.client, group, options));
+    return publicPageOf(page, this.options);
   }
 
   /** Returns a page of stored results, newest first. Their values are not validated. */
