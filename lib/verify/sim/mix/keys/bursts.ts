@@ -59,8 +59,11 @@ export class Bursts {
       open.filter(({ stored }) => stored!.state === "leased").map(slotOf),
     );
     return () => {
-      for (const job of superseded) this.judgeSuperseded(job, admitted, round);
-      for (const job of admitted) this.judgeAdmitted(job, superseded, round);
+      // A deletion or a reset may remove a table first, and the entry then has no effect on it.
+      const isCurrent = ({ owner }: JobView) =>
+        this.view.group?.sharePartitions.get(owner.raftGroupId) === owner;
+      for (const job of superseded.filter(isCurrent)) this.judgeSuperseded(job, admitted, round);
+      for (const job of admitted.filter(isCurrent)) this.judgeAdmitted(job, superseded, round);
     };
   }
 
