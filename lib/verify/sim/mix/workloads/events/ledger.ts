@@ -13,13 +13,18 @@ export interface SubscriptionPlan {
   readonly from: "earliest" | "latest";
 }
 
+/** A period at whose end a subscription is known to have existed. */
+interface Creation extends Pick<Call, "startMs" | "endMs"> {
+  /** The event whose publication has created the subscription before it stored the event. */
+  readonly event?: Message | undefined;
+}
+
 /** What is known about one subscription, through all its deletions. */
 export class SubscriptionLedger {
   readonly group: string;
   /** The time before which no program could create it. */
   declaredMs = Infinity;
-  /** The periods at whose end it is known to have existed. */
-  readonly creations: Pick<Call, "startMs" | "endMs">[] = [];
+  readonly creations: Creation[] = [];
   /** For each event that a handler got, the number of times that it has completed the job. */
   private readonly completions = new Map<Message, number>();
 
@@ -73,8 +78,8 @@ export class SubscriptionLedger {
       (outcome === "unknown" || endMs >= call.startMs)
     );
     return call.outcome === "done" && !isCancelled &&
-      this.creations.some(({ startMs, endMs }) =>
-        endMs <= call.startMs &&
+      this.creations.some(({ startMs, endMs, event }) =>
+        (endMs <= call.startMs || event?.id === id) &&
         history.possibleCalls(["delete_subscription"], group, startMs).length === 0
       );
   }

@@ -111,7 +111,7 @@ export class RunningEvents implements RunningWorkload {
     // A publisher remembers its first attempt, and ignores a missing permission.
     if (world.plan.users.length > 0) return call;
     for (const { creations, declaredMs } of declared) {
-      creations.push({ startMs: declaredMs, endMs: call.startMs });
+      creations.push({ startMs: declaredMs, endMs: call.endMs, event: call.value });
     }
     return call;
   }
