@@ -25,6 +25,15 @@ export const searchMutants: readonly Mutant[] = [
     filter: "as soon as it has finished",
   },
   {
+    name: "search-skips-expired-uncopied-results",
+    file: "lib/queue/coordinator/search/result_search.ts",
+    find: "replacesEntries(request) || ",
+    put: "",
+    breaks: "A search silently misses a job whose result has expired before it was copied.",
+    killers: ["tests/queue/history/copying_test.ts"],
+    filter: "finds an expired result",
+  },
+  {
     name: "search-lists-first-ending-twice",
     file: "lib/queue/coordinator/search/search_service.ts",
     find: "(cursor ? appliedTimeMs(call) : 0)",

@@ -193,7 +193,7 @@ export const searchUnfinishedMethod = readMethod(
   SEARCH,
 );
 
-/** Searches the results of a group by descending sequence number, down to `from`. */
+/** Searches results by descending sequence number down to `from`, which is 0 without a history. */
 export const searchResultsMethod = readMethod(
   "groups.search_results",
   { ...groupSearchFields, from: t.whole },

@@ -79,6 +79,23 @@ Deno.test("a job that never ran has no input, and one that was suspended or dead
     ]);
   }));
 
+Deno.test("a search finds an expired result whose entry has not been appended", () =>
+  scenario(async ({ world, client, wait }) => {
+    const queue = client.queue("q", { history: true });
+    await runAll(queue, ["first"]);
+    await awaitHistory(client, hasEntries(1));
+    refuseAppends(world, "q.history");
+    await runAll(queue, ["second"]);
+    // A history needs ten minutes of results, which would take too long to simulate.
+    for (const server of world.cluster.deployment.brokers) {
+      const group = machineOn(server).group("q");
+      group.settings = { ...group.settings, keepResultsMs: 1_000 };
+    }
+    await wait(2_000);
+    const { jobs, omissions } = await queue.search({ state: "done" });
+    assertEquals([jobs.map(({ id }) => id), omissions], [["second", "first"], []]);
+  }));
+
 Deno.test("retention keeps the messages of a stalled history for ten minutes, and then leaves a gap", async () => {
   const world = await World.start(1, { retentionEveryMs: 2_000 });
   const { client, cluster } = world;

@@ -63,10 +63,15 @@ export async function searchResults(search: GroupSearch, request: Request): Prom
     const reachedMs = last?.facts.endedAtMs ?? selection.reachedMs;
     const context = search.current();
     // The search does not read the entries of these results, even if they have been copied since.
-    found.isIncomplete ||= next === null && request.from > 0 &&
+    found.isIncomplete ||= next === null && replacesEntries(request) &&
       (context.results?.oldest?.sequence ?? Infinity) > request.from;
     return found.response(context, { next, reachedMs, searchedBytes });
   }
+}
+
+/** The search skips the entries of such results, so it must list them even if they have expired. */
+function replacesEntries({ from }: Request): boolean {
+  return from > 0;
 }
 
 /** Returns the next results that match as far as the coordinator can tell. */
@@ -89,7 +94,8 @@ function select(context: SearchedContext, { matcher, limit }: GroupSearch, reque
     searchedBytes += JOB_BYTES;
     const { topic, partition } = owner;
     const isCandidate = matcher.hasState(result.outcome) && matcher.hasTime(reachedMs) &&
-      matcher.hasAddress({ topic, partition, offset }, count) && !isExpired(context, result) &&
+      matcher.hasAddress({ topic, partition, offset }, count) &&
+      (replacesEntries(request) || !isExpired(context, result)) &&
       (id === null || matcher.hasId(id));
     if (!isCandidate) continue;
     const narrowed = address !== null && { offset: address.offset, count: 1 };
