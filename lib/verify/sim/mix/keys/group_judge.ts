@@ -224,10 +224,17 @@ export class GroupJudge {
       if (stored!.state === "leased" || stored!.dueAtMs > dueByMs) return false;
       const { key } = message;
       if (!perKey) {
+        if (this.isBehindBlockedJobs(job)) return false;
         return jobs.every((other) => other === job || (other.message?.key ?? key) !== key);
       }
       return stored!.state === "waiting" && busy.filter((one) => one === key).length < slots &&
         limits.hasRateLeft(key, perKey, nowMs);
     });
+  }
+
+  /** An ordered group checks the keys of no further fresh jobs while too many are blocked. */
+  private isBehindBlockedJobs({ owner, stored }: JobView): boolean {
+    const { blockedJobs } = this.leadership.options.machine.limits;
+    return !stored!.wasDelivered && owner.table.count("blocked") >= blockedJobs;
   }
 }
