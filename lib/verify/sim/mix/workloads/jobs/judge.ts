@@ -1,10 +1,9 @@
 /** This module judges the deliveries of the workload `jobs` at the end of a run. */
 
 import { KEY_CLAIMS_LEVEL } from "../../../../../base/levels.ts";
-import type { Call } from "../../history.ts";
 import { firstLevelOf } from "../../plan.ts";
 import type { Attempts } from "./attempts.ts";
-import type { Delivery, Job, JobLedger, Selection } from "./ledger.ts";
+import type { Command, Delivery, Job, JobLedger } from "./ledger.ts";
 
 /** The allowance for the drift and the rounding of clocks. */
 export const TOLERANCE_MS = 150;
@@ -119,10 +118,11 @@ export class DeliveryJudge {
   /** Checks a delivery against what was acknowledged before it was requested. */
   private judgeEnded({ job, poll }: Delivery): void {
     const { ledger } = this;
-    const isCancelled = ledger.commandsFor(job, "cancel_job").some(({ call, selection }) =>
-      (selection.address === job.address && call.value === 1 || this.coversKey(call, selection)) &&
-      call.endMs < poll.sentMs && call.startMs > job.message.call.effectUntilMs
-    );
+    const isCancelled = ledger.commandsFor(job, "cancel_job").some((command) => {
+      const { call, selection } = command;
+      return (selection.address === job.address && call.value === 1 || this.coversKey(command)) &&
+        call.endMs < poll.sentMs && call.startMs > job.message.call.effectUntilMs;
+    });
     // A group without order accepts a result even after the lease has expired.
     const isDone = !ledger.valuesOf("ordered").includes(true) &&
       job.deliveries.some(({ outcome, acknowledgedMs, poll: { kind } }) =>
@@ -137,9 +137,11 @@ export class DeliveryJudge {
   }
 
   /** Returns whether a call has cancelled all jobs of a key. A full table leaves some unscanned. */
-  private coversKey({ outcome, startMs, endMs }: Call, { key, state }: Selection): boolean {
+  private coversKey({ call, selection: { key, state }, warnings }: Command): boolean {
     const { ledger } = this;
-    return key !== undefined && state === undefined && outcome === "done" &&
+    const { outcome, startMs, endMs } = call;
+    const hasSkippedRunning = warnings.some((text) => text.includes("the group is ordered"));
+    return key !== undefined && state === undefined && outcome === "done" && !hasSkippedRunning &&
       ledger.world.plan.cluster.limits?.tableSpans === undefined &&
       ledger.faultsBetween(startMs, endMs).length === 0;
   }

@@ -88,12 +88,19 @@ const DEFAULTS: Change = {
   rate: null,
 };
 
+/** A call that retries or cancels jobs. */
+export interface Command {
+  readonly call: Call<number>;
+  readonly selection: Selection;
+  readonly warnings: readonly string[];
+}
+
 export class JobLedger {
   readonly plans = new Map<Message, JobPlan>();
   readonly polls: Poll[] = [];
   /** The calls that have changed settings, each with the new values in its details. */
   readonly changes: Call[] = [];
-  readonly commands: { readonly call: Call<number>; readonly selection: Selection }[] = [];
+  readonly commands: Command[] = [];
   /** Is called instead of the worker with the next response that has jobs. */
   onDelivery: (() => void) | null = null;
   private readonly jobsByName = new Map<string, Job>();
@@ -270,7 +277,7 @@ export class JobLedger {
     { message, address, plan }: Job,
     kind: "cancel_job" | "retry_job",
     state?: Selection["state"],
-  ): JobLedger["commands"] {
+  ): Command[] {
     return this.commands.filter(({ call, selection }) => {
       if (call.kind !== kind) return false;
       const isDisturbed = this.faultsBetween(call.startMs, call.effectUntilMs).length > 0;

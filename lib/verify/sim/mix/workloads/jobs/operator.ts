@@ -51,20 +51,25 @@ export class JobOperator {
 
   /** Retries or cancels jobs, and resolves with a call whose value is their number. */
   act(verb: "retry" | "cancel", selection: Selection, via: Via, session = this.session) {
-    const { commands, world, settings: { group, topic } } = this.ledger;
+    const { commands, settings: { group, topic } } = this.ledger;
     const { freeId, ...named } = selection;
     const target = Object.keys(named).length > 0 ? named : { topic };
     const needs = [["consume", topic]] as const;
     const description = { kind: `${verb}_job`, subject: group, via, needs, details: { ...target } };
     return session.call<number>(description, async (call) => {
-      commands.push({ call: call as Call<number>, selection });
+      const warnings: string[] = [];
+      commands.push({ call: call as Call<number>, selection, warnings });
       if (via === "http") {
         const route = `POST /groups/${group}/jobs/${verb}`;
-        return (await session.http<{ count: number }>(route, { ...target, free_id: freeId })).count;
+        const response = await session.http<{ count: number; warnings?: string[] }>(route, {
+          ...target,
+          free_id: freeId,
+        });
+        warnings.push(...response.warnings ?? []);
+        return response.count;
       }
       const jobs = named.address ?? (named.id === undefined ? target : { id: named.id });
-      // The warnings of a selection by key would otherwise be printed.
-      const onWarning = (line: string) => world.scheduler.addTraceLine(`warning ${line}`);
+      const onWarning = (line: string) => void warnings.push(line);
       const options = { ...freeId !== undefined && { freeId }, ...named.key && { onWarning } };
       return await session.client.jobs(group)[verb](jobs, options);
     });
