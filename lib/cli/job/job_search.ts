@@ -12,7 +12,7 @@ import {
   type SearchedJob,
   searchJobs,
 } from "../../queue/client/search/job_search.ts";
-import { SEARCHED_STATES } from "../../queue/client/search/search_options.ts";
+import { SEARCHED_STATES } from "../../queue/protocol/search.ts";
 import type { JobSearchFilter, JobSearchOmission } from "../../queue/client/search/search_types.ts";
 import { MAX_FOUND_JOBS } from "../../queue/protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";

@@ -16,6 +16,9 @@ const SEARCH = { since: JOB_SEARCH_LEVEL, act: "search for jobs" } as const;
 
 /** The number of jobs in one page of a search. */
 export const MAX_FOUND_JOBS = 1_000;
+export const DEFAULT_FOUND_JOBS = 100;
+/** A job whose result is no longer stored has no state that a search could ask for. */
+export const SEARCHED_STATES = STATUS_STATES.filter((state) => state !== "forgotten");
 /** The size of the text that a search looks for, in UTF-8. */
 export const MAX_SEARCH_TEXT_BYTES = 1_024;
 /** The number of offset ranges in one `broker.search`, and of its `textMatches`. */

@@ -87,7 +87,7 @@ export class LocalJob {
     this.record = new LocalRecord(queue.declared);
   }
 
-  async run(): Promise<JobRun> {
+  async run(): Promise<Required<JobRun>> {
     for (let deliveries = 0; deliveries < MAX_DELIVERIES; deliveries += 1) {
       const { job, ended } = this.deliver();
       const end = await ended;
@@ -109,7 +109,7 @@ export class LocalJob {
     throw new TrilogError("invalid_argument", `Cannot run the job: ${reason}`);
   }
 
-  private summary(state: JobRun["state"], result?: unknown): JobRun {
+  private summary(state: JobRun["state"], result?: unknown): Required<JobRun> {
     return { state, result, steps: this.record.values, ...this.history };
   }
 

@@ -21,7 +21,7 @@ export async function runJob<Input, Output, Data, Result>(
   handler: QueueHandler<NoInfer<Data>, NoInfer<Output>>,
   data: NoInfer<Input>,
   options: RunJobOptions = {},
-): Promise<JobRun<Result>> {
+): Promise<JobRun<Result> & { readonly logs: readonly string[] }> {
   if (queue?.declared === undefined || typeof handler !== "function") {
     throw invalid("its queue or its handler is missing. Call runJob(queue, handler, input)");
   }
@@ -51,7 +51,7 @@ export async function runJob<Input, Output, Data, Result>(
   job.record.preset("cursor", cursors);
   const run = await job.run();
   if (run.state !== "done" || declared.output === undefined || !hasResults(declared)) {
-    return run as JobRun<Result>;
+    return run as Required<JobRun<Result>>;
   }
   const result = await validated(declared.output, run.result, "use the result of the job");
   return { ...run, result };

@@ -50,7 +50,7 @@ export interface JobRun<Result = unknown> {
   /** The values that the handler has passed to `job.progress`. */
   readonly progress: readonly unknown[];
   /** The lines of `job.log` that a history would have stored, oldest first. */
-  readonly logs: readonly string[];
+  readonly logs?: readonly string[];
   /** The children that the job has created. */
   readonly children: readonly ChildRun[];
 }

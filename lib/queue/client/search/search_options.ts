@@ -3,18 +3,18 @@
 import { utf8 } from "../../../base/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import { STATUS_STATES } from "../../protocol/job_results.ts";
-import { MAX_FOUND_JOBS, type SearchFilter } from "../../protocol/search.ts";
+import {
+  DEFAULT_FOUND_JOBS,
+  MAX_FOUND_JOBS,
+  SEARCHED_STATES,
+  type SearchFilter,
+} from "../../protocol/search.ts";
 import { requireValidFilter } from "../../protocol/search_matching.ts";
 import { parseJobAddress } from "../jobs/job_address.ts";
 import { choiceOption, integerOption, requireKnownOptions } from "../options.ts";
-import type { FoundJobState, JobSearchOptions } from "./search_types.ts";
+import type { JobSearchOptions } from "./search_types.ts";
 
 export const FILTER_NAMES = ["address", "idPrefix", "key", "state", "text", "since", "until"];
-export const SEARCHED_STATES = STATUS_STATES.filter((state) =>
-  state !== "forgotten"
-) as FoundJobState[];
-export const DEFAULT_FOUND_JOBS = 100;
 
 export interface SearchQuery {
   readonly filter: SearchFilter;
