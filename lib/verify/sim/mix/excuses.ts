@@ -65,6 +65,14 @@ export const EXCUSES = {
     sentence: "`--to latest` discards all its jobs in that topic, and `--to earliest` runs every " +
       "message again that the topic still has.",
   },
+  running_in_order: {
+    page: "jobs/managing.md",
+    sentence: "a filter without `--state` skips such jobs",
+  },
+  blocked_jobs: {
+    page: "jobs/order.md",
+    sentence: "Other keys continue until a million jobs of one partition are blocked",
+  },
   deleted_group: {
     page: "jobs/managing.md",
     sentence: "Deleting a group deletes its settings, its results and the states of its jobs",

@@ -235,6 +235,8 @@ export class GroupJudge {
   /** An ordered group checks the keys of no further fresh jobs while too many are blocked. */
   private isBehindBlockedJobs({ owner, stored }: JobView): boolean {
     const { blockedJobs } = this.leadership.options.machine.limits;
-    return !stored!.wasDelivered && owner.table.count("blocked") >= blockedJobs;
+    const isBehind = !stored!.wasDelivered && owner.table.count("blocked") >= blockedJobs;
+    if (isBehind) this.world.judge.excuse("blocked_jobs");
+    return isBehind;
   }
 }

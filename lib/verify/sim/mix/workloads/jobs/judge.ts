@@ -141,6 +141,7 @@ export class DeliveryJudge {
     const { ledger } = this;
     const { outcome, startMs, endMs } = call;
     const hasSkippedRunning = warnings.some((text) => text.includes("the group is ordered"));
+    if (hasSkippedRunning) ledger.world.judge.excuse("running_in_order");
     return key !== undefined && state === undefined && outcome === "done" && !hasSkippedRunning &&
       ledger.world.plan.cluster.limits?.tableSpans === undefined &&
       ledger.faultsBetween(startMs, endMs).length === 0;
