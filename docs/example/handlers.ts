@@ -33,6 +33,7 @@ export async function countWords(job: QueueJob<{ upload: string }>) {
 /** Sends an e-mail through the provider at MAIL_URL, or prints it if there is none. */
 export async function send(job: QueueJob<{ to: string; subject: string }>) {
   if (MAIL_URL === undefined) return console.log(`To ${job.data.to}: ${job.data.subject}`);
+  job.log("posting the e-mail for", job.data.to);
   const response = await fetch(MAIL_URL, {
     method: "POST",
     // A job can run twice. The provider recognises the second request by this key.

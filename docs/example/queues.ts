@@ -33,6 +33,7 @@ export const counts = client.queue("counts", {
     words: z.number(),
     commonest: z.array(z.object({ word: z.string(), count: z.number() })),
   }),
+  history: true,
   ...settings,
 });
 
@@ -48,5 +49,7 @@ export const reports = client.queue<{ to: string }>("reports", settings);
 /** Sends an e-mail. Its jobs come from Python, so only the validator can check them. */
 export const mail = client.queue("mail", {
   input: z.object({ to: z.email(), subject: z.string() }),
+  // The dashboard can then find each e-mail for a week, with its errors and its log.
+  history: true,
   ...settings,
 });

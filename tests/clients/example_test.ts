@@ -1,6 +1,7 @@
 /**
  * This test installs the application of docs/example from the npm package, and kills its programs
- * and its servers with SIGKILL while a browser waits for a job. It also runs the program of README.md.
+ * and its servers with SIGKILL while a browser waits for a job. Afterwards, the browser finds an
+ * earlier job in the dashboard and runs it again. It also runs the program of README.md.
  * If EXAMPLE_SCREENSHOT is set, it saves the picture for docs/images to that path.
  */
 
@@ -39,13 +40,22 @@ const FILES = {
 /** With this pause, the novel takes over eight minutes, so it is still running after all kills. */
 const SLOW_STEP_MS = 250;
 
-/** A mail provider that fails the first request for every fifth e-mail. */
+const ORDER = {
+  id: "order-42-receipt",
+  json: { to: "ann@example.com", subject: "Your order" },
+};
+const ORDER_FAILURES = ["the mailbox is locked", "the mailbox is full"];
+
+/** A mail provider that fails the first request for every fifth e-mail, and two for the order. */
 class Provider {
   readonly address = freeAddress();
   /** The idempotency keys of the accepted e-mails. */
   readonly delivered = new Set<string>();
   /** While this is set, e-mails are accepted without an answer, so that their jobs keep running. */
   stalled: string[] | null = null;
+  /** The idempotency keys of the accepted e-mails about the order, which `delivered` omits. */
+  readonly receipts = new Set<string>();
+  private readonly orderFailures = [...ORDER_FAILURES];
   private readonly seen = new Set<string>();
   private readonly closed = Promise.withResolvers<void>();
 
@@ -63,6 +73,12 @@ class Provider {
     const key = request.headers.get("idempotency-key")!;
     const mail = await request.json().catch(() => null);
     if (mail === null) return new Response("incomplete", { status: 400 });
+    if (mail.subject === ORDER.json.subject) {
+      const failure = this.orderFailures.shift();
+      if (failure !== undefined) return new Response(failure, { status: 503 });
+      this.receipts.add(key);
+      return new Response("sent");
+    }
     const isFirst = !this.seen.has(key);
     this.seen.add(key);
     if (isFirst && this.seen.size % 5 === 0) return new Response("busy", { status: 503 });
@@ -169,6 +185,37 @@ async function waitForProgress(page: Page): Promise<void> {
   });
 }
 
+/** Waits until the order's job is in the history, with its log lines. */
+async function waitForReceipt({ first }: Application): Promise<void> {
+  await eventually("the receipt's history", async () => {
+    const { job, details, lines } = await api(
+      first,
+      "GET",
+      `/groups/mail/job/history?id=${ORDER.id}`,
+    );
+    return job.state === "done" && details === "kept" && lines.length >= 3;
+  });
+}
+
+/** Finds the order by a part of its id, reads why it failed twice, and runs it again. */
+async function resendReceipt({ first, provider }: Application, page: Page): Promise<void> {
+  await page.goto(`http://${first}/#/jobs`);
+  await page.fill(".search-box input", "42-rec");
+  await page.press(".search-box input", "Enter");
+  await page.click(`.job:has-text('${ORDER.id}') .address`);
+  await page.waitForSelector(".job-log li:has-text('posting the e-mail for ann@example.com')");
+  assertEquals(JSON.parse((await page.textContent(".input .body"))!), ORDER.json);
+  for (const failure of ORDER_FAILURES) {
+    await page.waitForSelector(`.attempts .error:has-text('answered 503: ${failure}')`);
+  }
+  assertEquals(provider.receipts.size, 1);
+  await page.click("button:text-is('Run again')");
+  await page.click("dialog button:text-is('Run again')");
+  await page.click(".notice a");
+  await page.waitForSelector(`.job.outcome-done:has-text('${ORDER.id}~rerun-')`);
+  assertEquals(provider.receipts.size, 2);
+}
+
 /** Kills the reporter while it runs a job, and the web server during an upload. */
 async function killWebAndReporter({ first, web, reporter }: Application, page: Page) {
   web.process.signal("SIGSTOP");
@@ -207,7 +254,8 @@ async function assertNothingLost({ project, first, provider }: Application): Pro
 
   const reports = await finalCounts(first, "reports");
   const mails = await finalCounts(first, "mail");
-  assertEquals([reports, mails], [[provider.delivered.size, 0], [provider.delivered.size, 0]]);
+  const { delivered, receipts } = provider;
+  assertEquals([reports, mails], [[delivered.size, 0], [delivered.size + receipts.size, 0]]);
 }
 
 async function runProgramOfReadme(harness: Harness, { project, first }: Application) {
@@ -222,7 +270,8 @@ const { test } = skippedIf(!npm || !node || !python || !chromium);
 
 test("a browser gets each job's result or failure while servers and workers are killed", async (harness) => {
   const application = await startApplication(harness);
-  const { environment, servers, worker, reporter } = application;
+  const { first, environment, servers, worker, reporter } = application;
+  await api(first, "POST", "/topics/mail/messages", ORDER);
   await using browser = await launch(chromium!);
   const context = await browser.newContext({ viewport: { width: 680, height: 460 } });
   const { page } = await openPage(context, environment.WEB_URL);
@@ -231,6 +280,7 @@ test("a browser gets each job's result or failure while servers and workers are 
   await waitForEnd(page, "cat.jpg");
   await upload(page, "novel.txt");
   await waitForProgress(page);
+  await waitForReceipt(application);
   await killWebAndReporter(application, page);
   await waitForEnd(page, "notes.txt");
   await waitForProgress(page);
@@ -251,6 +301,7 @@ test("a browser gets each job's result or failure while servers and workers are 
   await page.reload();
   for (const name of Object.keys(FILES)) await waitForEnd(page, name as FileName);
   await assertNothingLost(application);
+  await resendReceipt(application, page);
   for (const { process } of [worker, reporter]) assertEquals(await process.terminate(), 0);
   await runProgramOfReadme(harness, application);
 });
