@@ -9,6 +9,14 @@ const COSTS = [`${TESTS}/line_costs_test.ts`];
 
 export const keyLineMutants: readonly Mutant[] = [
   {
+    name: "keys-list-cancelled-jobs",
+    file: `${CODE}/dispatch/job_supply.ts`,
+    find: "running: running - cancelled",
+    put: "running",
+    breaks: "The list of keys counts a cancelled job as running, unlike the group's counts.",
+    killers: LINES,
+  },
+  {
     name: "turns-ignore-running-jobs",
     file: `${CODE}/keys/line.ts`,
     find: "left.key.running - right.key.running || ",

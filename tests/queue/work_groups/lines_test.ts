@@ -99,6 +99,7 @@ Deno.test("a job in backoff holds no slot, and a cancelled one keeps its slot un
   await world.settle(world.leader.changeJobs(owner, "cancel", 1, 2));
   const other = new TestWorker(world, "other");
   assertEquals(await other.take(100, BRIEFLY), []);
+  assertEquals(await world.keys(), { rows: [["a", 1, 0]], isComplete: true });
   await worker.report(cancelled, "done");
   assertEquals(offsetsOf(await other.run(5)), [2]);
   assertEquals(offsetsOf(await other.take(100, { maxWaitMs: 55_000 })), [0]);

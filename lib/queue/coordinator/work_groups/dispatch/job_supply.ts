@@ -251,10 +251,14 @@ export class JobSupply implements JobSource {
     const keys = this.fairGroups.of(group)!;
     const all = this.advanceLines(group, this.options.logTimeMs());
     await this.progress.wait(() => all.every(({ reader }) => reader.isComplete), MAX_SCAN_WAIT_MS);
-    const isComplete = keys.unknown.running === 0 &&
+    const isComplete = keys.unknown.running === keys.unknown.cancelled &&
       all.every(({ reader, isFull }) => reader.isComplete && !isFull);
+    // A cancelled job may still have a slot, but every other count and list shows it as finished.
+    const counts = keys.all().map(({ name, waiting, running, cancelled }) => (
+      { name, waiting, running: running - cancelled }
+    ));
     return {
-      keys: [...keys.all().filter(({ waiting, running }) => waiting + running > 0)],
+      keys: [...counts.filter(({ waiting, running }) => waiting + running > 0)],
       isComplete,
     };
   }
