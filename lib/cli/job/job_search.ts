@@ -133,7 +133,7 @@ export function warningsOf(omissions: readonly JobSearchOmission[]): string[] {
   const messages = omissions.filter(({ kind }) => !isMany || kind !== "no_history")
     .map(({ message }) => printable(message));
   const summary = `${groups.slice(0, NAMED_GROUPS).join(", ")} and ` +
-    `${counted(groups.length - NAMED_GROUPS, "other group")} have no history, so their older ` +
-    "finished jobs cannot be found.";
+    `${counted(groups.length - NAMED_GROUPS, "other group")} have no history of their older ` +
+    "finished jobs, so those cannot be found.";
   return [...new Set(messages), ...isMany ? [summary] : []];
 }

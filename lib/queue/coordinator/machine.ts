@@ -578,8 +578,14 @@ export class GroupMachine implements StateMachine {
       deletedTopics,
       sharePartitions,
     });
+    const results = this.results.of(name);
     this.results.setKept(name, (settings.keepResultsMs ?? 0) > 0);
-    this.results.setHistory(name, Boolean(settings.history));
+    if (settings.history?.topic !== before?.settings.history?.topic) {
+      const hasEndings = results === undefined
+        ? this.sharePartitionsOf(name).some(({ table }) => table.next > 0)
+        : results.nextSequence > 1;
+      this.results.changeHistory(name, Boolean(settings.history), hasEndings, context.timeMs);
+    }
     if (!settings.history) this.details.forget(name);
   }
 

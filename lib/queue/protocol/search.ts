@@ -100,6 +100,8 @@ export const searchMethod = readMethod("broker.search", {
    * the offsets that retention has deleted or that an unclean recovery has lost.
    */
   absent: offsetRanges,
+  /** Whether an entry of a history might have matched if it had all of its job's input and errors. */
+  hasUndecided: t.flag,
   ...progressFields,
 }, SEARCH);
 export type SearchRequest = Omit<RequestOf<typeof searchMethod>, keyof typeof partitionFields>;
@@ -118,6 +120,11 @@ const searchedGroup = t.record({
   uncopied: resultPosition,
   /** A gap that has not been appended to the history yet. */
   gap: t.nullable(historyGap),
+  /**
+   * Is set if jobs have finished before the history began at `untilMs`. Those with the sequence
+   * numbers in [from, to) still have results.
+   */
+  unrecorded: t.nullable(t.record({ from: t.whole, to: t.whole, untilMs: t.whole })),
   /** The sequence number of the next result. It is null if the group keeps no results. */
   nextSequence: t.nullable(t.whole),
   /** The total of the results that were evicted. */

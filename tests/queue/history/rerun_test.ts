@@ -59,6 +59,8 @@ Deno.test("a job or a group that cannot be run again is refused, and nothing is 
     await refused("q/0/2", "never ran");
     await refused("q/0/3", "a tag has", { tag: "a b" });
     await refused({ idPrefix: "" }, "the filter is empty");
+    await refused({ idPrefix: "", state: "done" }, "the beginning of the id is empty");
+    await refused({ text: "", state: "done" }, "the text is empty");
     await refused({ stat: "done" }, "stat");
     await failure(queue.rerun({ id: "nothing" }), "no_such_job");
     const report = await queue.rerun({ since: 0 });

@@ -6,7 +6,7 @@ import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import { PermanentError } from "../../../lib/queue/client/mod.ts";
 import { encodeGap } from "../../../lib/queue/protocol/job_history.ts";
 import { awaitHistory, text } from "../history/stored_history.ts";
-import { failure, scenario } from "../results/scenario.ts";
+import { failure, scenario, smallScenario } from "../results/scenario.ts";
 import { allPages, idsUpTo, runAll, searchOf } from "./pages.ts";
 
 const hasEntries = (count: number) => ({ entries }) => entries.length >= count;
@@ -198,6 +198,62 @@ Deno.test("a search says what retention has removed", () =>
       "plain removed",
       "plain no_history",
     ]);
+  }));
+
+Deno.test("jobs from before a history are found once while their results last, and then reported", () =>
+  smallScenario(async ({ client, wait }) => {
+    const queue = client.queue("q");
+    const outline = async (filter?) => {
+      const found = await searchOf(queue)(filter);
+      return [found.ids, kindsOf(found)];
+    };
+    const runWith = async (history, id: string) => {
+      await client.jobs("q").configure({ history });
+      await wait(1_000);
+      await runAll(queue, [id]);
+      await wait(1_000);
+    };
+    await runAll(queue, ["before"]);
+    await runWith(true, "first");
+    assertEquals(await outline({ limit: 1 }), [["first", "before"], ["q no_history"]]);
+    const { jobs: [first], omissions: [{ toMs }] } = await searchOf(queue)();
+    assert(toMs < first.timeMs);
+    assertEquals(await outline({ since: toMs + 1 }), [["first"], []]);
+    assertEquals(await outline({ state: "ready" }), [[], []]);
+    await runWith(false, "between");
+    await runWith(true, "second");
+    assertEquals(await outline(), [["second", "between", "first"], ["q no_history"]]);
+    await runWith({ topic: "other" }, "third");
+    assertEquals(await outline(), [["third"], ["q no_history"]]);
+
+    await client.queue("fresh").add(1);
+    await client.jobs("fresh").configure({ history: true });
+    assertEquals(kindsOf(await searchOf(client.jobs("fresh"))()), []);
+  }));
+
+Deno.test("a search says when entries lack the part that it asks for", () =>
+  smallScenario(async ({ client, wait }) => {
+    const data = "needle".padStart(300_000);
+    const cases = {
+      whole: [true, { data: "other" }, []],
+      omitted: [{ inputs: false }, { data: "needle" }, ["text"]],
+      shortened: [true, { data }, ["text"]],
+      cancelled: [true, { data: "needle", key: "needle", delayMs: 1e9 }, ["key", "text"]],
+    };
+    for (const [name, [history, job, undecided]] of Object.entries(cases)) {
+      const queue = client.queue(name, { history });
+      if (job.delayMs) await queue.cancel((await queue.addMany([{ ...job, id: "a" }]))[0].address);
+      else await runAll(queue, [{ ...job, id: "a" }]);
+      await wait(2_000);
+      for (const condition of ["idPrefix", "key", "text"]) {
+        const found = await searchOf(queue)({ [condition]: "needle" });
+        const kinds = undecided.includes(condition) ? [`${name} removed`] : [];
+        assertEquals([found.ids, kindsOf(found)], [[], kinds], `${name} ${condition}`);
+      }
+      for (const other of [{ state: "expired" }, { idPrefix: "b" }]) {
+        assertEquals(kindsOf(await searchOf(queue)({ text: "needle", ...other })), []);
+      }
+    }
   }));
 
 Deno.test("large inputs and scattered jobs fill several short pages", () =>

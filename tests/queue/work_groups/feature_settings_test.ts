@@ -241,4 +241,16 @@ Deno.test("a history needs the permission to produce, and a worker waits for its
   await world.settle(worker.ready);
   assertEquals((await featuresOf(world)).history.topic, HISTORY.topic);
   await world.settle(worker.stop());
+
+  // A worker that only repeats the setting needs no permission for it, and loses only its lines.
+  world.logIn("reader");
+  const queue = world.client.queue("mail", { history: true });
+  const limited = queue.process((job) => job.log("dropped"));
+  await world.settle(limited.ready);
+  await world.settle((await world.settle(admin.queue("mail").add(1))).result());
+  await world.settle(limited.stop());
+  for (const history of [{ inputs: false }, { topic: HISTORY.logTopic, logTopic: null }]) {
+    const change = world.client.jobs("mail").configure({ history });
+    assertStringIncludes(await refusal(world, change), "lacks the produce permission");
+  }
 });

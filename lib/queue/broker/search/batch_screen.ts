@@ -32,6 +32,8 @@ const OTHER_FORMS: Readonly<Record<string, string>> = { "σ": "ς", "ß": "ẞ" 
 const MAX_PATTERN_CHARACTERS = 24;
 /** An entry that stands for a range of jobs has one of these, and names only its first offset. */
 const INPUTS_OF_RANGES: readonly InputState[] = ["never_ran", "missing"];
+/** An entry that lacks some of its job's texts has one of these, for its input or for its details. */
+const PARTIAL_STATES: readonly InputState[] = [...INPUTS_OF_RANGES, "omitted", "shortened"];
 
 /** Returns a string with one character for each byte, in which the runtime searches quickly. */
 function latin1(bytes: Uint8Array): string {
@@ -82,30 +84,43 @@ export class BatchScreen {
   /** A batch with a match contains at least one text of each of these lists. */
   private readonly required: (readonly string[])[] = [];
   private readonly pattern: RegExp | null;
+  /** The same for a batch with an entry that lacks what the filter asks for. */
+  private readonly undecided: (readonly string[])[] | null = null;
 
   constructor(filter: SearchFilter, private readonly isHistory: boolean) {
     const { address, idPrefix, key, state, text } = filter;
-    if (idPrefix !== null) this.required.push([latin1(utf8(idPrefix))]);
-    if (key !== null) this.required.push([latin1(key)]);
     if (isHistory && state !== null) this.required.push([state]);
     if (isHistory && address !== null) {
       // The three fields are adjacent in a summary. The first byte would begin their own list.
       const fields = pack([address.topic, address.partition, address.offset]).subarray(1);
       this.required.push([latin1(fields), ...INPUTS_OF_RANGES]);
     }
+    const labels = [idPrefix === null ? null : utf8(idPrefix), key]
+      .flatMap((label) => label === null ? [] : [latin1(label)]);
+    if (isHistory && (labels.length > 0 || text !== null)) {
+      const packed = (states: readonly string[]) => states.map((one) => latin1(pack(one)));
+      this.undecided = [
+        ...this.required,
+        ...labels.map((label) => [label, ...packed(INPUTS_OF_RANGES)]),
+        packed(text === null ? INPUTS_OF_RANGES : PARTIAL_STATES),
+      ];
+    }
+    this.required.push(...labels.map((label) => [label]));
     this.pattern = text === null ? null : patternOf(text);
   }
 
   /**
    * Returns false if the uncompressed records of a batch hold neither a match nor a gap.
-   * `needsText` is false if one of their jobs has the text elsewhere.
+   * `needsText` is false if one of their jobs has the text elsewhere. With `seeksUndecided`, an entry
+   * that cannot be compared with the filter counts as a match.
    */
-  mayMatch(records: Uint8Array, needsText: boolean): boolean {
+  mayMatch(records: Uint8Array, needsText: boolean, seeksUndecided = false): boolean {
     const pattern = needsText ? this.pattern : null;
     if (pattern === null && this.required.length === 0) return true;
     const bytes = latin1(records);
-    const hasParts = this.required.every((parts) => parts.some((part) => bytes.includes(part)));
-    return (hasParts && (pattern?.test(bytes) ?? true)) ||
+    const hasAny = (parts: readonly string[]) => parts.some((part) => bytes.includes(part));
+    return (this.required.every(hasAny) && (pattern?.test(bytes) ?? true)) ||
+      (seeksUndecided && this.undecided !== null && this.undecided.every(hasAny)) ||
       (this.isHistory && bytes.includes(GAP_HEADER));
   }
 }

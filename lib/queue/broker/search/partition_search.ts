@@ -69,6 +69,7 @@ class PartitionSearch {
   /** The offsets from this one on have been searched. */
   private position: number;
   private reachedMs: number | null = null;
+  private hasUndecided = false;
   private searchedBytes = 0;
   private foundBytes = 0;
   /** The work since the search has last yielded to the event loop. */
@@ -119,9 +120,9 @@ class PartitionSearch {
   }
 
   response(): SearchResponse {
-    const { messages, searchedBytes, request: { ranges } } = this;
+    const { messages, absent, hasUndecided, reachedMs, searchedBytes, request: { ranges } } = this;
     const next = this.position > (ranges[0]?.from ?? Infinity) ? this.position : null;
-    return { messages, absent: this.absent, next, reachedMs: this.reachedMs, searchedBytes };
+    return { messages, absent, hasUndecided, next, reachedMs, searchedBytes };
   }
 
   /** Returns the highest range of retained offsets that remains to be searched. */
@@ -163,7 +164,7 @@ class PartitionSearch {
     const hasHoles = history === null && header.count < header.offsets;
     // Items are found oldest first, and only the newest ones fit into the response.
     let items: (BatchRecord | OffsetRange)[] = [];
-    if (hasHoles || batch.isLarge || this.screen.mayMatch(records, needsText)) {
+    if (hasHoles || batch.isLarge || this.screen.mayMatch(records, needsText, !this.hasUndecided)) {
       let next = from;
       for (const record of decodedRecordsOf(header, records)) {
         if (this.countRecord(record)) await this.yieldTurn();
@@ -173,7 +174,9 @@ class PartitionSearch {
           items.push({ from: next, to: record.offset });
         }
         next = record.offset + 1;
-        if (this.isRequested(record.offset, next) && this.test(record)) items.push(record);
+        const matches = this.isRequested(record.offset, next) && this.test(record);
+        if (matches) items.push(record);
+        this.hasUndecided ||= matches === null;
         if (items.length > 2 * MAX_ITEMS) items = items.slice(-MAX_ITEMS);
       }
       if (hasHoles && next < to) items.push({ from: next, to });

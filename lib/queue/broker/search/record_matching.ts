@@ -19,7 +19,8 @@ const FRAMING_BYTES = 16;
 /** The two headers of an entry hold the headers of its job, its details and its summary. */
 const ENTRY_LABEL_BYTES = 2 * MAX_ENTRY_LABEL_BYTES + MAX_ENTRY_DETAILS_BYTES;
 
-export type RecordTest = (record: BatchRecord) => boolean;
+/** Returns null for an entry that lacks a part which could have matched. */
+export type RecordTest = (record: BatchRecord) => boolean | null;
 
 export function recordTestOf({ filter, history, textMatches }: SearchRequest): RecordTest {
   const matcher = new JobMatcher(filter);
@@ -40,7 +41,7 @@ function entryTest(
   matcher: JobMatcher,
   { group, before }: NonNullable<SearchRequest["history"]>,
 ): RecordTest {
-  const { sinceMs, untilMs } = matcher.filter;
+  const { sinceMs, untilMs, idPrefix, key } = matcher.filter;
   return (record) => {
     const summary = summaryOf(record);
     if (summary === null) {
@@ -48,17 +49,24 @@ function entryTest(
       return gap?.group === group && gap.toMs >= (sinceMs ?? 0) &&
         gap.fromMs <= (untilMs ?? Infinity);
     }
-    const { id, sequence, endedAtLogMs } = summary;
+    const { id, count, input, sequence, endedAtLogMs } = summary;
     if (before !== null && sequence >= before.sequence && endedAtLogMs >= before.logMs) {
       return false;
     }
+    const lacksId = idPrefix !== null && count > 1;
+    const lacksKey = key !== null && (input === "never_ran" || input === "missing");
     const isCandidate = summary.group === group && matcher.hasTime(summary.endedAtMs) &&
       matcher.hasAddress(summary, summary.count) && matcher.hasState(summary.state) &&
-      matcher.hasId(id) && matcher.hasKey(record.key);
+      (lacksId || matcher.hasId(id)) && (lacksKey || matcher.hasKey(record.key));
     if (!isCandidate) return false;
+    if (lacksId || lacksKey) return null;
     if ([id, record.key, record.value].some((part) => matcher.hasText(part))) return true;
     const details = detailsOf(record);
-    return details !== null && matcher.hasTextInDetails(details.result, details.errors);
+    if (details !== null && matcher.hasTextInDetails(details.result, details.errors)) return true;
+    // The details of a job that has succeeded at once can only lack steps, which are not searched.
+    const hasAllErrors = summary.details === "kept" ||
+      (summary.state === "done" && summary.attempts <= 1);
+    return input === "kept" && hasAllErrors ? false : null;
   };
 }
 

@@ -57,6 +57,14 @@ export async function rerunJobs(
     const reason = "the filter is empty. Name a job, or give a condition such as a state or a time";
     throw new TrilogError("invalid_argument", `Cannot run jobs again: ${reason}`);
   }
+  // A search ignores an empty text, so an unset variable would select all jobs in a state.
+  if (filter.idPrefix === "" || filter.text === "") {
+    const reason = `the ${filter.text === "" ? "text" : "beginning of the id"} is empty`;
+    throw new TrilogError(
+      "invalid_argument",
+      `Cannot run jobs again: ${reason}. Omit the condition`,
+    );
+  }
   const topics = await topicsToRerunIn(client, group);
   for (const topic of topics.keys()) requireOnlyGroup(group, topics, topic);
   return await new BulkRerun(client, group, topics, tag, periodBytes).run(filter);

@@ -44,9 +44,21 @@ export function removedJobs(group: string): JobSearchOmission {
   return omission(group, "removed", message);
 }
 
+export function partialEntries(group: string): JobSearchOmission {
+  const message = `Some finished jobs of ${group} could not be searched in full, because its ` +
+    "history lacks all or a part of their inputs or errors.";
+  return omission(group, "removed", message);
+}
+
 export function noHistory(group: string, toMs: number | null): JobSearchOmission {
   const jobs = toMs === null ? "its finished jobs" : `jobs that finished before ${date(toMs)}`;
   const message = `Queue ${group} has no history, so ${jobs} cannot be found.`;
+  return { ...omission(group, "no_history", message), toMs };
+}
+
+export function laterHistory(group: string, toMs: number): JobSearchOmission {
+  const message = `The history of ${group} began at ${date(toMs)}, so jobs that finished earlier ` +
+    "may be missing.";
   return { ...omission(group, "no_history", message), toMs };
 }
 

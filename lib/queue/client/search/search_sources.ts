@@ -12,7 +12,14 @@ import {
 import type { TopicMetadata } from "../../protocol/metadata.ts";
 import type { PartitionRequests } from "../connection/access.ts";
 import { coordinatorPartitionOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
-import { failedSource, gapOmission, hiddenHistory, hiddenJobs, noHistory } from "./omissions.ts";
+import {
+  failedSource,
+  gapOmission,
+  hiddenHistory,
+  hiddenJobs,
+  laterHistory,
+  noHistory,
+} from "./omissions.ts";
 import type { Source } from "./search_cursor.ts";
 import type { JobSearchOmission } from "./search_types.ts";
 
@@ -127,6 +134,12 @@ async function sourcesOf(scope: SearchScope, searched: SearchedGroup): Promise<S
     });
   }
   if (historyTopic === null) return sources;
+  const { unrecorded } = searched;
+  if (unrecorded !== null && unrecorded.untilMs >= (sinceMs ?? 0)) {
+    const { from, to, untilMs: newestMs } = unrecorded;
+    omissions.push(laterHistory(group, newestMs));
+    if (from < to) sources.push({ ...base, before: to, newestMs, results: { from, hasHistory } });
+  }
   try {
     const { partitions } = await scope.client.topic(historyTopic);
     for (const [partition, { raftGroupId }] of partitions.entries()) {

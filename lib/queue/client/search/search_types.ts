@@ -96,8 +96,8 @@ export interface FoundJob<Input = unknown, Result = unknown> {
 /**
  * Why a search may have missed jobs.
  * - `gap` means that the history has no entries for a period.
- * - `removed` means that retention has deleted entries, results or messages.
- * - `no_history` means that the queue has no history, so it has forgotten older finished jobs.
+ * - `removed` means that entries, results or messages are deleted, or that entries lack inputs.
+ * - `no_history` means that older jobs have finished while the queue had no history.
  * - `not_authorized` means that the caller may not read the queue's jobs or its history.
  * - `unavailable` means that a server has not responded. A new search may succeed.
  */

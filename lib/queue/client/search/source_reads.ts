@@ -16,7 +16,14 @@ import {
   type WireFoundJob,
 } from "../../protocol/search.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
-import { gapOmission, lostEntries, noHistory, removedEntries, removedJobs } from "./omissions.ts";
+import {
+  gapOmission,
+  lostEntries,
+  noHistory,
+  partialEntries,
+  removedEntries,
+  removedJobs,
+} from "./omissions.ts";
 import type { EntryRun, Source } from "./search_cursor.ts";
 import { SEARCH_TIMEOUT_MS, type SearchScope } from "./search_sources.ts";
 import type { FoundInput, JobSearchOmission } from "./search_types.ts";
@@ -113,6 +120,7 @@ async function readHistory(
   if (response.absent.some(({ from }) => from > 0)) {
     steps.push({ omissions: [lostEntries(group)], source });
   }
+  if (response.hasUndecided) steps.push({ omissions: [partialEntries(group)], source });
   let { runs } = history;
   for (const message of response.messages) {
     const [entry, gap] = [entryOf(message), gapOf(message)];

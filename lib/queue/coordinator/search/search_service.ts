@@ -25,7 +25,14 @@ import { searchUnfinished } from "./unfinished_search.ts";
 
 /** It is below the timeout of the caller's attempt, so that the caller learns the reason. */
 const MESSAGES_TIMEOUT_MS = 2_500;
-const NOTHING = { messages: [], absent: [], next: null, reachedMs: null, searchedBytes: 0 };
+const NOTHING = {
+  messages: [],
+  absent: [],
+  hasUndecided: false,
+  next: null,
+  reachedMs: null,
+  searchedBytes: 0,
+};
 
 export function serveSearch(options: JobServiceOptions): void {
   const turns = new SearchTurns(options.clock);
@@ -73,6 +80,7 @@ function searchedGroupOf({ access }: JobServiceOptions, call: GroupCall): Search
     isHistoryHidden: false,
     uncopied: { sequence: 0, logMs: 0 },
     gap: null,
+    unrecorded: null,
     nextSequence: null,
     evictedResults: 0,
   };
@@ -81,6 +89,7 @@ function searchedGroupOf({ access }: JobServiceOptions, call: GroupCall): Search
   const isHistoryHidden = topic !== null && !access.allows(call.call.principal, "consume", topic);
   const cursor = topic === null || isHistoryHidden ? null : results?.cursor;
   const { next: sequence = 0, gap = null } = cursor ?? {};
+  const unrecorded = cursor ? results!.unrecorded : null;
   const [first] = results?.oldestFirst(sequence) ?? [];
   const logMs = (first ?? results?.newest)?.endedAtMs ?? (cursor ? appliedTimeMs(call) : 0);
   return {
@@ -98,6 +107,11 @@ function searchedGroupOf({ access }: JobServiceOptions, call: GroupCall): Search
         fromMs: time.toDate(gap.fromMs, nowMs),
         toMs: time.toDate(gap.toMs, nowMs),
       },
+    unrecorded: unrecorded && {
+      from: Math.max(unrecorded.from, results!.oldest?.sequence ?? unrecorded.to),
+      to: unrecorded.to,
+      untilMs: time.toDate(unrecorded.untilMs, nowMs),
+    },
     nextSequence: results?.nextSequence ?? null,
     evictedResults: results?.evictedCount ?? 0,
   };

@@ -105,7 +105,12 @@ export class WorkPermissions {
   /** Checks the permissions for changing the group's settings and adding topics to it. */
   requireToConfigure({ topics, settings, limits }: ConfigureRequest): void {
     this.requireDeadLetters(limits.outcomes);
-    this.requireHistory(limits.history?.value);
+    const [history, current] = [limits.history?.value, this.groupNow()?.settings.history];
+    // Every worker repeats the setting when it starts, and should not be able to forge entries.
+    const isRepeated = history?.topic === current?.topic &&
+      history?.logTopic === current?.logTopic &&
+      history?.inputs === current?.inputs;
+    if (!isRepeated) this.requireHistory(history);
     if (topics.length === 0) this.requireOwnership();
     this.requireConsume([...topics, ...this.topics]);
     this.requireDeadLetters(settings.deadLetters);

@@ -372,7 +372,7 @@ const jobRows: readonly Row[] = [
   row(ADMIN, protocol.restoreResultsMethod, jobRequest, { note: OWN_TOPICS }),
   row(CONSUME, protocol.configureWorkMethod, async (user) => {
     return { ...await workGroup(user), ...unchangedGroup, topics: [] };
-  }, { note: `${OWN_TOPICS}, and \`produce\` for its dead letters and its history` }),
+  }, { note: `${OWN_TOPICS}, and \`produce\` for its dead letters and a new history` }),
   row(
     "consume *",
     protocol.configureWorkMethod,

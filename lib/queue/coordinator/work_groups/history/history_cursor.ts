@@ -26,6 +26,13 @@ export const historyCursor = t.record({
 });
 export type HistoryCursor = t.Decoded<typeof historyCursor>;
 
+/**
+ * Says that jobs which ended up to a log time may lack entries, because the group had no history or
+ * another one. The results with sequence numbers in [from, to) are known to have none.
+ */
+export const unrecordedJobs = t.record({ from: t.whole, to: t.whole, untilMs: t.whole });
+export type UnrecordedJobs = t.Decoded<typeof unrecordedJobs>;
+
 export function cursorAt(next: number): HistoryCursor {
   return { next, gap: null, skippedJobs: 0, lastLoss: null };
 }

@@ -11,6 +11,7 @@ import type { GapReason } from "../../../protocol/job_history.ts";
 import {
   type HistoryCursor,
   type StoredGap,
+  type UnrecordedJobs,
   withAppendedGap,
   withLoss,
 } from "../history/history_cursor.ts";
@@ -54,6 +55,8 @@ export class GroupResults {
   lastEvictionMs = 0;
   /** How far the results have been copied, or null if the group has no history. */
   cursor: HistoryCursor | null = null;
+  /** It is null if the group has never had a history, or has had the same one for all its jobs. */
+  unrecorded: UnrecordedJobs | null = null;
   jobCount = 0;
   bytes = 0;
   idBytes = 0;

@@ -10,7 +10,7 @@ import { JOB_HISTORY_LEVEL } from "../../../../base/levels.ts";
 import { mixOf } from "../../../../base/mix.ts";
 import type { Packable } from "../../../../base/msgpack.ts";
 import type { StateReader } from "../../../../consensus/multiraft/state_stream.ts";
-import { cursorAt, historyCursor } from "../history/history_cursor.ts";
+import { cursorAt, historyCursor, unrecordedJobs } from "../history/history_cursor.ts";
 import { isOlderThan, type RetentionTime } from "../retention_time.ts";
 import { bytesOfId, bytesOfResult, GroupResults, storedResult } from "./group_results.ts";
 import { openId } from "./result_batch.ts";
@@ -24,6 +24,7 @@ const storedGroup = t.record({
   evictedCount: t.whole,
   lastEvictionMs: t.whole,
   cursor: t.since(JOB_HISTORY_LEVEL, t.nullable(historyCursor), null),
+  unrecorded: t.since(JOB_HISTORY_LEVEL, t.nullable(unrecordedJobs), null),
 });
 const storedResults = t.list(storedResult);
 const storedIds = t.list(openId);
@@ -67,11 +68,19 @@ export class ResultTable {
     else if (!this.groups.has(group)) this.groups.set(group, new GroupResults());
   }
 
-  /** Starts a history with the next result of a group, or ends it. */
-  setHistory(group: string, hasHistory: boolean): void {
+  /**
+   * Starts a history with the next result of a group, continues it in another topic, or ends it.
+   * `hasEndings` says whether any job of the group may have finished so far.
+   */
+  changeHistory(group: string, hasHistory: boolean, hasEndings: boolean, timeMs: number): void {
     const results = this.groups.get(group);
     if (results === undefined) return;
-    results.cursor = hasHistory ? results.cursor ?? cursorAt(results.nextSequence) : null;
+    const { cursor, nextSequence, unrecorded } = results;
+    const from = cursor?.next ?? unrecorded?.to ?? 0;
+    if (hasEndings) {
+      results.unrecorded = { from, to: cursor?.next ?? nextSequence, untilMs: timeMs };
+    }
+    results.cursor = hasHistory ? cursor ?? cursorAt(nextSequence) : null;
   }
 
   /** Returns the groups for whose histories entries or a gap wait, sorted by name. */
@@ -142,13 +151,14 @@ export class ResultTable {
   freeze(): Iterable<Packable> {
     const groups = [...this.groups.keys()].sort().map((group) => {
       const stored = this.groups.get(group)!;
-      const { nextSequence, evictedCount, lastEvictionMs, cursor } = stored;
+      const { nextSequence, evictedCount, lastEvictionMs, cursor, unrecorded } = stored;
       const header = storedGroup.encode({
         group,
         nextSequence,
         evictedCount,
         lastEvictionMs,
         cursor,
+        unrecorded,
       });
       return { header, results: stored.list(), ids: stored.listIds() };
     });

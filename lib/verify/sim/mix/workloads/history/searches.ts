@@ -12,6 +12,7 @@ import type {
   JobSearchOptions,
   JobSearchPage,
 } from "../../../../../queue/client/mod.ts";
+import { partialEntries } from "../../../../../queue/client/search/omissions.ts";
 import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
@@ -183,7 +184,10 @@ export class JudgedSearch {
 }
 
 /** An omission with a period explains only the jobs that have ended in it. */
-function mayConcern({ fromMs, toMs }: JobSearchOmission, ending: Ending | undefined): boolean {
+function mayConcern(omission: JobSearchOmission, ending: Ending | undefined): boolean {
+  // `mustMatch` knows exactly which entries lack their inputs.
+  if (omission.message === partialEntries(QUEUE).message) return false;
+  const { fromMs, toMs } = omission;
   const endedAtMs = ending?.result.endedAtMs;
   return endedAtMs === undefined ||
     (endedAtMs >= (fromMs ?? 0) - TOLERANCE_MS && endedAtMs <= (toMs ?? Infinity) + TOLERANCE_MS);
