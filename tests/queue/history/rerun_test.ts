@@ -43,6 +43,19 @@ Deno.test("a rerun has the input, key and headers of its original, but not its d
     await worker.stop();
   }));
 
+Deno.test("the rerun of a message without a value has none either", () =>
+  scenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { history: true, retries: 0 });
+    const worker = queue.process(() => {}, { onError() {} });
+    await worker.ready;
+    const producer = client.producer();
+    await producer.send("q", { key: "k", value: null });
+    await Promise.all([producer.stop(), wait(1_000)]);
+    const { address } = await queue.rerun("q/0/0");
+    assertEquals((await queue.search({ address })).jobs.map(({ value }) => value), [null]);
+    await worker.stop();
+  }));
+
 Deno.test("a job or a group that cannot be run again is refused, and nothing is added", () =>
   scenario(async ({ client, wait }) => {
     const queue = client.queue("q", { history: true });

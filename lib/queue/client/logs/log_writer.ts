@@ -113,8 +113,11 @@ export class LogWriter {
     if (unsent.length === 0) return;
     const last = connect();
     const sent = unsent.map(({ topic, messages }) =>
-      appendLogMessages(last, topic, messages, FLUSH_MS)
-        .catch((thrown) => this.warnAbout(topic, toTrilogError(thrown).message))
+      appendLogMessages(last, topic, messages, FLUSH_MS).catch((thrown) => {
+        const error = toTrilogError(thrown);
+        const isLate = isCausedByClosedClient(error);
+        this.warnAbout(topic, isLate ? "the cluster has not responded in time" : error.message);
+      })
     );
     void resolvesWithin(last.clock, FLUSH_MS, Promise.all(sent)).then(() => last.close());
   }

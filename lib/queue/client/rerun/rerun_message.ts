@@ -56,5 +56,7 @@ export function rerunIdOf(job: SearchedJob, tag: string): string {
 export function rerunOf(job: SearchedJob, tag: string, nowMs: number): EncodedJob {
   const headers = job.headers.filter(({ key }) => !DROPPED_HEADERS.includes(key));
   const options = { id: rerunIdOf(job, tag), key: job.key, headers };
-  return encodeJob(job.value ?? EMPTY_BYTES, options, nowMs);
+  const rerun = encodeJob(job.value ?? EMPTY_BYTES, options, nowMs);
+  // A Kafka producer can send a null value, which often means a deletion.
+  return job.value === null ? { ...rerun, message: { ...rerun.message, value: null } } : rerun;
 }
