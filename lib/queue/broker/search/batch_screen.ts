@@ -80,12 +80,17 @@ function patternOf(text: string): RegExp | null {
   return longest === "" ? null : new RegExp(patterns.join(""));
 }
 
+/** The byte that precedes a text in MessagePack tells a state from the same word in an input. */
+function statePattern(states: readonly InputState[]): RegExp {
+  return new RegExp(anyOf(states.map((state) => latin1(pack(state)))));
+}
+
 export class BatchScreen {
   /** A batch with a match contains at least one text of each of these lists. */
   private readonly required: (readonly string[])[] = [];
   private readonly pattern: RegExp | null;
   /** The same for a batch with an entry that lacks what the filter asks for. */
-  private readonly undecided: (readonly string[])[] | null = null;
+  private readonly undecided: { pattern: RegExp; required: (readonly string[])[] } | null = null;
 
   constructor(filter: SearchFilter, private readonly isHistory: boolean) {
     const { address, idPrefix, key, state, text } = filter;
@@ -98,12 +103,10 @@ export class BatchScreen {
     const labels = [idPrefix === null ? null : utf8(idPrefix), key]
       .flatMap((label) => label === null ? [] : [latin1(label)]);
     if (isHistory && (labels.length > 0 || text !== null)) {
-      const packed = (states: readonly string[]) => states.map((one) => latin1(pack(one)));
-      this.undecided = [
-        ...this.required,
-        ...labels.map((label) => [label, ...packed(INPUTS_OF_RANGES)]),
-        packed(text === null ? INPUTS_OF_RANGES : PARTIAL_STATES),
-      ];
+      this.undecided = {
+        pattern: statePattern(text === null ? INPUTS_OF_RANGES : PARTIAL_STATES),
+        required: [...this.required, ...labels.map((label) => [label, ...INPUTS_OF_RANGES])],
+      };
     }
     this.required.push(...labels.map((label) => [label]));
     this.pattern = text === null ? null : patternOf(text);
@@ -117,10 +120,12 @@ export class BatchScreen {
   mayMatch(records: Uint8Array, needsText: boolean, seeksUndecided = false): boolean {
     const pattern = needsText ? this.pattern : null;
     if (pattern === null && this.required.length === 0) return true;
+    const { undecided } = this;
     const bytes = latin1(records);
     const hasAny = (parts: readonly string[]) => parts.some((part) => bytes.includes(part));
     return (this.required.every(hasAny) && (pattern?.test(bytes) ?? true)) ||
-      (seeksUndecided && this.undecided !== null && this.undecided.every(hasAny)) ||
+      (seeksUndecided && undecided !== null && undecided.pattern.test(bytes) &&
+        undecided.required.every(hasAny)) ||
       (this.isHistory && bytes.includes(GAP_HEADER));
   }
 }
