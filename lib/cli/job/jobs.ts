@@ -247,7 +247,9 @@ function noSuchJob(action: string, group: string, job: JobReference): TrilogErro
   const [name, hint] = typeof job === "string"
     ? [job, "it is finished or does not exist"]
     : [visible(job.id), "it is finished or does not exist, or its id has expired"];
-  const advice = action === "cancel" && typeof job !== "string"
+  const advice = action === "retry"
+    ? ". To run a finished job again, use trilog job rerun"
+    : action === "cancel" && typeof job !== "string"
     ? ". The id of a finished job stays in use, unless you add --free-finished-id"
     : "";
   const message = `Cannot ${action} job ${name} of group ${group}: ${hint}${advice}`;

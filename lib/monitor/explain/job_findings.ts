@@ -236,13 +236,15 @@ function failingJobs(queue: QueueReport, command: CommandLine): Statement | null
   const { group, topic, recentFailures: failed } = queue;
   const succeeded = queue.recentCompletions + queue.recentSuspensions;
   if (failed < FINDINGS.jobs_failing.threshold || failed <= succeeded) return null;
+  // With few retries or a short backoff, the failed jobs are already dead.
+  const state = queue.delayed === 0 && queue.dead > 0 ? "dead" : "delayed";
   return {
     ...codeAndLevel("jobs_failing"),
     text:
       `Most attempts of group ${group} in ${topic} fail: ${groupedNumber(failed)} of the last ` +
       groupedNumber(failed + succeeded),
     advice: "Read the errors",
-    command: command(`job list ${group} --state delayed`),
+    command: command(`job list ${group} --state ${state}`),
   };
 }
 

@@ -190,3 +190,11 @@ Deno.test("an eviction is blamed on the table only if its coordinator says so", 
     "the table of results or most disks were full",
   ]);
 });
+
+Deno.test("the command for a failing queue lists the state in which its failed jobs are", () => {
+  const commandFor = (counts: Partial<QueueReport>) =>
+    explainSubject("cluster", evidence({ queues: [{ ...HEALTHY, recentFailures: 9, ...counts }] }))
+      .find(({ code }) => code === "jobs_failing")?.command ?? "";
+  assertStringIncludes(commandFor({ dead: 3 }), "job list g --state dead");
+  assertStringIncludes(commandFor({ dead: 3, delayed: 1 }), "job list g --state delayed");
+});

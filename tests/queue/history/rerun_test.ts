@@ -174,6 +174,7 @@ Deno.test("the commands run jobs again, and print their lines without control ch
       "warning: Left out 1 job still waiting or running: q/0/0.",
       "",
     ]);
+    await assertRejects(() => run("retry q q/0/1"), Error, "use trilog job rerun");
     for (const line of ["rerun q", "rerun q q/0/1 --state done"]) {
       await assertRejects(() => run(line), Error, "give either");
     }
