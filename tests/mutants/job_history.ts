@@ -37,6 +37,15 @@ export const jobHistoryMutants: readonly Mutant[] = [
     filter: "lie in a gap",
   },
   {
+    name: "deposed-leader-appends-entry-without-input",
+    file: `${GROUPS}/history/history_copier.ts`,
+    find: "if (missing.length === 0) return new Set();",
+    put: "return new Set();",
+    breaks: "A slow pass appends a copy without its input after retention has followed the cursor.",
+    killers: [COPYING],
+    filter: "no other leader",
+  },
+  {
     name: "retention-ignores-history",
     file: "lib/queue/coordinator/machine.ts",
     find: "work.flatMap((group) => this.uncopiedOffsets(group, raftGroupId));",

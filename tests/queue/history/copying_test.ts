@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { DEFAULT_LIMITS } from "../../../lib/base/server_limits.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { PermanentError, TrilogError } from "../../../lib/queue/client/mod.ts";
+import { HistoryCopier } from "../../../lib/queue/coordinator/work_groups/history/history_copier.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { World } from "../../cli/backup/world.ts";
 import { scenario } from "../results/scenario.ts";
@@ -120,6 +121,46 @@ Deno.test("retention keeps the messages of a stalled history for ten minutes, an
   const { entries, gaps } = await world.settle(awaitHistory(client, ({ gaps }) => gaps.length > 0));
   assertEquals([entries.length, gaps.map(({ reason }) => reason)], [1, ["stalled"]]);
 });
+
+Deno.test("a pass appends an entry without its input only if no other leader has copied it", () =>
+  scenario(async ({ world, client, wait }) => {
+    const queue = client.queue("q", { history: true });
+    await runAll(queue, ["first"]);
+    await awaitHistory(client, hasEntries(1));
+    const allowAppends = refuseAppends(world, "q.history");
+    await runAll(queue, ["second"]);
+    await wait(500);
+    /** Runs one pass of another copier, whose read finds no message, and counts its appends. */
+    const appendsOfPass = async (run, duringRead = async () => {}) => {
+      let appends = 0;
+      const hasRead = Promise.withResolvers();
+      const readRanges = () =>
+        duringRead().then(hasRead.resolve).then(() => ({ records: [], readTo: Infinity }));
+      let checks = 0;
+      new HistoryCopier({
+        clock: client.clock,
+        machine: machineOn(world.cluster.deployment.brokers[0]),
+        isOver: () => checks++ > 0,
+        logTimeMs: () => 0,
+        time: { toDate: (timeMs) => timeMs },
+        messages: { readRanges },
+        historyTransport: { partitions: () => [{}], append: () => appends += 1 },
+        run,
+      }).check();
+      await hasRead.promise;
+      await wait(10);
+      return appends;
+    };
+    const commit = () => Promise.resolve();
+    const refuse = () => Promise.reject(new TrilogError("not_leader", "Cannot lead: deposed"));
+    assertEquals([await appendsOfPass(commit), await appendsOfPass(refuse)], [1, 0]);
+    const copy = async () => {
+      allowAppends();
+      await awaitHistory(client, hasEntries(2));
+      await wait(500);
+    };
+    assertEquals(await appendsOfPass(commit, copy), 0);
+  }));
 
 Deno.test("results that are evicted, or refused by a full disk, lie in a gap", async () => {
   const limits = { ...DEFAULT_LIMITS, resultsBytes: 1_000 };

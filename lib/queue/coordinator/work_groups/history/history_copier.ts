@@ -22,7 +22,7 @@ import { type CoordinatorLeadership, leaderLimitsOf } from "../../leadership.ts"
 import type { MessageSource } from "../message_source.ts";
 import type { GroupResults } from "../results/group_results.ts";
 import type { WorkGroup } from "../table/work_group.ts";
-import { entryFor, type FinishedJob, hasRun } from "./history_entries.ts";
+import { entryFor, type FinishedJob, hasRun, needsMessage } from "./history_entries.ts";
 import { type HistoryTransport, HistoryWriter } from "./history_writer.ts";
 import { readMessages } from "./message_reads.ts";
 
@@ -169,6 +169,7 @@ export class HistoryCopier {
     const writer = await HistoryWriter.open(historyTransport, topic, group.name);
     const found = await readMessages(messages, jobs, leaderLimitsOf(this.options).windowBytes);
     copying.passLength = nextPassLength(copying.passLength, jobs.length, found.length);
+    const released = await this.releasedJobs(group.name, results, jobs, found);
     const nowMs = logTimeMs();
     const dateOf = (timeMs: LogMs) => time.toDate(timeMs, nowMs);
     if (gap !== null) {
@@ -178,12 +179,30 @@ export class HistoryCopier {
       const fromMs = Math.min(coveredMs, toMs);
       await writer.append([encodeGap({ group: group.name, fromMs, toMs, reason: gap.reason })]);
     }
-    await writer.append(encodedEntries(jobs, found, inputs, dateOf));
+    await writer.append(encodedEntries(jobs, found, released, inputs, dateOf));
     const next = (jobs[found.length - 1]?.result.sequence ?? -1) + 1;
     if (gap !== null || found.length > 0) {
       await this.advance(results, { kind: "advance_history", group: group.name, next, gap });
     }
     return found.length < uncopied.length;
+  }
+
+  /**
+   * Returns the jobs whose messages are missing because their results were copied or given up during
+   * the pass. Each has an entry or lies in a gap, and a copy without its input could hide that entry.
+   */
+  private async releasedJobs(
+    group: string,
+    results: GroupResults,
+    jobs: readonly FinishedJob[],
+    found: readonly (BatchRecord | null)[],
+  ): Promise<ReadonlySet<FinishedJob>> {
+    const missing = jobs.filter((job, at) => found[at] === null && needsMessage(job));
+    if (missing.length === 0) return new Set();
+    // This command changes nothing, but it fails if another leader may have moved the cursor.
+    await this.advance(results, { kind: "advance_history", group, next: 0, gap: null });
+    const uncopied = new Set(results.uncopied(jobs.length).map(({ sequence }) => sequence));
+    return new Set(missing.filter(({ result }) => !uncopied.has(result.sequence)));
   }
 
   /**
@@ -230,10 +249,12 @@ function nextPassLength(length: number, jobCount: number, readCount: number): nu
 function* encodedEntries(
   jobs: readonly FinishedJob[],
   found: readonly (BatchRecord | null)[],
+  released: ReadonlySet<FinishedJob>,
   keepsInputs: boolean,
   dateOf: (timeMs: LogMs) => number,
 ): Generator<HistoryMessage, void, void> {
   for (let at = 0; at < found.length; at += 1) {
+    if (released.has(jobs[at])) continue;
     yield encodeEntry(entryFor(jobs[at], found[at], keepsInputs, dateOf));
   }
 }
