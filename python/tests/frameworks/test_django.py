@@ -22,7 +22,7 @@ from processes import Process, eventually, fails_with
 
 import trilog
 from trilog import outbox
-from trilog.django import retry, task_queue
+from trilog.django import keyed_by, retry, task_queue
 from trilog.outbox._table import Table
 from trilog.testing import run_job
 
@@ -196,6 +196,21 @@ def test_waiting_tasks_have_their_options_and_results(tasks):
             task.get_result(id)
 
 
+@pytest.mark.parametrize(("backend", "name"), [("default", "idle"), ("direct", "unserved")])
+def test_an_argument_becomes_the_key_of_a_task(tasks, backend, name):
+    task = tasks.synchronize.using(backend=backend, queue_name=name)
+    queue = task_queue(name, backend=backend)
+    task.enqueue(1, 42)
+    task.enqueue(tenant="42", page=2)
+    task.enqueue(3)
+    with fails_with("invalid_argument", "its key tenant is neither"):
+        task.enqueue(4, [42])
+    relay = outbox.Relay(lambda: django.db.connections["default"], [task_queue("idle")])
+    relay.flush()
+    relay.stop()
+    assert [queue.cancel(key=key) for key in ("42", "public")] == [2, 1]
+
+
 def test_jobs_continue_after_a_restart_of_postgresql(tasks, worker, postgres):
     def run_jobs(number, hook_input):
         with transaction.atomic():
@@ -255,3 +270,7 @@ def test_mistakes_are_named(tasks):
             tasks.fail.using(queue_name="q" * 31)
     with fails_with("invalid_argument", "beneath @task"):
         retry(1)(tasks.fail)
+    with fails_with("invalid_argument", "beneath @task"):
+        keyed_by("tenant")(tasks.synchronize)
+    with fails_with("invalid_argument", "no parameter 'tenant'"):
+        keyed_by("tenant")(tasks.query)

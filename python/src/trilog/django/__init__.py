@@ -1,7 +1,8 @@
 """The Django application: a backend for Django's Tasks API, and the commands of its worker."""
 
 from ._connections import clean_connections
+from ._keys import keyed_by
 from ._queues import task_queue
 from ._retries import retry
 
-__all__ = ["clean_connections", "retry", "task_queue"]
+__all__ = ["clean_connections", "keyed_by", "retry", "task_queue"]

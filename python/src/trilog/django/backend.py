@@ -20,6 +20,7 @@ from ..outbox._relay import MIN_UNIQUE_FOR_SECONDS
 from ..outbox._table import Table
 from ._api import BaseTaskBackend, InvalidTask, normalize_json, signals
 from ._calls import QUEUE_NAME, Call, ResultId, remember_task
+from ._keys import key_of
 from ._options import options_of
 from ._results import missing, result_of_job, result_of_row
 from ._running import run_task
@@ -63,19 +64,20 @@ class TrilogBackend(BaseTaskBackend):
         result = call.result(task, str(id), "READY", enqueued_at=timezone.now())
         # Arguments that JSON cannot hold must fail now, while the transaction can be rolled back.
         text = queue._definition.encode(vars(call), f"enqueue task {call.task}")
+        key = key_of(task, call.args, call.kwargs)
 
         def announce() -> None:
             signals.task_enqueued.send(type(self), task_result=result)
 
         def add() -> None:
-            queue.add(vars(call), id=id.job_id, **self._options_of(task))
+            queue.add(vars(call), id=id.job_id, **self._options_of(task, key))
             announce()
 
         if self.declared.outbox is None:
             _after_commit(connections.all(initialized_only=True), add)
         else:
             connection = connections[self.declared.outbox]
-            message = message_of(text, self._options_of(task), AddOptions)
+            message = message_of(text, self._options_of(task, key), AddOptions)
             insert(Table(connection), id.row_id, queue._definition, message)
             _after_commit([connection], announce)
         return result
@@ -113,8 +115,8 @@ class TrilogBackend(BaseTaskBackend):
         if outbox is not None and seconds_of("unique_for", self.declared.unique_for) < least:
             yield "E006", f"with option outbox, unique_for must be at least {least} seconds"
 
-    def _options_of(self, task: Any) -> Fields:
-        options: Fields = {"unique_for": self.declared.unique_for}
+    def _options_of(self, task: Any, key: str | None) -> Fields:
+        options: Fields = {"unique_for": self.declared.unique_for, "key": key}
         if task.priority != 0:
             options["priority"] = "high" if task.priority > 0 else "low"
         if task.run_after is not None:

@@ -9,7 +9,7 @@ from asgiref.sync import sync_to_async
 from django.db import connection
 
 import trilog
-from trilog.django import retry
+from trilog.django import keyed_by, retry
 
 if django.VERSION < (6,):
     from django_tasks import exceptions, signals, task
@@ -62,6 +62,12 @@ def flaky(context, failures, is_retried=True):
 @retry(times=3)
 def repeat(text, count):
     return text * count
+
+
+@task(takes_context=True)
+@keyed_by("tenant")
+def synchronize(context, page, tenant="public"):
+    pass
 
 
 @task(takes_context=True)

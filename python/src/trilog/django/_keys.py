@@ -1,0 +1,45 @@
+"""The decorator that gives the jobs of a task a key, for which Django's `enqueue` has no option."""
+
+import inspect
+from collections.abc import Callable
+from typing import Any
+
+from .._errors import invalid
+from .._options import Fields
+from ._retries import Function
+
+_ATTRIBUTE = "_trilog_key"
+
+
+def keyed_by(parameter: str) -> Callable[[Function], Function]:
+    """Makes an argument of a task the key of its job. Write it beneath `@task`.
+
+    The argument is a string or an integer, or None for no key. The settings `per_key`, `ordered`
+    and `debounce` of the task's queue apply to that key.
+    """
+
+    def declare(function: Function) -> Function:
+        if not callable(function):
+            raise invalid("declare a key", "write @keyed_by beneath @task")
+        signature = inspect.signature(function)
+        if parameter not in signature.parameters:
+            raise invalid("declare a key", f"the task has no parameter {parameter!r}")
+        setattr(function, _ATTRIBUTE, (parameter, signature))
+        return function
+
+    return declare
+
+
+def key_of(task: Any, args: list[Any], kwargs: Fields) -> str | None:
+    """Raises `TypeError` if the arguments do not suit a task that has a key."""
+    if (declared := getattr(task.func, _ATTRIBUTE, None)) is None:
+        return None
+    parameter, signature = declared
+    context = [None] if task.takes_context else []
+    bound = signature.bind(*context, *args, **kwargs)
+    bound.apply_defaults()
+    value = bound.arguments[parameter]
+    if isinstance(value, bool) or not isinstance(value, str | int | None):
+        reason = f"its key {parameter} is neither a string nor an integer"
+        raise invalid(f"enqueue task {task.module_path}", reason)
+    return str(value) if isinstance(value, int) else value
