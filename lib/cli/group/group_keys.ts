@@ -29,7 +29,7 @@ export function listKeys({ flags, args: { group }, ...output }: KeysInvocation):
   return withClient(flags, async (client) => {
     const { keys, keyCount, isComplete } = await client.jobs(group).keys({ limit: flags.limit });
     const rows = keys.map(({ key, waiting, running }) => [
-      key === null ? "(no key)" : printable(key),
+      key === null ? "(no key)" : printable(key) || "(empty key)",
       groupedNumber(waiting),
       groupedNumber(running),
     ]);
