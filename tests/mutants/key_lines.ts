@@ -25,6 +25,22 @@ export const keyLineMutants: readonly Mutant[] = [
     killers: LINES,
   },
   {
+    name: "retries-ignore-running-jobs-of-their-key",
+    file: `${CODE}/dispatch/job_picker.ts`,
+    find: "queues = this.withFewestRunning(queues);",
+    put: "queues += 0;",
+    breaks: "A key whose attempts are slow and fail occupies every worker.",
+    killers: LINES,
+  },
+  {
+    name: "jobs-at-their-limits-throttle-the-scan",
+    file: `${CODE}/keys/fair_jobs.ts`,
+    find: "this.nextLine === null ? 0 : this.jobCount",
+    put: "this.jobCount",
+    breaks: "Workers stay idle while the scan passes a large key slowly.",
+    killers: LINES,
+  },
+  {
     name: "new-lines-go-first",
     file: `${CODE}/keys/group_keys.ts`,
     find: "this.lastTurn - 1;",

@@ -51,6 +51,44 @@ Deno.test("a key with slow jobs does not occupy every worker", async () => {
   assertEquals([keysOf([slow]), keysOf(await worker.run(5))], ["s", "fffff"]);
 });
 
+for (const [key, expected] of [["s", "ffffff"], [null, "f-f-f-"]] as const) {
+  Deno.test(`beside a slow retry with the key ${key}, the next jobs are ${expected}`, async () => {
+    const world = new FairWorld({}, 1, { backoffMs: 1 });
+    world.add(key, 10);
+    const worker = await started(world);
+    await worker.report(await worker.take(10), "retry");
+    await world.run(2_000);
+    await worker.take(1);
+    world.add("f", 20);
+    await world.counts();
+    assertEquals([...keysOf(await worker.run(6))].sort(), [...expected].sort());
+  });
+}
+
+Deno.test("a key with slow fresh jobs lets the retries of other keys pass", async () => {
+  const world = new FairWorld({}, 1, { backoffMs: 1 });
+  world.add("f", 6);
+  const worker = await started(world);
+  await worker.report(await worker.take(6), "retry");
+  world.add("s", 20);
+  await world.run(2_000);
+  const quick = (await worker.take(2)).filter((job) => keysOf([job]) === "f");
+  await worker.report(quick, "done");
+  assertEquals(keysOf(await worker.run(5)), "fffff");
+});
+
+Deno.test("idle workers do not wait for the scan's budget behind a key at its limit", async () => {
+  const world = new FairWorld({ concurrency: 1 });
+  world.pageRecords = 5;
+  world.add("a", 100);
+  // The budget would allow these 100 MB in five seconds.
+  const value = new Uint8Array(1_000_000);
+  for (const record of world.topic[0]) Object.assign(record, { value });
+  world.add("b");
+  const worker = new TestWorker(world, "w");
+  assertEquals(keysOf([...await worker.take(), ...await worker.take(1, BRIEFLY)]), "ab");
+});
+
 Deno.test("the concurrency limit spans partitions, priorities, workers and failovers", async () => {
   const world = new FairWorld({ concurrency: 2 }, 2);
   for (const partition of [0, 1]) world.add("a", 3, partition);

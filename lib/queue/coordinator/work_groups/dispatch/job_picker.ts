@@ -10,10 +10,10 @@
  */
 
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
-import { EXPIRES_HEADER } from "../../../protocol/work.ts";
+import { EXPIRES_HEADER, PRIORITIES } from "../../../protocol/work.ts";
 import { timeIn } from "./job_headers.ts";
 import { compareLines, type Line } from "../keys/line.ts";
-import { classesOfQueues, QUEUE_COUNT } from "../table/job_states.ts";
+import { classesOfQueues, QUEUE_COUNT, QUEUE_KINDS, queueNumber } from "../table/job_states.ts";
 import { needsOwnResponse } from "./message_cache.ts";
 import type { JobQueue, PartitionJobs } from "./partition_jobs.ts";
 import type { Rotation } from "./rotation.ts";
@@ -22,6 +22,9 @@ import { jobOf } from "./workers.ts";
 
 const SUSPECT_QUEUES = classesOfQueues("suspect");
 const FRESH_QUEUES = classesOfQueues("fresh");
+const QUEUES_BY_PRIORITY = PRIORITIES.map((priority) =>
+  QUEUE_KINDS.map((kind) => queueNumber(kind, priority))
+);
 
 export class JobPicker {
   /** For each queue number, the queues that may have jobs, with the next one to serve last. */
@@ -76,7 +79,8 @@ export class JobPicker {
     const { jobs, request } = pending;
     const immediate = request.immediate ?? Infinity;
     while (hasRoom(pending, maxJobs)) {
-      const queues = (this.available | this.loading) & (mayTakeSuspect ? ~0 : ~SUSPECT_QUEUES);
+      let queues = (this.available | this.loading) & (mayTakeSuspect ? ~0 : ~SUSPECT_QUEUES);
+      if (this.isFair && (queues & ~FRESH_QUEUES) !== 0) queues = this.withFewestRunning(queues);
       if (queues === 0) return;
       const number = rotation.next(queues);
       const record = this.heads[number];
@@ -108,6 +112,26 @@ export class JobPicker {
       else this.findHead(number);
       if (isAlone) return;
     }
+  }
+
+  /**
+   * Keeps those queues of each priority whose next keys have the fewest running jobs. A key with slow
+   * retries would otherwise get every second delivery, and so come to occupy every worker. Jobs
+   * without a key keep that share, because the children of all keys are among them.
+   */
+  private withFewestRunning(queues: number): number {
+    const keyOf = (number: number) => nextLineOf(this.candidates[number].at(-1)!)!.key;
+    let kept = 0;
+    for (const ofPriority of QUEUES_BY_PRIORITY) {
+      const numbers = ofPriority.filter((number) => (queues >>> number & 1) === 1);
+      const fewest = Math.min(...numbers.map((number) => keyOf(number).running));
+      for (const number of numbers) {
+        const { name, running } = keyOf(number);
+        const mayBeChild = name === null && (FRESH_QUEUES >>> number & 1) === 0;
+        if (running === fewest || mayBeChild) kept |= 1 << number;
+      }
+    }
+    return kept;
   }
 
   private findHead(number: number): void {
@@ -165,6 +189,6 @@ function bringNextLineLast(queues: JobQueue[]): Line | null {
 }
 
 /** If the delivery of a job with an expiry date were lost, the job could expire while it runs. */
-function mayGoEarly(queueNumber: number, record: BatchRecord): boolean {
-  return (FRESH_QUEUES >>> queueNumber & 1) === 1 && !timeIn(record, EXPIRES_HEADER);
+function mayGoEarly(number: number, record: BatchRecord): boolean {
+  return (FRESH_QUEUES >>> number & 1) === 1 && !timeIn(record, EXPIRES_HEADER);
 }

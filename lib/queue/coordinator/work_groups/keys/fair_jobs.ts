@@ -51,8 +51,9 @@ export class FairJobs extends DueJobs implements LineQueue {
     return top === undefined || top.key.isLimited ? null : top;
   }
 
+  /** Jobs at their limits do not count, because idle workers then wait for the scan to find others. */
   override size(): number {
-    return this.jobCount;
+    return this.nextLine === null ? 0 : this.jobCount;
   }
 
   override refill(): void {
