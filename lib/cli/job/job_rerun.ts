@@ -3,7 +3,7 @@
 import { counted } from "../../base/units.ts";
 import { printable, printableJson } from "../../base/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
-import { rerunJobs } from "../../queue/client/rerun/bulk_rerun.ts";
+import { prepareRerun } from "../../queue/client/rerun/bulk_rerun.ts";
 import { rerunJob } from "../../queue/client/rerun/rerun_job.ts";
 import { tagOf } from "../../queue/client/rerun/rerun_message.ts";
 import type { LeftOutJobs } from "../../queue/client/rerun/rerun_types.ts";
@@ -62,9 +62,10 @@ function rerunMatching({ flags, args: { group }, terminal, json }: RerunInvocati
   return withClient(flags, async (client) => {
     const filter = filterOf({ ...flags, address: undefined }, client.clock.wallMs());
     const tag = tagOf({ tag: flags.tag }, client.newRequestId);
+    const run = await prepareRerun(client, group, filter, { tag });
     // After Ctrl-C or a crash, no error can name the tag.
     if (flags.tag === undefined) printError(terminal, `if interrupted, resume with --tag ${tag}`);
-    const report = await rerunJobs(client, group, filter, { tag });
+    const report = await run();
     const { added, existing, leftOut, omissions } = report;
     const earlier = existing === 0 ? "" : `, and ${counted(existing, "job")} had been added before`;
     await terminal.print(

@@ -51,6 +51,18 @@ export async function rerunJobs(
   options: RerunOptions = {},
   periodBytes: number = PERIOD_BYTES,
 ): Promise<RerunReport> {
+  const run = await prepareRerun(client, group, filter, options, periodBytes);
+  return await run();
+}
+
+/** Makes the checks of {@link rerunJobs}, and returns the function that adds the jobs. */
+export async function prepareRerun(
+  client: RerunAccess,
+  group: string,
+  filter: JobSearchFilter,
+  options: RerunOptions,
+  periodBytes: number = PERIOD_BYTES,
+): Promise<() => Promise<RerunReport>> {
   const tag = tagOf(options, () => client.newRequestId());
   requireKnownOptions(filter, FILTER_NAMES);
   if (Object.values(searchQueryOf(filter).filter).every((condition) => condition === null)) {
@@ -67,7 +79,7 @@ export async function rerunJobs(
   }
   const topics = await topicsToRerunIn(client, group);
   for (const topic of topics.keys()) requireOnlyGroup(group, topics, topic);
-  return await new BulkRerun(client, group, topics, tag, periodBytes).run(filter);
+  return () => new BulkRerun(client, group, topics, tag, periodBytes).run(filter);
 }
 
 class BulkRerun {
