@@ -39,6 +39,19 @@ def test_each_subscription_gets_the_typed_events_since_its_creation(client, name
         receipt.job(id="1").result(PATIENCE)
 
 
+def test_a_subscription_runs_a_job_again_only_while_its_event_has_no_other(client, name, work):
+    paid = client.event(name)
+    stock = paid.subscription("stock", history=True)
+    stock.handler(lambda job: job.data)
+    paid.publish(42, id="a")
+    work(paid)
+    assert stock.job(id="a").result(PATIENCE) == 42
+    assert stock.rerun(id="a").result(PATIENCE) == 42
+    paid.subscription("receipt").create()
+    with fails_with("invalid_argument", f"{name}.receipt also reads"):
+        stock.rerun(id="a")
+
+
 def test_a_cancellation_or_a_deletion_affects_no_other_subscription(server, name):
     async def scenario(client):
         paid = client.event(name)

@@ -237,6 +237,16 @@ class BaseQueue(Generic[Input, Output]):
         _log_warnings(response)
         return int(response["count"])
 
+    def _rerun(
+        self, job: str | None, id: str | None, tag: str | None, where: Fields
+    ) -> Operation[Fields | RerunReport]:
+        path, fields = self._definition.group_path("rerun"), rerun_fields(job, id, tag, where)
+        response = yield from self._definition.send(Request("POST", path, fields, _BULK_TIMEOUT))
+        if "address" not in response:
+            return report_of(response)
+        # A job with a new tag can exist only because the response to this call was lost.
+        return {**response, "duplicate": tag is not None and response["existing"] > 0}
+
     def _configure(self, settings: Settings) -> Operation[None]:
         definition = self._definition
         fields = {**fields_of(settings, Settings), "topics": [definition.topic]}
@@ -306,16 +316,6 @@ class AddableQueue(BaseQueue[Input, Output]):
             if failure is not None:
                 raise AddManyError(failure, added + [None] * (len(messages) - len(added)))
         return added
-
-    def _rerun(
-        self, job: str | None, id: str | None, tag: str | None, where: Fields
-    ) -> Operation[Fields | RerunReport]:
-        path, fields = self._definition.group_path("rerun"), rerun_fields(job, id, tag, where)
-        response = yield from self._definition.send(Request("POST", path, fields, _BULK_TIMEOUT))
-        if "address" not in response:
-            return report_of(response)
-        # A job with a new tag can exist only because the response to this call was lost.
-        return {**response, "duplicate": tag is not None and response["existing"] > 0}
 
     def _delete(self) -> Operation[bool]:
         queue = self._definition
@@ -425,38 +425,6 @@ class ManagedQueue(BaseQueue[Input, Output]):
         """
         return self._run(self._change("retry", where))
 
-    def cancel(self, **where: Unpack[Cancellation]) -> int:
-        """Finishes jobs without running them, and returns their number."""
-        return self._run(self._change("cancel", where))
-
-    def configure(self, **settings: Unpack[Settings]) -> None:
-        """Changes settings. A worker that starts later applies those of its own queue again."""
-        self._run(self._configure(settings))
-
-    def pause(self) -> None:
-        """Stops the delivery of jobs. Running jobs continue, and new ones can be added."""
-        self._run(self._manage("POST", "pause"))
-
-    def resume(self) -> None:
-        """Ends a pause."""
-        self._run(self._manage("POST", "resume"))
-
-
-class Queue(ManagedQueue[Input, Output], AddableQueue[Input, Output]):
-    """A queue of jobs, which is created on first use. Use `Client.queue` to declare it."""
-
-    def __init__(self, transport: Transport, definition: Definition) -> None:
-        super().__init__(transport, definition)
-        self.schedules: Schedules[Input] = Schedules(transport, definition)
-
-    def add(self, data: Input, **options: Unpack[AddOptions]) -> AddedJob[Output]:
-        """Adds a job, and returns when it is durable."""
-        return self._added(self._run(self._add(NewJob(data, **options))))
-
-    def add_many(self, jobs: Iterable[Input | NewJob[Input]]) -> builtins.list[AddedJob[Output]]:
-        """Adds jobs in few requests. If only some are stored, it raises `AddManyError`."""
-        return self._run(self._add_many(jobs, self._added))
-
     @overload
     def rerun(self, address: str, /, *, tag: str | None = None) -> AddedJob[Output]: ...
     @overload
@@ -476,9 +444,45 @@ class Queue(ManagedQueue[Input, Output], AddableQueue[Input, Output]):
 
         With the filter of a search, it does so for each matching job, oldest first, and reports
         those that it has left out. For an hour, a call with the same `tag` adds no job twice.
+        It refuses a debounced queue, and a topic that another work group or subscription reads.
         """
         done = self._run(self._rerun(job, id, tag, where))
         return done if isinstance(done, RerunReport) else self._added(done)
+
+    def cancel(self, **where: Unpack[Cancellation]) -> int:
+        """Finishes jobs without running them, and returns their number."""
+        return self._run(self._change("cancel", where))
+
+    def configure(self, **settings: Unpack[Settings]) -> None:
+        """Changes settings. A worker that starts later applies those of its own queue again."""
+        self._run(self._configure(settings))
+
+    def pause(self) -> None:
+        """Stops the delivery of jobs. Running jobs continue, and new ones can be added."""
+        self._run(self._manage("POST", "pause"))
+
+    def resume(self) -> None:
+        """Ends a pause."""
+        self._run(self._manage("POST", "resume"))
+
+    def _added(self, stored: Fields) -> AddedJob[Output]:
+        return AddedJob(self._transport, self._definition, stored)
+
+
+class Queue(ManagedQueue[Input, Output], AddableQueue[Input, Output]):
+    """A queue of jobs, which is created on first use. Use `Client.queue` to declare it."""
+
+    def __init__(self, transport: Transport, definition: Definition) -> None:
+        super().__init__(transport, definition)
+        self.schedules: Schedules[Input] = Schedules(transport, definition)
+
+    def add(self, data: Input, **options: Unpack[AddOptions]) -> AddedJob[Output]:
+        """Adds a job, and returns when it is durable."""
+        return self._added(self._run(self._add(NewJob(data, **options))))
+
+    def add_many(self, jobs: Iterable[Input | NewJob[Input]]) -> builtins.list[AddedJob[Output]]:
+        """Adds jobs in few requests. If only some are stored, it raises `AddManyError`."""
+        return self._run(self._add_many(jobs, self._added))
 
     def delete(self) -> bool:
         """Deletes the queue with its jobs, results and schedules. Returns whether it existed.
@@ -486,9 +490,6 @@ class Queue(ManagedQueue[Input, Output], AddableQueue[Input, Output]):
         Its history is deleted too, if the topics have their default names.
         """
         return self._run(self._delete())
-
-    def _added(self, stored: Fields) -> AddedJob[Output]:
-        return AddedJob(self._transport, self._definition, stored)
 
 
 class AsyncManagedQueue(BaseQueue[Input, Output]):
@@ -548,40 +549,6 @@ class AsyncManagedQueue(BaseQueue[Input, Output]):
         """See `Queue.retry`."""
         return await self._run(self._change("retry", where))
 
-    async def cancel(self, **where: Unpack[Cancellation]) -> int:
-        """See `Queue.cancel`."""
-        return await self._run(self._change("cancel", where))
-
-    async def configure(self, **settings: Unpack[Settings]) -> None:
-        """See `Queue.configure`."""
-        await self._run(self._configure(settings))
-
-    async def pause(self) -> None:
-        """See `Queue.pause`."""
-        await self._run(self._manage("POST", "pause"))
-
-    async def resume(self) -> None:
-        """See `Queue.resume`."""
-        await self._run(self._manage("POST", "resume"))
-
-
-class AsyncQueue(AsyncManagedQueue[Input, Output], AddableQueue[Input, Output]):
-    """The asyncio form of `Queue`. Use `AsyncClient.queue` to declare it."""
-
-    def __init__(self, transport: AsyncTransport, definition: Definition) -> None:
-        super().__init__(transport, definition)
-        self.schedules: AsyncSchedules[Input] = AsyncSchedules(transport, definition)
-
-    async def add(self, data: Input, **options: Unpack[AddOptions]) -> AsyncAddedJob[Output]:
-        """See `Queue.add`."""
-        return self._added(await self._run(self._add(NewJob(data, **options))))
-
-    async def add_many(
-        self, jobs: Iterable[Input | NewJob[Input]]
-    ) -> builtins.list[AsyncAddedJob[Output]]:
-        """See `Queue.add_many`."""
-        return await self._run(self._add_many(jobs, self._added))
-
     @overload
     async def rerun(self, address: str, /, *, tag: str | None = None) -> AsyncAddedJob[Output]: ...
     @overload
@@ -603,9 +570,43 @@ class AsyncQueue(AsyncManagedQueue[Input, Output], AddableQueue[Input, Output]):
         done = await self._run(self._rerun(job, id, tag, where))
         return done if isinstance(done, RerunReport) else self._added(done)
 
-    async def delete(self) -> bool:
-        """See `Queue.delete`."""
-        return await self._run(self._delete())
+    async def cancel(self, **where: Unpack[Cancellation]) -> int:
+        """See `Queue.cancel`."""
+        return await self._run(self._change("cancel", where))
+
+    async def configure(self, **settings: Unpack[Settings]) -> None:
+        """See `Queue.configure`."""
+        await self._run(self._configure(settings))
+
+    async def pause(self) -> None:
+        """See `Queue.pause`."""
+        await self._run(self._manage("POST", "pause"))
+
+    async def resume(self) -> None:
+        """See `Queue.resume`."""
+        await self._run(self._manage("POST", "resume"))
 
     def _added(self, stored: Fields) -> AsyncAddedJob[Output]:
         return AsyncAddedJob(self._transport, self._definition, stored)
+
+
+class AsyncQueue(AsyncManagedQueue[Input, Output], AddableQueue[Input, Output]):
+    """The asyncio form of `Queue`. Use `AsyncClient.queue` to declare it."""
+
+    def __init__(self, transport: AsyncTransport, definition: Definition) -> None:
+        super().__init__(transport, definition)
+        self.schedules: AsyncSchedules[Input] = AsyncSchedules(transport, definition)
+
+    async def add(self, data: Input, **options: Unpack[AddOptions]) -> AsyncAddedJob[Output]:
+        """See `Queue.add`."""
+        return self._added(await self._run(self._add(NewJob(data, **options))))
+
+    async def add_many(
+        self, jobs: Iterable[Input | NewJob[Input]]
+    ) -> builtins.list[AsyncAddedJob[Output]]:
+        """See `Queue.add_many`."""
+        return await self._run(self._add_many(jobs, self._added))
+
+    async def delete(self) -> bool:
+        """See `Queue.delete`."""
+        return await self._run(self._delete())

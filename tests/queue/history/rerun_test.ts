@@ -150,9 +150,8 @@ Deno.test("the HTTP API runs one job again, or all that match a filter", () =>
 
 Deno.test("the commands run jobs again, and print their lines without control characters", () =>
   scenario(async ({ world: { cluster: { deployment, program } }, client, wait }) => {
-    const run = async (line: string) => {
-      const environment = { TRILOG_BOOTSTRAP: deployment.peers[0].address };
-      const terminal = new FakeTerminal({ environment });
+    const environment = { TRILOG_BOOTSTRAP: deployment.peers[0].address };
+    const run = async (line: string, terminal = new FakeTerminal({ environment })) => {
       const { command, words } = resolveCommand(jobCommand, line.split(" "));
       const parsed = parseCommand(command, words, (name) => terminal.environment(name));
       const { clock, random, sockets } = program;
@@ -177,6 +176,28 @@ Deno.test("the commands run jobs again, and print their lines without control ch
     await assertRejects(() => run("retry q q/0/1"), Error, "use trilog job rerun");
     for (const line of ["rerun q", "rerun q q/0/1 --state done"]) {
       await assertRejects(() => run(line), Error, "give either");
+    }
+    assertMatch(await run("rerun q --key none"), /if interrupted, resume with --tag/);
+    await client.queue("index", { debounce: { quietMs: 1_000 } }).counts();
+    const terminal = new FakeTerminal({ environment });
+    await failure(run("rerun index --key a", terminal), "invalid_argument", "it is debounced");
+    assertEquals(terminal.stderr, "");
+    await worker.stop();
+  }));
+
+Deno.test("a subscription runs a job again only while its event has no other", () =>
+  scenario(async ({ client }) => {
+    const paid = client.event("paid");
+    const stock = paid.subscription("stock", { history: true });
+    const worker = stock.process(({ data }) => data);
+    await paid.publish(42, { id: "a" });
+    await stock.job({ id: "a" }).result();
+    const again = await stock.rerun({ id: "a" }, { tag: "t" });
+    assertEquals([again.address, await again.result()], ["paid/0/1", 42]);
+    await paid.subscription("receipt").create();
+    for (const jobs of [{ id: "a" }, { state: "done" }]) {
+      const { message } = await failure(stock.rerun(jobs), "invalid_argument");
+      assertMatch(message, /paid\.receipt also reads topic paid.*retry it instead/);
     }
     await worker.stop();
   }));

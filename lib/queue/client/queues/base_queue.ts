@@ -5,9 +5,10 @@ import { unwrapDiskFull } from "../../../base/retry.ts";
 import { validDelayMs } from "../../protocol/delays.ts";
 import type { TopicMetadata } from "../../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
+import { formatJobAddress, type JobAddress } from "../jobs/job_address.ts";
 import type { JobGroup } from "../jobs/job_group.ts";
 import { SETTING_NAMES } from "../jobs/job_group_options.ts";
-import { type HandleSource, JobHandle } from "../jobs/job_handle.ts";
+import { AddedJob, type HandleSource, JobHandle } from "../jobs/job_handle.ts";
 import { inputOf, parsedJson, requireSchema, validated } from "../jobs/job_json.ts";
 import type { JobKeyList, JobKeyListOptions } from "../jobs/job_keys.ts";
 import type { JobProcessor } from "../workers/job_processor.ts";
@@ -27,8 +28,11 @@ import type {
   JobReference,
   JobRetryOptions,
 } from "../jobs/job_types.ts";
+import { rerunJobs } from "../rerun/bulk_rerun.ts";
+import { isJobReference, rerunJob } from "../rerun/rerun_job.ts";
+import type { RerunOptions, RerunReport } from "../rerun/rerun_types.ts";
 import { publicPageOf, searchJobs } from "../search/job_search.ts";
-import type { JobSearchOptions, JobSearchPage } from "../search/search_types.ts";
+import type { JobSearchFilter, JobSearchOptions, JobSearchPage } from "../search/search_types.ts";
 import { integerOption, nameOption, requireKnownOptions } from "../options.ts";
 import { type EventSource, missingTopicError, QueueSetup } from "./queue_setup.ts";
 import type {
@@ -165,6 +169,29 @@ export class BaseQueue<
     return this.withGroup((group) => group.retry(jobs, options));
   }
 
+  /**
+   * Adds a new job with the input, key, headers and priority of one that has finished or is dead. Its
+   * id is `ID~rerun-TAG`. Rejects with `no_such_job`, and with `invalid_argument` if the whole input
+   * is not stored, if the queue is debounced, or if another work group or subscription reads its
+   * topic.
+   */
+  rerun(job: JobReference, options?: RerunOptions): Promise<AddedJob<Result>>;
+  /**
+   * Runs all jobs that match a filter again, oldest first, and reports those that it has left out.
+   * If it fails after it has added some, its error names the tag with which to resume it.
+   */
+  rerun(filter: JobSearchFilter, options?: RerunOptions): Promise<RerunReport>;
+  async rerun(
+    jobs: JobReference | JobSearchFilter,
+    options: RerunOptions = {},
+  ): Promise<AddedJob<Result> | RerunReport> {
+    const { client, name } = this;
+    await this.setup.create();
+    if (!isJobReference(jobs)) return await rerunJobs(client, name, jobs, options);
+    const rerun = await rerunJob(client, name, jobs, options);
+    return await this.added(rerun, rerun.id, rerun.duplicate);
+  }
+
   /** Finishes jobs without running them, and returns their number. See {@link JobGroup.cancel}. */
   cancel(jobs: JobReference | JobFilter, options: JobCancelOptions = {}): Promise<number> {
     return this.withGroup((group) => group.cancel(jobs, options));
@@ -262,5 +289,29 @@ export class BaseQueue<
       values: this.options,
       decode: output && ((value) => validated(output, value, "use the result of the job")),
     };
+  }
+
+  /**
+   * Returns a handle that can never refer to a job of a later topic with this name.
+   *
+   * @internal
+   */
+  protected async added(
+    job: JobAddress,
+    id: string | undefined,
+    duplicate: boolean,
+  ): Promise<AddedJob<Result>> {
+    // The job is stored, so a failed lookup of its topic must not fail the call.
+    const metadata = await this.client.topic(this.setup.topic).catch(() => null);
+    const { topic, partition, offset } = job;
+    const raftGroupId = metadata?.partitions[partition]?.raftGroupId ?? null;
+    const address = { topic, partition, offset, raftGroupId };
+    const isStored = async () =>
+      (await this.latestTopic())?.partitions[partition]?.raftGroupId === raftGroupId;
+    return new AddedJob(
+      this.sourceOf({ address, id: id ?? null, ...raftGroupId !== null && { isStored } }),
+      formatJobAddress(job),
+      duplicate,
+    );
   }
 }

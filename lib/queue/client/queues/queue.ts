@@ -6,15 +6,10 @@ import type { QueueAccess } from "./queue_access.ts";
 import { ChildJob } from "../steps/child_job.ts";
 import { encodeJob, OPTION_NAMES } from "../jobs/enqueue.ts";
 import type { EnqueueOptions } from "../jobs/enqueue_options.ts";
-import { formatJobAddress, type JobAddress, parseJobAddress } from "../jobs/job_address.ts";
+import { parseJobAddress } from "../jobs/job_address.ts";
 import { ownHistoryTopics } from "../jobs/group_configuration.ts";
-import { AddedJob } from "../jobs/job_handle.ts";
+import type { AddedJob } from "../jobs/job_handle.ts";
 import { jsonOf, validated } from "../jobs/job_json.ts";
-import { rerunJobs } from "../rerun/bulk_rerun.ts";
-import { isJobReference, rerunJob } from "../rerun/rerun_job.ts";
-import type { RerunOptions, RerunReport } from "../rerun/rerun_types.ts";
-import type { JobReference } from "../jobs/job_types.ts";
-import type { JobSearchFilter } from "../search/search_types.ts";
 import { isGroupGone } from "../jobs/work_group_deletion.ts";
 import { requireKnownOptions } from "../options.ts";
 import { AddManyError, checkingRequests, type RowSending, sendInChunks } from "./queue_batches.ts";
@@ -168,28 +163,6 @@ export class Queue<
     return added as AddedJob<Result>[];
   }
 
-  /**
-   * Adds a new job with the input, key, headers and priority of one that has finished or is dead. Its
-   * id is `ID~rerun-TAG`. Rejects with `no_such_job`, and with `invalid_argument` if the whole input
-   * is not stored, if the queue is debounced, or if another work group reads its topic.
-   */
-  rerun(job: JobReference, options?: RerunOptions): Promise<AddedJob<Result>>;
-  /**
-   * Runs all jobs that match a filter again, oldest first, and reports those that it has left out.
-   * If it fails after it has added some, its error names the tag with which to resume it.
-   */
-  rerun(filter: JobSearchFilter, options?: RerunOptions): Promise<RerunReport>;
-  async rerun(
-    jobs: JobReference | JobSearchFilter,
-    options: RerunOptions = {},
-  ): Promise<AddedJob<Result> | RerunReport> {
-    const { client, name } = this;
-    await this.setup.create();
-    if (!isJobReference(jobs)) return await rerunJobs(client, name, jobs, options);
-    const rerun = await rerunJob(client, name, jobs, options);
-    return await this.added(rerun, rerun.id, rerun.duplicate);
-  }
-
   /** Describes a job of this queue for `job.children`. This queue must have `steps: true` too. */
   child(data: Input, options: SendOptions = {}): ChildJob<Result> {
     const { name: queue, setup, options: { output } } = this;
@@ -247,25 +220,5 @@ export class Queue<
   /** Validates an input, and returns its JSON text. */
   private encode(data: unknown, action: string): Promise<string> {
     return encodeInput(data, this.options, action);
-  }
-
-  /** Returns a handle that can never refer to a job of a later topic with this name. */
-  private async added(
-    job: JobAddress,
-    id: string | undefined,
-    duplicate: boolean,
-  ): Promise<AddedJob<Result>> {
-    // The job is stored, so a failed lookup of its topic must not fail the call.
-    const metadata = await this.client.topic(this.name).catch(() => null);
-    const { topic, partition, offset } = job;
-    const raftGroupId = metadata?.partitions[partition]?.raftGroupId ?? null;
-    const address = { topic, partition, offset, raftGroupId };
-    const isStored = async () =>
-      (await this.latestTopic())?.partitions[partition]?.raftGroupId === raftGroupId;
-    return new AddedJob(
-      this.sourceOf({ address, id: id ?? null, ...raftGroupId !== null && { isStored } }),
-      formatJobAddress(job),
-      duplicate,
-    );
   }
 }

@@ -41,7 +41,7 @@ export function requireOnlyGroup(group: string, topics: GroupTopics, topic: stri
   const other = topics.get(topic);
   if (!other) return;
   const reason = `work group ${other} also reads topic ${topic}, and would run the new job too. ` +
-    "A dead job can be retried in one group alone";
+    "If the job is dead, retry it instead, which affects only its own group";
   throw groupRefusal(group, reason);
 }
 
