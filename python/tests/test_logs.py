@@ -63,6 +63,21 @@ def test_any_value_can_be_logged(job_log_handler):
     ]
 
 
+def test_a_local_run_stores_the_levels_that_a_worker_would(job_log_handler, monkeypatch, caplog):
+    def handler(job):
+        logger.debug("hidden")
+        logger.info("shown")
+
+    root = logging.getLogger()
+    caplog.set_level(logging.WARNING)
+    monkeypatch.setattr(root, "handlers", [caplog.handler])
+    monkeypatch.setattr(logging.getLogger("trilog"), "handlers", [])
+    assert local_run(handler).logs == ["INFO shop: shown"]
+    assert root.level == logging.WARNING
+    root.addHandler(logging.StreamHandler())
+    assert local_run(handler).logs == []
+
+
 def test_an_attempt_keeps_its_first_48_and_its_last_16_kibibytes():
     lines = [str(number).rjust(1_008) for number in range(1_000)]
     assert local_run(lambda job: job.log("\n".join(lines))).logs == [

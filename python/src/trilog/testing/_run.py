@@ -17,6 +17,7 @@ from .._transport import Transport
 from .._worker.runners import TaskRunner, ThreadRunner
 from .._worker.wrappers import awaitable_handler, is_async
 from ._local_job import Delivery, LocalJob, Surroundings
+from ._log_level import worker_log_level
 from ._run_records import JobRun, RunOptions
 
 
@@ -32,12 +33,13 @@ def run_job(
     # As in a worker, all runs share one event loop, to which a pool of connections may be bound.
     loop = None
     try:
-        for delivery in job.deliveries():
-            if not is_async(delivery.handler):
-                contextvars.copy_context().run(_BlockingRunner(delivery)._run, delivery)
-                continue
-            loop = loop or _new_loop()
-            loop.run_until_complete(_AsyncRunner(delivery)._run(delivery))
+        with worker_log_level():
+            for delivery in job.deliveries():
+                if not is_async(delivery.handler):
+                    contextvars.copy_context().run(_BlockingRunner(delivery)._run, delivery)
+                    continue
+                loop = loop or _new_loop()
+                loop.run_until_complete(_AsyncRunner(delivery)._run(delivery))
     finally:
         if loop is not None:
             # A failed handler may have left a wait behind.
@@ -55,11 +57,12 @@ async def run_job_async(
 ) -> JobRun[Output]:
     """Like `run_job`, with `async` handlers in this event loop, and blocking ones in a thread."""
     job = _job_of(queue, data, options)
-    for delivery in job.deliveries():
-        if is_async(delivery.handler):
-            await _AsyncRunner(delivery)._run(delivery)
-        else:
-            await asyncio.to_thread(_BlockingRunner(delivery)._run, delivery)
+    with worker_log_level():
+        for delivery in job.deliveries():
+            if is_async(delivery.handler):
+                await _AsyncRunner(delivery)._run(delivery)
+            else:
+                await asyncio.to_thread(_BlockingRunner(delivery)._run, delivery)
     return job.run
 
 
