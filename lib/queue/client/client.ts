@@ -137,7 +137,7 @@ export interface ClientOptions {
    */
   readonly sockets?: Sockets;
   /**
-   * Receives the warnings that workers otherwise print to the standard error.
+   * Receives the warnings that workers and calls otherwise print to the standard error.
    *
    * @internal
    */

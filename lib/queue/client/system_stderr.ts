@@ -10,3 +10,8 @@ export function printWarning(line: string): void {
 export function printJobLine(line: string): void {
   console.error("%s", printable(line, "\t"));
 }
+
+export interface WarningAccess {
+  /** Receives the warnings that would otherwise be printed. */
+  readonly warn?: ((line: string) => void) | undefined;
+}

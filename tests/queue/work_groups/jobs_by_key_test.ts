@@ -90,6 +90,9 @@ Deno.test("a key combines with a state, an error and the freeing of ids", async 
   assertEquals(warnings, [
     "1 running job with this key was not cancelled, because the group is ordered",
   ]);
+  world.client.warn = options.onWarning;
+  assertEquals(await world.settle(mail.cancel({ key: "a" })), 0);
+  assertEquals(warnings, [warnings[0], warnings[0]]);
   assertEquals(
     (await world.settle(mail.add("again", { key: "a", id: "a waits" }))).duplicate,
     false,

@@ -16,12 +16,12 @@ import {
   coordinatorPartitionOf,
 } from "../connection/coordinators.ts";
 import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
-import { printWarning } from "../system_stderr.ts";
+import { printWarning, type WarningAccess } from "../system_stderr.ts";
 import { TopicAdmin, type TopicAdminAccess } from "../topic_admin.ts";
 import { defaultHistoryTopic, defaultLogTopic, FEATURE_NAMES } from "./feature_options.ts";
 import { limitsForFourthLevel } from "./job_group_options.ts";
 
-export type ConfigurationAccess = CoordinatorAccess & TopicAdminAccess;
+export type ConfigurationAccess = CoordinatorAccess & TopicAdminAccess & WarningAccess;
 type Configuration = Omit<ConfigureRequest, keyof PartitionRequest>;
 
 export interface ConfigurationOptions {
@@ -41,7 +41,7 @@ const DEFAULT_HISTORY_BYTES = 2 ** 30;
 export async function sendConfiguration(
   client: ConfigurationAccess,
   request: Configuration,
-  { deadlineMs, onWarning = printWarning }: ConfigurationOptions,
+  { deadlineMs, onWarning = client.warn ?? printWarning }: ConfigurationOptions,
 ): Promise<void> {
   const { group, topics, limits } = request;
   const call = (limits: Configuration["limits"]) =>

@@ -29,7 +29,6 @@ import { isValidJobId } from "./job_message.ts";
 import type { JobCancelOptions, JobFilter, JobReference } from "./job_types.ts";
 import { staleRetryWarning } from "./superseded.ts";
 import { KeySelection } from "./key_selection.ts";
-import { printWarning } from "../system_stderr.ts";
 import { flagOption, requireKnownOptions } from "../options.ts";
 
 export type JobAction = "retry" | "cancel";
@@ -43,6 +42,8 @@ interface Conditions {
 
 /** One work group, as its `JobGroup` reaches it. */
 export interface GroupAccess extends GroupCalls {
+  /** Receives the warnings that must not be lost if a call has no `onWarning`. */
+  readonly warn: (line: string) => void;
   positionsOf(job: JobReference): Promise<NamedJob[]>;
 }
 
@@ -210,7 +211,7 @@ export class JobChange {
   }
 
   private warnAboutKey(byKey: KeySelection): void {
-    const { action, refused, options: { onWarning = printWarning } } = this;
+    const { access, action, refused, options: { onWarning = access.warn } } = this;
     for (const warning of byKey.warnings(VERBS[action])) onWarning(warning);
     if (refused === 0) return;
     onWarning(

@@ -141,7 +141,7 @@ export class JobGroup {
       : await this.call(listJobsMethod, { ...query, after: position, limit })
         .then(({ jobs, hasMore }) => ({ jobs, next: hasMore ? jobs.at(-1)! : null }));
     const jobs = await readDetails(this.client, page.jobs, this.read);
-    for (const warning of byKey?.warnings("listed") ?? []) (onWarning ?? printWarning)(warning);
+    for (const warning of byKey?.warnings("listed") ?? []) (onWarning ?? this.access.warn)(warning);
     if (position === null) {
       await warnAboutMissingErrors(this.access, { query, key }, "listed", onWarning);
     }
@@ -287,6 +287,7 @@ export class JobGroup {
     return {
       client: this.client,
       group: this.group,
+      warn: this.client.warn ?? printWarning,
       call: (method, fields) => this.call(method, fields),
       positionsOf: (job) => this.positionsOf(job),
     };
