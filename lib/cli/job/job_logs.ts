@@ -10,7 +10,7 @@ import type { Invocation } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { printError, printLines } from "../../terminal/terminal.ts";
-import { withClient } from "../shared/queue_client.ts";
+import { withGroupClient } from "./group_client.ts";
 import { idFlag, type JobArgs, referenceOf } from "./job_arguments.ts";
 
 export const logsFlags = { ...idFlag, ...queueFlags } as const;
@@ -20,7 +20,7 @@ export function showJobLogs(
 ): Promise<number> {
   const { group } = args;
   const target = targetOf(referenceOf("show the log of a job", args, flags.id));
-  return withClient(flags, async (client) => {
+  return withGroupClient(flags, args.group, async (client) => {
     const logTopic = (await client.jobs(group).describe()).settings.history?.logTopic;
     if (!logTopic) {
       const reason = `work group ${group} stores no log lines. ` +

@@ -11,7 +11,7 @@ import type { Invocation } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { printError } from "../../terminal/terminal.ts";
-import { withClient } from "../shared/queue_client.ts";
+import { withGroupClient } from "./group_client.ts";
 import { idFlag, type JobArgs, referenceOf, usageError } from "./job_arguments.ts";
 import { conditionFlags, filterOf, warningsOf } from "./job_search.ts";
 
@@ -44,7 +44,7 @@ export function rerunCommand(invocation: RerunInvocation): Promise<number> {
 function rerunOne({ flags, args, terminal, json }: RerunInvocation): Promise<number> {
   const { group } = args;
   const reference = referenceOf("run a job again", args, flags.id);
-  return withClient(flags, async (client) => {
+  return withGroupClient(flags, group, async (client) => {
     const rerun = await rerunJob(client, group, reference, { tag: flags.tag });
     const { id, tag, duplicate } = rerun;
     const address = formatJobAddress(rerun);
@@ -59,7 +59,7 @@ function rerunOne({ flags, args, terminal, json }: RerunInvocation): Promise<num
 }
 
 function rerunMatching({ flags, args: { group }, terminal, json }: RerunInvocation) {
-  return withClient(flags, async (client) => {
+  return withGroupClient(flags, group, async (client) => {
     const filter = filterOf({ ...flags, address: undefined }, client.clock.wallMs());
     const tag = tagOf({ tag: flags.tag }, client.newRequestId);
     const run = await prepareRerun(client, group, filter, { tag });

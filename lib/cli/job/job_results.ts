@@ -21,7 +21,8 @@ import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { printError, printLines, type Terminal } from "../../terminal/terminal.ts";
-import { reportOutages, withClient } from "../shared/queue_client.ts";
+import { reportOutages } from "../shared/queue_client.ts";
+import { withGroupClient } from "./group_client.ts";
 import { idFlag, type JobArgs, referenceOf } from "./job_arguments.ts";
 import { cell, statusObject } from "./job_view.ts";
 
@@ -47,7 +48,7 @@ export function waitForJob(
 ): Promise<number> {
   const reference = referenceOf("wait for job", args, flags.id);
   const { timeout: timeoutMs = Infinity } = flags;
-  return withClient(flags, async (client) => {
+  return withGroupClient(flags, args.group, async (client) => {
     const reader = client.jobs(args.group).statusReader(reference);
     const outageReportTimer = reportOutages(client, terminal);
     const response = await (flags.progress
@@ -97,7 +98,7 @@ export function listResults(
     RequiredArgs<"group">
   >,
 ): Promise<number> {
-  return withClient(flags, async (client) => {
+  return withGroupClient(flags, group, async (client) => {
     const rows = [];
     let { after, limit: remaining } = flags;
     do {

@@ -20,7 +20,7 @@ import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { printError, printLines } from "../../terminal/terminal.ts";
-import { withClient } from "../shared/queue_client.ts";
+import { withGroupClient } from "./group_client.ts";
 import { cell, jobObject, valueCell } from "./job_view.ts";
 
 export const conditionFlags = {
@@ -80,7 +80,7 @@ export function findJobs(
     { readonly group: string | undefined }
   >,
 ): Promise<number> {
-  return withClient(flags, async (client) => {
+  return withGroupClient(flags, group, async (client) => {
     const filter = filterOf(flags, client.clock.wallMs());
     const rows = [];
     const omissions = [];

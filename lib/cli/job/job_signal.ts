@@ -10,7 +10,7 @@ import type { Invocation } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { printResult } from "../../terminal/terminal.ts";
-import { withClient } from "../shared/queue_client.ts";
+import { withGroupClient } from "./group_client.ts";
 import { idFlag, type JobArgs, referenceOf } from "./job_arguments.ts";
 
 export const signalFlags = {
@@ -27,7 +27,7 @@ export function signalJob(
   const { name, value = null } = flags;
   const reference = referenceOf("send a signal", args, flags.id);
   if (value !== null) requireJson(value);
-  return withClient(flags, async (client) => {
+  return withGroupClient(flags, args.group, async (client) => {
     const signal = { name, value, requestId: client.newRequestId() };
     const stored = await sendSignal(client, group, targetOf(reference), signal);
     const job = args.address ?? visible(flags.id!);

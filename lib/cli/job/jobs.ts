@@ -25,7 +25,7 @@ import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { printError, printLines, printResult } from "../../terminal/terminal.ts";
-import { withClient } from "../shared/queue_client.ts";
+import { withGroupClient } from "./group_client.ts";
 import { idFlag, type JobArgs, referenceOf, usageError } from "./job_arguments.ts";
 import { historyLines, historyObject } from "./job_history.ts";
 import { timelineLines, timelineObject } from "./job_timeline.ts";
@@ -78,7 +78,7 @@ export function listJobs(
 ): Promise<number> {
   const filter = filterOf(flags);
   const onWarning = (warning: string) => printError(terminal, `warning: ${warning}`);
-  return withClient(flags, async (client) => {
+  return withGroupClient(flags, group, async (client) => {
     const rows = [];
     let { after, limit: remaining } = flags;
     do {
@@ -102,7 +102,7 @@ export function showJob(
   { flags, args: { group, address }, ...output }: Invocation<FlagValues<typeof showFlags>, JobArgs>,
 ): Promise<number> {
   const reference = referenceOf("show job", { group, address }, flags.id);
-  return withClient(flags, async (client) => {
+  return withGroupClient(flags, group, async (client) => {
     const job = await client.jobs(group).reading(optionalJsonText).get(reference);
     if (job !== null) await printJob(client, group, job, output);
     else await printFinishedJob(client, group, reference, output);
@@ -200,7 +200,7 @@ function changeJobs(
     throw usageError(`${action} jobs`, choices, group);
   }
   const reference = address ?? (id === undefined ? null : { id });
-  return withClient(flags, async (client) => {
+  return withGroupClient(flags, group, async (client) => {
     const warnings: string[] = [];
     const { count: jobs, freedIds } = await client.jobs(group).change(action, reference ?? filter, {
       ...idOptions,

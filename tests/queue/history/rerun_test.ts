@@ -182,6 +182,14 @@ Deno.test("the commands run jobs again, and print their lines without control ch
     const terminal = new FakeTerminal({ environment });
     await failure(run("rerun index --key a", terminal), "invalid_argument", "it is debounced");
     assertEquals(terminal.stderr, "");
+    for (const name of ["receipt", "stock"]) await client.event("paid").subscription(name).create();
+    const byId = ["logs", "show", "wait", "retry", "cancel", "rerun", "signal --name go"]
+      .map((words) => `${words} paid --id a`);
+    for (const line of [...byId, "list paid", "search paid", "results paid"]) {
+      const { message } = await failure(run(line), "no_such_group");
+      assertMatch(message, /is an event.*paid\.receipt.*paid\.stock/, line);
+    }
+    await failure(run("list typo"), "no_such_group", "it does not exist");
     await worker.stop();
   }));
 

@@ -1,0 +1,36 @@
+/** This module connects the subcommands of `trilog job`, and explains a name that is an event's. */
+
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { listed } from "../../base/listed.ts";
+import type { Client } from "../../queue/client/client.ts";
+import { listJobGroups } from "../../queue/client/jobs/job_group.ts";
+import { eventOfGroup } from "../../queue/protocol/subscriptions.ts";
+import { type ClientFlags, type ConnectOptions, withClient } from "../shared/queue_client.ts";
+
+/** Like `withClient`. If `group` is missing but is an event, the error names its subscriptions. */
+export function withGroupClient<T>(
+  flags: ClientFlags,
+  group: string | undefined,
+  run: (client: Client) => Promise<T>,
+  options?: ConnectOptions,
+): Promise<T> {
+  return withClient(flags, async (client) => {
+    try {
+      return await run(client);
+    } catch (cause) {
+      if (group === undefined || toTrilogError(cause).code !== "no_such_group") throw cause;
+      const names = await subscriptionsOf(client, group).catch(() => []);
+      if (names.length === 0) throw cause;
+      const reason = "it is an event, whose jobs belong to its subscriptions. " +
+        `Name one of them instead: ${listed(names)}`;
+      const message = `Cannot find work group ${group}: ${reason}`;
+      throw new TrilogError("no_such_group", message, { cause });
+    }
+  }, options);
+}
+
+async function subscriptionsOf(client: Client, event: string): Promise<string[]> {
+  return (await listJobGroups(client))
+    .filter(({ group, topics }) => eventOfGroup(group) === event && topics.includes(event))
+    .map(({ group }) => group);
+}
