@@ -256,6 +256,17 @@ Deno.test("a search says when entries lack the part that it asks for", () =>
     }
   }));
 
+Deno.test("a search by key says that it cannot find superseded jobs", () =>
+  smallScenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { history: true, debounce: { quietMs: 5_000 } });
+    for (const id of ["old", "new"]) await queue.add(id, { id, key: "k" });
+    await wait(2_000);
+    assertEquals([(await queue.counts()).delayed, (await queue.keys()).keys], [1, []]);
+    const found = await searchOf(queue)({ key: "k" });
+    assertEquals([found.ids, kindsOf(found)], [["new"], ["q removed"]]);
+    assert(found.omissions[0].message.includes("superseded"));
+  }));
+
 Deno.test("large inputs and scattered jobs fill several short pages", () =>
   scenario(async ({ client }) => {
     const queue = client.queue("q");
