@@ -63,4 +63,13 @@ export const jobHistoryMutants: readonly Mutant[] = [
     killers: [COPYING],
     filter: "a restore keeps",
   },
+  {
+    name: "repeated-history-needs-produce",
+    file: "lib/queue/coordinator/service/work_permissions.ts",
+    find: "if (!isRepeated) this.requireHistory(history);",
+    put: "this.requireHistory(history);",
+    breaks: "A worker that may not produce to the topics of its queue's history does not start.",
+    killers: ["tests/queue/work_groups/feature_settings_test.ts"],
+    filter: "a history needs the permission",
+  },
 ];
