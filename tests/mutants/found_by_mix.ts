@@ -95,6 +95,15 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     filter: "fill the job table",
   },
   {
+    name: "full-table-hides-children-of-neighbour",
+    file: "lib/queue/coordinator/work_groups/dispatch/job_supply.ts",
+    find: "group !== undefined && startsOnlyChildren(group)",
+    put: "false",
+    breaks: "A parent waits forever for a child behind the jobs that its own record withholds.",
+    killers: ["tests/queue/steps/step_limits_test.ts"],
+    filter: "behind a full table",
+  },
+  {
     name: "partly-altered-topic-reported-as-refused",
     file: "lib/queue/client/topic_changes.ts",
     find: 'new TrilogError("outcome_unknown", message, { cause })',

@@ -396,3 +396,23 @@ Deno.test("parents that fill the job table get their children, and their backlog
     assertEquals(await Promise.all(parents.map((job) => job.result())), [...parents.keys()]);
     await worker.stop();
   }, { tableSpans: 4, copiedJobs: 1 }));
+
+Deno.test("a child behind a full table starts when its parent's records withhold that table's jobs", () =>
+  limited(async ({ client, wait }) => {
+    const [queue, parts] = ["a", NEIGHBOUR].map((name) => client.queue(name, { steps: true }));
+    for (let number = 0; number < 6; number += 1) {
+      await parts.add(number, { priority: number % 2 === 0 ? "high" : "low" });
+      await parts.counts();
+    }
+    assertEquals((await parts.counts()).unscanned, 2);
+    const parent = await queue.add(0);
+    const worker = queue.process(async (job) => {
+      for (let at = 0; at < 12; at += 1) await job.step(`large ${at}`, () => LARGE);
+      await job.children("part", [parts.child(0)]);
+    });
+    await untilState(parent, "suspended");
+    const partWorker = parts.process(() => {});
+    await wait(10_000);
+    assertEquals([(await parent.status()).state, (await parts.counts()).ready], ["done", 0]);
+    await Promise.all([worker.stop(), partWorker.stop()]);
+  }, { tableSpans: 4, copiedJobs: 1, jobRecordsBytes: LIMIT_BYTES }));

@@ -388,6 +388,16 @@ export class JobSupply implements JobSource {
       this.suits(partition, stored);
   }
 
+  /** The table of a group that withholds jobs for the records of other groups waits for those too. */
+  private hasWaitingParents({ group: name }: SharePartition): boolean {
+    const { machine, startsOnlyChildren } = this.options;
+    const group = machine.group(name);
+    const numbers = group !== undefined && startsOnlyChildren(group)
+      ? [...machine.records.sharePartitions()]
+      : machine.sharePartitionsOf(name).map(({ number }) => number);
+    return numbers.some((number) => machine.records.of(number)?.parents.size);
+  }
+
   /** Returns whether a partition was built for the present settings of its group. */
   private suits({ isOrdered, lines }: PartitionJobs, group: WorkGroup): boolean {
     return isOrdered === group.settings.ordered &&
@@ -416,11 +426,7 @@ export class JobSupply implements JobSource {
         const group = this.options.machine.group(sharePartition.group);
         return group !== undefined && this.options.startsOnlyChildren(group);
       },
-      hasWaitingParents: () => {
-        const { machine } = this.options;
-        return machine.sharePartitionsOf(sharePartition.group)
-          .some(({ number }) => machine.records.of(number)?.parents.size);
-      },
+      hasWaitingParents: () => this.hasWaitingParents(sharePartition),
       settings: () => this.options.machine.group(sharePartition.group)?.settings,
       onRead: () => {
         this.watched.add(partition);

@@ -44,7 +44,7 @@ export interface PartitionScanOptions {
   readonly debouncer?: Debouncer | null;
   /** Returns whether a worker has recently asked for jobs of the partition. */
   readonly isInUse: () => boolean;
-  /** Returns whether any job of the group waits for children. */
+  /** Returns whether the group's jobs may depend on a parent that waits for children. */
   readonly hasWaitingParents: () => boolean;
   /** Called with a page whose messages workers will probably need soon. */
   readonly cache: (fetched: FetchedRecords) => void;
