@@ -16,6 +16,13 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     breaks: "At the limit on blocked jobs, a child keeps an ordered group from running any job.",
   },
   {
+    name: "quiescent-group-never-promotes-learner",
+    file: "lib/queue/broker/replicas/reconciler.ts",
+    find: " || isLeftOut(id)",
+    put: "",
+    breaks: "An idle partition keeps a single voter if it became quiescent without its learners.",
+  },
+  {
     name: "restore-refused-by-restarted-broker",
     file: "lib/queue/broker/recovery/partition_backups.ts",
     find: "!partition.isRestoring() && !partition.isAssigned()",

@@ -13,6 +13,7 @@ import { toTrilogError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { every } from "../../../base/periodic.ts";
 import { type AssignedReplica, type Assignments, COORDINATOR_TOPIC } from "../../protocol/mod.ts";
+import { votersOf } from "../../protocol/voters.ts";
 import type { Membership, RaftStatus, ReplicaId } from "../../../consensus/raft/types.ts";
 import { NO_MEMBERS } from "../../../consensus/raft/membership.ts";
 import { leaderViewOf, stableMembershipOf } from "../links/leader_view.ts";
@@ -441,7 +442,10 @@ export class Reconciler {
     const { electionTimeoutMs } = this.options;
     return hosted.map(({ manifest: { raftGroupId, epoch }, partition }) => {
       const led = partition === null ? null : leaderViewOf(partition, nowMs, electionTimeoutMs);
-      if (led !== null) wakeForLearners(partition!, led.status);
+      if (led !== null) {
+        const assigned = this.options.assignments.replica(raftGroupId)?.replicas ?? [];
+        wakeForLearners(partition!, led.status, votersOf(assigned));
+      }
       return { raftGroupId, epoch, open: partition !== null, leaderView: led?.leaderView ?? null };
     });
   }
@@ -563,15 +567,21 @@ export class Reconciler {
  * Wakes a quiescent Raft group that has a lagging learner. A group with a single voter can become
  * quiescent before the broker of a new learner has created the replica, or while that broker
  * restarts. The learner finds its leader and catches up only when the leader sends messages again.
+ * A learner that has all entries but was left out is never seen to be responsive, so it needs that
+ * too if it is to become a voter.
  */
 function wakeForLearners(
   { replica }: ServedReplica,
   { membership, progress, last }: RaftStatus,
+  assignedVoters: readonly ReplicaId[],
 ): void {
+  if (!replica.quiescent) return;
+  const isLeftOut = (id: ReplicaId) => assignedVoters.includes(id) && !replica.isQuiescentWith(id);
   const hasLaggingLearner = progress.some(({ id, lastHeardMs: lastContactMs, match }) =>
-    membership.learners.includes(id) && (lastContactMs === null || match < last.index)
+    membership.learners.includes(id) &&
+    (lastContactMs === null || match < last.index || isLeftOut(id))
   );
-  if (hasLaggingLearner && replica.quiescent) replica.readBarrier().catch(() => {});
+  if (hasLaggingLearner) replica.readBarrier().catch(() => {});
 }
 
 /** The usual order, because clients wait for new replicas, and each deletion takes several syncs. */
