@@ -171,7 +171,7 @@ const foundJobs = t.record({
   jobs: t.list(foundJob),
   /** Whether a job might have matched if its message, result or errors had not been deleted. */
   isIncomplete: t.flag,
-  /** The date from which on the group has all results, or null if it keeps none. */
+  /** The date from which on the group has all results, 0 if it lacks none, or null if it keeps none. */
   resultsSinceMs: t.nullable(t.whole),
   ...progressFields,
 });

@@ -28,7 +28,7 @@ Deno.test("the HTTP API returns pages of jobs, whose values are unchanged", () =
     ]]);
     const second = await world.ok("POST /jobs/search", { id_prefix: "a-", after: first.next });
     assertEquals([second.jobs[0].message, second.jobs[0].key, second.next], ["Grüße", "k", null]);
-    assertEquals(second.omissions.map(({ kind }) => kind), ["no_history"]);
+    assertEquals(second.omissions, []);
     const { body } = await world.raw(
       "GET /jobs/search?group=senders&text=GR%C3%9C&since=2001-01-01",
     );
@@ -62,7 +62,7 @@ Deno.test("the command prints no control character of a job, as a table or as JS
       [{ id: text, key: text, data: text }],
       () => text,
     );
-    await client.queue("plain").add(1);
+    await client.queue("plain", { keepResultsMs: 0 }).add(1);
     const table = await runSearch(world, "--since", "2h", "--text", "2j");
     assertMatch(table.stdout, /^GROUP .*\nq +q\/0\/0 +done +1 .*\n$/);
     assertMatch(table.stderr, /warning: Queue plain has no history/);

@@ -42,7 +42,7 @@ Deno.test("each filter finds jobs in every state, with and without a history", (
         "order-dead dead",
         "order-done done",
       ]);
-      assertEquals(kindsOf(all), history ? [] : ["plain no_history"]);
+      assertEquals(kindsOf(all), []);
       assert(all.pages[0].searchedBackToMs <= all.jobs[1].timeMs);
       const { data, key, result, attempts, errors, input } = all.jobs[4];
       assertEquals([data, text(key), result], [{ to: "order-done@Shop" }, "tenant", {
@@ -194,10 +194,22 @@ Deno.test("a search says what retention has removed", () =>
     assertEquals(kindsOf(await searchOf(kept)({ since: all.jobs[1].timeMs })), []);
     const [first] = (await searchOf(plain)({ idPrefix: "job-0" })).jobs;
     assertEquals([first.state, first.input, first.result], ["done", "missing", "ok"]);
-    assertEquals(kindsOf(await searchOf(plain)({ text: "  " })), [
-      "plain removed",
-      "plain no_history",
-    ]);
+    assertEquals(kindsOf(await searchOf(plain)({ text: "  " })), ["plain removed"]);
+  }));
+
+Deno.test("a queue without a history reports only a period in which it has had jobs", () =>
+  smallScenario(async ({ client, wait }) => {
+    const kindsIn = async (name: string) => kindsOf(await searchOf(client.jobs(name))());
+    await runAll(client.queue("young", { keepResultsMs: 5_000 }), ["a"]);
+    assertEquals(await kindsIn("young"), []);
+    const late = client.queue("late", { keepResultsMs: 0 });
+    await late.cancel((await late.add("a")).address);
+    const finishedMs = client.clock.wallMs();
+    await wait(6_000);
+    assertEquals(await kindsIn("young"), ["young no_history"]);
+    await client.jobs("late").configure({ keepResultsMs: 3_600_000 });
+    const { omissions: [{ kind, toMs }] } = await searchOf(client.jobs("late"))();
+    assertEquals([kind, toMs >= finishedMs], ["no_history", true]);
   }));
 
 Deno.test("jobs from before a history are found once while their results last, and then reported", () =>

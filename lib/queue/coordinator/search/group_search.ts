@@ -152,7 +152,14 @@ export class FoundJobList {
 
 function resultsSinceMs({ group, results, time, nowMs }: SearchedContext): number | null {
   if (results === undefined) return null;
-  const evictedToMs = results.lastEvictionMs && (results.oldest?.endedAtMs ?? nowMs);
+  const oldestMs = results.oldest?.endedAtMs ?? nowMs;
+  const evictedToMs = results.lastEvictionMs && oldestMs;
   const keptMs = Math.max(0, nowMs - (group.settings.keepResultsMs ?? 0), evictedToMs);
-  return Math.ceil(time.toDate(keptMs, nowMs));
+  if (keptMs > group.createdAtMs || evictedToMs > 0) return Math.ceil(time.toDate(keptMs, nowMs));
+  // So young a group lacks results only if it has kept none at first, or for a shorter time.
+  const endedJobs = group.sharePartitions.values().reduce(
+    (sum, { table }) => sum + table.count("finished") - table.count("copied") + table.lost,
+    0,
+  );
+  return endedJobs <= results.jobCount ? 0 : Math.ceil(time.toDate(oldestMs, nowMs));
 }
