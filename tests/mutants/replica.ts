@@ -19,6 +19,15 @@ const DIVERGENCE = "tests/consensus/multiraft/divergence_test.ts";
 
 export const replicaMutants: readonly Mutant[] = [
   {
+    name: "returning-learner-wakes-no-leader",
+    file: "lib/consensus/multiraft/rollback_check.ts",
+    find: "mustFindLeader && this.attempts >= ATTEMPTS_BEFORE_WAKING",
+    put: "false",
+    breaks: "A restarted learner never catches up with a group that has quiesced without it.",
+    killers: [BEATS],
+    filter: "restarted learner",
+  },
+  {
     name: "diverged-replica-goes-on",
     file: "lib/consensus/multiraft/divergence.ts",
     find: '    if (verdict.kind === "wrong") {\n',

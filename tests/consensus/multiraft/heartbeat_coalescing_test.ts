@@ -123,3 +123,31 @@ Deno.test("a leader that has woken quiesces again only after new responses", asy
   await cluster.run(100);
   assertEquals(replica.quiescent, false);
 });
+
+Deno.test("a restarted learner finds a quiescent leader that has joined in its absence", async () => {
+  const cluster = await quietCluster();
+  let { voters, nodes } = cluster.membership;
+  const add = async (id: string, isVoter: boolean) => {
+    const node = cluster.add(id);
+    nodes = { ...nodes, [id]: { name: id, address: node.address } };
+    if (isVoter) voters = [...voters, id];
+    for (const group of GROUPS) {
+      const leader = cluster.replica(await cluster.elected(group), group);
+      await cluster.settle(leader.changeMembers({ voters, learners: ["n4"], nodes }));
+    }
+    await cluster.run(500);
+    return node;
+  };
+  const learner = await add("n4", false);
+  cluster.kill(learner);
+  const joined = await add("n5", true);
+  for (const group of GROUPS) {
+    cluster.replica(await cluster.elected(group), group).transferLeadership(joined.id);
+  }
+  await cluster.run(3_000);
+  assert(joined.host.replicas().some(({ isLeader, quiescent }) => isLeader && quiescent));
+  cluster.restart(learner);
+  // A broker learns the addresses of the others from the managers.
+  learner.host["options"].transport.setAddress(joined.id, joined.address);
+  for (const group of GROUPS) await cluster.untilCaughtUp(group);
+});
