@@ -219,8 +219,9 @@ Deno.test("a failover costs one extra run, and keeps the order", () =>
     await queue.counts();
     world.cluster.deployment.crash(coordinatorOf("q"), "kill", 1_000);
     await wait(1_000);
+    await queue.add("expiring", { key: "doc", expiresInMs: 3_600_000 });
     await (await queue.addMany(edits(6).slice(3))).at(-1).result();
-    assertEquals(ran, [2, 5]);
+    assertEquals(ran, [2, "expiring", 5]);
     await worker.stop();
   }));
 

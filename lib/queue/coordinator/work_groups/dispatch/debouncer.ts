@@ -19,7 +19,7 @@ import type { DebounceSetting } from "../../../protocol/work_features.ts";
 import type { SharePartition } from "../../machine.ts";
 import type { RecordTable } from "../steps/record_table.ts";
 import type { Change } from "../table/changes.ts";
-import { isUnstarted } from "../table/job_states.ts";
+import { classesOfQueues, isUnstarted } from "../table/job_states.ts";
 import { roundedDueTime } from "../work_rules.ts";
 import { timeIn } from "./job_headers.ts";
 import type { Round } from "./round.ts";
@@ -63,6 +63,8 @@ export class Debouncer {
   private bytes = 0;
   /** The log time of the last round in which a worker has asked for jobs of this partition. */
   private requestedAtMs = -Infinity;
+  /** The time by which all forgotten bursts are due, or null before the first debounced job. */
+  private forgottenDueMs: number | null = null;
 
   constructor(private readonly options: DebouncerOptions) {}
 
@@ -85,9 +87,10 @@ export class Debouncer {
     if (record.key === null || (!setting && !this.hasBursts)) return ownDueMs;
     const key = hexOf(record.key);
     const previous = this.bursts.get(key);
+    const forgottenMs = setting ? this.dueTimeOfForgotten(setting, round) : 0;
     if (!setting || !this.isPlain(record)) {
       // The job would otherwise overtake the earlier one that waits for its quiet time.
-      return Math.max(ownDueMs, previous === undefined ? 0 : this.dueTimeOf(previous));
+      return Math.max(ownDueMs, previous === undefined ? forgottenMs : this.dueTimeOf(previous));
     }
     const { offset } = record;
     const { nowMs } = round;
@@ -141,6 +144,7 @@ export class Debouncer {
     marks?.reach("debounced_key_forgotten");
     for (const burst of this.bursts.values()) {
       if (this.bytes <= maxBytes) break;
+      this.forgottenDueMs = Math.max(this.forgottenDueMs ?? 0, this.dueTimeOf(burst));
       this.unlist(burst);
       this.byOffset.delete(burst.offset);
     }
@@ -200,6 +204,14 @@ export class Debouncer {
       (holderOf(key) ?? offset) === offset;
     if (keepsPlace) marks?.reach("overdue_burst_kept");
     return !keepsPlace;
+  }
+
+  /** Returns 0 if all are due. Any job that an earlier leader has admitted may have had a burst. */
+  private dueTimeOfForgotten({ quietMs }: DebounceSetting, { nowMs }: Round): number {
+    const { table } = this.options.sharePartition;
+    this.forgottenDueMs ??=
+      table.dueAt(classesOfQueues("fresh"), roundedDueTime(nowMs, quietMs)).latestMs;
+    return this.forgottenDueMs > nowMs ? this.forgottenDueMs : 0;
   }
 
   /** The table knows better, because an operator may have made the job due at once. */
