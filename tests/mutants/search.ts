@@ -34,6 +34,15 @@ export const searchMutants: readonly Mutant[] = [
     filter: "finds an expired result",
   },
   {
+    name: "search-skips-added-partition",
+    file: "lib/queue/coordinator/search/search_service.ts",
+    find: "if (groups.length === 0) return;",
+    put: "if (true) return;",
+    breaks: "A search silently misses the jobs of a partition that has just been added.",
+    killers: [SEARCH],
+    filter: "has just been added",
+  },
+  {
     name: "search-lists-first-ending-twice",
     file: "lib/queue/coordinator/search/search_service.ts",
     find: "(cursor ? appliedTimeMs(call) : 0)",

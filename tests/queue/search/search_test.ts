@@ -5,6 +5,7 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import { PermanentError } from "../../../lib/queue/client/mod.ts";
 import { encodeGap } from "../../../lib/queue/protocol/job_history.ts";
+import { alterTopicMethod } from "../../../lib/queue/protocol/mod.ts";
 import { awaitHistory, text } from "../history/stored_history.ts";
 import { failure, scenario, smallScenario } from "../results/scenario.ts";
 import { allPages, idsUpTo, runAll, searchOf } from "./pages.ts";
@@ -123,6 +124,25 @@ Deno.test("a job is found with its errors as soon as it has finished", () =>
       assertEquals((await searchOf(queue)({ text: `error of ${id}` })).ids, [id]);
     }
     await worker.stop();
+  }));
+
+Deno.test("a job is found in a partition that has just been added", () =>
+  scenario(async ({ client }) => {
+    const queue = client.queue("q");
+    await queue.counts();
+    const request = {
+      requestId: "grow",
+      name: "q",
+      partitions: 2,
+      retentionBytes: null,
+      retentionMs: null,
+    };
+    await client.managers.request(alterTopicMethod, request, 10_000);
+    await client.latestMetadata();
+    const producer = client.producer();
+    await producer.send("q", { partition: 1, value: "1" });
+    await producer.stop();
+    assertEquals((await searchOf(queue)()).jobs.map(({ address }) => address), ["q/1/0"]);
   }));
 
 Deno.test("jobs that finish between two pages are listed once", () =>

@@ -17,6 +17,8 @@ import { JobMatcher, requireValidFilter } from "../../protocol/search_matching.t
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import { SearchTurns } from "../../replica/search_turns.ts";
 import { isTopicDeletedError } from "../leadership.ts";
+import type { WorkGroup } from "../machine.ts";
+import { followTopic, type TopicFollower } from "../service/added_partitions.ts";
 import { GroupCall, groupHandler, type JobServiceOptions } from "../service/group_call.ts";
 import { currentSharePartitions } from "../work_groups/job_search.ts";
 import type { GroupSearch } from "./group_search.ts";
@@ -25,6 +27,7 @@ import { searchUnfinished } from "./unfinished_search.ts";
 
 /** It is below the timeout of the caller's attempt, so that the caller learns the reason. */
 const MESSAGES_TIMEOUT_MS = 2_500;
+const METADATA_TIMEOUT_MS = 1_000;
 const NOTHING = {
   messages: [],
   absent: [],
@@ -41,6 +44,15 @@ export function serveSearch(options: JobServiceOptions): void {
     const coordinator = await options.coordinatorOf(partition);
     const { since, act } = beginSearchMethod.later!;
     requireClusterLevel(partition, options.clusterLevel(), since, act);
+    const { machine } = partition;
+    const visible = () =>
+      machine.list().filter(({ name, sharePartitions }) =>
+        name === (request.group ?? name) &&
+        topicsOrAny(sharePartitions.values().map(({ topic }) => topic).toArray())
+          .every((topic) => options.access.allows(call.principal, "inspect", topic))
+      );
+    const { registration } = coordinator;
+    await addNewPartitions({ queue: options.queue, machine, registration }, visible());
     // A deposed leader could take a finished job for an unfinished one, which would then be listed twice.
     await coordinator.confirmLeadership();
     const callOf = (name: string) => new GroupCall(options, partition, coordinator, name, call);
@@ -51,11 +63,7 @@ export function serveSearch(options: JobServiceOptions): void {
       callOf(request.group).requireToConsume();
       return { groups: [searchedGroupOf(options, callOf(request.group))] };
     }
-    const visible = partition.machine.list().filter(({ sharePartitions }) =>
-      topicsOrAny(sharePartitions.values().map(({ topic }) => topic).toArray())
-        .every((topic) => options.access.allows(call.principal, "inspect", topic))
-    );
-    return { groups: visible.map(({ name }) => searchedGroupOf(options, callOf(name))) };
+    return { groups: visible().map(({ name }) => searchedGroupOf(options, callOf(name))) };
   });
   handle(searchUnfinishedMethod, async (group, request) => {
     const search = groupSearchOf(options, turns, group, request);
@@ -68,6 +76,23 @@ export function serveSearch(options: JobServiceOptions): void {
     searchResultsMethod,
     (group, request) => searchResults(groupSearchOf(options, turns, group, request), request),
   );
+}
+
+/** A search covers only the partitions that a group has, and their regular check may come too late. */
+async function addNewPartitions(
+  follower: TopicFollower,
+  groups: readonly WorkGroup[],
+): Promise<void> {
+  if (groups.length === 0) return;
+  // A search works without the managers.
+  await follower.queue.latestMetadata(METADATA_TIMEOUT_MS).catch(() => {});
+  for (const { name, sharePartitions } of groups) {
+    for (const topic of new Set(sharePartitions.values().map(({ topic }) => topic))) {
+      await followTopic(follower, name, topic).catch((thrown) => {
+        if (!isTopicDeletedError(thrown)) throw thrown;
+      });
+    }
+  }
 }
 
 function searchedGroupOf({ access }: JobServiceOptions, call: GroupCall): SearchedGroup {
