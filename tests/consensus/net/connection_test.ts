@@ -341,19 +341,17 @@ Deno.test("a close frame that is too large does not keep the connection open", a
 });
 
 Deno.test("a broken invariant in the handler of a frame ends the process, not the connection", async () => {
-  const thrown: unknown[] = [];
+  const thrown = Promise.withResolvers<unknown>();
   const listener = (event: PromiseRejectionEvent) => {
     event.preventDefault();
-    thrown.push(event.reason);
+    thrown.resolve(event.reason);
   };
-  globalThis.addEventListener("unhandledrejection", listener);
+  globalThis.addEventListener("unhandledrejection", listener, { once: true });
   const { socket } = setup(() => {
     throw new AssertionError("two leaders");
   });
   await socket.arrive(encodeFrames(1));
-  await new Promise((resolve) => setTimeout(resolve, 0));
-  globalThis.removeEventListener("unhandledrejection", listener);
-  assertEquals(thrown.map(String), ["AssertionError: two leaders"]);
+  assertEquals(String(await thrown.promise), "AssertionError: two leaders");
 });
 
 function admitted() {

@@ -148,6 +148,7 @@ export class WorkWorld extends VirtualTime {
                 raftGroupId: `p/${this.topicNumber}/${partition}`,
               })),
             ),
+        refreshPartitions: () => Promise.resolve(),
         offset: ({ partition }, at) =>
           Promise.resolve(at === "latest" ? this.topic[partition].length : this.startOffset),
         read: ({ partition }, offset) => this.read(partition, offset),

@@ -434,6 +434,7 @@ export class Job {
     this.onTimeout?.();
   }
 
+  /** Sends the last log lines before the outcome, so that they are not left waiting. */
   private report(report: JobReport): Promise<void> {
     this.attemptLog?.end();
     return this.sendReport(report);
