@@ -62,6 +62,15 @@ export const debounceMutants: readonly Mutant[] = [
     filter: "never thinned",
   },
   {
+    name: "overlapping-changes-thin-backlog",
+    file: `${GROUPS}/group_registration.ts`,
+    find: "switchesOn ? table.next : 0",
+    put: "0",
+    breaks: "A request that overlaps the end of debouncing switches it on without a backlog.",
+    killers,
+    filter: "overlapping calls",
+  },
+  {
     name: "order-outlasts-debouncing",
     file: `${GROUPS}/limits/feature_settings.ts`,
     find: "ordered && !isOrderImplied",

@@ -242,6 +242,19 @@ Deno.test("a backlog is never thinned, whether it was scanned or not, and also a
   }
 });
 
+Deno.test("overlapping calls that switch debouncing off and on leave the existing jobs alone", () =>
+  onOneServer(async ({ client }) => {
+    const [queue, group] = [client.queue("q", { debounce }), client.jobs("q")];
+    await queue.add(0, { key: "doc" });
+    await queue.counts();
+    await Promise.all([group.configure({ debounce: null }), group.configure({ debounce })]);
+    const last = (await queue.addMany(edits(3).slice(1))).at(-1);
+    const { ran, worker } = record(client, queue);
+    await last.result();
+    await worker.stop();
+    assertEquals(ran, [0, 2]);
+  }));
+
 Deno.test("a group from feature level 4 is debounced after the upgrade, apart from its backlog", async () => {
   const world = await World.start(1, { managers: 1, brokers: 1 }, FOURTH_LEVEL);
   const { client, cluster, cluster: { deployment } } = world;

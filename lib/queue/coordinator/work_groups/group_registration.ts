@@ -155,9 +155,12 @@ export class GroupRegistration {
           throw new TrilogError("unavailable", `Cannot configure group ${name}: ${reason}`);
         });
         const commands: CoordinatorCommand[] = [];
-        const backlogs = this.options.machine.sharePartitionsOf(name).flatMap(
-          ({ topic, partition, raftGroupId }) => {
-            const backlogEnd = backlogEnds.get(raftGroupId);
+        // Another request may have switched debouncing off since the ends were looked up.
+        const switchesOn = settings?.debounce && !machine.group(name)?.settings.debounce;
+        const backlogs = machine.sharePartitionsOf(name).flatMap(
+          ({ topic, partition, raftGroupId, table }) => {
+            const scannedEnd = switchesOn ? table.next : 0;
+            const backlogEnd = Math.max(backlogEnds.get(raftGroupId) ?? 0, scannedEnd);
             return backlogEnd ? [{ topic, partition, raftGroupId, offset: 0, backlogEnd }] : [];
           },
         );

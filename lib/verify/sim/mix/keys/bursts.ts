@@ -35,8 +35,6 @@ export class Bursts {
 
   /** The jobs that were waiting when the setting was switched on. */
   private backlog: readonly string[] = [];
-  /** If changes of the setting overlap, it may go off and on again while such a job waits. */
-  private readonly admittedUnderSetting = new Set<string>();
   /** The partitions and keys that had a running job before the current round. */
   private runningSlots = new Set<string>();
 
@@ -78,7 +76,7 @@ export class Bursts {
       () => `job ${address} was superseded as ${JSON.stringify({ message, stored, hasRecord })}`,
     );
     this.judge.require(
-      !this.backlog.includes(job.name) || this.admittedUnderSetting.has(job.name),
+      !this.backlog.includes(job.name),
       "Switching debouncing on never thins a backlog",
       () => `job ${address} was superseded`,
     );
@@ -102,7 +100,6 @@ export class Bursts {
     const { stored, hasRecord } = this.view.jobAt(owner, offset);
     this.newest.delete(slot);
     if (!message.isPlain || hasRecord || offset < owner.table.backlogEnd) return;
-    this.admittedUnderSetting.add(job.name);
     const left = previous && this.view.jobAt(owner, previous.job.offset);
     const continues = superseded.some(({ name }) => name === left?.name) && left!.stored === null;
     const burstBeganMs = continues ? previous!.burstBeganMs : nowMs;
