@@ -89,6 +89,14 @@ export const keyLineMutants: readonly Mutant[] = [
     killers: LINES,
   },
   {
+    name: "one-rate-counter-stops-the-group",
+    file: `${CODE}/keys/partition_lines.ts`,
+    find: "Math.max(maxBytes, MIN_RATE_BYTES)",
+    put: "maxBytes",
+    breaks: "A group with a tiny share of the memory starts one job in each period of its rate.",
+    killers: LINES,
+  },
+  {
     name: "window-of-lines-holds-one-turn",
     file: `${CODE}/dispatch/read_window.ts`,
     find: "this.isScattered ? Infinity : this.maxRanges",

@@ -229,6 +229,13 @@ Deno.test("rate counters are never evicted, so new keys wait while they fill the
   }
 });
 
+Deno.test("a few keys get their whole rates even if one counter exceeds the memory", async () => {
+  const world = new FairWorld({ rate: { limit: 3, periodMs: 30_000 } });
+  world.limits.lineBytes = 200;
+  for (const key of ["a", "b"]) world.add(key, 3);
+  assertEquals((await (await started(world)).run(100)).length, 6);
+});
+
 Deno.test("the lines follow an entry that is committed after it seemed to have failed", async () => {
   const world = new FairWorld({ concurrency: 1 });
   world.add("a", 2);

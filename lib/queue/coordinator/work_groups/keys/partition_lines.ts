@@ -38,6 +38,8 @@ const PAGE_BYTES = 160;
  * therefore leaves about a fifth of the memory to the other keys.
  */
 const UNUSED_BYTES_PER_JOB = 8;
+/** If one rate counter could fill the memory, a group would start only one job in each period. */
+const MIN_RATE_BYTES = 4_096;
 /** The keys of jobs are read between one and two of these times before they become due. */
 const HORIZON_MS = 10_000;
 const ACTIVE = { classes: DELIVERABLE | classesOf("leased") };
@@ -157,7 +159,7 @@ export class PartitionLines implements LineOwner, ReadLines {
   hasRoom(queue: FairJobs, line: Line | null): boolean {
     const { maxBytes, keys: { bytes, rateBytes } } = this;
     return (line?.size ?? 0) * UNUSED_BYTES_PER_JOB < maxBytes - bytes ||
-      (queue.jobCount === 0 && rateBytes < maxBytes);
+      (queue.jobCount === 0 && rateBytes < Math.max(maxBytes, MIN_RATE_BYTES));
   }
 
   /** Stops following the table, which outlasts the leadership. */
