@@ -31,6 +31,8 @@ export class StepAudit {
   private readonly world: MixWorld;
   /** The endings of each job, in their order. */
   private readonly outcomes = new Map<JobLife, Outcome[]>();
+  /** The addresses of the cancelled jobs that neither an id nor any program can identify. */
+  private readonly unnamed = new Set<string>();
   private readonly copies = new Map<Message | null, number>();
 
   constructor(private readonly ledger: StepLedger) {
@@ -80,7 +82,10 @@ export class StepAudit {
     for (const outcome of all.sort((left, right) => left.ended_at_ms - right.ended_at_ms)) {
       const id = ledger.jobs.get(outcome.id ?? "")?.successor ? null : outcome.id;
       const name = id ?? outcome.result?.job ?? this.nameAt(outcome);
-      if (name === undefined) continue;
+      if (name === undefined) {
+        if (outcome.state === "cancelled") this.unnamed.add(outcome.address);
+        continue;
+      }
       const job = ledger.recordAddress(name, outcome.address);
       this.outcomes.getOrInsert(job, []).push(outcome);
       if (outcome.state === "done") ledger.recordResult(job, outcome.result!);
@@ -226,16 +231,20 @@ export class StepAudit {
     const { ready, delayed, blocked, running, suspended, dead, unscanned } = counts;
     const { jobs: listed } = await operator.retried(() => queue.list());
     const open = ready + delayed + blocked + running + suspended + dead + unscanned + listed.length;
-    const jobs = [...ledger.jobs.values()]
-      .filter(({ plan, address }) => plan.queue === name && address !== null);
+    const planned = [...ledger.jobs.values()].filter(({ plan }) => plan.queue === name);
+    const jobs = planned.filter(({ address }) => address !== null);
+    const unseen = planned.filter((job) => job.address === null && ledger.mayBeCancelled(job));
+    const unnamed = [...this.unnamed].filter((address) => address.startsWith(`${name}/`)).length;
+    const total = jobs.length + Math.min(unnamed, unseen.length);
     const done = jobs.filter(({ result }) => result !== null).length;
     const areAllKnown = history.losses.length === 0 &&
-      jobs.every((job) => ledger.excuseOf(job) === null && this.outcomes.has(job));
-    const agrees = counts.completed === done && counts.cancelled === jobs.length - done;
+      jobs.every((job) => ledger.excuseOf(job) === null && this.outcomes.has(job)) &&
+      (unnamed === 0 || unseen.every((job) => ledger.excuseOf(job) === null));
+    const agrees = counts.completed === done && counts.cancelled === total - done;
     judge.require(
       open === 0 && (agrees || !areAllKnown),
       "The counts of a queue agree with its jobs",
-      () => `${done} of the ${jobs.length} jobs of ${name} are done, but ${JSON.stringify(counts)}`,
+      () => `${done} of the ${total} jobs of ${name} are done, but ${JSON.stringify(counts)}`,
     );
   }
 }
