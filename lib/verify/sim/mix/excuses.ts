@@ -69,6 +69,11 @@ export const EXCUSES = {
     page: "jobs/managing.md",
     sentence: "a filter without `--state` skips such jobs",
   },
+  ended_delay: {
+    page: "jobs/debounce.md",
+    sentence:
+      "If you retry a later job of its key to end that job's delay, the later job runs first.",
+  },
   blocked_jobs: {
     page: "jobs/order.md",
     sentence: "Other keys continue until a million jobs of one partition are blocked",

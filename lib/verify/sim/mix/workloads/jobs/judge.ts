@@ -228,13 +228,28 @@ export class DeliveryJudge {
           this.attempts.isCurrent(delivery)
         );
       const isRunning = held.some((delivery) => delivery.job === other);
+      const isOvertaken = (isEarlier || hasStarted) && !this.mayHaveEnded(other, receivedMs);
+      if (isOvertaken && !isRunning && this.mayEndDelayBefore(job, other, receivedMs)) {
+        ledger.world.judge.excuse("ended_delay");
+        continue;
+      }
       ledger.require(
         [job, other],
-        !isRunning && (!(isEarlier || hasStarted) || this.mayHaveEnded(other, receivedMs)),
+        !isRunning && !isOvertaken,
         "The jobs of a key run one at a time, in order",
         () => `was delivered at ${receivedMs} ms, before ${other.message.id} had ended`,
       );
     }
+  }
+
+  /** Returns whether a retry may have named a delayed job while another was in its quiet time. */
+  private mayEndDelayBefore(job: Job, other: Job, atMs: number): boolean {
+    const { ledger } = this;
+    return other.deliveries.every(({ receivedMs }) => receivedMs > atMs) &&
+      ledger.valuesOf("debounce", other.message.call.startMs, atMs).some((one) => one?.quietMs) &&
+      ledger.commandsFor(job, "retry_job", "delayed").some(({ call, selection }) =>
+        call.startMs <= atMs && (selection.address ?? selection.id) !== undefined
+      );
   }
 }
 
