@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 import pytest
-from processes import BINARY, fails_with
+from processes import BINARY, eventually, fails_with
 
 import trilog
 from trilog.testing import SentMessage, Server, Wait, run_job_async
@@ -222,6 +222,9 @@ def test_a_test_reads_the_history_of_a_job(trilog_server):
     assert (history.state, history.data, history.result) == ("done", {"order": 42}, 43)
     assert [(step["name"], step["value"]) for step in history.steps] == [("add", 43)]
     assert ["no response" in error.message for error in history.errors] == [True]
+    # A worker sends its lines apart from its outcomes, so `idle` does not wait for them.
+    eventually(lambda: len(orders.job(id="order-42").history().lines) >= 2)
+    history = orders.job(id="order-42").history()
     assert [line.attempt for line in history.lines] == [1, 2]
 
     async def read():

@@ -5,6 +5,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { serverTooOldError } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
+import { systemClock } from "../../../lib/base/system_clock.ts";
 import {
   type Credential,
   tokenCredential,
@@ -290,11 +291,15 @@ Deno.test("two listeners cannot have the same address", async () => {
 });
 
 Deno.test("an unresponsive connection is closed when a call times out", async () => {
-  const clock = new ShiftedClock();
+  // Only the test advances the time, because a stall would make the first call close the connection.
+  let nowMs = 0;
   using listener = rawListener();
-  using client = newClient({ clock });
-  const call = () => codeOf(client.call(listener.address, "echo", 1, { deadlineMs: 50 }));
-  // The handshake may take longer than these calls wait.
+  using client = newClient({ clock: { ...systemClock, monotonicMs: () => nowMs } });
+  const callAndAdvance = (elapsedMs: number) => {
+    const code = codeOf(client.call(listener.address, "echo", 1, { deadlineMs: 50 }));
+    nowMs += elapsedMs;
+    return code;
+  };
   const opening = new AbortController();
   const options = { deadlineMs: 60_000, signal: opening.signal };
   const opened = codeOf(client.call(listener.address, "echo", 0, options));
@@ -302,12 +307,11 @@ Deno.test("an unresponsive connection is closed when a call times out", async ()
   await silent.payload();
   opening.abort();
   await opened;
-  assertEquals(await call(), "deadline_exceeded (unknown)");
-  const second = call();
-  clock.shiftMs += 2_000;
-  assertEquals(await second, "deadline_exceeded (unknown)");
-  const third = call();
+  assertEquals(await callAndAdvance(50), "deadline_exceeded (unknown)");
+  assertEquals(await callAndAdvance(2_000), "deadline_exceeded (unknown)");
+  const third = callAndAdvance(0);
   using _fresh = await listener.accept();
+  nowMs += 50;
   assertEquals(await third, "unavailable");
 });
 
