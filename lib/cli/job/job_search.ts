@@ -6,12 +6,8 @@ import { readTime } from "../../base/times.ts";
 import { counted, parseDuration, roundedDuration } from "../../base/units.ts";
 import { printable, withoutControls } from "../../base/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
-import {
-  publicJobOf,
-  resultJsonOf,
-  type SearchedJob,
-  searchJobs,
-} from "../../queue/client/search/job_search.ts";
+import { publicJobOf, resultJsonOf, searchJobs } from "../../queue/client/search/job_search.ts";
+import type { SearchedJob } from "../../queue/client/search/source_reads.ts";
 import { SEARCHED_STATES } from "../../queue/protocol/search.ts";
 import type { JobSearchFilter, JobSearchOmission } from "../../queue/client/search/search_types.ts";
 import { MAX_FOUND_JOBS } from "../../queue/protocol/mod.ts";

@@ -2,7 +2,8 @@
 
 import { formatJobAddress } from "../client/jobs/job_address.ts";
 import { supersededFields } from "../client/jobs/superseded.ts";
-import { resultJsonOf, type SearchedJob, searchJobs } from "../client/search/job_search.ts";
+import { resultJsonOf, searchJobs } from "../client/search/job_search.ts";
+import type { SearchedJob } from "../client/search/source_reads.ts";
 import type {
   FoundJobState,
   JobSearchFilter,

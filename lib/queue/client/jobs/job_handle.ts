@@ -22,7 +22,7 @@ import { successorOf, supersededFields } from "./superseded.ts";
 import { numberOption, requireKnownOptions } from "../options.ts";
 import type { JobHistory } from "../search/history_types.ts";
 import { publicHistoryOf, readJobHistory } from "../search/job_history.ts";
-import type { SearchAccess } from "../search/job_search.ts";
+import type { SearchAccess } from "../search/search_sources.ts";
 import type { JobTimeline } from "../steps/step_types.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 

@@ -11,7 +11,7 @@ import { formatJobAddress } from "../jobs/job_address.ts";
 import { idHashOf } from "../jobs/job_ids.ts";
 import { isValidJobId } from "../jobs/job_message.ts";
 import { requireKnownOptions } from "../options.ts";
-import type { SearchedJob } from "../search/job_search.ts";
+import type { SearchedJob } from "../search/source_reads.ts";
 import type { RerunOptions } from "./rerun_types.ts";
 
 export const RERUN_TAG = /^[A-Za-z0-9_-]{1,40}$/;

@@ -5,7 +5,8 @@ import { describeWorkMethod, hasEnded } from "../../protocol/mod.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 import type { EnqueueAccess } from "../jobs/enqueue.ts";
 import { listJobGroups } from "../jobs/job_group.ts";
-import type { SearchAccess, SearchedJob } from "../search/job_search.ts";
+import type { SearchAccess } from "../search/search_sources.ts";
+import type { SearchedJob } from "../search/source_reads.ts";
 import type { FoundInput } from "../search/search_types.ts";
 import type { LeftOutReason } from "./rerun_types.ts";
 

@@ -4,7 +4,9 @@ import { TrilogError } from "../../../base/errors.ts";
 import { visible } from "../../../base/visible.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
 import type { JobTarget } from "../jobs/job_status_reader.ts";
-import { type SearchAccess, type SearchedJob, searchJobs } from "./job_search.ts";
+import { searchJobs } from "./job_search.ts";
+import type { SearchAccess } from "./search_sources.ts";
+import type { SearchedJob } from "./source_reads.ts";
 import type { JobSearchOmission } from "./search_types.ts";
 
 /** Returns the newest such job. Rejects with `no_such_job`, or `not_authorized` if it may be hidden. */

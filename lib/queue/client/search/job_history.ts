@@ -23,7 +23,9 @@ import { publicTimelineOf, readTimeline } from "../steps/job_signals.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 import { findJob } from "./find_job.ts";
 import type { JobHistory } from "./history_types.ts";
-import { publicJobOf, type SearchAccess, type SearchedJob } from "./job_search.ts";
+import { publicJobOf } from "./job_search.ts";
+import type { SearchAccess } from "./search_sources.ts";
+import type { SearchedJob } from "./source_reads.ts";
 import { SEARCH_TIMEOUT_MS } from "./search_sources.ts";
 
 /** The history of a job, whose values are JSON text. */

@@ -20,8 +20,6 @@ import {
 import type { FoundJob, FoundJobState, JobSearchOptions, JobSearchPage } from "./search_types.ts";
 import { readSource, type SearchedJob, type SourceStep } from "./source_reads.ts";
 
-export type { SearchAccess, SearchedJob };
-
 const CONCURRENT_READS = 8;
 const MIN_READ_JOBS = 4;
 /** A page that has a job ends after this much work, so that a recent job is shown at once. */
