@@ -250,8 +250,11 @@ export class JobSupply implements JobSource {
   async countKeys(group: WorkGroup): Promise<CountedKeys> {
     const keys = this.fairGroups.of(group)!;
     const all = this.advanceLines(group, this.options.logTimeMs());
+    const partitions = [...group.sharePartitions.values()].map((one) => this.jobsOf(group, one));
     await this.progress.wait(() => all.every(({ reader }) => reader.isComplete), MAX_SCAN_WAIT_MS);
-    const isComplete = keys.unknown.running === keys.unknown.cancelled &&
+    // A change of settings or a failed entry may have discarded the lines during the wait.
+    const isComplete = partitions.every((one) => this.isCurrent(one)) &&
+      keys.unknown.running === keys.unknown.cancelled &&
       all.every(({ reader, isFull }) => reader.isComplete && !isFull);
     // A cancelled job may still have a slot, but every other count and list shows it as finished.
     const counts = keys.all().map(({ name, waiting, running, cancelled }) => (
