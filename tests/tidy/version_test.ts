@@ -6,7 +6,7 @@ import { allPages, readPage } from "../clients/docs/page.ts";
 
 const NOTES = "docs/upgrade-notes.md";
 /** The pages that name earlier versions on purpose. A figure names the version that was measured. */
-const PAGES_WITH_HISTORY = [NOTES, "docs/figures.md"];
+const PAGES_WITH_HISTORY = [NOTES, "docs/older-releases.md", "docs/figures.md"];
 
 // `npm pack` refuses a package.json without a version.
 Deno.test("package.json has the version of deno.json", () => {
