@@ -37,7 +37,7 @@ Deno.test("both Python distributions have the version of the project", () => {
 });
 
 Deno.test("the Python package passes ruff and mypy", { ignore }, async () => {
-  const folders = [".", "../tools/bench/python", "../docs/example"];
+  const folders = [".", "../tools/bench/python", "../tools/reference", "../docs/example"];
   await runTool(["ruff", "check", "--config", "pyproject.toml", ...folders]);
   await runTool(["ruff", "format", "--check", "--config", "pyproject.toml", ...folders]);
   await runTool(["mypy"]);

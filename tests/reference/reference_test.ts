@@ -14,10 +14,11 @@ import {
 } from "../../tools/reference/environment.ts";
 import { ERROR_SECTIONS } from "../../lib/base/error_descriptions.ts";
 import { errorsPage } from "../../tools/reference/errors.ts";
-import { allCommands, GENERATED_FILES, ROOT } from "../../tools/reference/files.ts";
+import { allCommands, canGenerate, GENERATED_FILES, ROOT } from "../../tools/reference/files.ts";
 import { libraryPage, readExports } from "../../tools/reference/library.ts";
 import { limitsPage } from "../../tools/reference/limits.ts";
 import { anchorOf, escaped, TASK } from "../../tools/reference/markdown.ts";
+import { PYTHON_PAGE, pythonPage, readPythonApi } from "../../tools/reference/python.ts";
 
 const read = (path: string) => Deno.readTextFileSync(join(ROOT, path));
 
@@ -30,7 +31,7 @@ const sources = [...pathsIn("lib", ".ts"), ...pathsIn("cmd", ".ts")]
   .map((path) => ({ path, text: read(path) }));
 
 for (const [path, generate] of Object.entries(GENERATED_FILES)) {
-  Deno.test(`${path} shows the current declarations`, async () => {
+  Deno.test(`${path} shows the current declarations`, { ignore: !canGenerate(path) }, async () => {
     const [stored, current] = [read(path), await generate()].map((text) => text.split("\n"));
     const at = current.findIndex((line, at) => line !== stored[at]);
     const difference = at < 0 ? "" : ` Line ${at + 1} should be: ${current[at]}`;
@@ -62,6 +63,18 @@ Deno.test("an export without a section or a doc comment cannot be documented", a
   assertThrows(withExport("Alarm", timer), Error, "the export Alarm");
   const def = { methods: [{ name: "reset", kind: "method" }] };
   assertThrows(withExport("Timer", { ...timer, def }), Error, "Timer.reset");
+});
+
+Deno.test("a Python export without a section or a docstring cannot be documented", {
+  ignore: !canGenerate(PYTHON_PAGE),
+}, async () => {
+  const api = await readPythonApi();
+  const [first, ...others] = api.exports;
+  const withExports = (...exports: typeof others) => () => pythonPage({ ...api, exports });
+  const added = { ...first, name: "Alarm" };
+  assertThrows(withExports(added, first, ...others), Error, "the export trilog.Alarm");
+  const methods = [{ name: "reset", doc: null, signatures: [] }];
+  assertThrows(withExports({ ...first, methods }, ...others), Error, `${first.name}.reset`);
 });
 
 Deno.test("--help lists each command once, under its purpose", async () => {

@@ -11,6 +11,7 @@ import { httpPage } from "./http.ts";
 import { libraryPage, readExports } from "./library.ts";
 import { limitsPage } from "./limits.ts";
 import { metricsPage } from "./metrics.ts";
+import { hasPython, PYTHON_PAGE, pythonPage, readPythonApi } from "./python.ts";
 
 export const ROOT = join(import.meta.dirname!, "../..");
 
@@ -26,6 +27,12 @@ export const GENERATED_FILES: Readonly<Record<string, () => string | Promise<str
   "docs/reference/library.md": async () => libraryPage(await readExports()),
   "docs/reference/limits.md": limitsPage,
   "docs/reference/metrics.md": metricsPage,
+  [PYTHON_PAGE]: async () => pythonPage(await readPythonApi()),
   "deploy/grafana-dashboard.json": dashboardJson,
   [RULES_FILE]: rulesFile,
 };
+
+/** Only the reference of the Python package needs a program other than Deno. */
+export function canGenerate(path: string): boolean {
+  return path !== PYTHON_PAGE || hasPython();
+}

@@ -5,9 +5,13 @@
 
 import { join } from "@std/path";
 import { writePage } from "../../tests/queue/access/table/mod.ts";
-import { GENERATED_FILES, ROOT } from "./files.ts";
+import { canGenerate, GENERATED_FILES, ROOT } from "./files.ts";
 
 for (const [path, generate] of Object.entries(GENERATED_FILES)) {
+  if (!canGenerate(path)) {
+    console.error(`${path} is skipped, and stays as it is.`);
+    continue;
+  }
   try {
     Deno.writeTextFileSync(join(ROOT, path), await generate());
   } catch (thrown) {

@@ -82,6 +82,8 @@ class Client(_BaseClient):
     ) -> Queue[Any, Any]:
         """Declares a queue. `input` and `output` are the types to check and convert JSON to.
 
+        The queue is created on first use, with this number of `partitions`.
+
         A value that would arrive changed causes a warning, or is refused with `strict_values`.
 
         For `invalid_input_grace` after a job was due, a worker releases it if its input does not

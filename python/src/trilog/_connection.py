@@ -23,11 +23,17 @@ MAX_TIMEOUT = 45
 class ClientOptions(TypedDict, total=False):
     """The options of a client. Those that are omitted come from the environment."""
 
+    #: The name of the user. The default is `TRILOG_USER`.
     user: str | None
+    #: The user's password. The default is read from the file `TRILOG_PASSWORD_FILE`.
     password: str | None
+    #: The client token. The default is read from the file `TRILOG_TOKEN_FILE`.
     token: str | None
+    #: The path of a CA's certificate, or "system". The default is `TRILOG_TLS_CA`.
     tls_ca: str | os.PathLike[str] | None
+    #: How long a failing request is repeated. The default is 30 seconds, and the limit is 45.
     timeout: Duration
+    #: Whether the client creates spans for the jobs that it adds and runs.
     opentelemetry: bool
 
 

@@ -14,9 +14,10 @@ class TrilogError(Exception):
 
     def __init__(self, code: str, message: str, response: dict[str, Any] | None = None) -> None:
         super().__init__(message)
+        #: The error code, such as `unavailable`.
         self.code = code
         #: The body of the server's response, which is empty if there was none.
-        self.response = response or {}
+        self.response: dict[str, Any] = response or {}
 
     def __reduce__(self) -> tuple[Any, ...]:
         # By default, pickle calls the constructor with the message alone.
@@ -32,6 +33,7 @@ class Retry(Exception):
 
     def __init__(self, reason: str = "", *, delay: float | timedelta | None = None) -> None:
         super().__init__(reason)
+        #: The time until the next attempt, or None for the queue's backoff.
         self.delay = delay
 
 
@@ -40,6 +42,7 @@ class Release(Exception):
 
     def __init__(self, *, delay: float | timedelta | None = None) -> None:
         super().__init__()
+        #: The time until the job is ready again, or None for no delay.
         self.delay = delay
 
 

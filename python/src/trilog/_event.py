@@ -16,6 +16,7 @@ from ._records import Input, Output
 from ._requests import Operation, Request, request_id
 from ._transport import Transport
 
+#: Where a new subscription begins to read its event's topic.
 Start = Literal["latest", "earliest"]
 Declared = TypeVar("Declared", bound=BaseQueue[Any, Any])
 
@@ -28,6 +29,7 @@ class SubscriptionOptions(Settings, total=False):
 
     #: With "earliest", a new subscription also gets the events that the topic still has.
     start: Start
+    #: As in `Client.queue`.
     invalid_input_grace: Duration
 
 
@@ -106,7 +108,8 @@ class BaseEvent(Generic[Input]):
 
     def __init__(self, definition: EventDefinition) -> None:
         self._definition = definition
-        self.name = definition.name
+        #: The name of the event, which is also that of its topic.
+        self.name: str = definition.name
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name}>"

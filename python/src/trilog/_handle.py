@@ -284,7 +284,9 @@ class AddedJob(JobHandle[Output]):
 
     def __init__(self, transport: Transport, queue: Definition, stored: Fields) -> None:
         super().__init__(transport, queue, {"address": stored["address"]}, stored["id"])
+        #: The address of the job, as `topic/partition/offset`.
         self.address: str = stored["address"]
+        #: Whether a job with the same id already existed, so that none was added.
         self.duplicate: bool = stored["duplicate"]
 
 
@@ -295,5 +297,7 @@ class AsyncAddedJob(AsyncJobHandle[Output]):
 
     def __init__(self, transport: AsyncTransport, queue: Definition, stored: Fields) -> None:
         super().__init__(transport, queue, {"address": stored["address"]}, stored["id"])
+        #: The address of the job, as `topic/partition/offset`.
         self.address: str = stored["address"]
+        #: Whether a job with the same id already existed, so that none was added.
         self.duplicate: bool = stored["duplicate"]

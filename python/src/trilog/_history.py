@@ -13,8 +13,11 @@ from ._search import FoundJob, found_job_of
 class LogLine:
     """A line that a handler has logged. Escape its `text` where you show it."""
 
+    #: The time at which it was logged.
     time: datetime
+    #: The number of the attempt that logged it.
     attempt: int
+    #: The line.
     text: str
 
 
@@ -24,10 +27,13 @@ class JobHistory(FoundJob):
 
     #: `parent`, `steps` and `signals` are as `JobHandle.timeline` returns them.
     parent: dict[str, Any] | None
+    #: The stored steps, waits and children.
     steps: list[dict[str, Any]]
+    #: The signals that no wait has consumed.
     signals: list[dict[str, Any]]
     #: Whether `errors` and `steps` are complete, were too large, or are not available.
     details: Literal["kept", "shortened", "missing"]
+    #: The lines that its handlers have logged, oldest first.
     lines: list[LogLine]
     #: Whether `lines` is empty because the user may not consume from their topic.
     lines_hidden: bool

@@ -42,7 +42,9 @@ class BaseJob(Generic[Input]):
         self.data = data
         #: The address, `topic/partition/offset`, which names the job in commands and in the API.
         self.address: str = attempt.job["address"]
+        #: The id with which the job was added, or None.
         self.id: str | None = attempt.job["id"]
+        #: The key with which the job was added, or None.
         self.key: str | None = attempt.job["key"]
         #: A key for other systems, which is the same in every attempt of this job only.
         self.idempotency_key: str = attempt.job["idempotency_key"]

@@ -28,6 +28,7 @@ class JobLogFilter(logging.Filter):
     """
 
     def filter(self, record: logging.LogRecord) -> bool:
+        """Adds the attributes, and lets every record pass."""
         attempt = running_attempt.get()
         for name, value in (_NO_JOB if attempt is None else log_fields_of(attempt)).items():
             record.__dict__.setdefault(name, value)
@@ -54,6 +55,7 @@ class JobLogHandler(logging.Handler):
         return True
 
     def emit(self, record: logging.LogRecord) -> None:
+        """Formats the record, and adds it to the log of the running job."""
         try:
             if (attempt := running_attempt.get()) is not None:
                 attempt.log.add(self.format(record), attempt.number)

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 
 from ._errors import TrilogError, invalid
 
+#: A function from a job to a context manager, which encloses one run of the handler.
 Middleware = Callable[[Any], AbstractContextManager[Any] | AbstractAsyncContextManager[Any]]
 DeclaredMiddleware = TypeVar("DeclaredMiddleware", bound=Middleware)
 

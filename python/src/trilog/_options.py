@@ -14,6 +14,7 @@ from ._errors import invalid
 
 #: A `timedelta`, or a number of seconds.
 Duration = float | timedelta
+#: While jobs of all three priorities are waiting, they are delivered in the ratio 16:4:1.
 Priority = Literal["high", "normal", "low"]
 Fields = dict[str, Any]
 
@@ -22,7 +23,9 @@ Fields = dict[str, Any]
 class Rate:
     """At most `limit` jobs start in each `period`, in all workers together."""
 
+    #: The number of jobs.
     limit: int
+    #: The length of the period.
     period: Duration = 1
 
 
@@ -60,44 +63,69 @@ class History:
     inputs: bool = True
     #: The retention of each topic. A new one defaults to 7 days and 1 GiB, and others keep theirs.
     keep: Duration | None = None
+    #: The retention of each topic by size.
     keep_bytes: int | None = None
 
 
 class Settings(TypedDict, total=False):
     """The settings of a queue. One that is not named keeps its value."""
 
+    #: The number of times that a failed job is retried. The default is 12.
     retries: int
+    #: The delay before the first retry, which doubles with each further one. The default is 1
+    #: second.
     backoff: Duration
+    #: The maximum delay between retries. The default is 10 minutes.
     longest_backoff: Duration
+    #: The time after which a running attempt fails. With 0, the default, there is no limit.
     timeout: Duration
+    #: How long a worker keeps its jobs without contacting the cluster. The default is 30 seconds.
     lease: Duration
+    #: How long the results of jobs are stored. The default is 1 hour, and 0 stores none.
     keep_results: Duration
+    #: The topic that receives copies of dead jobs, or None for no such topic.
     dead_letters: str | None
+    #: How long a job stays listed after it was copied to `dead_letters`. The default is 7 days.
     keep_dead: Duration
+    #: The rate limit of all workers together, or None for no limit.
     rate: Rate | None
+    #: The maximum number of running jobs in all workers together, or None for no limit.
     concurrency: int | None
+    #: Whether jobs with the same key run one at a time, in order.
     ordered: bool
+    #: Whether jobs can store steps, wait, send messages, and be parents or children.
     steps: bool
+    #: The topic that receives a message for each job that ends, or None. It needs `steps`.
     outcomes: str | None
+    #: Fairness and limits for each key, or None for neither.
     per_key: PerKey | None
+    #: Runs only the last job of a burst with one key. None removes the setting.
     debounce: Debounce | None
+    #: Keeps finished jobs for searching. True uses the defaults, and False or None keeps no more.
     history: History | bool | None
 
 
 class SendOptions(TypedDict, total=False):
     """The options of a child, and of a message that a job sends. An `id` only labels these."""
 
+    #: The id of the job, of up to 512 bytes.
     id: str | None
+    #: The key, by which jobs are ordered, limited, debounced and assigned to a partition.
     key: str | None
+    #: Headers for the handler, by name.
     headers: Mapping[str, str] | None
+    #: The priority. The default is `normal`.
     priority: Priority | None
+    #: The time until the job is due.
     delay: Duration | None
+    #: The job is skipped once it has been due for this long.
     expires_in: Duration | None
 
 
 class AddOptions(SendOptions, total=False):
     """The options of a job. A second job with the same `id` is not stored."""
 
+    #: How long the id is remembered after the job is due. The default is one hour.
     unique_for: Duration | None
 
 

@@ -34,6 +34,7 @@ Declared = TypeVar("Declared", bound=Callable[..., Any])
 Hook = TypeVar("Hook", bound=Callable[[Any, Any], object])
 
 
+#: One class of exceptions or several, as an `except` clause takes them.
 RetryFor = type[BaseException] | tuple[type[BaseException], ...]
 
 
@@ -51,16 +52,22 @@ class _Decorator(Protocol[Input, Output]):
 class Selection(TypedDict, total=False):
     """One job by its `address` or `id`, or all with a `state`, an `error` or a `key`."""
 
+    #: The address of the job, as `topic/partition/offset`.
     address: str
+    #: The id of the job.
     id: str
+    #: The state of the jobs, such as `dead`.
     state: str
+    #: A text in the message or the stack of any error of the jobs, in any letter case.
     error: str
+    #: The key of the jobs.
     key: str
 
 
 class Cancellation(Selection, total=False):
     """By default, an id is freed only if the call has cancelled its job by `id`."""
 
+    #: Whether the id of a cancelled job can be used again at once.
     free_id: bool
     #: Frees the `id` even if its job is already finished.
     free_finished_id: bool
@@ -94,7 +101,8 @@ class BaseQueue(Generic[Input, Output]):
 
     def __init__(self, definition: Definition) -> None:
         self._definition = definition
-        self.name = definition.name
+        #: The name of the queue. That of a subscription is `EVENT.SUBSCRIPTION`.
+        self.name: str = definition.name
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name}>"
@@ -474,6 +482,7 @@ class Queue(ManagedQueue[Input, Output], AddableQueue[Input, Output]):
 
     def __init__(self, transport: Transport, definition: Definition) -> None:
         super().__init__(transport, definition)
+        #: The schedules that add jobs to this queue.
         self.schedules: Schedules[Input] = Schedules(transport, definition)
 
     def add(self, data: Input, **options: Unpack[AddOptions]) -> AddedJob[Output]:
@@ -595,6 +604,7 @@ class AsyncQueue(AsyncManagedQueue[Input, Output], AddableQueue[Input, Output]):
 
     def __init__(self, transport: AsyncTransport, definition: Definition) -> None:
         super().__init__(transport, definition)
+        #: The schedules that add jobs to this queue.
         self.schedules: AsyncSchedules[Input] = AsyncSchedules(transport, definition)
 
     async def add(self, data: Input, **options: Unpack[AddOptions]) -> AsyncAddedJob[Output]:

@@ -14,6 +14,7 @@ Input = TypeVar("Input", default=Any)
 Output = TypeVar("Output", default=Any)
 Result_co = TypeVar("Result_co", default=Any, covariant=True)
 
+#: How a job has ended. It is `lost` if retention deleted it before it was finished.
 Ending = Literal["done", "dead", "cancelled", "expired", "lost"]
 
 
@@ -21,26 +22,35 @@ class NewJob(Generic[Input]):
     """An item of `add_many` that has options."""
 
     def __init__(self, data: Input, **options: Unpack[AddOptions]) -> None:
+        #: The input of the job.
         self.data = data
-        self.options = options
+        #: Its options.
+        self.options: AddOptions = options
 
 
 class NewMessage:
     """A message that `job.save` sends. Text and bytes go unchanged, and other values as JSON."""
 
     def __init__(self, topic: str, value: object, **options: Unpack[SendOptions]) -> None:
+        #: The topic or queue that receives the message.
         self.topic = topic
+        #: The value of the message.
         self.value = value
-        self.options = options
+        #: Its options.
+        self.options: SendOptions = options
 
 
 @dataclass(frozen=True)
 class FailedAttempt:
     """A failed attempt. `stack` is the traceback, if the worker has reported one."""
 
+    #: The number of the attempt, from 1.
     attempt: int
+    #: The time at which it failed.
     time: datetime
+    #: The message of its error.
     message: str
+    #: The traceback, or None.
     stack: str | None
     #: The name and the host of the worker, or an empty text.
     worker: str = ""
@@ -50,17 +60,29 @@ class FailedAttempt:
 class JobStatus(Generic[Result_co]):
     """The state of a job. It has `ended` if it is finished or dead."""
 
+    #: The address of the job, as `topic/partition/offset`.
     address: str
+    #: The id with which the job was added, or None.
     id: str | None
+    #: The state of the job, such as `ready`, `running`, `done` or `dead`.
     state: str
+    #: Whether the job is finished or dead.
     ended: bool
+    #: The number of attempts so far, including a running one.
     attempts: int
+    #: What the running attempt has last passed to `Job.progress`, or None.
     progress: Any
+    #: The result of a job that is done.
     result: Result_co | None
+    #: The last failed attempt of a job that is not done, or None.
     error: FailedAttempt | None
+    #: The time at which the job was added, or None if it is unknown.
     enqueued_at: datetime | None
+    #: The time at which a delayed job becomes ready, or since which a job has been ready.
     ready_at: datetime | None
+    #: The time at which the job finished or died, or None.
     ended_at: datetime | None
+    #: The duration of the attempt that completed the job, or None.
     run_seconds: float | None
     #: Whether the job is cancelled because a newer job of a debounced queue has replaced it.
     superseded: bool = False
@@ -78,28 +100,44 @@ class JobFailedError(TrilogError):
         if status.error is not None:
             reason += f". Its last error was: {status.error.message}"
         super().__init__("job_failed", f"Cannot get the result of job {status.address}: {reason}")
-        self.address = status.address
-        self.state = status.state
-        self.attempts = status.attempts
-        self.last_error = status.error
-        self.superseded = status.superseded
-        self.successor = status.successor
+        #: The address of the job, as `topic/partition/offset`.
+        self.address: str = status.address
+        #: How the job has ended.
+        self.state: str = status.state
+        #: The number of its attempts.
+        self.attempts: int = status.attempts
+        #: Its last failed attempt, or None.
+        self.last_error: FailedAttempt | None = status.error
+        #: Whether a newer job of a debounced queue has replaced it.
+        self.superseded: bool = status.superseded
+        #: The address of that newer job.
+        self.successor: str | None = status.successor
 
 
 @dataclass(frozen=True)
 class JobResult:
     """A stored result. It stands for `count` adjacent jobs, which is usually 1."""
 
+    #: The address of the job, as `topic/partition/offset`.
     address: str
+    #: The id with which the job was added, or None.
     id: str | None
+    #: How the job has ended.
     state: Ending
+    #: The number of adjacent jobs from `address` on. It is above 1 only if over 1,000 ended at
+    #: once.
     count: int
+    #: The number of its attempts.
     attempts: int
     #: The JSON value, which is not converted to the queue's `output` type.
     result: Any
+    #: The last failed attempt of a job that is not done, or None.
     error: FailedAttempt | None
+    #: The time at which the job was added, or None if it is unknown.
     enqueued_at: datetime | None
+    #: The time at which the job ended.
     ended_at: datetime | None
+    #: The duration of the attempt that completed the job, or None.
     run_seconds: float | None
     #: Whether the job is cancelled because a newer job of a debounced queue has replaced it.
     superseded: bool = False
@@ -111,9 +149,13 @@ class JobResult:
 class Percentiles:
     """Percentiles of a duration in seconds, from up to 1,000 recent `samples`."""
 
+    #: The number of measured jobs.
     samples: int
+    #: The median.
     p50: float
+    #: The 95th percentile.
     p95: float
+    #: The 99th percentile.
     p99: float
 
 
@@ -121,12 +163,19 @@ class Percentiles:
 class Statistics:
     """How long recent jobs have waited and run, and the size of the stored results."""
 
+    #: How long jobs were ready before their delivery, or None before the first one.
     waiting_seconds: Percentiles | None
+    #: How long the attempts ran that completed a job, or None before the first one.
     running_seconds: Percentiles | None
+    #: The number of jobs that have a stored result.
     results: int
+    #: The size that the results count towards their limit.
     result_bytes: int
+    #: The age of the oldest result, or None if there is none.
     oldest_result_age_seconds: float | None
+    #: The total of the results that were deleted early because of the size limit.
     evicted_results: int
+    #: The time since a result was last deleted early, or None if none was.
     last_eviction_age_seconds: float | None
 
 
@@ -134,17 +183,29 @@ class Statistics:
 class Counts:
     """The number of jobs in each state, and from `completed` on the totals of a queue."""
 
+    #: The jobs that could start now.
     ready: int
+    #: The jobs that are due later, or wait for a retry.
     delayed: int
+    #: The jobs that wait for an earlier job with their key.
     blocked: int
+    #: The jobs that workers hold.
     running: int
+    #: The jobs that wait for a time, a signal or their children.
     suspended: int
+    #: The dead jobs, including dead-lettered ones that are still listed.
     dead: int
+    #: The jobs that the queue has not read yet, so that their state is unknown.
     unscanned: int
+    #: The total of the jobs that workers have completed.
     completed: int
+    #: The total of the failed attempts.
     failed_attempts: int
+    #: The total of the cancelled jobs.
     cancelled: int
+    #: The total of the jobs that expired before they could run.
     expired: int
+    #: The total of the jobs that retention deleted before they were finished.
     lost: int
     #: The cancelled jobs that newer jobs of a debounced queue have replaced.
     superseded: int = 0
@@ -154,8 +215,11 @@ class Counts:
 class KeyCounts:
     """The jobs of one key, which is None for those without one. Delayed jobs do not count."""
 
+    #: The key.
     key: str | None
+    #: The number of its jobs that are ready or blocked.
     waiting: int
+    #: The number of its running jobs.
     running: int
 
 
@@ -163,6 +227,7 @@ class KeyCounts:
 class KeyList:
     """The keys that have waiting or running jobs, with the most waiting jobs first."""
 
+    #: The keys, up to the limit.
     keys: list[KeyCounts]
     #: The number of keys, including those beyond the limit.
     key_count: int
@@ -174,17 +239,29 @@ class KeyList:
 class Schedule:
     """A schedule. `message` is the JSON of its jobs, and `problem` says why it adds none."""
 
+    #: The name, which is unique within the queue.
     name: str
+    #: The cron expression.
     cron: str
+    #: The time zone of the cron expression.
     zone: str
+    #: The input of each job, as JSON.
     message: str
+    #: The key of each job, or None.
     key: str | None
+    #: The headers of each job.
     headers: dict[str, str]
+    #: The priority of each job.
     priority: Priority
+    #: Which of the times that an outage has missed add a job afterwards.
     missed: Literal["latest", "all"]
+    #: The next time at which it adds a job, or None if there will be none.
     next_at: datetime | None
+    #: The last time for which it has added a job, or None.
     last_at: datetime | None
+    #: Why it adds no jobs at the moment, or None if nothing prevents it.
     problem: str | None
+    #: How other schedulers would read the cron expression differently, or None.
     warning: str | None
 
 
@@ -192,7 +269,9 @@ class Schedule:
 class Step:
     """What the function of a step receives. The key is the same whenever this step runs."""
 
+    #: The name of the step.
     name: str
+    #: A key for other systems, which only this step of this job has.
     idempotency_key: str
     _send: Callable[[str, object, SendOptions], None] | None = field(
         default=None, repr=False, compare=False
@@ -217,7 +296,9 @@ class Step:
 class Signal:
     """A signal that has ended a wait."""
 
+    #: The name of the signal.
     name: str
+    #: The value that was sent with it.
     value: Any = None
 
 
@@ -225,7 +306,9 @@ class Signal:
 class Parent:
     """The job that has created a child."""
 
+    #: The name of the parent's queue or work group.
     group: str
+    #: The address of the parent.
     address: str
 
 
@@ -241,10 +324,15 @@ class Child(Generic[Result_co]):
 class ChildOutcome(Generic[Result_co]):
     """How a child has ended. If `omitted`, the parent had no room for its result or error."""
 
+    #: The address of the child, or None if its queue was deleted before it was stored.
     address: str | None
+    #: How the child has ended.
     state: Ending
+    #: The result of a child that is done.
     result: Result_co | None
+    #: The first 200 characters of the last error of a child that is not done, or None.
     error: str | None
+    #: Whether the result or the error was left out.
     omitted: bool
 
 
@@ -252,9 +340,13 @@ class ChildOutcome(Generic[Result_co]):
 class Message:
     """A message of a registered producer or consumer. `value` has the exact bytes of `text`."""
 
+    #: The message as text.
     text: str
+    #: The message as bytes.
     value: bytes
+    #: The partition that holds the message.
     partition: int
+    #: The position of the message in its partition.
     offset: int
     #: The number of unread messages before this one that retention has deleted.
     skipped: int = 0

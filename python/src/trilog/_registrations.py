@@ -20,7 +20,9 @@ def register(role: str, topic: str, partition: int | None = None) -> Operation[i
 
 class _Registration:
     def __init__(self, topic: str, id: int) -> None:
+        #: The name of the topic.
         self.topic = topic
+        #: The id of the registration, with which a later process can continue it.
         self.id = id
 
     def _enqueue(self, text: str, partition: int | None) -> Operation[Message]:

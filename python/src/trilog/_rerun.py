@@ -15,12 +15,15 @@ from ._search import SearchOmission, filter_fields, omissions_of
 class LeftOutJobs:
     """The jobs that matched a filter, and that were not run again for one reason."""
 
+    #: Why they were left out.
     reason: Literal[
         "unfinished", "no_input", "shortened_input", "same_id", "other_topic", "changed"
     ]
+    #: Their number.
     count: int
     #: The addresses of up to 100 of them.
     addresses: list[str]
+    #: A sentence with their number and the reason.
     message: str
 
 
@@ -30,9 +33,11 @@ class RerunReport:
 
     #: The tag in the ids of the new jobs.
     tag: str
+    #: The number of jobs that this call has added.
     added: int
     #: The jobs that an earlier request with this tag had added, also one whose response was lost.
     existing: int
+    #: The jobs that were not run again, by reason.
     left_out: list[LeftOutJobs]
     #: What the search could not examine, so that further jobs may have matched.
     omissions: list[SearchOmission]

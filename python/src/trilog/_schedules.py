@@ -20,10 +20,15 @@ from ._transport import Transport
 class ScheduleOptions(TypedDict, total=False):
     """`missed` says which of the times that an outage has missed are sent afterwards."""
 
+    #: The time zone of the cron expression, such as `Europe/Berlin`. The default is UTC.
     zone: str | ZoneInfo
+    #: The key of each job.
     key: str | None
+    #: The headers of each job.
     headers: Mapping[str, str]
+    #: The priority of each job. The default is `normal`.
     priority: Priority
+    #: With `latest`, the default, only the last missed time adds a job. With `all`, up to 1,000 do.
     missed: Literal["latest", "all"]
 
 

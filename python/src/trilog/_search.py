@@ -25,21 +25,26 @@ _PLAIN = (
     *("input", "key", "headers", "result", "run_seconds"),
 )
 
+#: The state of a job that a search finds.
 FoundState = Literal["unscanned", "ready", "delayed", "blocked", "running", "suspended"] | Ending
 
 
 class SearchFilter(TypedDict, total=False):
     """The conditions of a search. A job must meet all that are not None."""
 
+    #: The address of the job, as `topic/partition/offset`.
     address: str | None
     #: The beginning of the job's id, or all of it.
     id_prefix: str | None
+    #: The whole key of the job.
     key: str | None
+    #: The state of the job.
     state: FoundState | None
     #: A text in the job's id, key, input, result or errors, in any letter case.
     text: str | None
     #: The earliest `time` of a job. A `timedelta` means that long ago.
     since: datetime | timedelta | None
+    #: The latest `time` of a job.
     until: datetime | timedelta | None
 
 
@@ -47,27 +52,43 @@ class SearchFilter(TypedDict, total=False):
 class FoundJob:
     """A job that a search has found. It stands for `count` adjacent jobs, which is usually 1."""
 
+    #: The name of the queue, subscription or work group.
     queue: str
+    #: The address of the job, as `topic/partition/offset`.
     address: str
+    #: The number of adjacent jobs from `address` on. It is above 1 only if over 1,000 ended at
+    #: once.
     count: int
+    #: The id with which the job was added, or None.
     id: str | None
+    #: The state of the job, such as `ready`, `running`, `done` or `dead`.
     state: str
     #: When the job finished, or when it was added if it was unfinished or dead.
     time: datetime
+    #: The number of attempts so far, including a running one.
     attempts: int
     #: Whether `value` has the whole message, or else why not.
     input: Literal["kept", "shortened", "omitted", "never_ran", "missing"]
+    #: The key of the job, or None.
     key: str | None
+    #: The bytes of the input.
     value: bytes
+    #: The headers of the job.
     headers: dict[str, str]
     #: The JSON input, which is not converted to the queue's `input` type. It is None unless the
     #: value is kept and is JSON.
     data: Any
+    #: The JSON result of a job that is done, which is not converted.
     result: Any
+    #: The failed attempts, oldest first. Without a history, a finished job has at most its last.
     errors: list[FailedAttempt]
+    #: The time at which the job was added, or None if it is unknown.
     enqueued_at: datetime | None
+    #: The time at which a delayed job becomes ready, or since which a job has been ready.
     ready_at: datetime | None
+    #: The time at which the job finished or died, or None.
     ended_at: datetime | None
+    #: The duration of the attempt that completed the job, or None.
     run_seconds: float | None
     #: Whether the job is cancelled because a newer job of a debounced queue has replaced it.
     superseded: bool
@@ -79,10 +100,15 @@ class FoundJob:
 class SearchOmission:
     """A part of the jobs that a search could not examine, with its period if that is known."""
 
+    #: The name of the queue, or None if it is unknown which queues are affected.
     queue: str | None
+    #: Why the jobs were not examined.
     kind: Literal["gap", "removed", "no_history", "not_authorized", "unavailable"]
+    #: The start of the period.
     since: datetime | None
+    #: The end of the period.
     until: datetime | None
+    #: A sentence that explains the omission.
     message: str
 
 
@@ -90,6 +116,7 @@ class SearchOmission:
 class SearchPage:
     """A page of a search, newest job first. It may be short or empty although more follow."""
 
+    #: The jobs of this page.
     jobs: list[FoundJob]
     #: Later pages do not repeat these, so collect those of all pages.
     omissions: list[SearchOmission]

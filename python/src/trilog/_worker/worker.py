@@ -5,6 +5,7 @@ import dataclasses
 import math
 import os
 import subprocess
+import threading
 from typing import Any
 
 from .._errors import TrilogError, invalid
@@ -47,7 +48,7 @@ class Worker:
         self._host = Host([queue._definition for queue in chosen], self._options)
         self._has_run = False
         #: Is set once all queues exist and have their settings, so that the worker receives jobs.
-        self.ready = self._host.ready
+        self.ready: threading.Event = self._host.ready
 
     def run(self) -> None:
         """Blocks until the worker has stopped. Raises `TrilogError` if it cannot continue."""

@@ -21,7 +21,7 @@ from ..outbox._table import Table
 from ._api import BaseTaskBackend, InvalidTask, normalize_json, signals
 from ._calls import QUEUE_NAME, Call, ResultId, remember_task
 from ._keys import key_of
-from ._options import options_of
+from ._options import Options, options_of
 from ._results import missing, result_of_job, result_of_row
 from ._running import run_task
 
@@ -29,7 +29,14 @@ _NAME_RULE = "a name has 1 to 30 letters, digits, dots, dashes or underscores"
 
 
 class TrilogBackend(BaseTaskBackend):
-    """Stores each task as a job in the queue that has its `queue_name`."""
+    """Stores each task as a job in the queue that has its `queue_name`.
+
+    Name it as the `BACKEND` in Django's setting `TASKS`. Among its `OPTIONS`, `client` has the
+    arguments of `Client`, and `queues` has the `Settings` of each queue by name. `middleware` lists
+    the import paths of functions for `Client.middleware`. `outbox` is the alias of the database in
+    whose transactions tasks are added. `unique_for` is how long the id of a task is remembered,
+    which is 10 minutes by default.
+    """
 
     supports_async_task = True
     supports_defer = True
@@ -38,7 +45,8 @@ class TrilogBackend(BaseTaskBackend):
 
     def __init__(self, alias: str, params: Mapping[str, Any]) -> None:
         super().__init__(alias, params)
-        self.declared = options_of(alias, params)
+        #: The backend's `OPTIONS`, with the client and the queues that they declare.
+        self.declared: Options = options_of(alias, params)
 
     @property
     def listed_queues(self) -> list[str]:
@@ -46,18 +54,22 @@ class TrilogBackend(BaseTaskBackend):
         return sorted(self.queues or {"default", *self.declared.queue_settings})
 
     def has_queue(self, name: str) -> bool:
+        """Returns whether `QUEUES` allows this name."""
         return name in self.queues if self.queues else bool(re.fullmatch(QUEUE_NAME, name))
 
     def queue(self, name: str) -> Queue[Any, Any]:
+        """Returns the queue that holds the tasks with this `queue_name`."""
         return self.declared.queue(name, functools.partial(run_task, self, name))
 
     def validate_task(self, task: Any) -> None:
+        """Raises Django's error for an invalid task, also if no queue can have its `queue_name`."""
         super().validate_task(task)
         if not re.fullmatch(QUEUE_NAME, task.queue_name):
             raise InvalidTask(f"Cannot use queue {task.queue_name!r}: {_NAME_RULE}")
         remember_task(task.module_path)
 
     def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
+        """Adds the task's job once the open transactions commit, or writes it to the outbox."""
         self.validate_task(task)
         call = Call(task.module_path, normalize_json(args), normalize_json(kwargs))
         id, queue = ResultId.new(task.queue_name, call.task), self.queue(task.queue_name)
@@ -83,6 +95,7 @@ class TrilogBackend(BaseTaskBackend):
         return result
 
     def get_result(self, result_id: str) -> Any:
+        """Returns the state of a task, from the outbox table or from its queue."""
         id = ResultId.parse(result_id)
         if id is None or not self.has_queue(id.queue):
             raise missing(repr(result_id), f"it is not an id of backend {self.alias}")
@@ -93,6 +106,7 @@ class TrilogBackend(BaseTaskBackend):
         return result_of_job(self.alias, id, self.queue(id.queue))
 
     def check(self, **kwargs: Any) -> list[Any]:
+        """Returns the mistakes in the settings, for Django's system checks."""
         return [
             checks.Error(f"Cannot use task backend {self.alias}: {reason}", id=f"trilog.{code}")
             for code, reason in self._problems()

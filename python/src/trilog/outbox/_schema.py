@@ -6,6 +6,7 @@ from typing import Literal
 
 from .._errors import invalid
 
+#: The database for which the SQL of the outbox table is written.
 Dialect = Literal["postgres", "sqlite"]
 
 DEFAULT_TABLE = "trilog_outbox"

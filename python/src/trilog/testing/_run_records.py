@@ -12,8 +12,11 @@ from .._records import Output, Signal
 class RunOptions(TypedDict, total=False):
     """What happens around a job that runs without a server."""
 
+    #: The id of the job.
     id: str
+    #: The key of the job.
     key: str
+    #: The headers of the job.
     headers: Mapping[str, str]
     #: The values of steps that count as stored, by name. Their functions do not run.
     steps: Mapping[str, object]
@@ -29,9 +32,13 @@ class RunOptions(TypedDict, total=False):
 class SentMessage:
     """A message that a job has sent. `value` is parsed if it is JSON, and else text or bytes."""
 
+    #: The topic or queue to which it was sent.
     topic: str
+    #: The value of the message.
     value: Any
+    #: The key of the message, or None.
     key: str | None = None
+    #: The headers of the message.
     headers: dict[str, str] = field(default_factory=dict)
     #: The other options of `job.send`, as the HTTP API names them, such as `delay_seconds`.
     options: dict[str, Any] = field(default_factory=dict)
@@ -41,7 +48,9 @@ class SentMessage:
 class Wait:
     """A wait that a job has begun, with its duration or timeout if it has one."""
 
+    #: The name of the wait.
     name: str
+    #: Its duration or timeout, or None.
     seconds: float | None
 
 
@@ -49,20 +58,25 @@ class Wait:
 class JobRun(Generic[Output]):
     """What a job has done without a server."""
 
+    #: The name of the job's queue.
     queue: str
     #: The input in its JSON form.
     data: Any
     #: A job stays suspended if it or a child waits, without a timeout, for a missing signal.
     state: Literal["done", "dead", "suspended"] = "suspended"
+    #: The result of a job that is done.
     result: Output | None = None
     #: The exceptions of the failed attempts, oldest first.
     errors: list[Exception] = field(default_factory=list)
     #: The values of the stored steps and cursors, by name.
     steps: dict[str, Any] = field(default_factory=dict)
+    #: The waits that the job has begun, oldest first.
     waits: list[Wait] = field(default_factory=list)
     #: The messages that a server would have appended.
     messages: list[SentMessage] = field(default_factory=list)
+    #: The values that the handler has passed to `Job.progress`, oldest first.
     progress: list[Any] = field(default_factory=list)
+    #: The runs of the job's children.
     children: list["JobRun[Any]"] = field(default_factory=list)
     #: The lines of `job.log` and of a `JobLogHandler` that a history would have stored.
     logs: list[str] = field(default_factory=list)

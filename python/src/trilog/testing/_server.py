@@ -37,6 +37,7 @@ class Server:
 
     #: The address of the server, as `HOST:PORT`.
     address: str
+    #: A client of the server.
     client: Client
 
     def __init__(

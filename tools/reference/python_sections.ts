@@ -1,0 +1,54 @@
+/** This module assigns each export of the Python package to a section of its reference. */
+
+import type { Library } from "./library_sections.ts";
+
+export const PYTHON_MODULES: readonly Library[] = [
+  {
+    name: "trilog",
+    sections: {
+      "Connecting": "Client",
+      "Queues": "Queue Settings AddOptions NewJob AddManyError Duration Counts",
+      "Running jobs": "Worker Job Middleware PermanentError Retry Release JobLogHandler " +
+        "JobLogFilter",
+      "Steps, waits and children": "Step SendOptions NewMessage Signal Suspended Child " +
+        "ChildOutcome Parent",
+      "Results and progress": "JobHandle AddedJob JobStatus FailedAttempt JobFailedError " +
+        "JobResult Statistics Percentiles",
+      "Adding jobs on a schedule": "Schedules ScheduleOptions Schedule",
+      "Events": "Event Subscription SubscriptionOptions Published",
+      "Limits, debouncing and history": "Rate PerKey KeyList KeyCounts Debounce History",
+      "Searching for jobs": "SearchFilter SearchPage FoundJob SearchOmission JobHistory LogLine " +
+        "RerunReport LeftOutJobs",
+      "Producers and consumers": "Producer Consumer Message",
+      "Errors": "TrilogError",
+      "asyncio and ASGI": "AsyncClient AsyncQueue AsyncJob AsyncJobHandle AsyncAddedJob " +
+        "AsyncSchedules AsyncEvent AsyncSubscription AsyncProducer AsyncConsumer",
+    },
+  },
+  {
+    name: "trilog.outbox",
+    sections: { "Adding jobs in a database transaction": "add add_async Relay schema Dialect" },
+  },
+  {
+    name: "trilog.django",
+    sections: { "Django": "task_queue retry keyed_by clean_connections" },
+  },
+  {
+    name: "trilog.django.backend",
+    sections: { "The backend for Django's tasks": "TrilogBackend" },
+  },
+  {
+    name: "trilog.testing",
+    sections: { "Testing": "run_job run_job_async RunOptions JobRun SentMessage Wait Server" },
+  },
+  {
+    name: "trilog.testing.plugin",
+    sections: { "Fixtures for pytest": "trilog_run trilog_server" },
+  },
+];
+
+/** The classes whose constructors programs call. The library creates the objects of all others. */
+export const CONSTRUCTED_CLASSES: ReadonlySet<string> = new Set(
+  ("Client AsyncClient Worker NewJob NewMessage Signal Rate PerKey Debounce History Retry " +
+    "Release JobLogHandler Relay Server").split(" "),
+);
