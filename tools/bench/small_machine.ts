@@ -1,21 +1,22 @@
 /**
  * This benchmark (`deno task bench small-machine`) runs one server in 256 MiB. It holds a million
- * waiting jobs in 100 queues, while workers complete jobs with results and a producer replaces them.
- * Every queue has a history.
- * The server is then killed and restarted, and the load continues. The benchmark fails if the server
- * exceeds the limit, exits, or stops completing jobs. It needs Linux.
+ * waiting jobs in 100 queues with histories, while workers complete jobs with results and a producer
+ * replaces them. After four fifths of the time the server is killed and restarted, and the load
+ * continues. The benchmark fails if the server exceeds the limit, exits, refuses a job, stops
+ * completing jobs, or leaves finished jobs out of a history. It needs Linux.
  *
- * A cgroup enforces the limit if `systemd-run --user` can create one. Otherwise the server gets
- * `--memory`, and its anonymous memory, for which a kernel would kill it, is sampled.
+ * A cgroup enforces the limit if one can be created, and the server must then detect it. Otherwise
+ * the server gets `--memory`. Its anonymous memory, for which a kernel kills it, is always sampled.
  *
  *     --minutes N    the duration of the load (default 60)
+ *     --rate N       the jobs a second of all queues together (default 40)
  */
 
 import { parseArgs } from "@std/cli/parse-args";
 import { join } from "@std/path";
+import { toTrilogError } from "../../lib/base/errors.ts";
 import { Client, type Queue } from "../../lib/queue/client/mod.ts";
 import {
-  binary,
   eventually,
   freeAddress,
   type Harness,
@@ -24,7 +25,12 @@ import {
   sleep,
   withHarness,
 } from "../../tests/e2e/harness.ts";
+import { enterWorkspace } from "../../tests/runner/workspace.ts";
 import { formatInteger, report } from "./figures.ts";
+import { enforcedLimit } from "./memory_limit.ts";
+import { spentMicros } from "./processor_time.ts";
+
+type TextQueue = Queue<string, string>;
 
 const LIMIT_MIB = 256;
 const QUEUES = 100;
@@ -32,35 +38,23 @@ const WAITING_JOBS = 1_000_000;
 const JOBS_PER_CALL = 2_500;
 const PAYLOAD = "j".repeat(98);
 const RESULT = "r".repeat(2_000);
-/** Each queue's worker completes at most two jobs at a time, each of which takes this long. */
-const JOB_MS = 500;
-const SAMPLE_EVERY_MS = 20;
-const REFILL_EVERY_MS = 1_000;
+const SAMPLE_EVERY_MS = 50;
+/** The producer visits one queue after each such pause. */
+const REFILL_EVERY_MS = 100;
+const PROGRESS_EVERY_MS = 60_000;
 /** The share of the duration that follows the restart. */
 const SHARE_AFTER_RESTART = 0.2;
-/** A restarted server first replays its logs. */
-const RESUME_MS = 180_000;
-const SCOPE = ["systemd-run", "--user", "--scope", "--quiet"]
-  .concat(`--property=MemoryMax=${LIMIT_MIB}M`, "--property=MemorySwapMax=0");
-
-/** Returns whether a scope gets a cgroup with the limit, which needs a delegated memory controller. */
-function canEnforceLimit(): boolean {
-  const readLimit = 'cat "/sys/fs/cgroup$(sed -n "s/^0:://p" /proc/self/cgroup)/memory.max"';
-  try {
-    const args = [...SCOPE.slice(1), "sh", "-c", readLimit];
-    const { stdout } = new Deno.Command(SCOPE[0], { args }).outputSync();
-    return Number(new TextDecoder().decode(stdout)) === LIMIT_MIB * 2 ** 20;
-  } catch {
-    return false;
-  }
-}
+/** The time limit of every wait, which allows for a machine that other work keeps busy. */
+const PATIENCE_MS = 300_000;
 
 class SmallServer {
   readonly address = freeAddress();
-  readonly isEnforced = canEnforceLimit();
+  readonly limit = enforcedLimit(LIMIT_MIB * 2 ** 20);
+  /** The peaks of the anonymous memory, which their readers reset. */
+  readonly peakMiB = { phase: 0, minute: 0 };
   private readonly data: string;
   private process: RunningProcess | null = null;
-  private peakMiB = 0;
+  private endedMicros = 0;
 
   constructor(private readonly harness: Harness) {
     this.data = join(harness.temporaryDirectory(), "data");
@@ -69,131 +63,221 @@ class SmallServer {
   }
 
   async start(): Promise<void> {
-    const words = [await binary(), "server", "--listen", this.address, "--data", this.data];
-    this.process = this.isEnforced
-      ? this.harness.startCommand(...SCOPE, ...words)
-      : this.harness.startCommand(...words, `--memory=${LIMIT_MIB}MiB`);
-    await this.process.line("stderr", /registered/);
+    const { harness, limit } = this;
+    const words = [harness.binary, "server", "--listen", this.address, "--data", this.data];
+    this.process = limit
+      ? harness.startCommand(...limit.prefix, ...words)
+      : harness.startCommand(...words, `--memory=${LIMIT_MIB}MiB`);
+    await this.process.line("stderr", /registered/, { timeoutMs: PATIENCE_MS });
+    const budget = new RegExp(`memory=${LIMIT_MIB}MiB source=${limit ? "cgroup" : "flag"}`);
+    await this.process.line("stderr", budget, { timeoutMs: 0 });
   }
 
   async kill(): Promise<void> {
+    this.endedMicros = this.processorMicros();
     await this.process!.kill();
   }
 
-  /** Returns the peak of the anonymous memory since the last call. Throws if the server has exited. */
-  takePeakMiB(): number {
-    if (!this.sample()) throw new Error("Cannot continue: the server has exited or was killed");
-    const { peakMiB } = this;
-    this.peakMiB = 0;
-    return peakMiB;
+  requireRunning(): void {
+    if (this.process!.exited) throw new Error("Cannot continue: the server exited or was killed");
   }
 
-  private sample(): boolean {
+  processorMicros(): number {
+    return this.endedMicros + (this.process!.exited ? 0 : spentMicros([this.process!.pid]));
+  }
+
+  private sample(): void {
     try {
       const status = Deno.readTextFileSync(`/proc/${this.process!.pid}/status`);
-      const kibibytes = Number(/^RssAnon:\s+(\d+) kB$/m.exec(status)![1]);
-      this.peakMiB = Math.max(this.peakMiB, kibibytes / 1024);
-      return true;
+      const mebibytes = Number(/^RssAnon:\s+(\d+) kB$/m.exec(status)![1]) / 1024;
+      this.peakMiB.phase = Math.max(this.peakMiB.phase, mebibytes);
+      this.peakMiB.minute = Math.max(this.peakMiB.minute, mebibytes);
     } catch {
-      return false;
+      // The server is not running.
     }
   }
 }
 
-/** Completes jobs, and adds as many, so that the backlog keeps its size. */
+/** Completes jobs at a steady rate, and adds as many, so that the backlog keeps its size. */
 class SteadyLoad {
   completed = 0;
-  private readonly owed: number[];
+  /** The error codes of the additions that have failed. */
+  readonly failures: string[] = [];
+  private readonly owed = new Array<number>(QUEUES).fill(0);
 
-  constructor(private readonly queues: readonly Queue<string, string>[]) {
-    this.owed = queues.map(() => 0);
+  constructor(
+    private readonly server: SmallServer,
+    private readonly queues: readonly TextQueue[],
+  ) {}
+
+  async fill(): Promise<void> {
+    this.owed.fill(WAITING_JOBS / QUEUES);
+    const endMs = nowMs() + 3 * PATIENCE_MS;
+    for (let turn = 0; this.owed.some((count) => count > 0); turn += 1) {
+      if (nowMs() > endMs) throw new Error(`Cannot add the jobs: ${this.failures.at(-1)}`);
+      await this.refill(turn % QUEUES);
+    }
   }
 
-  startWorkers() {
+  /** The durations of the jobs vary, so that the queues do not finish theirs at the same moments. */
+  startWorkers(jobsPerSecond: number) {
     return this.queues.map((queue, at) =>
       queue.process(async () => {
-        await sleep(JOB_MS);
+        await sleep((0.5 + Math.random()) * QUEUES / jobsPerSecond * 1_000);
         this.completed += 1;
         this.owed[at] += 1;
         return RESULT;
-      }, { concurrency: 2 })
+      }, { concurrency: 1 })
     );
   }
 
-  /** Returns the number of jobs that were completed meanwhile. */
-  async run(forMs: number): Promise<number> {
-    const before = this.completed;
-    for (const endMs = nowMs() + forMs; nowMs() < endMs; await sleep(REFILL_EVERY_MS)) {
-      await Promise.all(this.queues.map((queue, at) => {
-        const count = this.owed[at];
-        this.owed[at] = 0;
-        return Promise.all(Array.from({ length: count }, () => queue.add(PAYLOAD)));
-      }));
+  async run(forMs: number): Promise<void> {
+    let progress = { completed: this.completed, atMs: nowMs() };
+    for (let turn = 0, endMs = nowMs() + forMs; nowMs() < endMs; turn += 1) {
+      await this.refill(turn % QUEUES);
+      await sleep(REFILL_EVERY_MS);
+      const { completed } = this;
+      if (completed > progress.completed) progress = { completed, atMs: nowMs() };
+      else if (nowMs() - progress.atMs > PATIENCE_MS) {
+        throw new Error("Cannot continue: the server has stopped delivering jobs");
+      }
     }
-    return this.completed - before;
+  }
+
+  private async refill(at: number): Promise<void> {
+    this.server.requireRunning();
+    const length = Math.min(JOBS_PER_CALL, this.owed[at]);
+    if (length === 0) return;
+    try {
+      await this.queues[at].addMany(Array.from({ length }, () => ({ data: PAYLOAD })));
+      this.owed[at] -= length;
+    } catch (thrown) {
+      const { code, message } = toTrilogError(thrown);
+      this.failures.push(code);
+      console.error(message);
+    }
   }
 }
 
-async function fill(queues: readonly Queue<string, string>[]): Promise<number> {
-  const jobs = Array.from({ length: JOBS_PER_CALL }, () => ({ data: PAYLOAD }));
-  for (let added = 0; added < WAITING_JOBS; added += JOBS_PER_CALL) {
-    await queues[added / JOBS_PER_CALL % QUEUES].addMany(jobs);
-  }
-  return 0;
+/** Prints a line each minute. It sends no request, so a slow server cannot delay it. */
+function printProgress(harness: Harness, server: SmallServer, load: SteadyLoad): void {
+  const measure = () => ({
+    atMs: nowMs(),
+    completed: load.completed,
+    micros: [server.processorMicros(), spentMicros([Deno.pid])],
+  });
+  const first = measure();
+  let last = first;
+  const timer = setInterval(() => {
+    const now = measure();
+    const [serverPercent, clientPercent] = now.micros
+      .map((micros, at) => Math.round((micros - last.micros[at]) / (now.atMs - last.atMs) / 10));
+    console.error(
+      `minute ${Math.round((now.atMs - first.atMs) / 60_000)}: ` +
+        `peak ${Math.round(server.peakMiB.minute)} MiB, ` +
+        `${formatInteger(now.completed - last.completed)} jobs, ` +
+        `${load.failures.length} failed additions so far, ` +
+        `server ${serverPercent} % and clients ${clientPercent} % of a core`,
+    );
+    server.peakMiB.minute = 0;
+    last = now;
+  }, PROGRESS_EVERY_MS);
+  harness.defer(() => clearInterval(timer));
 }
 
-async function measure(harness: Harness, minutes: number): Promise<void> {
+/** Returns the sums over all queues. */
+function totals(client: Client, queues: readonly TextQueue[]) {
+  return eventually("the counts", async () => {
+    const sums = { ready: 0, completed: 0, results: 0, entries: 0 };
+    for (const queue of queues) {
+      const { ready, completed } = await queue.counts();
+      sums.ready += ready;
+      sums.completed += completed;
+      sums.results += (await queue.statistics()).results;
+      if (completed > 0) sums.entries += await client.offset(`${queue.name}.history`, 0, "latest");
+    }
+    return sums;
+  }, PATIENCE_MS);
+}
+
+async function restart(server: SmallServer, load: SteadyLoad): Promise<void> {
+  await server.kill();
+  const killedAtMs = nowMs();
+  await server.start();
+  // Jobs that workers held at the kill still end, so only a count that they cannot reach is new.
+  const resumedCount = load.completed + 2 * QUEUES;
+  await eventually("jobs after the restart", () => load.completed > resumedCount, PATIENCE_MS);
+  const seconds = Math.round((nowMs() - killedAtMs) / 1_000);
+  console.error(`${2 * QUEUES} more jobs were completed within ${seconds} s of the kill.`);
+}
+
+async function measure(harness: Harness, minutes: number, rate: number): Promise<void> {
   const server = new SmallServer(harness);
   await server.start();
-  const client = await Client.connect({ bootstrap: [server.address] });
+  const enforcement = server.limit
+    ? `The limit of ${LIMIT_MIB} MiB is enforced by ${server.limit.description}.`
+    : `The limit of ${LIMIT_MIB} MiB is not enforced, because no cgroup could be created.`;
+  console.log(enforcement);
+  const client = await Client.connect({ bootstrap: [server.address] }, PATIENCE_MS);
   harness.defer(() => client.close());
   const queues = Array.from(
     { length: QUEUES },
     (_, at) => client.queue<string, string>(`q${at}`, { history: true }),
   );
-  const total = async (countOf: (queue: Queue<string, string>) => Promise<number>) =>
-    (await Promise.all(queues.map(countOf))).reduce((sum, count) => sum + count, 0);
+  const load = new SteadyLoad(server, queues);
+  printProgress(harness, server, load);
   const rows: string[][] = [];
   const problems: string[] = [];
-  const phase = async (name: string, run: () => Promise<number>, needsJobs = true) => {
-    const completed = await run();
-    const [ready, results] = await eventually("the counts", () =>
-      Promise.all([
-        total(async (queue) => (await queue.counts()).ready),
-        total(async (queue) => (await queue.statistics()).results),
-      ]));
-    const peakMiB = server.takePeakMiB();
-    rows.push([name, ...[peakMiB, ready, completed, results].map(formatInteger)]);
+  const endPhase = async (name: string) => {
+    const { ready, completed, results, entries } = await totals(client, queues);
+    server.requireRunning();
+    const peakMiB = server.peakMiB.phase;
+    server.peakMiB.phase = 0;
+    rows.push([name, ...[peakMiB, ready, completed, results, entries].map(formatInteger)]);
     console.error(rows.at(-1)!.join("; "));
     if (peakMiB >= LIMIT_MIB) problems.push(`${name}: it took ${Math.round(peakMiB)} MiB`);
-    if (needsJobs && completed === 0) problems.push(`${name}: no job was completed`);
+    if (ready < 0.99 * WAITING_JOBS) problems.push(`${name}: only ${ready} jobs were waiting`);
   };
-  await phase("adding the jobs", () => fill(queues), false);
-  const load = new SteadyLoad(queues);
-  const workers = load.startWorkers();
-  const durationMs = minutes * 60_000;
-  await phase("the load", () => load.run(durationMs * (1 - SHARE_AFTER_RESTART)));
-  await phase("a restart after kill -9, and the load", async () => {
-    await server.kill();
-    const killedAtMs = nowMs();
-    await server.start();
-    // Handlers that were running at the kill still end, so only a count that they cannot reach is new.
-    const resumedCount = load.completed + 2 * QUEUES;
-    await eventually("jobs after the restart", () => load.completed > resumedCount, RESUME_MS);
-    console.error(`Jobs ran again ${Math.round((nowMs() - killedAtMs) / 1_000)} s after the kill.`);
-    return await load.run(durationMs * SHARE_AFTER_RESTART);
-  });
+  await load.fill();
+  await endPhase("adding the jobs");
+  const workers = load.startWorkers(rate);
+  await load.run(minutes * 60_000 * (1 - SHARE_AFTER_RESTART));
+  await endPhase("the load");
+  await restart(server, load);
+  await load.run(minutes * 60_000 * SHARE_AFTER_RESTART);
   await Promise.all(workers.map((worker) => worker.stop()));
-  await report(null, ["", "peak MiB", "waiting jobs", "completed", "stored results"], rows);
-  console.log(`The limit of ${LIMIT_MIB} MiB was ${server.isEnforced ? "" : "not "}enforced.`);
+  await eventually("an entry for each finished job", async () => {
+    const { completed, results, entries } = await totals(client, queues);
+    return results > 0 && entries >= completed;
+  }, PATIENCE_MS).catch(({ message }) => problems.push(message));
+  await endPhase("a restart after kill -9, and the load");
+  const titles = [
+    "peak MiB",
+    "waiting jobs",
+    "completed",
+    "stored results",
+    "entries of histories",
+  ];
+  await report(null, ["", ...titles], rows);
+  if (load.failures.includes("disk_full")) problems.push("it refused jobs");
   if (problems.length > 0) throw new Error(`Cannot run on a small machine: ${problems.join("; ")}`);
 }
 
 if (import.meta.main) {
-  const { minutes } = parseArgs(Deno.args, { string: ["minutes"], default: { minutes: "60" } });
-  if (!(Number(minutes) > 0)) {
-    console.error("Cannot measure: --minutes takes a number above 0");
+  const flags = parseArgs(Deno.args, {
+    string: ["minutes", "rate"],
+    default: { minutes: "60", rate: "40" },
+  });
+  const [minutes, rate] = [Number(flags.minutes), Number(flags.rate)];
+  if (!(minutes > 0 && rate > 0)) {
+    console.error("Cannot measure: --minutes and --rate take numbers above 0");
     Deno.exit(2);
   }
-  await withHarness((harness) => measure(harness, Number(minutes)));
+  // After a signal, the workspace kills the server, which lets its cgroup be removed.
+  enterWorkspace();
+  await withHarness((harness) => measure(harness, minutes, rate)).catch((thrown) => {
+    console.error(thrown);
+    // An uncaught error would skip the event `unload`, which removes the cgroup.
+    Deno.exit(1);
+  });
 }
