@@ -52,7 +52,7 @@ export const EXCUSES = {
   },
   sqs_purge: { page: "sqs.md", sentence: "It takes effect at once, and may be repeated" },
   rerun: {
-    page: "jobs/logs.md",
+    page: "jobs/history.md",
     sentence: "adds a new job with the input, key, headers and priority of one that has finished",
   },
   sqs_move: { page: "sqs.md", sentence: "moves dead letters back to their queues" },
