@@ -27,9 +27,14 @@ export async function writeReadmeTable(
   await new Deno.Command(Deno.execPath(), { args: ["fmt", "--quiet", path] }).output();
 }
 
+/** Returns the text between the markers with this name. */
+export function readMarkedText(mark: string, path: string = README): string {
+  return partsOf(mark, path)[1];
+}
+
 /** Returns the rows of the table between the markers, without its header. */
 export function readReadmeTable(mark: string, path: string = README): string[][] {
-  const lines = partsOf(mark, path)[1].split("\n").filter((line) => line.startsWith("|"));
+  const lines = readMarkedText(mark, path).split("\n").filter((line) => line.startsWith("|"));
   return lines.slice(2).map((line) => line.split("|").slice(1, -1).map((cell) => cell.trim()));
 }
 

@@ -1,5 +1,5 @@
 /**
- * This script (`deno task docs`) writes the reference pages, the tables of docs/permissions.md,
+ * This script (`deno task docs`) writes the reference pages, the lists of docs/permissions.md,
  * the alert rules and the Grafana dashboard.
  */
 

@@ -164,7 +164,7 @@ export const SUITES: Scripts = {
     script: "tests/clients/kafka/gaps/run.ts",
     description: "have nine Kafka clients read aborted, compacted and restored partitions from " +
       "trilog and from a real Kafka; installs them in ~/.cache, and writes the table " +
-      "of docs/kafka/consumers.md",
+      "of tests/clients/kafka/gaps/README.md",
   },
   "sqs": {
     script: "tests/clients/sqs/run.ts",
@@ -174,7 +174,7 @@ export const SUITES: Scripts = {
   "localstack": {
     script: "tests/clients/localstack/run.ts",
     description: "run LocalStack's SQS tests that were validated against Amazon, in a network " +
-      "namespace; writes a table of docs/sqs.md",
+      "namespace; writes the table of tests/clients/localstack/README.md",
   },
   "openapi": {
     script: "tests/clients/openapi/run.ts",

@@ -4,7 +4,7 @@ import { join } from "@std/path";
 import { markdownTable, writeReadmeTable } from "../../support/readme_table.ts";
 import { REASONS } from "./reasons.ts";
 
-const PAGE = join(import.meta.dirname!, "../../../docs/sqs.md");
+const PAGE = join(import.meta.dirname!, "README.md");
 
 /** The outcome of one case, which is a test with one value for each of its parameters. */
 export interface Outcome {
@@ -25,7 +25,7 @@ function share(failed: number, total: number): string {
 
 /**
  * Prints the result, and returns whether every failure has its reason. Only such a result of the
- * whole suite is written into the guide.
+ * whole suite is written into README.md.
  */
 export async function report(outcomes: readonly Outcome[], isWhole: boolean): Promise<boolean> {
   const failures = outcomes.filter(({ failure }) => failure !== "");

@@ -1,7 +1,7 @@
-/** This script runs comparison.ts, and writes its table into the manual if every client passes. */
+/** This script runs comparison.ts, and writes its table into README.md if every client passes. */
 
 import { join } from "@std/path";
-import { ROOT, withHarness } from "../../../e2e/harness.ts";
+import { withHarness } from "../../../e2e/harness.ts";
 import { writeReadmeTable } from "../../../support/readme_table.ts";
 import { canRunKafka, compareClients } from "./comparison.ts";
 
@@ -10,4 +10,4 @@ const { table, faults, skipped } = await withHarness(compareClients);
 console.log([table, ...faults].join("\n"));
 if (faults.length > 0) Deno.exit(1);
 if (skipped.length > 0) Deno.exit(2);
-await writeReadmeTable("gaps", table, join(ROOT, "docs/kafka/consumers.md"));
+await writeReadmeTable("gaps", table, join(import.meta.dirname!, "README.md"));

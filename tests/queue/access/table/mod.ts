@@ -5,7 +5,7 @@
  */
 
 import { join } from "@std/path";
-import { markdownTable, writeReadmeTable } from "../../../support/readme_table.ts";
+import { writeReadmeTable } from "../../../support/readme_table.ts";
 import { httpRows } from "./http.ts";
 import { kafkaRows } from "./kafka.ts";
 import { nativeRows } from "./native.ts";
@@ -38,15 +38,28 @@ function permissionOf({ needs, alternative, isFiltered }: Row): string {
   return isFiltered ? `${text} (filtered)` : text;
 }
 
-/** Returns the cells of a protocol's table in the docs. */
+/** Returns the name, the permission and the note of each operation, as the docs show them. */
 export function documentedRows(protocol: Protocol): string[][] {
   return TABLE[protocol].toSorted((left, right) => left.name.localeCompare(right.name, "en"))
     .map((row) => [`\`${row.name}\``, permissionOf(row), row.note]);
 }
 
+/** Returns a list with an item for each permission, and below it an item for each note. */
+export function documentedText(protocol: Protocol): string {
+  const names = (rows: readonly string[][]) => rows.map(([name]) => name).join(", ");
+  const sortKey = (permission: string) => permission.replaceAll("`", "");
+  return [...Map.groupBy(documentedRows(protocol), ([, permission]) => permission)]
+    .toSorted(([left], [right]) => sortKey(left).localeCompare(sortKey(right), "en"))
+    .flatMap(([permission, rows]) => {
+      const byNote = Map.groupBy(rows, ([, , note]) => note);
+      const notes = [...byNote].filter(([note]) => note !== "")
+        .map(([note, some]) => `  - ${names(some)} (${note})`);
+      return [`- **${permission}**: ${names(byNote.get("") ?? [])}`.trimEnd(), ...notes];
+    }).join("\n");
+}
+
 export async function writePage(): Promise<void> {
   for (const protocol of PROTOCOLS) {
-    const table = markdownTable(["operation", "needs", "notes"], documentedRows(protocol));
-    await writeReadmeTable(protocol, table, PAGE);
+    await writeReadmeTable(protocol, documentedText(protocol), PAGE);
   }
 }
