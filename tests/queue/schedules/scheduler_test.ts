@@ -166,6 +166,24 @@ Deno.test("scheduler: a crash between sending and recording adds no duplicate", 
   assertEquals([lastAtMs, nextAtMs], [START_MS + 30 * MINUTE_MS, START_MS + 40 * MINUTE_MS]);
 });
 
+Deno.test("scheduler: a step sends 500 ticks of one expression, but only 100 expressions", async () => {
+  const ticksPerStep = async (cronOf: (number: number) => string) => {
+    const world = new ScheduleWorld();
+    for (let number = 0; number < 600; number += 1) world.set(cronOf(number), {}, `n${number}`);
+    await world.run(MINUTE_MS);
+    const counts = [];
+    for (let step = 0; step < 7; step += 1) {
+      world.leader.step();
+      await world.run(100);
+      counts.push(world.ticks.splice(0).length);
+    }
+    return counts;
+  };
+  assertEquals(await ticksPerStep(() => "* * * * *"), [500, 100, 0, 0, 0, 0, 0]);
+  const distinct = (number: number) => `1,${2 + number % 50} 0,${1 + number % 23} * * *`;
+  assertEquals(await ticksPerStep(distinct), [100, 100, 100, 100, 100, 100, 0]);
+});
+
 Deno.test("scheduler: after an outage, the latest tick or the last 1,000 are sent", async () => {
   for (const missed of ["latest", "all"] as const) {
     const world = new ScheduleWorld();

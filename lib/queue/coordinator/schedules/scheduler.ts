@@ -22,8 +22,12 @@ import { CronTicks } from "./cron.ts";
 import { ScheduleClock } from "./schedule_clock.ts";
 import { type ScheduleCommand, scheduleResponse, type StoredSchedule } from "./schedule_table.ts";
 
-/** The maximum number of schedules that start sending in one step. The others follow in later ones. */
-const MAX_STARTS_PER_STEP = 100;
+/**
+ * The limits on the schedules that start sending in one step. The others follow in later steps.
+ * Ticks that start together share their writes, syncs and deliveries, but each distinct expression
+ * is parsed and searched, which holds the event loop.
+ */
+const STEP_LIMITS = { schedules: 500, expressions: 100 };
 const REQUEST_MS = 5_000;
 /** The delay after a failure doubles from the first to the longest value. */
 const RETRY_DELAY_MS = { first: 500, longest: 8_000 };
@@ -93,7 +97,7 @@ export class Scheduler {
       (left.nextAtMs ?? 0) - (right.nextAtMs ?? 0) || left.version - right.version
     );
     if (due.length > 0) this.warnOfStart();
-    for (const schedule of due.slice(0, MAX_STARTS_PER_STEP)) {
+    for (const schedule of withinStepLimits(due)) {
       const run = () => this.run(schedule, nowMs).catch((thrown) => this.fail(schedule, thrown));
       this.tasks.start(run, schedule.version);
     }
@@ -265,6 +269,17 @@ export class Scheduler {
     const current = this.options.machine.schedules.get(target.topic, name);
     return current?.version === version ? current : null;
   }
+}
+
+function withinStepLimits(due: readonly StoredSchedule[]): StoredSchedule[] {
+  const expressions = new Set<string>();
+  const starts: StoredSchedule[] = [];
+  for (const schedule of due.slice(0, STEP_LIMITS.schedules)) {
+    expressions.add(`${schedule.definition.zone} ${schedule.definition.cron}`);
+    if (expressions.size > STEP_LIMITS.expressions) break;
+    starts.push(schedule);
+  }
+  return starts;
 }
 
 /**
