@@ -13,9 +13,9 @@ const FAULTS: readonly Omit<Mutant, "killers">[] = [
   {
     name: "new-leader-forgets-slots-of-keys",
     file: `${FOLDER}/keys/key_reader.ts`,
-    find: "this.lines.addRead(offset, keyNameOf(message.key), read.isOverflow);",
+    find: "this.lines.addRead(offset, keyNameOf(message.key), read.kind);",
     put: "this.lines.addRead(offset, this.lines.places.get(offset) ? null : " +
-      "keyNameOf(message.key), read.isOverflow);",
+      "keyNameOf(message.key), read.kind);",
     breaks: "After a failover, running jobs do not count towards the concurrency of their keys.",
   },
   {

@@ -14,6 +14,14 @@ async function started(world: FairWorld): Promise<TestWorker> {
   return new TestWorker(world, "w");
 }
 
+/** Finishes jobs until none has come for a while, and returns their number. */
+async function finishAll(worker: TestWorker, maxWaitMs = BRIEFLY.maxWaitMs): Promise<number> {
+  const jobs = await worker.take(100, { maxWaitMs });
+  if (jobs.length === 0) return 0;
+  await worker.report(jobs, "done");
+  return jobs.length + await finishAll(worker, maxWaitMs);
+}
+
 Deno.test("keys take turns across partitions, and the jobs without a key share one turn", async () => {
   const world = new FairWorld({}, 3);
   world.add("a", 20, 0);
@@ -214,19 +222,38 @@ Deno.test("a key that fills the lines leaves room for others, and its jobs keep 
   assertEquals(await world.keys(), { rows: [], isComplete: true });
 });
 
-Deno.test("rate counters are never evicted, so new keys wait while they fill the memory", async () => {
+Deno.test("new keys start although rate counters exceed the memory, and none exceeds its rate", async () => {
   const world = new FairWorld({ rate: { limit: 1, periodMs: 30_000 } });
-  world.limits.lineBytes = 4_000;
-  for (let at = 0; at < 30; at += 1) world.add(`k${at}`);
+  world.limits.lineBytes = 40_000;
+  const addAll = () => Array.from({ length: 300 }, (_, at) => world.add(`k${at}`));
+  addAll();
   const worker = await started(world);
-  const { length } = await worker.run(100);
-  assert(length < 30 && world.groupKeys.bytes < 12_000, `${length} jobs`);
-  for (let left = 30 - length; left > 0;) {
-    const jobs = await worker.take(100, { maxWaitMs: 40_000 });
-    assert(jobs.length > 0);
-    left -= jobs.length;
-    await worker.report(jobs, "done");
-  }
+  const firstMs = world.nowMs;
+  assertEquals(await finishAll(worker), 300);
+  assert(world.groupKeys.bytes <= 20_000, `${world.groupKeys.bytes} bytes`);
+  addAll();
+  assertEquals(await finishAll(worker), 0);
+
+  // The keys at their limits now fill the memory with their lines.
+  world.add("new", 2);
+  assertEquals(keysOf(await worker.run(2)), "new");
+  assert(world.groupKeys.bytes <= 60_000, `${world.groupKeys.bytes} bytes`);
+  await world.runTo(firstMs + 29_000);
+  assertEquals(await finishAll(worker), 0);
+  await world.run(6_000);
+  assertEquals(await finishAll(worker), 301);
+  await world.run(31_000);
+  assertEquals([[...world.groupKeys.all()], world.groupKeys.bytes], [[], 0]);
+});
+
+Deno.test("a key whose line has run empty does not wait for the jobs of a larger key", async () => {
+  const world = new FairWorld({ concurrency: 1 });
+  world.limits.lineBytes = 4_000;
+  for (const key of "ab") world.add(key, 200);
+  const worker = await started(world);
+  const [slow, quick] = await worker.take(2);
+  await worker.report([quick], "done");
+  assertEquals([keysOf([slow, quick]), await finishAll(worker, 1_500)], ["ab", 199]);
 });
 
 Deno.test("a few keys get their whole rates even if one counter exceeds the memory", async () => {

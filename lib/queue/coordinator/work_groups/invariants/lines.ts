@@ -44,7 +44,8 @@ export function checkLines(
       "a key at its limit waits for a slot or for a timer",
     );
   }
-  assert(jobCount > 0 || keys.all().some(() => true) || keys.bytes === 0, "no memory is left over");
+  const isEmpty = jobCount === 0 && !keys.all().some(() => true);
+  assert(!isEmpty || keys.bytes === keys.sharedBytes, "no memory is left over");
   return jobCount;
 }
 

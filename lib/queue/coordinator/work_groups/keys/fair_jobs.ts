@@ -9,6 +9,7 @@ import { DueJobs } from "../dispatch/due_jobs.ts";
 import type { WorkTable } from "../table/work_table.ts";
 import type { KeyState, Line, LineQueue } from "./line.ts";
 import { LineHeap } from "./line_heap.ts";
+import { OverflowSearch } from "./overflow_search.ts";
 
 /** The part of a share partition that owns the places of jobs. */
 export interface LineOwner {
@@ -32,6 +33,7 @@ export class FairJobs extends DueJobs implements LineQueue {
   overflowFrom = Infinity;
   /** The line that must have room before more of those jobs are read, or null if any may. */
   overflowLine: Line | null = null;
+  readonly overflowSearch = new OverflowSearch();
   private startsInRound = 0;
   private startsSinceRead = 0;
   private readCount = 0;
@@ -110,14 +112,22 @@ export class FairJobs extends DueJobs implements LineQueue {
   /** Records that a job has found no room in its line, which is null if it does not exist. */
   recordOverflow(offset: number, line: Line | null): void {
     if (line !== null) line.hasOverflow = true;
+    else this.overflowSearch.include(offset);
     if (offset >= this.overflowFrom) return;
     this.overflowFrom = offset;
     this.overflowLine = line;
   }
 
+  /** Records that a job remains without room. If it has no line, only a further search finds it. */
+  recordSkipped(line: Line | null): void {
+    if (line !== null) line.hasOverflow = true;
+    else this.overflowSearch.mustRepeat = true;
+  }
+
   endOverflow(): void {
     this.overflowFrom = Infinity;
     this.overflowLine = null;
+    this.overflowSearch.end();
     for (const line of this.lines.all) line.hasOverflow = false;
   }
 }

@@ -11,6 +11,7 @@ import type { OffsetMap } from "../dispatch/offset_map.ts";
 import { type Rate, RateLimit } from "../limits/rate_limit.ts";
 import type { KeyName } from "./key_names.ts";
 import { KeyState, Line, type LineQueue, type Place } from "./line.ts";
+import { SharedCounters } from "./shared_counters.ts";
 
 export interface GroupKeysOptions {
   readonly clock: Clock;
@@ -23,16 +24,24 @@ const KEY_BYTES = 250;
 const LINE_BYTES = 200;
 const RATE_BYTES = 300;
 const RATE_SLOT_BYTES = 90;
+/** The keys without jobs may take this part of the memory, and the shared counters as much again. */
+const IDLE_FRACTION = 1 / 4;
+/** The sleepers are not compacted while they are fewer than this. */
+const MIN_COMPACTED_SLEEPERS = 64;
 
 export class GroupKeys {
   /** The running jobs whose keys have not been read, or cannot be. They count against every key. */
   readonly unknown = new KeyState(null);
   /** The memory of the keys, lines and rate counters, and of the jobs that partitions add to it. */
   bytes = 0;
-  rateBytes = 0;
   private readonly keys = new Map<KeyName, KeyState>();
-  /** The keys that have a rate counter, in the order of their last starts. */
+  /** The keys that have a rate counter, in the order of `startedAtMs`. */
   private readonly rated = new Set<KeyState>();
+  /** The memory of each key that has only its rate counter. The one that is idle longest is first. */
+  private readonly idle = new Map<KeyState, number>();
+  private idleBytes = 0;
+  /** The starts of the idle keys that have found no room. It is null without a rate. */
+  private shared: SharedCounters | null = null;
   private sleepers = newSleepers();
   private timer: { readonly atMs: number; readonly timer: Timer } | null = null;
   private concurrency = Infinity;
@@ -48,6 +57,11 @@ export class GroupKeys {
     return this.keys.values();
   }
 
+  /** The part of {@link bytes} that belongs to no single key. */
+  get sharedBytes(): number {
+    return this.shared?.bytes ?? 0;
+  }
+
   find(name: KeyName): KeyState | undefined {
     return this.keys.get(name);
   }
@@ -55,10 +69,20 @@ export class GroupKeys {
   /** Returns the state of a key. The caller must add a job to it. */
   keyOf(name: KeyName): KeyState {
     let key = this.keys.get(name);
-    if (key !== undefined) return key;
-    this.keys.set(name, key = new KeyState(name));
-    this.bytes += KEY_BYTES + (name?.length ?? 0);
+    if (key !== undefined) {
+      this.endIdleness(key);
+      return key;
+    }
+    this.keys.set(name, key = this.newKey(name));
+    this.bytes += bytesOf(key);
+    if (key.rate !== null) this.recordCounter(key, this.options.clock.monotonicMs());
     return key;
+  }
+
+  /** Returns whether one more job of a key could start now, beside those in its lines. */
+  mayStartAnother(name: KeyName): boolean {
+    const key = this.keys.get(name) ?? this.newKey(name);
+    return key.waiting < this.allowance(key);
   }
 
   /** Must be called before a round delivers jobs, and after all partitions have followed their tables. */
@@ -73,6 +97,8 @@ export class GroupKeys {
     this.unknownRunning = unknownRunning;
     if (!isSameRate) {
       this.rate = rate && { rateLimit: rate.limit, ratePeriodMs: rate.periodMs };
+      this.bytes -= this.sharedBytes;
+      this.shared = this.rate && new SharedCounters(this.rate);
       this.sleepers = newSleepers();
       for (const key of this.rated) key.isSleeping = false;
     }
@@ -119,13 +145,11 @@ export class GroupKeys {
     served.sequence = this.lastSequence += 1;
     for (const line of key.lines) if (line.queue.number === number) line.turn = this.lastTurn;
     if (this.rate === null || key.name === null) return;
-    const nowMs = key.startedAtMs = this.options.clock.monotonicMs();
+    const nowMs = this.options.clock.monotonicMs();
     key.rate ??= new RateLimit(this.rate.rateLimit, nowMs);
     key.rate.available(this.rate, nowMs);
     key.rate.spend(this.rate, 1, nowMs);
-    this.setRateBytes(key, RATE_BYTES + key.rate.slotCount * RATE_SLOT_BYTES);
-    this.rated.delete(key);
-    this.rated.add(key);
+    this.recordCounter(key, nowMs);
   }
 
   /** Keeps the slot of a cancelled job until the returned function is called. */
@@ -145,8 +169,12 @@ export class GroupKeys {
     if (key === this.unknown) return;
     if (key.isUnused) {
       this.keys.delete(key.name);
-      this.bytes -= KEY_BYTES + (key.name?.length ?? 0);
+      this.bytes -= bytesOf(key);
       return;
+    }
+    if (key.jobCount === 0 && !this.idle.has(key)) {
+      this.idle.set(key, bytesOf(key) + key.rateBytes);
+      this.idleBytes += bytesOf(key) + key.rateBytes;
     }
     const nowMs = key.rate === null ? 0 : this.options.clock.monotonicMs();
     const isAtRate = this.tokensOf(key, nowMs) === 0;
@@ -161,14 +189,34 @@ export class GroupKeys {
   /** Forgets the rate counters that no longer limit anything. */
   check(setting: PerKeySetting): void {
     this.prepare(setting);
-    const startedByMs = this.options.clock.monotonicMs() - (this.rate?.ratePeriodMs ?? 0);
+    const nowMs = this.options.clock.monotonicMs();
+    this.changeShared((shared) => shared.expire(nowMs));
+    const startedByMs = nowMs - (this.rate?.ratePeriodMs ?? 0);
     for (const key of this.rated) {
       if (key.startedAtMs > startedByMs) return;
-      this.rated.delete(key);
-      key.rate = null;
-      key.isSleeping = false;
-      this.setRateBytes(key, 0);
-      this.review(key);
+      this.removeCounter(key);
+    }
+  }
+
+  /** Moves the starts of idle keys to the shared counters, until the others fit into their part. */
+  evictIdleKeys(maxBytes: number): void {
+    const partBytes = maxBytes * IDLE_FRACTION;
+    if (this.idleBytes <= partBytes) return;
+    const nowMs = this.options.clock.monotonicMs();
+    for (const key of this.idle.keys()) {
+      if (this.idleBytes <= partBytes) break;
+      this.changeShared((shared) => {
+        // Starts that no longer count would bring back the sketches of their intervals.
+        this.tokensOf(key, nowMs);
+        shared.store(key.name!, key.rate!.starts, partBytes);
+      });
+      this.removeCounter(key);
+    }
+    if (this.sleepers.length < 2 * this.keys.size + MIN_COMPACTED_SLEEPERS) return;
+    const { sleepers } = this;
+    this.sleepers = newSleepers();
+    for (let next = sleepers.pop(); next !== undefined; next = sleepers.pop()) {
+      if (next.key.isSleeping) this.sleepers.push(next);
     }
   }
 
@@ -182,9 +230,47 @@ export class GroupKeys {
     return rate?.available(this.rate, nowMs) ?? this.rate.rateLimit;
   }
 
+  /** Returns the state of a key that is not listed, with the starts that it may have had. */
+  private newKey(name: KeyName): KeyState {
+    const key = new KeyState(name);
+    if (name === null || this.rate === null) return key;
+    const starts = this.shared!.startsOf(name);
+    if (starts.length === 0) return key;
+    key.rate = RateLimit.after(starts, this.rate, this.options.clock.monotonicMs());
+    return key;
+  }
+
+  /** Keeps the rate counter of a key for one period from now. */
+  private recordCounter(key: KeyState, nowMs: number): void {
+    key.startedAtMs = nowMs;
+    this.setRateBytes(key, RATE_BYTES + key.rate!.starts.length * RATE_SLOT_BYTES);
+    this.rated.delete(key);
+    this.rated.add(key);
+  }
+
+  private removeCounter(key: KeyState): void {
+    this.endIdleness(key);
+    this.rated.delete(key);
+    key.rate = null;
+    key.isSleeping = false;
+    this.setRateBytes(key, 0);
+    this.review(key);
+  }
+
+  private endIdleness(key: KeyState): void {
+    this.idleBytes -= this.idle.get(key) ?? 0;
+    this.idle.delete(key);
+  }
+
+  private changeShared(change: (shared: SharedCounters) => void): void {
+    if (this.shared === null) return;
+    this.bytes -= this.shared.bytes;
+    change(this.shared);
+    this.bytes += this.shared.bytes;
+  }
+
   private setRateBytes(key: KeyState, bytes: number): void {
     this.bytes += bytes - key.rateBytes;
-    this.rateBytes += bytes - key.rateBytes;
     key.rateBytes = bytes;
   }
 
@@ -210,6 +296,10 @@ export class GroupKeys {
     this.setTimer();
     onAvailable();
   }
+}
+
+function bytesOf({ name }: KeyState): number {
+  return KEY_BYTES + (name?.length ?? 0);
 }
 
 function newSleepers() {

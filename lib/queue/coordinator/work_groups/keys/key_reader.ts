@@ -31,6 +31,12 @@ export interface KeyReaderOptions extends
   readonly cache: MessageCache;
 }
 
+/**
+ * The reason for a read. The jobs of a `first` read need room, and those of an `overflow` read have
+ * waited for it. A `search` looks among the jobs without room for those that may start now.
+ */
+export type ReadKind = "first" | "overflow" | "search";
+
 /** The lines for which keys are read. */
 export interface ReadLines {
   readonly queues: readonly FairJobs[];
@@ -39,15 +45,14 @@ export interface ReadLines {
   readonly horizonMs: number;
   readonly maxBytes: number;
   hasRoom(queue: FairJobs, line: Line | null): boolean;
-  /** `name` is undefined if the message no longer exists. With `mayExceed`, the job needs no room. */
-  addRead(offset: number, name: KeyName | undefined, mayExceed: boolean): void;
+  /** `name` is undefined if the message no longer exists. */
+  addRead(offset: number, name: KeyName | undefined, kind: ReadKind): void;
 }
 
 interface KeyRead {
   /** They are sorted, and there is at least one. */
   readonly offsets: readonly number[];
-  /** Whether the jobs have found no room before. */
-  readonly isOverflow: boolean;
+  readonly kind: ReadKind;
   /** Puts back a job that the read has not reached. */
   readonly putBack: (offset: number) => void;
 }
@@ -71,7 +76,7 @@ export class KeyReader {
   /** Whether it has read all keys, apart from those of jobs that have found no room. */
   get isComplete(): boolean {
     return this.unread.length === 0 && this.running.size === 0 &&
-      (this.current?.isOverflow ?? true);
+      this.current?.kind !== "first";
   }
 
   /** Returns the jobs that it will read without being told again, apart from those without room. */
@@ -102,7 +107,7 @@ export class KeyReader {
     if (clock.monotonicMs() < this.failedAtMs + READ_RETRY_DELAY_MS) return;
     const mayReadBacklog = isInUse() || !budget.isExhausted;
     const read = this.current = this.nextRunning() ??
-      (mayReadBacklog ? this.nextWaiting() ?? this.nextOverflow() : null);
+      (mayReadBacklog ? this.nextWaiting() ?? this.nextOverflow() ?? this.nextSearch() : null);
     if (read === null) return;
     messages.readRanges(sharePartition, rangesOf([...read.offsets]), limits.scanBytes).then(
       (fetched) => this.onFetched(read, fetched),
@@ -125,8 +130,8 @@ export class KeyReader {
       // A cached message is still delivered after retention has deleted it.
       const message = records.at(at)?.offset === offset ? records[at] : cache.find(offset);
       if (message !== null && typeof message !== "string") {
-        this.lines.addRead(offset, keyNameOf(message.key), read.isOverflow);
-      } else if (offset < readTo) this.lines.addRead(offset, undefined, read.isOverflow);
+        this.lines.addRead(offset, keyNameOf(message.key), read.kind);
+      } else if (offset < readTo) this.lines.addRead(offset, undefined, read.kind);
       else unreached.push(offset);
     }
     for (const offset of unreached.reverse()) read.putBack(offset);
@@ -147,7 +152,7 @@ export class KeyReader {
     const offsets = this.running.values().take(MAX_READ_JOBS).toArray().sort(ascending);
     if (offsets.length === 0) return null;
     for (const offset of offsets) this.running.delete(offset);
-    return { offsets, isOverflow: false, putBack: (offset) => this.running.add(offset) };
+    return { offsets, kind: "first", putBack: (offset) => this.running.add(offset) };
   }
 
   private nextWaiting(): KeyRead | null {
@@ -162,7 +167,7 @@ export class KeyReader {
     this.unread.splice(0, finished);
     if (found.length === 0) return null;
     const offsets = [...new Set(found)].sort(ascending);
-    return { offsets, isOverflow: false, putBack: (offset) => this.putFirst(offset) };
+    return { offsets, kind: "first", putBack: (offset) => this.putFirst(offset) };
   }
 
   /** Keeps the jobs of a key in offset order, although a read may reach only some of them. */
@@ -174,12 +179,9 @@ export class KeyReader {
 
   private nextOverflow(): KeyRead | null {
     const { lines } = this;
-    const limit = Math.min(MAX_READ_JOBS, Math.ceil(lines.maxBytes / LINE_BYTES_PER_READ_JOB));
     for (const queue of lines.queues) {
       if (!hasOverflow(queue) || !lines.hasRoom(queue, queue.overflowLine)) continue;
-      const offsets: number[] = [];
-      const filter = { classes: queue.classes, dueByMs: lines.nowMs };
-      this.collect(filter, { from: queue.overflowFrom, to: Infinity }, limit, offsets);
+      const offsets = this.jobsWithoutRoom(queue, queue.overflowFrom);
       if (offsets.length === 0) {
         queue.endOverflow();
         continue;
@@ -187,9 +189,35 @@ export class KeyReader {
       queue.overflowFrom = offsets.at(-1)! + 1;
       queue.overflowLine = null;
       const putBack = (offset: number) => queue.overflowFrom = Math.min(queue.overflowFrom, offset);
-      return { offsets, isOverflow: true, putBack };
+      return { offsets, kind: "overflow", putBack };
     }
     return null;
+  }
+
+  /** A queue is searched only while it can start none of its jobs, which bounds what is added. */
+  private nextSearch(): KeyRead | null {
+    const { clock, isInUse } = this.options;
+    if (!isInUse()) return null;
+    for (const queue of this.lines.queues) {
+      if (!hasOverflow(queue) || queue.nextLine !== null) continue;
+      const { overflowSearch: search, overflowFrom } = queue;
+      const from = search.nextOffset(clock.monotonicMs());
+      if (from === Infinity) continue;
+      const offsets = this.jobsWithoutRoom(queue, Math.max(from, overflowFrom));
+      search.recordRead(offsets, clock.monotonicMs());
+      if (offsets.length === 0) continue;
+      return { offsets, kind: "search", putBack: (offset) => search.include(offset) };
+    }
+    return null;
+  }
+
+  /** Returns as many of the due jobs of a queue that have no place as one read may add. */
+  private jobsWithoutRoom({ classes }: FairJobs, from: number): number[] {
+    const { maxBytes, nowMs } = this.lines;
+    const limit = Math.min(MAX_READ_JOBS, Math.ceil(maxBytes / LINE_BYTES_PER_READ_JOB));
+    const offsets: number[] = [];
+    this.collect({ classes, dueByMs: nowMs }, { from, to: Infinity }, limit, offsets);
+    return offsets;
   }
 
   /** Adds jobs without a place to `found` until it has `limit`. Returns the offset at which it stopped. */

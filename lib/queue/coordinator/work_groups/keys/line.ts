@@ -25,17 +25,22 @@ export class KeyState {
   /** Whether it is at one of its limits. */
   isLimited = false;
   lines: readonly Line[] = [];
-  /** It exists until one period after the last start, even if the key has no job left. */
+  /** It outlasts the key's jobs by one period, unless it moves to `shared_counters.ts` earlier. */
   rate: RateLimit | null = null;
   rateBytes = 0;
+  /** A time that is not before the last start. */
   startedAtMs = 0;
   /** Whether a wake-up for its rate is scheduled. */
   isSleeping = false;
 
   constructor(readonly name: KeyName) {}
 
+  get jobCount(): number {
+    return this.waiting + this.running + this.upcoming;
+  }
+
   get isUnused(): boolean {
-    return this.waiting + this.running + this.upcoming === 0 && this.rate === null;
+    return this.jobCount === 0 && this.rate === null;
   }
 
   lineIn(queue: LineQueue): Line | undefined {

@@ -23,7 +23,7 @@ import type { WorkTable } from "../table/work_table.ts";
 import { FairJobs, type LineOwner } from "./fair_jobs.ts";
 import type { GroupKeys } from "./group_keys.ts";
 import { type KeyName, keyNameOf } from "./key_names.ts";
-import { KeyReader, type KeyReaderOptions, type ReadLines } from "./key_reader.ts";
+import { KeyReader, type KeyReaderOptions, type ReadKind, type ReadLines } from "./key_reader.ts";
 import type { KeyState, Line, Place } from "./line.ts";
 
 export interface PartitionLinesOptions extends KeyReaderOptions {
@@ -38,8 +38,6 @@ const PAGE_BYTES = 160;
  * therefore leaves about a fifth of the memory to the other keys.
  */
 const UNUSED_BYTES_PER_JOB = 8;
-/** If one rate counter could fill the memory, a group would start only one job in each period. */
-const MIN_RATE_BYTES = 4_096;
 /** The keys of jobs are read between one and two of these times before they become due. */
 const HORIZON_MS = 10_000;
 const ACTIVE = { classes: DELIVERABLE | classesOf("leased") };
@@ -108,6 +106,7 @@ export class PartitionLines implements LineOwner, ReadLines {
       const { from, to } = dueTimes.pop()!;
       this.follow(from, to);
     }
+    this.keys.evictIdleKeys(this.maxBytes);
     this.reader.read();
   }
 
@@ -121,10 +120,10 @@ export class PartitionLines implements LineOwner, ReadLines {
     this.isAhead = true;
     this.offeredFrom = Math.min(this.offeredFrom, offset);
     const queue = this.queues[queueNumber("fresh", priority)];
-    this.addWaiting(offset, keyNameOf(key), queue, dueAtMs, false);
+    this.addWaiting(offset, keyNameOf(key), queue, dueAtMs, "first");
   }
 
-  addRead(offset: number, name: KeyName | undefined, mayExceed: boolean): void {
+  addRead(offset: number, name: KeyName | undefined, kind: ReadKind): void {
     const job = this.table.at(offset);
     const place = this.places.get(offset);
     if (job?.state === "leased") {
@@ -132,7 +131,7 @@ export class PartitionLines implements LineOwner, ReadLines {
       this.put(offset, { state: "running", key: this.keys.keyOf(name) });
     } else if (place === undefined && (job?.state === "waiting" || job?.state === "invisible")) {
       // The delivery of a job without a message ends that job.
-      this.addWaiting(offset, name ?? null, this.queueOf(job), job.dueAtMs, mayExceed);
+      this.addWaiting(offset, name ?? null, this.queueOf(job), job.dueAtMs, kind);
     }
   }
 
@@ -154,12 +153,11 @@ export class PartitionLines implements LineOwner, ReadLines {
 
   /**
    * An empty queue has room even if other queues have taken all memory, because their jobs may
-   * depend on its jobs or have no workers. Rate counters are exempt, since they expire.
+   * depend on its jobs or have no workers.
    */
   hasRoom(queue: FairJobs, line: Line | null): boolean {
-    const { maxBytes, keys: { bytes, rateBytes } } = this;
-    return (line?.size ?? 0) * UNUSED_BYTES_PER_JOB < maxBytes - bytes ||
-      (queue.jobCount === 0 && rateBytes < Math.max(maxBytes, MIN_RATE_BYTES));
+    const { maxBytes, keys: { bytes } } = this;
+    return (line?.size ?? 0) * UNUSED_BYTES_PER_JOB < maxBytes - bytes || queue.jobCount === 0;
   }
 
   /** Stops following the table, which outlasts the leadership. */
@@ -245,7 +243,7 @@ export class PartitionLines implements LineOwner, ReadLines {
     name: KeyName,
     queue: FairJobs,
     dueAtMs: number,
-    mayExceed: boolean,
+    kind: ReadKind,
   ): void {
     const { keys } = this;
     if (dueAtMs > this.nowMs) {
@@ -254,12 +252,16 @@ export class PartitionLines implements LineOwner, ReadLines {
       return this.put(offset, { state: "upcoming", key: keys.keyOf(name) });
     }
     const existing = keys.find(name)?.lineIn(queue) ?? null;
-    if (!mayExceed && (existing?.hasOverflow || !this.hasRoom(queue, existing))) {
-      return queue.recordOverflow(offset, existing);
+    if (kind !== "overflow" && (existing?.hasOverflow || !this.hasRoom(queue, existing))) {
+      if (kind === "first") return queue.recordOverflow(offset, existing);
+      if (existing?.hasOverflow || !keys.mayStartAnother(name)) {
+        return queue.recordSkipped(existing);
+      }
     }
     const line = existing ?? this.lineOf(keys.keyOf(name), queue);
     this.put(offset, line);
-    if (mayExceed && line.size > (queue.overflowLine?.size ?? 0)) queue.overflowLine = line;
+    const isLongest = line.size > (queue.overflowLine?.size ?? 0);
+    if (kind === "overflow" && isLongest) queue.overflowLine = line;
   }
 
   /** The caller must add a job to the line. */
@@ -281,7 +283,7 @@ export class PartitionLines implements LineOwner, ReadLines {
     keys.bytes += (places.pageCount - formerPages) * PAGE_BYTES;
     if (place?.state === "due") place.add(offset);
     if (former?.state === "due") former.recordRemoval(offset);
-    if (former?.state === "due" && former.size === 0) keys.removeLine(former);
+    if (former?.state === "due" && former.size === 0) this.removeLine(former);
     if (place !== undefined) this.count(place, 1);
     if (former !== undefined) this.count(former, -1);
     if (former !== undefined && former.key !== place?.key) keys.review(former.key);
@@ -291,6 +293,11 @@ export class PartitionLines implements LineOwner, ReadLines {
     ) {
       keys.review(place.key);
     }
+  }
+
+  private removeLine(line: Line): void {
+    this.keys.removeLine(line);
+    if (line.hasOverflow) this.queues[line.queue.number].recordSkipped(null);
   }
 
   private count(place: Place, sign: number): void {

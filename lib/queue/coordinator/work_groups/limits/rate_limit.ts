@@ -8,6 +8,12 @@ export interface Rate {
   readonly ratePeriodMs: number;
 }
 
+/** A number of starts, which count until one period after the last of them. */
+export interface Starts {
+  readonly lastMs: number;
+  readonly count: number;
+}
+
 /**
  * A token bucket that holds one period's tokens. A bucket alone would allow twice the limit within
  * one period, because jobs could use both a full bucket and its refill. It therefore also counts
@@ -20,8 +26,20 @@ export class RateLimit {
 
   constructor(private tokens: number, private refilledMs: number) {}
 
-  get slotCount(): number {
-    return this.slots.length;
+  /** Returns a counter with a full bucket that counts some earlier starts, which are oldest first. */
+  static after(starts: readonly Starts[], { rateLimit }: Rate, nowMs: number): RateLimit {
+    const counter = new RateLimit(rateLimit, nowMs);
+    for (const { lastMs, count } of starts) {
+      // A later start must not join this slot, because it would prolong all of its starts.
+      counter.slots.push({ firstMs: -Infinity, lastMs, count });
+      counter.recentCount += count;
+    }
+    return counter;
+  }
+
+  /** The starts that counted at the last call of {@link available}, and those since. */
+  get starts(): readonly Starts[] {
+    return this.slots;
   }
 
   /** Returns the number of jobs that may start now. */
