@@ -11,6 +11,7 @@ import { TrilogError } from "../../base/errors.ts";
 import {
   ADDED_PARTITIONS_LEVEL,
   COORDINATOR_LEVEL,
+  DEBOUNCE_LEVEL,
   FORMER_LEASE_LEVEL,
   JOB_ERRORS_LEVEL,
   JOB_HISTORY_LEVEL,
@@ -58,6 +59,7 @@ import {
   SNAPSHOT_VERSION,
   snapshotParts,
 } from "./snapshot_format.ts";
+import { formerQuietEndOf } from "./work_groups/quiet_times.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
 
 /** A work group remembers this many names of deleted topics, and forgets the oldest first. */
@@ -575,6 +577,7 @@ export class GroupMachine implements StateMachine {
       createdAtMs,
       settings,
       formerLeaseMs,
+      formerQuietEndMs: before ? formerQuietEndOf(before, settings, context.timeMs) : 0,
       deletedTopics,
       sharePartitions,
     });
@@ -710,6 +713,7 @@ const state = t.record({
     })),
     formerLeaseMs: t.since(FORMER_LEASE_LEVEL, t.whole, 0),
     deletedTopics: t.since(ADDED_PARTITIONS_LEVEL, t.nullable(t.list(t.name)), null),
+    formerQuietEndMs: t.since(DEBOUNCE_LEVEL, t.whole, 0),
   })),
   committedOffsets: t.packed,
   members: t.packed,

@@ -225,6 +225,51 @@ Deno.test("a failover costs one extra run, and keeps the order", () =>
     await worker.stop();
   }));
 
+/** Each adds a job that no later one can supersede, and may return what follows the change. */
+const SPARED_JOBS = {
+  async "a failover"({ queue, restart }) {
+    await queue.add("old", { key: "doc" });
+    return restart;
+  },
+  async "a lack of memory"({ queue }) {
+    await queue.add("old", { key: "doc" });
+    await queue.addMany(Array.from({ length: 20 }, (_, at) => ({ data: null, key: `k${at}` })));
+  },
+  async "an expiry"({ queue }) {
+    await queue.add("superseded", { key: "doc" });
+    await queue.add("old", { key: "doc", expiresInMs: 3_600_000 });
+  },
+  async "a signal and a cancelled successor"({ queue }) {
+    await (await queue.add("old", { key: "doc" })).signal("go");
+    return async () => queue.cancel((await queue.add("cancelled", { key: "doc" })).address);
+  },
+};
+
+for (const [cause, addOld] of Object.entries(SPARED_JOBS)) {
+  for (const shorter of cause === "a failover" ? [ONCE_MORE, null] : [ONCE_MORE]) {
+    const change = shorter ? "shortened" : "removed";
+    Deno.test(`a key keeps its order after ${cause} when its quiet time is ${change}`, async () => {
+      const memory = { budgets: [400_000], shares: ["debounced_keys"] };
+      const world = await World.start(1, { managers: 1, brokers: 1, memory });
+      const { client, cluster: { deployment } } = world;
+      const long = { quietMs: 15_000, longestMs: 15_000 };
+      const queue = client.queue("q", { debounce: long, ordered: true, steps: true });
+      const restart = () => deployment.crash(deployment.brokers[0], "kill", 100);
+      await world.settle((async () => {
+        const afterChange = await addOld({ queue, restart });
+        await queue.counts();
+        await client.jobs("q").configure({ debounce: shorter });
+        await afterChange?.();
+        const last = await queue.add("new", { key: "doc" });
+        const { ran, worker } = record(client, client.queue("q", { steps: true }));
+        await last.result();
+        assertEquals(ran.filter((data) => data !== null), ["old", "new"]);
+        await worker.stop();
+      })());
+    });
+  }
+}
+
 Deno.test("a backlog is never thinned, whether it was scanned or not, and also after a restore", async () => {
   // A table with one span stops the scan.
   const world = await World.start(1, { managers: 1, brokers: 1, limits: { tableSpans: 1 } });

@@ -29,6 +29,8 @@ export interface DebouncerOptions {
   readonly limits: LeaderLimits;
   readonly level: () => number;
   readonly settings: () => WorkSettings | undefined;
+  /** See `latestQuietEndMs` in `../quiet_times.ts`. */
+  readonly latestQuietEndMs: (nowMs: LogMs) => LogMs;
   readonly recordTable: () => RecordTable;
   /** Returns the job that holds the lock of a hexadecimal key, or null if the lock is free. */
   readonly holderOf: (key: string) => number | null;
@@ -43,6 +45,11 @@ interface Burst {
   offset: number;
   admittedAtMs: LogMs;
   dueAtMs: LogMs;
+  /**
+   * The latest due time of the earlier jobs of its key that are not superseded. It exceeds the end
+   * of a new quiet time only after the setting was shortened.
+   */
+  notBeforeMs: LogMs;
 }
 
 /** A burst and its entries in both maps take about this much memory, in addition to its key. */
@@ -63,7 +70,7 @@ export class Debouncer {
   private bytes = 0;
   /** The log time of the last round in which a worker has asked for jobs of this partition. */
   private requestedAtMs = -Infinity;
-  /** The time by which all forgotten bursts are due, or null before the first debounced job. */
+  /** The time by which all forgotten bursts are due, or null before the first job with a key. */
   private forgottenDueMs: number | null = null;
 
   constructor(private readonly options: DebouncerOptions) {}
@@ -84,13 +91,16 @@ export class Debouncer {
   /** Returns the due time of a job that a round admits. `ownDueMs` is that without debouncing. */
   admit(record: BatchRecord, ownDueMs: LogMs, round: Round): LogMs {
     const setting = this.options.settings()?.debounce;
-    if (record.key === null || (!setting && !this.hasBursts)) return ownDueMs;
+    if (record.key === null) return ownDueMs;
+    const forgottenMs = this.dueTimeOfForgotten(round);
+    if (!setting && !this.hasBursts) return Math.max(ownDueMs, forgottenMs);
     const key = hexOf(record.key);
     const previous = this.bursts.get(key);
-    const forgottenMs = setting ? this.dueTimeOfForgotten(setting, round) : 0;
+    // A job that is due before this time would overtake one that waits for its quiet time.
+    const earlierMs = previous === undefined ? forgottenMs : this.dueTimeOf(previous);
     if (!setting || !this.isPlain(record)) {
-      // The job would otherwise overtake the earlier one that waits for its quiet time.
-      return Math.max(ownDueMs, previous === undefined ? forgottenMs : this.dueTimeOf(previous));
+      if (previous !== undefined) previous.notBeforeMs = earlierMs;
+      return Math.max(ownDueMs, earlierMs);
     }
     const { offset } = record;
     const { nowMs } = round;
@@ -100,13 +110,14 @@ export class Debouncer {
     else if (previous !== undefined) this.byOffset.delete(previous.offset);
     const burst = supersedes
       ? previous
-      : { key, beganAtMs: nowMs, offset, admittedAtMs: nowMs, dueAtMs: 0 };
+      : { key, beganAtMs: nowMs, offset, admittedAtMs: nowMs, dueAtMs: 0, notBeforeMs: earlierMs };
     const deadlineMs = Math.floor(burst.beganAtMs + setting.longestMs);
     burst.offset = offset;
     burst.admittedAtMs = nowMs;
-    burst.dueAtMs = setting.quietMs === 0
+    const quietEndMs = setting.quietMs === 0
       ? ownDueMs
       : Math.min(roundedDueTime(nowMs, setting.quietMs), deadlineMs);
+    burst.dueAtMs = Math.max(quietEndMs, burst.notBeforeMs);
     this.bursts.set(key, burst);
     this.byOffset.set(offset, burst);
     this.bytes += bytesOf(burst);
@@ -144,7 +155,7 @@ export class Debouncer {
     marks?.reach("debounced_key_forgotten");
     for (const burst of this.bursts.values()) {
       if (this.bytes <= maxBytes) break;
-      this.forgottenDueMs = Math.max(this.forgottenDueMs ?? 0, this.dueTimeOf(burst));
+      this.recordForgotten(this.dueTimeOf(burst));
       this.unlist(burst);
       this.byOffset.delete(burst.offset);
     }
@@ -163,9 +174,15 @@ export class Debouncer {
       const job = table.at(offset);
       if (burst.offset === offset && job !== null && isUnstarted(job)) continue;
       this.byOffset.delete(offset);
-      if (burst.offset === offset) this.unlist(burst);
-      // The job has escaped its successor, with which a new burst has therefore begun.
-      else if (job !== null && job.state !== "finished") burst.beganAtMs = burst.admittedAtMs;
+      const hasEnded = job === null || job.state === "finished";
+      if (burst.offset === offset) {
+        this.unlist(burst);
+        // The earlier jobs of its key outlast a job that was cancelled.
+        if (hasEnded) this.recordForgotten(burst.notBeforeMs);
+      } else if (!hasEnded) {
+        // The job has escaped its successor, with which a new burst has therefore begun.
+        burst.beganAtMs = burst.admittedAtMs;
+      }
     }
   }
 
@@ -207,11 +224,14 @@ export class Debouncer {
   }
 
   /** Returns 0 if all are due. Any job that an earlier leader has admitted may have had a burst. */
-  private dueTimeOfForgotten({ quietMs }: DebounceSetting, { nowMs }: Round): number {
-    const { table } = this.options.sharePartition;
-    this.forgottenDueMs ??=
-      table.dueAt(classesOfQueues("fresh"), roundedDueTime(nowMs, quietMs)).latestMs;
+  private dueTimeOfForgotten({ nowMs }: Round): number {
+    const { latestQuietEndMs, sharePartition: { table } } = this.options;
+    this.forgottenDueMs ??= table.dueAt(classesOfQueues("fresh"), latestQuietEndMs(nowMs)).latestMs;
     return this.forgottenDueMs > nowMs ? this.forgottenDueMs : 0;
+  }
+
+  private recordForgotten(dueAtMs: LogMs): void {
+    this.forgottenDueMs = Math.max(this.forgottenDueMs ?? 0, dueAtMs);
   }
 
   /** The table knows better, because an operator may have made the job due at once. */

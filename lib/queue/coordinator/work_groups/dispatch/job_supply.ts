@@ -17,6 +17,7 @@ import { checkLines } from "../invariants/lines.ts";
 import { FairGroups, isFair } from "../keys/fair_groups.ts";
 import type { CountedKeys } from "../keys/key_list.ts";
 import type { PartitionLines } from "../keys/partition_lines.ts";
+import { latestQuietEndMs } from "../quiet_times.ts";
 import { JobPicker } from "./job_picker.ts";
 import { PartitionJobs } from "./partition_jobs.ts";
 import type { MessageSource } from "../message_source.ts";
@@ -251,11 +252,12 @@ export class JobSupply implements JobSource {
     const keys = this.fairGroups.of(group)!;
     const all = this.advanceLines(group, this.options.logTimeMs());
     const partitions = [...group.sharePartitions.values()].map((one) => this.jobsOf(group, one));
-    await this.progress.wait(() => all.every(({ reader }) => reader.isComplete), MAX_SCAN_WAIT_MS);
+    const isRead = () => all.every(({ reader }) => reader.isComplete);
+    if (!isRead()) await this.progress.wait(isRead, MAX_SCAN_WAIT_MS);
     // A change of settings or a failed entry may have discarded the lines during the wait.
     const isComplete = partitions.every((one) => this.isCurrent(one)) &&
       keys.unknown.running === keys.unknown.cancelled &&
-      all.every(({ reader, isFull }) => reader.isComplete && !isFull);
+      isRead() && !all.some(({ isFull }) => isFull);
     // A cancelled job may still have a slot, but every other count and list shows it as finished.
     const counts = keys.all().map(({ name, waiting, running, cancelled }) => (
       { name, waiting, running: running - cancelled }
@@ -431,6 +433,8 @@ export class JobSupply implements JobSource {
       },
       hasWaitingParents: () => this.hasWaitingParents(sharePartition),
       settings: () => this.options.machine.group(sharePartition.group)?.settings,
+      latestQuietEndMs: (nowMs) =>
+        latestQuietEndMs(this.options.machine.group(sharePartition.group) ?? group, nowMs),
       onRead: () => {
         this.watched.add(partition);
         wake();

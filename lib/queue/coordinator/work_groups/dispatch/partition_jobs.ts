@@ -17,7 +17,7 @@ import type { RecordTable } from "../steps/record_table.ts";
 import type { Change } from "../table/changes.ts";
 import { ChildKeys } from "./child_keys.ts";
 import { ChildPromotion } from "./child_promotion.ts";
-import { Debouncer } from "./debouncer.ts";
+import { Debouncer, type DebouncerOptions } from "./debouncer.ts";
 import { DueJobs } from "./due_jobs.ts";
 import { expiryOf, postpone } from "./expiry.ts";
 import {
@@ -41,6 +41,7 @@ export interface PartitionJobsOptions
   /** The keys of the group if it has the setting `perKey`. */
   readonly keys: GroupKeys | null;
   readonly recordTable: () => RecordTable;
+  readonly latestQuietEndMs: DebouncerOptions["latestQuietEndMs"];
 }
 
 /** The due jobs of one kind and priority in one share partition. */

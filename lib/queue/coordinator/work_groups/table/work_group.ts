@@ -24,6 +24,11 @@ export interface WorkGroup {
    * length each worker received.
    */
   readonly formerLeaseMs: number;
+  /**
+   * The log time at which the quiet times end that began before the setting was last shortened or
+   * removed, or 0. A new coordinator cannot tell those jobs from delayed ones in any other way.
+   */
+  readonly formerQuietEndMs: number;
   /** The topics that were deleted while the group consumed them, or null if there are none. */
   readonly deletedTopics: readonly string[] | null;
   /** The share partitions, keyed by the Raft group id of the topic partition. */

@@ -121,7 +121,8 @@ export class Bursts {
       Math.min(nowMs + setting.quietMs, burstBeganMs + setting.longestMs),
     );
     this.judge.require(
-      stored.dueAtMs <= dueMs + ROUNDING_MS,
+      // A job stays behind those that have got a longer quiet time before a change of the setting.
+      stored.dueAtMs <= Math.max(dueMs + ROUNDING_MS, this.view.group!.formerQuietEndMs),
       "A burst is due by its deadline",
       () => `job ${address} is due in ${stored.dueAtMs - nowMs} ms, not in ${dueMs - nowMs} ms`,
     );
