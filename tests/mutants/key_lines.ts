@@ -5,6 +5,7 @@ import type { Mutant } from "./mutant.ts";
 const CODE = "lib/queue/coordinator/work_groups";
 const TESTS = "tests/queue/work_groups";
 const LINES = [`${TESTS}/lines_test.ts`];
+const LIST = [`${TESTS}/key_list_test.ts`];
 const COSTS = [`${TESTS}/line_costs_test.ts`];
 
 export const keyLineMutants: readonly Mutant[] = [
@@ -15,6 +16,30 @@ export const keyLineMutants: readonly Mutant[] = [
     put: "running",
     breaks: "The list of keys counts a cancelled job as running, unlike the group's counts.",
     killers: LINES,
+  },
+  {
+    name: "list-of-keys-always-waits",
+    file: `${CODE}/dispatch/job_supply.ts`,
+    find: "if (!isRead()) await",
+    put: "await",
+    breaks: "The list of keys takes up to a second although all keys are known.",
+    killers: LIST,
+  },
+  {
+    name: "discarded-lines-give-complete-list",
+    file: `${CODE}/dispatch/job_supply.ts`,
+    find: "partitions.every((one) => this.isCurrent(one)) &&",
+    put: "",
+    breaks: "A change of the setting during a listing gives an empty list that is called complete.",
+    killers: LIST,
+  },
+  {
+    name: "keys-omit-quiet-jobs",
+    file: `${CODE}/keys/key_list.ts`,
+    find: "latestQuietEndMs(group, nowMs) : nowMs",
+    put: "nowMs : nowMs",
+    breaks: "A debounced queue lists no keys while its jobs are in their quiet time.",
+    killers: LIST,
   },
   {
     name: "turns-ignore-running-jobs",

@@ -11,7 +11,7 @@ export const MAX_SAMPLED_JOBS = 20_000;
 const keyCounts = t.record({
   /** It is null for the jobs without a key. */
   key: t.nullable(t.binary),
-  /** The jobs that are due and not running. Delayed and suspended jobs do not count. */
+  /** The jobs that are due or in their quiet time. Other delayed jobs and suspended ones do not count. */
   waiting: t.whole,
   running: t.whole,
 });

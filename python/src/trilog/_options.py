@@ -216,6 +216,12 @@ def fields_of(options: Mapping[str, Any], declaration: type) -> Fields:
     return fields
 
 
+def require_key_not_none(conditions: Mapping[str, Any], action: str) -> None:
+    """None is the key of the jobs without one, so it must not select the jobs of every key."""
+    if conditions.get("key", "") is None:
+        raise invalid(action, "the key is None. Give a str, or omit it to select all keys")
+
+
 def message_of(body: str | bytes, options: Mapping[str, Any], declaration: type) -> Fields:
     """Returns a message of the API. Every job, child and sent message is built here."""
     if isinstance(body, str):

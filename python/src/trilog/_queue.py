@@ -15,7 +15,15 @@ from ._handle import AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle, referen
 from ._job import AsyncJob, Job
 from ._json import convert
 from ._middleware import DeclaredMiddleware, declare_middleware
-from ._options import AddOptions, Fields, SendOptions, Settings, fields_of, message_of
+from ._options import (
+    AddOptions,
+    Fields,
+    SendOptions,
+    Settings,
+    fields_of,
+    message_of,
+    require_key_not_none,
+)
 from ._records import Child, Counts, Ending, Input, JobResult, KeyList, NewJob, Output, Statistics
 from ._requests import RESPONSE_TIMEOUT, Operation, Request, request_id
 from ._rerun import RerunReport, report_of, rerun_fields
@@ -215,6 +223,7 @@ class BaseQueue(Generic[Input, Output]):
         return items
 
     def _list(self, limit: int, selection: Selection) -> Operation[list[Fields]]:
+        require_key_not_none(selection, "list jobs")
         return self._pages("jobs", limit, fields_of(selection, Selection))
 
     def _results(self, limit: int, state: Ending | None) -> Operation[list[JobResult]]:

@@ -213,11 +213,11 @@ class Counts:
 
 @dataclass(frozen=True)
 class KeyCounts:
-    """The jobs of one key, which is None for those without one. Delayed jobs do not count."""
+    """The jobs of one key, which is None for those without one."""
 
     #: The key.
     key: str | None
-    #: The number of its jobs that are ready or blocked.
+    #: The number of its jobs that are ready, blocked or in a quiet time, but not otherwise delayed.
     waiting: int
     #: The number of its running jobs.
     running: int

@@ -11,7 +11,7 @@ from typing_extensions import TypedDict
 
 from ._errors import invalid
 from ._json import convert, time_of
-from ._options import Fields, fields_of
+from ._options import Fields, fields_of, require_key_not_none
 from ._records import Ending, FailedAttempt
 from ._requests import Request
 
@@ -147,6 +147,7 @@ def filter_fields(where: Mapping[str, Any]) -> Fields:
 def search_request(
     group: str | None, after: str | None, limit: int, where: Mapping[str, Any]
 ) -> Request:
+    require_key_not_none(where, "search jobs")
     given = {"group": group, **filter_fields(where), "after": after, "limit": limit}
     fields = {name: value for name, value in given.items() if value is not None}
     method = "POST" if len(str(after)) > _MAX_CURSOR_IN_URL else "GET"

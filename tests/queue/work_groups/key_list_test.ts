@@ -1,11 +1,12 @@
 /** These tests list the keys of a group's jobs. */
 
-import { assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import { busiestKeys } from "../../../lib/queue/coordinator/work_groups/keys/key_list.ts";
 import { MAX_SAMPLED_JOBS } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
+import { FairWorld } from "./fair_world.ts";
 import { WorkWorld } from "./work_world.ts";
 
 for (const settings of [{}, { ordered: true }, { perKey: { concurrency: 1 } }]) {
@@ -33,6 +34,38 @@ for (const settings of [{}, { ordered: true }, { perKey: { concurrency: 1 } }]) 
     assertEquals(missing.code, "no_such_group");
   });
 }
+
+Deno.test("jobs in their quiet time are waiting, unlike those with a delay of their own", async () => {
+  const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 });
+  const queue = cluster.program.client.queue("q", { debounce: { quietMs: 60_000 } });
+  await cluster.settle(queue.addMany([..."aab"].map((key) => ({ data: 0, key }))));
+  await cluster.settle(queue.add(0, { key: "later", delayMs: 30_000 }));
+  const { keys, isComplete } = await cluster.settle(queue.keys());
+  assertEquals([keys.map(({ key, waiting }) => key + waiting), isComplete], [["a1", "b1"], true]);
+});
+
+Deno.test("a list does not wait if all keys have been read", async () => {
+  const world = new FairWorld();
+  world.add("a");
+  await world.run(1_000);
+  const startMs = world.nowMs;
+  assertEquals(await world.keys(), { rows: [["a", 1, 0]], isComplete: true });
+  assert(world.nowMs - startMs < 10, `${world.nowMs - startMs} ms`);
+});
+
+Deno.test("a list is incomplete if a change of the setting discards the lines meanwhile", async () => {
+  const world = new FairWorld();
+  world.add("a");
+  await world.run(1_000);
+  world.readMs = 500;
+  world.newLeader();
+  const listing = world.leader.countKeys("g");
+  await world.run(100);
+  world.setPerKey(null);
+  await world.counts();
+  const { keys, isComplete } = await world.settle(listing);
+  assertEquals([[...keys], isComplete], [[], false]);
+});
 
 Deno.test("a cluster below feature level 5 refuses to list keys", async () => {
   const cluster = await VirtualCluster.start(1, {}, FOURTH_LEVEL);

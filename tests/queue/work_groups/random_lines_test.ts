@@ -35,6 +35,22 @@ function addJobs(world: FairWorld, random: Prng): void {
   world.add(random.pick(KEYS), random.between(1, 8), random.below(world.topic.length), headers);
 }
 
+/** Makes a worker assert that no key exceeds its rate within one leadership. */
+function checkRate(world: FairWorld, worker: TestWorker, { limit, periodMs }): void {
+  const take = worker.take.bind(worker);
+  const requestTimes = new Map<string, number[]>();
+  worker.take = async (...request) => {
+    const requestedMs = world.nowMs;
+    const jobs = await take(...request);
+    for (const { key } of jobs.filter(({ key }) => key !== null)) {
+      const times = requestTimes.getOrInsert(`${world.term} ${textOf(key!)}`, []);
+      assert(world.nowMs - (times.at(-limit) ?? -Infinity) >= periodMs, "a key exceeds its rate");
+      times.push(requestedMs);
+    }
+    return jobs;
+  };
+}
+
 async function runSeed(seed: number): Promise<void> {
   const random = new Prng(seed);
   const concurrency = random.pick([null, 1, 2]);
@@ -54,6 +70,7 @@ async function runSeed(seed: number): Promise<void> {
     }
   };
   const worker = new TestWorker(world, "w");
+  if (rate !== null) checkRate(world, worker, rate);
   const held = [];
   const outcome = () => random.pick(["done", "done", "retry", "release", "reject"]);
   const [owner] = world.machine.sharePartitionsOf("g");

@@ -12,7 +12,11 @@ import { PlainTable } from "./table.js";
 const POLL_INTERVAL_MS = 10_000;
 const MAX_KEYS = 20;
 
-const jobsLink = (group, state, key) => withQuery(linkTo("jobs", group, state), { key });
+/** Without a state, the link leads to a search in all states. */
+const jobsLink = (group, state, key) =>
+  state === null
+    ? withQuery("#/search", { group, key })
+    : withQuery(linkTo("jobs", group, state), { key });
 
 /** Shows a text as a link to a key's jobs in a state. */
 function KeyLink({ group, state, jobKey, text }) {
@@ -25,15 +29,18 @@ export function QueueKeys({ queue: { group }, actions }) {
   const path = `${groupPath(group)}/keys?limit=${MAX_KEYS}`;
   const read = (previous) => document.hidden && previous ? previous : callApi(path);
   const { answer, failure } = useResponse(path, POLL_INTERVAL_MS, read, actions.revision);
+  const details = useResponse(groupPath(group), POLL_INTERVAL_MS, undefined, actions.revision);
   if (answer === null) return html`<${Waiting} failure=${failure} text="Counting the keys …" />`;
   const { keys, key_count: keyCount, complete } = answer;
   const link = (key, state, text) =>
     html`<${KeyLink} group=${group} state=${state} jobKey=${key} text=${text} />`;
+  // The waiting jobs of an ordered queue may also be blocked, or delayed by a quiet time.
+  const waitingState = details.answer?.settings.ordered ? null : "ready";
   const name = ({ key, waiting }) =>
-    link(key, waiting > 0 ? "ready" : "running", key === null ? "(no key)" : printable(key));
+    link(key, waiting > 0 ? waitingState : "running", key === null ? "(no key)" : printable(key));
   const columns = [
     ["Key", name, "mono job-key"],
-    ["Waiting", ({ key, waiting }) => link(key, "ready", formatInteger(waiting)), "number"],
+    ["Waiting", ({ key, waiting }) => link(key, waitingState, formatInteger(waiting)), "number"],
     ["Running", ({ key, running }) => link(key, "running", formatInteger(running)), "number"],
   ];
   const submit = (event) => {
@@ -68,7 +75,7 @@ export function KeyFilter({ group, state, jobKey }) {
     <p class="row small key-filter">
       <span>Only the key <strong class="mono">${printable(jobKey)}</strong></span>
       <a href=${linkTo("jobs", group, state)}>Show all keys</a>
-      <a href=${withQuery("#/search", { group, key: jobKey })}>Search it in all states</a>
+      <a href=${jobsLink(group, null, jobKey)}>Search it in all states</a>
     </p>
   `;
 }

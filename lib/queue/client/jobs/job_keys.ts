@@ -17,7 +17,10 @@ export interface JobKeyCounts {
   readonly key: string | null;
   /** The exact key, which matters if it is not valid UTF-8. */
   readonly keyBytes: Uint8Array | null;
-  /** The number of jobs that are ready or blocked. Delayed and suspended jobs do not count. */
+  /**
+   * The number of jobs that are ready, blocked, or in the quiet time of a debounced queue. Other
+   * delayed jobs and suspended ones do not count.
+   */
   readonly waiting: number;
   /** The number of jobs that workers hold. */
   readonly running: number;

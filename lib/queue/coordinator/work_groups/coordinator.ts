@@ -410,7 +410,7 @@ export class WorkGroupCoordinator {
     const isScanned = hasCaughtUp && this.countsOf(name).counts.unscanned === 0;
     const counted = isFair(group)
       ? await this.thirdLevelSupply.countKeys(group)
-      : await sampleKeys(messages, machine.sharePartitionsOf(name), logTimeMs());
+      : await sampleKeys(messages, group, logTimeMs());
     return { keys: counted.keys, isComplete: counted.isComplete && isScanned };
   }
 

@@ -186,7 +186,7 @@ export const listedJob = record("Job", {
 
 const keyCounts = record("KeyCounts", {
   key: required(nullable(text), "The key, or null for the jobs without one."),
-  waiting: required(whole, "The number of its jobs that are ready or blocked."),
+  waiting: required(whole, "The number of its jobs that are ready, blocked or in a quiet time."),
   running: required(whole, "The number of its jobs that workers hold."),
 });
 

@@ -7,8 +7,13 @@ import { BinaryHeap } from "@std/data-structures/binary-heap";
 import { limits } from "../../../../base/limits.ts";
 import type { OffsetRange } from "../../../batch/record_selection.ts";
 import { type ListedKeys, MAX_SAMPLED_JOBS } from "../../../protocol/job_keys.ts";
-import type { SharePartition } from "../../machine.ts";
+import { NOT_BEFORE_HEADER } from "../../../protocol/work.ts";
+import type { SharePartition, WorkGroup } from "../../machine.ts";
+import { timeIn } from "../dispatch/job_headers.ts";
 import type { MessageSource } from "../message_source.ts";
+import { latestQuietEndMs } from "../quiet_times.ts";
+import { classesOfQueues, type JobRange } from "../table/job_states.ts";
+import type { WorkTable } from "../table/work_table.ts";
 import { type KeyName, keyNameOf, keyOfName } from "./key_names.ts";
 
 export interface CountedKey {
@@ -48,22 +53,34 @@ function byJobs(left: CountedKey, right: CountedKey): number {
     (left.name === null || (right.name !== null && left.name < right.name) ? -1 : 1);
 }
 
-/** Counts the keys of the running jobs, and of the waiting jobs with the lowest offsets. */
+/**
+ * Counts the keys of the running jobs, and of the waiting jobs with the lowest offsets. Jobs in their
+ * quiet time are waiting too, and only their messages tell them from jobs with a delay of their own.
+ */
 export async function sampleKeys(
   messages: MessageSource,
-  sharePartitions: readonly SharePartition[],
+  group: WorkGroup,
   nowMs: number,
 ): Promise<CountedKeys> {
-  const busy = sharePartitions.filter(({ table }) => table.oldestOpen < table.next);
+  const busy = [...group.sharePartitions.values()]
+    .filter(({ table }) => table.oldestOpen < table.next);
+  const quietEndMs = group.settings.debounce ? latestQuietEndMs(group, nowMs) : nowMs;
   const keys = new Map<KeyName, CountedKey>();
   let isComplete = true;
   await Promise.all(busy.map(async (sharePartition) => {
-    const { running, ranges, isCut } = sampleOf(sharePartition, nowMs, busy.length);
+    const { running, undue, ranges, isCut } = sampleOf(
+      sharePartition,
+      nowMs,
+      quietEndMs,
+      busy.length,
+    );
     if (ranges.length === 0) return;
     const maxBytes = Math.ceil(MAX_SAMPLED_BYTES / busy.length);
     const { records, readTo } = await messages.readRanges(sharePartition, ranges, maxBytes);
     if (isCut || readTo < ranges.at(-1)!.to) isComplete = false;
-    for (const { key, offset } of records) {
+    for (const record of records) {
+      const { key, offset } = record;
+      if (undue.has(offset) && timeIn(record, NOT_BEFORE_HEADER)) continue;
       const name = keyNameOf(key);
       const counts = keys.getOrInsert(name, { name, waiting: 0, running: 0 });
       counts[running.has(offset) ? "running" : "waiting"] += 1;
@@ -73,24 +90,37 @@ export async function sampleKeys(
 }
 
 /** Selects the jobs of one partition, which gets one of `parts` equal parts of the sample. */
-function sampleOf({ table }: SharePartition, nowMs: number, parts: number) {
+function sampleOf({ table }: SharePartition, nowMs: number, quietEndMs: number, parts: number) {
   const ranges: OffsetRange[] = [];
   const running = new Set<number>();
+  const undue = new Set<number>();
   let room = Math.ceil(MAX_SAMPLED_JOBS / parts);
   const sample = (isCut: boolean) => {
-    return { running, ranges: ranges.sort((left, right) => left.from - right.from), isCut };
+    return { running, undue, ranges: ranges.sort((left, right) => left.from - right.from), isCut };
   };
   const dueJobs = table.listIn(["waiting", "blocked"], 0, Infinity, nowMs);
-  for (const list of [table.listIn(["leased", "invisible"]), dueJobs]) {
+  const laterJobs = freshJobsDueIn(table, nowMs, quietEndMs);
+  for (const list of [table.listIn(["leased", "invisible"]), dueJobs, laterJobs]) {
     for (const { from, to, state, dueAtMs } of list) {
       if (room === 0 || ranges.length >= MAX_SAMPLED_RANGES / parts) return sample(true);
       const end = Math.min(to, from + room);
       ranges.push({ from, to: end });
       room -= end - from;
       const isRunning = state === "leased" || (state === "invisible" && dueAtMs > nowMs);
-      for (let offset = from; isRunning && offset < end; offset += 1) running.add(offset);
+      const marked = isRunning ? running : list === laterJobs ? undue : null;
+      for (let offset = from; marked !== null && offset < end; offset += 1) marked.add(offset);
       if (end < to) return sample(true);
     }
   }
   return sample(false);
+}
+
+function* freshJobsDueIn(
+  table: WorkTable,
+  dueAfterMs: number,
+  dueByMs: number,
+): Generator<JobRange> {
+  if (dueByMs <= dueAfterMs) return;
+  const filter = { classes: classesOfQueues("fresh"), dueAfterMs, dueByMs };
+  for (let jobs = table.find(filter); jobs !== null; jobs = table.find(filter, jobs.to)) yield jobs;
 }

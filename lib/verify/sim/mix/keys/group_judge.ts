@@ -135,7 +135,11 @@ export class GroupJudge {
     const dueInMs = ({ stored }: JobView) =>
       stored!.state === "waiting" ? stored!.dueAtMs - logMs : -Infinity;
     if (jobs.some((job) => Math.abs(dueInMs(job)) <= DUE_GRACE_MS)) return null;
-    const byKey = Map.groupBy(jobs.filter((job) => dueInMs(job) < 0), (job) => job.message!.key);
+    const isDebounced = Boolean(this.view.group?.settings.debounce);
+    const isQuiet = ({ stored, message }: JobView) =>
+      isDebounced && !stored!.wasDelivered && !message!.hasDelay;
+    const counted = jobs.filter((job) => dueInMs(job) < 0 || isQuiet(job));
+    const byKey = Map.groupBy(counted, (job) => job.message!.key);
     const keys = [...byKey].map(([key, own]) => {
       const running = own.filter(({ stored }) => stored!.state === "leased").length;
       return { key, waiting: own.length - running, running };

@@ -22,6 +22,7 @@ export const DELIVERY_KINDS: readonly string[] = ["lease", "prefetch", "early_le
 /** What the judges need of a job's message. */
 export interface MessageFacts {
   readonly key: string | null;
+  readonly hasDelay: boolean;
   readonly hasExpiry: boolean;
   /** Whether it has a key, and neither a delay, an expiry nor a parent. */
   readonly isPlain: boolean;
@@ -57,6 +58,7 @@ export class ReadMessages {
     const has = (name: string) => headers.some(({ key }) => key === name);
     this.facts.set(`${raftGroupId}/${offset}`, {
       key: key === null ? null : displayText(key),
+      hasDelay: has(NOT_BEFORE_HEADER),
       hasExpiry: has(EXPIRES_HEADER),
       isPlain: key !== null && ![EXPIRES_HEADER, NOT_BEFORE_HEADER, PARENT_HEADER].some(has),
     });
