@@ -1,7 +1,7 @@
 /**
  * This test runs the commands that build and install trilog, in a clean copy of the project. They
- * are those of README.md and docs/example/README.md. The runner in docs/ runs the rest of these
- * pages with the result of one build.
+ * are those of README.md, docs/operations/install.md and docs/example/README.md. The runner in docs/
+ * runs the rest of these pages with the result of one build.
  */
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
@@ -72,6 +72,7 @@ test("the README's commands build trilog and install its library in a clean copy
   // .ci/run runs the first of these commands, whose tests run the second.
   assertMatch(runTests, /^npx -y deno@[\d.]+ task test +#/);
   assertMatch(demo, /^npx -y deno@[\d.]+ task demo\n$/);
+  assertEquals(blocksOf("docs/operations/install.md")[0], install);
 
   const copy = await cleanCopy(harness);
   await serveOnce(harness, copy, serve);

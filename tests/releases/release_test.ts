@@ -1,6 +1,6 @@
 /**
  * These tests check the steps of the release workflow that follow the compilation, and the commands
- * of docs/operations/install.md that install a released binary.
+ * of docs/operations/platforms.md that install a released binary.
  */
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
@@ -40,7 +40,7 @@ processes.test("a released binary is tried, and refused if its checksum differs"
 
 onLinux.test("the documented commands verify and install a released binary", async (harness) => {
   const folder = downloaded(harness);
-  const [{ text }] = partsOf(readPage("docs/operations/install.md"))
+  const [{ text }] = partsOf(readPage("docs/operations/platforms.md"))
     .filter((part) => part.kind === "block" && "tested by" in part.annotations);
   const commands = text.replace("x86_64-unknown-linux-gnu", Deno.build.target)
     .replaceAll("~", folder);

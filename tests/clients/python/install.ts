@@ -1,8 +1,8 @@
 /**
  * This script (`deno task suite python-install`) installs both Python distributions into new
  * environments without Node.js and Deno: from wheels, as docs/jobs/python.md says, and from the git
- * URL of this repository's last commit, with the commands of docs/jobs/python-production.md. It then
- * follows the rest of that page. It also installs what docs/example/README.md needs.
+ * URL of this repository's last commit, as docs/operations/install.md says. It then follows
+ * docs/jobs/python-production.md. It also installs what docs/example/README.md needs.
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
@@ -59,8 +59,8 @@ await withHarness(async (harness) => {
   assertStringIncludes(summary, "1 passed");
   console.log("wheels: installed, and the fixture's server has run a job");
 
-  await run(git, ...commandsOf(PRODUCTION));
-  const activation = `unset PYTHONPATH; PATH='${programs}'; . '${git}/.venv/bin/activate'`;
+  await run(git, ...commandsOf("docs/operations/install.md"), ...commandsOf(PRODUCTION));
+  const activation = `unset PYTHONPATH; PATH='${programs}'; . '${git}/hello/.venv/bin/activate'`;
   assertEquals(await runScript(`${activation}\n${scriptOf(readPage(PRODUCTION))}`), null);
   console.log(`git: installed, and has followed ${PRODUCTION}`);
 
