@@ -117,6 +117,18 @@ crash() { _signal KILL "$*"; }
 # printed TEXT: prints the output so far of the terminal whose command contains the text.
 printed() { _find "$*" && cat "$_logs/terminal$_found"; }
 
+# practice_cluster FLAG...: starts the cluster with which docs/operations/README.md lets the reader
+# rehearse, and gives it its messages.
+practice_cluster() {
+  local _id _join=127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003
+  for _id in 1 2 3; do
+    terminal "trilog server --id s$_id --listen 127.0.0.1:900$_id --data s$_id --join $_join $*" ||
+      return
+  done
+  trilog cluster status --wait && trilog topic create orders &&
+    seq 1000 | trilog produce orders --receipts sent.jsonl
+}
+
 # _type_at ID: types the command at the prompt of the node with this id.
 _type_at() {
   _find "--id $1 "
