@@ -6,10 +6,9 @@
  * a system is left out or the loads are scaled.
  *
  *     --only PARTS       run only these of: queues, one-job, scattered, results, full-table,
- *                        idle-queues, earlier
+ *                        idle-queues
  *     --rounds N         the number of measurements of throughput and latency (default 3)
- *     --earlier FOLDER   also measure the build in FOLDER/dist with that checkout's client library,
- *                        and compare the two builds in the part `earlier`
+ *     --earlier FOLDER   also measure the build in FOLDER/dist with that checkout's client library
  *     --peer-backlogs    also give the other systems a million jobs, which takes five minutes more
  *     --alone            leave out the other systems
  *     --scattered N      only compare N jobs that are due at random times with jobs in order
@@ -303,20 +302,6 @@ function compareResults({ systems }: Systems): Promise<void> {
   });
 }
 
-async function compareBuilds({ systems }: Systems): Promise<void> {
-  const builds = systems.filter(({ kind }) => kind !== "peer");
-  if (builds.length === 1) return console.error("The part `earlier` needs --earlier FOLDER.");
-  await withSubjects(
-    builds,
-    (subjects) =>
-      compareRates(null, subjects, "jobs without results", async (subject, count) => {
-        await subject.queue.fill(count);
-        return await finishAndLog(subject, subject.queue, count, "without results");
-      }),
-  );
-  console.log("The target is at least 0.95 times the rate of the earlier build.");
-}
-
 /** Measures the time until a worker has a single job, as the median of each round's median. */
 async function compareSingleJobs({ systems }: Systems): Promise<void> {
   await withSubjects(systems, async (subjects) => {
@@ -371,7 +356,6 @@ const PARTS: Record<string, (systems: Systems) => Promise<void>> = {
   "results": compareResults,
   "full-table": fillResultTable,
   "idle-queues": compareIdleQueues,
-  "earlier": compareBuilds,
 };
 
 if (import.meta.main) {

@@ -138,6 +138,12 @@ export const BENCHMARKS: Scripts = {
     description: "measure the servers' processor time for messages of 1 KiB from kcat, and for " +
       "500 schedules that tick together (--only bulk,schedules --previous BINARY)",
   },
+  "builds": {
+    script: "tools/bench/builds.ts",
+    needsBinary: true,
+    description: "compare jobs, results, steps, children and a steady load with the builds " +
+      "in other checkouts: deno task bench builds FOLDER... (--only LOAD,...)",
+  },
   "peers": {
     script: "tools/bench/peers/run.ts",
     needsBinary: true,
@@ -190,6 +196,12 @@ export const SUITES: Scripts = {
     script: "tests/clients/python/django.ts",
     description: "test the Django backend with Django 6; needs PostgreSQL, and Python 3.12 or " +
       "micromamba",
+  },
+  "builds": {
+    script: "tools/bench/builds.ts",
+    needsBinary: true,
+    description: "compare jobs, results, steps, children and a steady load with the builds " +
+      "in other checkouts: deno task bench builds FOLDER... (--only LOAD,...)",
   },
   "peers": {
     script: "tests/clients/docs/peers.ts",

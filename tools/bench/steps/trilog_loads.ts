@@ -1,7 +1,7 @@
 /** This module runs the loads that ../steps.ts compares with other systems on trilog. */
 
 import { assertEquals } from "@std/assert";
-import type { Client } from "../../../lib/queue/client/mod.ts";
+import { Client } from "../../../lib/queue/client/mod.ts";
 import { type Harness, nowMs } from "../../../tests/e2e/harness.ts";
 import { startServers } from "../job_queues.ts";
 
@@ -19,8 +19,12 @@ const CHILDREN = 1_000;
 export const STEP_VALUE = "v".repeat(198);
 
 /** Starts three servers, and creates queues with steps whose leaders no longer move. */
-export async function startWithQueues(harness: Harness, names: readonly string[]) {
-  const started = await startServers(harness);
+export async function startWithQueues(
+  harness: Harness,
+  names: readonly string[],
+  library = Client,
+) {
+  const started = await startServers(harness, library);
   for (const name of names) await started.client.queue(name, { steps: true }).counts();
   await started.servers.waitForSize(3, 3);
   await started.servers.cluster.leadersSettled();
@@ -28,8 +32,12 @@ export async function startWithQueues(harness: Harness, names: readonly string[]
 }
 
 /** The figure is the number of steps per second. */
-export async function trilogSteps(harness: Harness, durationMs: number): Promise<Measurement> {
-  const { client } = await startWithQueues(harness, ["steps"]);
+export async function trilogSteps(
+  harness: Harness,
+  durationMs: number,
+  library = Client,
+): Promise<Measurement> {
+  const { client } = await startWithQueues(harness, ["steps"], library);
   return { run: (concurrency) => runSteps(client, concurrency, durationMs) };
 }
 
@@ -57,8 +65,8 @@ async function runSteps(client: Client, concurrency: number, durationMs: number)
 }
 
 /** The figure is the number of milliseconds from adding a parent until it has its result. */
-export async function trilogChildren(harness: Harness): Promise<Measurement> {
-  const { client } = await startWithQueues(harness, ["parents", "children"]);
+export async function trilogChildren(harness: Harness, library = Client): Promise<Measurement> {
+  const { client } = await startWithQueues(harness, ["parents", "children"], library);
   return { run: (concurrency) => runChildren(client, concurrency) };
 }
 
