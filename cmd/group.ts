@@ -17,11 +17,11 @@ import { changePause, setFlags, setGroup } from "../lib/cli/group/group_settings
 import { defineCommand } from "../lib/terminal/command.ts";
 import { queueFlags } from "../lib/terminal/common_flags.ts";
 
-const groupName = { group: { help: "name of the group", completion: "group" } } as const;
+const groupName = { group: { help: "name of the queue or group", completion: "group" } } as const;
 
 const list = defineCommand({
   name: "list",
-  summary: "list consumer groups and work groups",
+  summary: "list queues, other work groups and consumer groups",
   examples: ["trilog group list", "trilog group list --json"],
   flags: queueFlags,
   run: listGroups,
@@ -31,8 +31,8 @@ const describe = defineCommand({
   name: "describe",
   summary: "show a group's members, and its committed offset and lag in each partition",
   details: "The lag is the number of messages in a partition after the group's committed\n" +
-    "offset. For a work group, the command shows the settings, the workers, and the\n" +
-    "number of jobs in each state.",
+    "offset. For a queue or work group, the command shows the settings, the workers,\n" +
+    "and the number of jobs in each state.",
   examples: ["trilog group describe billing", "trilog group describe billing --json"],
   positionals: groupName,
   flags: queueFlags,
@@ -41,7 +41,7 @@ const describe = defineCommand({
 
 const set = defineCommand({
   name: "set",
-  summary: "create a work group, or change its settings and limits",
+  summary: "create a work group, or change the settings of a queue or work group",
   details: "Settings that are not given keep their values. The limits apply to all workers\n" +
     "of the group together.",
   examples: [
@@ -57,7 +57,7 @@ const set = defineCommand({
 
 const keys = defineCommand({
   name: "keys",
-  summary: "list the keys of a work group with their waiting and running jobs",
+  summary: "list the keys of a queue or work group with their waiting and running jobs",
   details: "The keys with the most waiting jobs come first. Delayed, suspended and dead jobs\n" +
     "do not count.",
   examples: ["trilog group keys senders", "trilog group keys senders --limit 10 --json"],
@@ -68,7 +68,7 @@ const keys = defineCommand({
 
 const pause = defineCommand({
   name: "pause",
-  summary: "stop delivering the jobs of a work group",
+  summary: "stop delivering the jobs of a queue or work group",
   details: "Running jobs continue, and new jobs can still be enqueued.",
   examples: ["trilog group pause senders", "trilog group pause senders --json"],
   positionals: groupName,
@@ -78,7 +78,7 @@ const pause = defineCommand({
 
 const resume = defineCommand({
   name: "resume",
-  summary: "deliver the jobs of a paused work group again",
+  summary: "deliver the jobs of a paused queue or work group again",
   details: "The group gets back the concurrency limit that it had before the pause.",
   examples: ["trilog group resume senders", "trilog group resume senders --json"],
   positionals: groupName,
@@ -117,7 +117,7 @@ const remove = defineCommand({
 
 const dead = defineCommand({
   name: "dead",
-  summary: "list, retry or discard the dead jobs of a work group",
+  summary: "list, retry or discard the dead jobs of a queue or work group",
   details: "A job is dead when its last retry has failed or a worker has rejected it. If the\n" +
     "group has a dead-letter topic, dead jobs are copied to that topic, and this\n" +
     "command then ignores them. `trilog job list` shows the copied jobs too, and\n" +
@@ -134,7 +134,8 @@ const dead = defineCommand({
 
 export const command = defineCommand({
   name: "group",
-  summary: "manage consumer groups and work groups",
+  summary: "manage queues, other work groups and consumer groups",
+  details: "A queue is a topic and a work group of the same name.",
   examples: ["trilog group list", "trilog group describe billing"],
   subcommands: [list, describe, keys, set, pause, resume, reset, remove, dead],
 });

@@ -17,12 +17,15 @@ import { findJobs, searchFlags } from "../lib/cli/job/job_search.ts";
 import { signalFlags, signalJob } from "../lib/cli/job/job_signal.ts";
 import { defineCommand } from "../lib/terminal/command.ts";
 
-const group = { help: "name of the work group", completion: "group" } as const;
+const group = {
+  help: "name of the queue, subscription or work group",
+  completion: "group",
+} as const;
 const address = { help: "address of one job, as TOPIC/PARTITION/OFFSET", optional: true } as const;
 
 const list = defineCommand({
   name: "list",
-  summary: "list the unfinished jobs of a work group, ordered by address",
+  summary: "list the unfinished jobs of a queue, ordered by address",
   details: "A job's address is TOPIC/PARTITION/OFFSET. A job is ready, delayed (scheduled\n" +
     "for later or waiting for a retry), blocked (waiting for an earlier job with the\n" +
     "same key), running, suspended (waiting for a time, a signal or its children), or\n" +
@@ -38,17 +41,21 @@ const list = defineCommand({
 
 const search = defineCommand({
   name: "search",
-  summary: "find finished and unfinished jobs in one work group or in all, newest first",
+  summary: "find finished and unfinished jobs in one queue or in all, newest first",
   details: "A finished job has the time at which it finished, and any other job the time at\n" +
-    "which it was added. Finished jobs are found in the group's history, or else among\n" +
+    "which it was added. Finished jobs are found in the queue's history, or else among\n" +
     "its results. Warnings name what could not be searched, and the command fails\n" +
-    "after its output if a group was unavailable.",
+    "after its output if a queue was unavailable.",
   examples: [
     "trilog job search --id-prefix order-42",
     "trilog job search hooks --text timeout --since 24h --json",
   ],
   positionals: {
-    group: { ...group, help: "name of the work group; all by default", optional: true },
+    group: {
+      ...group,
+      help: "name of the queue, subscription or work group; all by default",
+      optional: true,
+    },
   },
   flags: searchFlags,
   run: findJobs,
@@ -57,10 +64,10 @@ const search = defineCommand({
 const show = defineCommand({
   name: "show",
   summary: "show a job's message and the errors of its attempts, or its stored result",
-  details: "In a group with steps, the command also draws the job's timeline, and lists its\n" +
+  details: "In a queue with steps, the command also draws the job's timeline, and lists its\n" +
     "parent and its children. In the bars, = is a step, - is a wait, > means that the\n" +
     "wait still lasts, x is a failed attempt, and * is a signal that is not consumed.\n" +
-    "A finished job has only its result, unless the group has a history. The command\n" +
+    "A finished job has only its result, unless the queue has a history. The command\n" +
     "then also shows its message, its errors, its timeline and the end of its log.",
   examples: ["trilog job show senders mail/0/1234", "trilog job show senders --id welcome-42"],
   positionals: { group, address },
@@ -71,7 +78,7 @@ const show = defineCommand({
 const logs = defineCommand({
   name: "logs",
   summary: "print the log lines of a running or finished job",
-  details: "The group must have a history (trilog group set GROUP --history TOPIC). Each line\n" +
+  details: "The queue must have a history (trilog group set GROUP --history TOPIC). Each line\n" +
     "begins with its time and the number of its attempt.",
   examples: ["trilog job logs hooks hooks/0/1234", "trilog job logs hooks --id order-42"],
   positionals: { group, address },
@@ -82,7 +89,7 @@ const logs = defineCommand({
 const wait = defineCommand({
   name: "wait",
   summary: "wait for a job, and print its result",
-  details: "The group must keep results (trilog group set GROUP --keep-results 1h). A text is\n" +
+  details: "The queue must keep results (trilog group set GROUP --keep-results 1h). A text is\n" +
     "printed as it is, and any other value as JSON. The command fails if the job is\n" +
     "dead, cancelled, expired or lost, if it is unknown, or if its result is no longer\n" +
     "stored. The wait continues while servers fail.",
@@ -97,7 +104,7 @@ const wait = defineCommand({
 
 const signal = defineCommand({
   name: "signal",
-  summary: "send a signal to a job of a group with steps",
+  summary: "send a signal to a job of a queue with steps",
   details: "The signal is stored, so the job need not be waiting for it yet. If the job has a\n" +
     "signal of this name that it has not consumed, that one stays and nothing is sent.\n" +
     "The command fails if the job is finished.",
@@ -112,7 +119,7 @@ const signal = defineCommand({
 
 const results = defineCommand({
   name: "results",
-  summary: "list the stored results of a work group, newest first",
+  summary: "list the stored results of a queue, newest first",
   examples: ["trilog job results resize", "trilog job results resize --state cancelled --json"],
   positionals: { group },
   flags: resultsFlags,
@@ -123,7 +130,7 @@ const retry = defineCommand({
   name: "retry",
   summary: "make dead, delayed or suspended jobs ready now",
   details: "A dead job gets all its retries again, even if it was copied to the dead-letter\n" +
-    "topic. Only this group runs the job again, even if other groups read its topic.\n" +
+    "topic. Other subscriptions or groups that have the job do not run it again.\n" +
     "A suspended job runs its handler again, and goes on waiting unless a deployment\n" +
     "has removed its wait.\n" +
     "If you select jobs with --topic or --error and omit --state, only dead jobs are\n" +
@@ -142,7 +149,7 @@ const rerun = defineCommand({
   summary: "add new jobs with the inputs of finished or dead ones",
   details: "A new job has the id ID~rerun-TAG, and no delay, expiry or parent. With a filter,\n" +
     "the oldest job comes first, and warnings name the jobs that were left out, such as\n" +
-    "those without a stored input. The command refuses a debounced group, and a topic\n" +
+    "those without a stored input. The command refuses a debounced queue, and a topic\n" +
     "that several work groups read.",
   examples: [
     "trilog job rerun hooks hooks/0/1234",
@@ -157,7 +164,7 @@ const cancel = defineCommand({
   name: "cancel",
   summary: "cancel jobs, so that they count as finished and do not run",
   details: "A running job is aborted when its worker next renews the job's lease. Running\n" +
-    "jobs cannot be cancelled in a group that has the setting --ordered. After you\n" +
+    "jobs cannot be cancelled in a queue that has the setting --ordered. After you\n" +
     "cancel a job with --id, a new job can be enqueued with the same id. Any other\n" +
     "cancellation keeps the id in use, unless you add --free-id.\n" +
     "If the command is interrupted, run it again.",
@@ -172,7 +179,9 @@ const cancel = defineCommand({
 
 export const command = defineCommand({
   name: "job",
-  summary: "list, find, show, await, signal, retry and cancel the jobs of a work group",
+  summary: "list, find, show, await, signal, retry and cancel the jobs of a queue",
+  details: "GROUP is the name of a queue. It may also name a subscription, as EVENT.NAME, or\n" +
+    "any other work group.",
   examples: ["trilog job list senders --state dead", "trilog job retry senders mail/0/1234"],
   subcommands: [list, search, show, logs, wait, signal, results, retry, rerun, cancel],
 });

@@ -14,13 +14,13 @@ import {
 import { defineCommand } from "../lib/terminal/command.ts";
 import { queueFlags } from "../lib/terminal/common_flags.ts";
 
-const topic = { help: "the topic that receives the jobs", completion: "topic" } as const;
+const topic = { help: "the queue or topic that receives the jobs", completion: "topic" } as const;
 const topicAndName = { topic, name: { help: "name of the schedule" } } as const;
 
 const set = defineCommand({
   name: "set",
   summary: "create or change a schedule",
-  details: "The cluster adds one job to the topic at every time that matches the cron\n" +
+  details: "The cluster adds one job to the queue at every time that matches the cron\n" +
     "expression, even if some servers fail. The fields of the expression are minute,\n" +
     "hour, day, month and weekday. An optional field for seconds may come first.\n" +
     "If the schedule exists, its whole definition is replaced, so omitted flags return\n" +
@@ -36,7 +36,7 @@ const set = defineCommand({
 
 const list = defineCommand({
   name: "list",
-  summary: "list the schedules of a topic, with the last and next time that each is due",
+  summary: "list the schedules of a queue or topic, with their last and next times",
   examples: ["trilog schedule list reports", "trilog schedule list reports --json"],
   positionals: { topic },
   flags: queueFlags,
@@ -65,7 +65,7 @@ const run = defineCommand({
 const remove = defineCommand({
   name: "delete",
   summary: "delete a schedule",
-  details: "The jobs that the schedule has already added remain in the topic.",
+  details: "The jobs that the schedule has already added remain in the queue.",
   examples: [
     "trilog schedule delete reports nightly",
     "trilog schedule delete reports nightly --json",
@@ -77,7 +77,7 @@ const remove = defineCommand({
 
 export const command = defineCommand({
   name: "schedule",
-  summary: "add jobs to a topic at times given by cron expressions",
+  summary: "add jobs to a queue or topic at times given by cron expressions",
   examples: [
     "trilog schedule set reports nightly --cron '0 3 * * *'",
     "trilog schedule list reports",

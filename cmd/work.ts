@@ -8,8 +8,10 @@ import { workFlags, workOnTopic } from "../lib/cli/work/work.ts";
 
 export const command = defineCommand({
   name: "work",
-  summary: "run a command for each message of a topic, as one of a group of workers",
-  details: "Each message is a separate job. Any number of workers can share the jobs of a\n" +
+  summary: "run a command for each job of a queue, or for each message of a topic",
+  details: "For a queue, give its name both as TOPIC and as --group.\n" +
+    "\n" +
+    "Each message is a separate job. Any number of workers can share the jobs of a\n" +
     "group, regardless of the number of partitions. The command receives the message\n" +
     "on standard input, and TRILOG_JOB, TRILOG_JOB_ID, TRILOG_KEY, TRILOG_OFFSET,\n" +
     "TRILOG_ATTEMPT, TRILOG_LAST_ATTEMPT, TRILOG_IDEMPOTENCY_KEY and\n" +
@@ -45,7 +47,9 @@ export const command = defineCommand({
     "trilog work orders --group index --batch 100 --idle 10s -- ./index.py",
     "trilog work mail --group mail --url https://app.example.com/jobs --secret-file webhook.secret",
   ],
-  positionals: { topic: { help: "the topic that contains the jobs", completion: "topic" } },
+  positionals: {
+    topic: { help: "the queue or topic that contains the jobs", completion: "topic" },
+  },
   words: "the command to run, with its arguments",
   interruption: "graceful",
   permissions: ["run", "ffi"],

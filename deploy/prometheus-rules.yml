@@ -356,10 +356,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Jobs of {{ $labels.group }} wait in {{ $labels.topic }}"
+          summary: "Jobs of queue {{ $labels.group }} wait in {{ $labels.topic }}"
           description: >-
-            A job has been ready for 300 s in a group that has workers and is not paused. Add
-            workers, or raise the group's limits with `trilog group set`.
+            A job has been ready for 300 s in a queue that has workers and is not paused. Add
+            workers, or raise the queue's limits with `trilog group set`.
 
       - alert: TrilogJobsHaveNoWorker
         expr: |
@@ -373,10 +373,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Group {{ $labels.group }} has no worker for {{ $labels.topic }}"
+          summary: "Queue {{ $labels.group }} has no worker for {{ $labels.topic }}"
           description: >-
-            A job has been ready for 60 s in a group that is not paused, and no worker serves its
-            queue. Start a worker.
+            A job has been ready for 60 s in a queue that is not paused, and no worker serves it.
+            Start a worker.
 
       - alert: TrilogJobsHaveNoGroup
         expr: |
@@ -400,7 +400,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Most attempts of {{ $labels.group }} in {{ $labels.topic }} fail"
+          summary: "Most attempts of queue {{ $labels.group }} in {{ $labels.topic }} fail"
           description: >-
             At least 5 attempts failed in 5 minutes, and fewer succeeded. Read the errors with
             `trilog job list GROUP --state delayed`.
@@ -413,7 +413,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Dead letters of {{ $labels.group }} from {{ $labels.topic }} are not being sent"
+          summary: "Dead letters of queue {{ $labels.group }} from {{ $labels.topic }} are not being sent"
           description: >-
             A dead job has waited 60 s to be copied. Check that the dead-letter topic exists and is
             writable. `trilog group describe` shows the last error.
@@ -425,7 +425,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Dead letters of {{ $labels.group }} from {{ $labels.topic }} are refused"
+          summary: "Dead letters of queue {{ $labels.group }} from {{ $labels.topic }} are refused"
           description: >-
             The dead-letter topic refuses the copy of a dead job. Read the reason with `trilog
             group describe`, and change that topic's settings, or retry or cancel the job.
@@ -436,7 +436,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A job of {{ $labels.group }} in {{ $labels.topic }} has died"
+          summary: "A job of queue {{ $labels.group }} in {{ $labels.topic }} has died"
           description: >-
             A job was rejected or used up its retries in the last 60 minutes. Read its errors with
             `trilog job list GROUP --state dead`, and then retry or cancel it.
@@ -447,7 +447,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Jobs of {{ $labels.group }} in {{ $labels.topic }} were lost"
+          summary: "Jobs of queue {{ $labels.group }} in {{ $labels.topic }} were lost"
           description: >-
             The message of an unfinished job was deleted in the last 60 minutes. Raise or remove
             the topic's retention limits, and enqueue the job again.
@@ -459,7 +459,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Retention may delete jobs of {{ $labels.group }} in {{ $labels.topic }}"
+          summary: "Retention may delete jobs of queue {{ $labels.group }} in {{ $labels.topic }}"
           description: >-
             An unfinished job has used up 50 % of a retention limit. Add workers, or raise the
             limit with `trilog topic alter`.
@@ -473,9 +473,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A key of {{ $labels.group }} in {{ $labels.topic }} is stuck"
+          summary: "A key of queue {{ $labels.group }} in {{ $labels.topic }} is stuck"
           description: >-
-            In an ordered group without a backlog, a job has waited 60 s for an earlier job with
+            In an ordered queue without a backlog, a job has waited 60 s for an earlier job with
             its key. Run `trilog explain GROUP`, and retry or cancel the earlier job.
 
       - alert: TrilogJobTableIsFull
@@ -485,9 +485,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Group {{ $labels.group }} accepts no new jobs from {{ $labels.topic }}"
+          summary: "Queue {{ $labels.group }} accepts no new jobs from {{ $labels.topic }}"
           description: >-
-            A group tracks as many jobs in a partition as it can, so new jobs wait. Retry or cancel
+            A queue tracks as many jobs in a partition as it can, so new jobs wait. Retry or cancel
             dead, delayed and suspended jobs, or add partitions.
 
       - alert: TrilogJobResultsAreEvicted
@@ -496,7 +496,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Results of {{ $labels.group }} are evicted early"
+          summary: "Results of queue {{ $labels.group }} are evicted early"
           description: >-
             A result was deleted early in the last 60 minutes, because the table of results or most
             disks were full. Free some disk space, return smaller results, or keep them for a
@@ -509,9 +509,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Group {{ $labels.group }} starts no new jobs"
+          summary: "Queue {{ $labels.group }} starts no new jobs"
           description: >-
-            Job records use three quarters of their limit, so the largest groups run only children
+            Job records use three quarters of their limit, so the largest queues run only children
             and jobs that have begun. Cancel dead or suspended jobs that are no longer needed, or
             raise `--max-job-records` on every broker.
 
@@ -522,9 +522,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Group {{ $labels.group }} refuses early signals"
+          summary: "Queue {{ $labels.group }} refuses early signals"
           description: >-
-            Job records have reached their limit, so early signals are refused and the group runs
+            Job records have reached their limit, so early signals are refused and the queue runs
             one job at a time. Cancel dead or suspended jobs that are no longer needed, or raise
             `--max-job-records` on every broker.
 
@@ -535,9 +535,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Group {{ $labels.group }} has filled its coordinator's outbox"
+          summary: "Queue {{ $labels.group }} has filled its coordinator's outbox"
           description: >-
-            A group gets no deliveries until the messages of its jobs are sent. `trilog explain
+            A queue gets no deliveries until the messages of its jobs are sent. `trilog explain
             GROUP` names the receiver that does not accept them.
 
       - alert: TrilogOutboxCannotSend
@@ -547,10 +547,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Jobs of {{ $labels.group }} cannot send to {{ $labels.receiver }}"
+          summary: "Jobs of queue {{ $labels.group }} cannot send to {{ $labels.receiver }}"
           description: >-
-            A topic or a work group has not accepted what jobs have sent for 60 s. Nothing is lost.
-            Run `trilog explain` to find the cause.
+            A topic or a queue has not accepted what jobs have sent for 60 s. Nothing is lost. Run
+            `trilog explain` to find the cause.
 
       - alert: TrilogJobMessagesWereDropped
         expr: |
@@ -558,7 +558,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Messages of {{ $labels.group }} for {{ $labels.receiver }} were dropped"
+          summary: "Messages of queue {{ $labels.group }} for {{ $labels.receiver }} were dropped"
           description: >-
             A message, a child or an outcome was dropped in the last 60 minutes, because its topic
             was deleted. Create the topic again, or stop sending to it.
@@ -570,7 +570,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The history of {{ $labels.group }} is stalled"
+          summary: "The history of queue {{ $labels.group }} is stalled"
           description: >-
             Finished jobs cannot be copied to {{ $labels.topic }}. Jobs still run, but the history
             gets a gap after ten minutes. Run `trilog explain` to find the cause.
@@ -581,7 +581,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The history of {{ $labels.group }} has a gap"
+          summary: "The history of queue {{ $labels.group }} has a gap"
           description: >-
             Some finished jobs have no entry, so a search does not find them. `trilog explain
             GROUP` names the cause.

@@ -134,6 +134,22 @@ def test_add_many_reports_the_jobs_that_were_stored(client, name):
     assert [job is None for job in caught.value.added] == [False] * 100 + [True]
 
 
+def test_errors_name_the_queue(client, name):
+    queue = client.queue(name)
+    job = queue.add(1)
+    for fail in (
+        lambda: queue.add("x" * 1_500_000),
+        lambda: queue.job(id="none").status(),
+        lambda: queue.configure(outcomes="outcomes"),
+        lambda: queue.schedules.run_now("none"),
+        lambda: job.signal("approved"),
+    ):
+        with pytest.raises(trilog.TrilogError, match=f"queue {name}") as caught:
+            fail()
+        assert f"group {name}" not in str(caught.value)
+        assert f"topic {name}" not in str(caught.value)
+
+
 def test_schedules(client, name):
     queue = client.queue(name, input=Image)
     stored = queue.schedules.set("leap", "0 3 29 2 *", Image("a"), zone="Europe/Berlin")

@@ -8,7 +8,7 @@ import { noSuchWorkGroup } from "../../lib/queue/protocol/work.ts";
 Deno.test("an address in place of the group is reported as a missing group", () => {
   const invocation = { flags: {}, args: { group: "mail/0/7", address: undefined } } as never;
   for (const run of [showJob, retryJobs, cancelJobs]) {
-    assertThrows(() => run(invocation), TrilogError, "the work group before the address");
+    assertThrows(() => run(invocation), TrilogError, "or work group before the address");
   }
 });
 

@@ -109,7 +109,7 @@ Deno.test("a timeout kills the command, and fails every job of its batch once", 
   const hangs = () => ({ takesMs: 50_000, errors: "connecting" });
   const { state, terminal, ended } = startWork(world, "--batch 3 --max 3", hangs);
   await world.settle(ended, 3_000);
-  const message = "Cannot finish the job: it ran longer than the group's timeout of 2s: connecting";
+  const message = "Cannot finish the job: it ran longer than its timeout of 2s: connecting";
   const reported = world.results.map(({ outcome, error }) => [outcome, error?.message]);
   assertEquals([state.kills, reported], [1, Array(3).fill(["retry", message])]);
   assertStringIncludes(terminal.stderr, "job jobs/0/0 and 2 more: attempt 1 was killed: it ran");

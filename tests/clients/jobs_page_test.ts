@@ -170,7 +170,7 @@ async function manageSchedules(page: Page, api: RetryingClient): Promise<void> {
   await page.waitForSelector(".job .note.warning:has-text('Vixie cron')");
   await page.click(".job >> text=Delete");
   await page.click(CONFIRM);
-  await page.waitForSelector("text=have no schedules");
+  await page.waitForSelector("text=has no schedules");
   await Promise.all(
     range(10, 35).map((at) =>
       api.sendWithRetries(`PUT /topics/mail/schedules/tenant-${at}`, {

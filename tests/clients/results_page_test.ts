@@ -196,7 +196,7 @@ async function readEvictedResults(page: Page, url: string): Promise<void> {
   await search(page, "bulk/0/0");
   await page.waitForSelector(`${card("bulk/0/0")}:has-text('Its outcome is unknown')`);
   await page.goto(`${url}/`);
-  await page.waitForSelector(".queue-summary .finding:has-text('Results of group bulk')");
+  await page.waitForSelector(".queue-summary .finding:has-text('Results of queue bulk')");
   await page.waitForSelector("h2:text-is('2 queues need attention')");
   assertEquals(await page.locator(".queue-summary tbody th").count(), 2);
   assertEquals(
@@ -284,7 +284,7 @@ skippedIf(path === null).test(
     const { url, run, finish, api } = await serverWithResults(harness);
     await eventually(
       "an advance warning",
-      async () => /^HEALTHY.*WARNING: Results of group bulk/s.test(await run("explain", "bulk")),
+      async () => /^HEALTHY.*WARNING: Results of queue bulk/s.test(await run("explain", "bulk")),
     );
     await using browser = await launch(path!);
     const { page, errors } = await openPage(await browser.newContext(), `${url}/jobs/images`);

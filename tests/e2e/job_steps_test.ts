@@ -34,7 +34,7 @@ processes.test("the command line shows a job's timeline, signals it, and runs it
   await eventually("the children", async () => {
     return (await api.sendWithRetries("GET /groups/parts")).counts.ready === 2;
   });
-  assertStringIncludes(await run("job show parts parts/0/1"), "orders/0/0 of group orders");
+  assertStringIncludes(await run("job show parts parts/0/1"), "orders/0/0 of queue orders");
   await run("work parts --group parts --max 1", "--", "echo", "by command");
   await using endpoint = Deno.serve(
     { hostname: "127.0.0.1", port: 0, onListen() {} },

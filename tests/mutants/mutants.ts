@@ -74,6 +74,7 @@ import { upgradeMutants } from "./upgrades.ts";
 import { workerMutants } from "./workers.ts";
 import { writeBufferMutants } from "./write_buffers.ts";
 import { betweenFeatureMutants } from "./between_features.ts";
+import { queueTermMutants } from "./queue_terms.ts";
 import { memoryMutants } from "./memory.ts";
 
 export const MUTANTS: readonly Mutant[] = [
@@ -110,6 +111,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...storeMutants,
   ...storeHttpMutants,
   ...valueMutants,
+  ...queueTermMutants,
   ...sqsWireMutants,
   ...sqsDeliveryMutants,
   ...transactionMutants,

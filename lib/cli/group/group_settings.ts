@@ -6,10 +6,12 @@ import { type QueueFlags, queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { printError, printResult } from "../../terminal/terminal.ts";
 import { backoffOf } from "../shared/backoff_flag.ts";
-import { withClient } from "../shared/queue_client.ts";
+import { withQueueClient } from "../shared/queue_refusals.ts";
 import { featureFlags, featureOptionsOf, requireNoFeatureConflict } from "./feature_flags.ts";
 import { concurrencyOf, conflict, rateOf } from "./setting_values.ts";
 import { settingsLines } from "./work_view.ts";
+import { lookUpQueueKind } from "../../queue/client/queues/queue_lookup.ts";
+import { groupLabel, queueKindOf } from "../../queue/protocol/queue_terms.ts";
 
 export const setFlags = {
   topic: { type: "names", help: "topics to add to the group", completion: "topic" },
@@ -73,17 +75,18 @@ export function setGroup(
 ): Promise<number> {
   const options = optionsOf(flags);
   requireNoFeatureConflict(flags);
-  return withClient(flags, async (client) => {
+  return withQueueClient(flags, group, async (client) => {
     const created = await client.jobs(group).register(
       { ...options, ...await featureOptionsOf(flags, client.jobs(group)) },
       { ifMissing: false, defaultKeepResultsMs: 0 },
       (warning) => printError(output.terminal, `warning: ${warning}`),
     );
     const { topics, settings, isPaused } = await client.jobs(group).describe();
-    const title = `${created ? "created" : "changed"} work group ${group}, ` +
-      (topics.length === 0 ? "which has no topics yet" : `which consumes ${topics.join(", ")}`);
+    const source = topics.length === 0 ? "has no topics yet" : `consumes ${topics.join(", ")}`;
+    const title = `${created ? "created" : "changed"} ${groupLabel(group, topics, "work group")}` +
+      (queueKindOf(group, topics) === "queue" ? "" : `, which ${source}`);
     const object = { group, created, topics, settings, isPaused };
-    await printResult(output, object, [title, ...settingsLines(group, settings)]);
+    await printResult(output, object, [title, ...settingsLines(group, topics, settings)]);
     return 0;
   });
 }
@@ -91,10 +94,11 @@ export function setGroup(
 /** Returns the implementation of `trilog group pause` or `trilog group resume`. */
 export function changePause(action: "pause" | "resume") {
   return ({ flags, args: { group }, ...output }: Invocation<QueueFlags, RequiredArgs<"group">>) =>
-    withClient(flags, async (client) => {
+    withQueueClient(flags, group, async (client) => {
       await client.jobs(group)[action]();
       const object = { group, isPaused: action === "pause" };
-      await printResult(output, object, `${action}d work group ${group}`);
+      const kind = await lookUpQueueKind(client, group) ?? "work group";
+      await printResult(output, object, `${action}d ${kind} ${group}`);
       return 0;
     });
 }

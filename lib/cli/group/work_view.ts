@@ -22,6 +22,7 @@ import {
   groupedNumber,
   roundedDuration,
 } from "../../base/units.ts";
+import { groupLabel, queueKindOf } from "../../queue/protocol/queue_terms.ts";
 
 /**
  * Returns the description of a work group. A job is *open* until it is finished or dead. `ageMs` is
@@ -47,9 +48,10 @@ export function workLines(
     ...dead > 0 ? [`${groupedNumber(dead)} dead (trilog ${deadCommand})`] : [],
     ...lost > 0 ? [`${groupedNumber(lost)} lost to retention or recovery`] : [],
   ].join(", ");
+  const topics = sharePartitions.map(({ topic }) => topic);
   return [
-    `work group ${group}: ${state}`,
-    ...settingsLines(group, publicSettingsOf(settings)),
+    `${groupLabel(group, topics, "work group")}: ${state}`,
+    ...settingsLines(group, topics, publicSettingsOf(settings)),
     ...counts === null ? [] : countLines(counts.counts, settings.steps),
     ...sharePartitions.filter(({ isFull }) => isFull).map(({ topic, partition }) =>
       `no new jobs of ${topic}/${partition}: ${FULL_TABLE_REASON}`
@@ -70,7 +72,11 @@ export function jobCountFields(
 }
 
 /** Describes the settings of a group, and its limits if it has any. */
-export function settingsLines(group: string, settings: JobGroupSettings): string[] {
+export function settingsLines(
+  group: string,
+  topics: readonly string[],
+  settings: JobGroupSettings,
+): string[] {
   const { retries, backoffMs, longestBackoffMs, leaseMs, deadLetters, ordered } = settings;
   const { timeoutMs, rate, concurrency, keepDeadMs } = settings;
   const settingsText = [
@@ -94,11 +100,12 @@ export function settingsLines(group: string, settings: JobGroupSettings): string
       ? []
       : [`dead-lettered jobs stay listed for ${formatDuration(keepDeadMs)}`],
   ];
+  const kind = queueKindOf(group, topics) ?? "group";
   return [
     settingsText,
     ...limits.length > 0 ? [`limits: ${limits.join(", ")}`] : [],
     ...featureLines(settings),
-    ...concurrency === 0 ? [`the group is paused (trilog group resume ${group})`] : [],
+    ...concurrency === 0 ? [`the ${kind} is paused (trilog group resume ${group})`] : [],
   ];
 }
 

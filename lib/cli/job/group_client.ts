@@ -5,16 +5,17 @@ import { listed } from "../../base/listed.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { listJobGroups } from "../../queue/client/jobs/job_group.ts";
 import { eventOfGroup } from "../../queue/protocol/subscriptions.ts";
-import { type ClientFlags, type ConnectOptions, withClient } from "../shared/queue_client.ts";
+import type { ClientFlags, ConnectOptions } from "../shared/queue_client.ts";
+import { withQueueClient } from "../shared/queue_refusals.ts";
 
-/** Like `withClient`. If `group` is missing but is an event, the error names its subscriptions. */
+/** Like `withQueueClient`. If `group` is missing but is an event, the error names its subscriptions. */
 export function withGroupClient<T>(
   flags: ClientFlags,
   group: string | undefined,
   run: (client: Client) => Promise<T>,
   options?: ConnectOptions,
 ): Promise<T> {
-  return withClient(flags, async (client) => {
+  return withQueueClient(flags, group, async (client) => {
     try {
       return await run(client);
     } catch (cause) {
@@ -23,7 +24,7 @@ export function withGroupClient<T>(
       if (names.length === 0) throw cause;
       const reason = "it is an event, whose jobs belong to its subscriptions. " +
         `Name one of them instead: ${listed(names)}`;
-      const message = `Cannot find work group ${group}: ${reason}`;
+      const message = `Cannot find queue or work group ${group}: ${reason}`;
       throw new TrilogError("no_such_group", message, { cause });
     }
   }, options);

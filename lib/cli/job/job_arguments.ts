@@ -25,7 +25,7 @@ export function referenceOf(
  */
 export function usageError(action: string, choices: string, group: string): TrilogError {
   const reason = group.includes("/")
-    ? "give the name of the work group before the address"
+    ? "give the name of the queue or work group before the address"
     : `give either ${choices}`;
   return new TrilogError("usage", `Cannot ${action}: ${reason}`);
 }

@@ -12,6 +12,7 @@ import type { WireJobStatus } from "../../queue/protocol/mod.ts";
 import { timestampText } from "../consume/message_printer.ts";
 import { timelineLines, timelineObject } from "./job_timeline.ts";
 import { attemptLines, indented, jobObject, resultLines, statusObject } from "./job_view.ts";
+import { groupLabel } from "../../queue/protocol/queue_terms.ts";
 
 const SHOWN_LOG_LINES = 20;
 
@@ -63,7 +64,7 @@ export function historyLines(history: StoredHistory, maxWidth: number): string[]
   const { input, key, value, errors, endedAtMs, timeMs } = job;
   const fields = {
     key: key && displayText(key),
-    parent: parent && `${formatJobAddress(parent)} of group ${parent.group}`,
+    parent: parent && `${formatJobAddress(parent)} of ${groupLabel(parent.group, [parent.topic])}`,
   };
   return [
     ...resultLines({ ...statusOf(history), error: null }, fields),

@@ -25,6 +25,7 @@ import { reportOutages } from "../shared/queue_client.ts";
 import { withGroupClient } from "./group_client.ts";
 import { idFlag, type JobArgs, referenceOf } from "./job_arguments.ts";
 import { cell, statusObject } from "./job_view.ts";
+import { lookUpQueueKind } from "../../queue/client/queues/queue_lookup.ts";
 
 export const waitFlags = {
   ...idFlag,
@@ -134,9 +135,10 @@ export function listResults(
       remaining === flags.limit &&
       (await client.jobs(group).describe()).settings.keepResultsMs === 0
     ) {
+      const kind = await lookUpQueueKind(client, group) ?? "group";
       printError(
         terminal,
-        `the group keeps no results (trilog group set ${group} --keep-results 1h)`,
+        `the ${kind} keeps no results (trilog group set ${group} --keep-results 1h)`,
       );
     }
     return 0;

@@ -97,7 +97,7 @@ export function findJobs(
     for (const warning of warningsOf(omissions)) printError(terminal, `warning: ${warning}`);
     if (after !== undefined) printError(terminal, `more jobs may follow; add --after ${after}`);
     if (!omissions.some(({ kind }) => kind === "unavailable")) return 0;
-    const reason = "some groups were unavailable, so jobs may be missing. Try again";
+    const reason = "some queues were unavailable, so jobs may be missing. Try again";
     throw new TrilogError("unavailable", `Cannot complete the search: ${reason}`);
   });
 }

@@ -11,6 +11,7 @@ import type { GroupJob, WireJobStatus } from "../../queue/protocol/mod.ts";
 import { PARENT_HEADER } from "../../queue/protocol/parent_link.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { timestampText } from "../consume/message_printer.ts";
+import { groupLabel } from "../../queue/protocol/queue_terms.ts";
 
 /** The maximum length of a job's value or error in the job table, in characters. */
 const CELL_CHARACTERS = 60;
@@ -62,7 +63,10 @@ export function jobLines(
   const { address, state, attempts, key, value, timestampMs, errors } = job;
   const fields: [string, string | null][] = [
     ["id", job.id],
-    ["parent", parent && `${formatJobAddress(parent)} of group ${parent.group}`],
+    [
+      "parent",
+      parent && `${formatJobAddress(parent)} of ${groupLabel(parent.group, [parent.topic])}`,
+    ],
     ["priority", job.priority],
     ["enqueued", timeText(timestampMs)],
     [isDueLater(state) ? "due" : "ready", timeText(job.readyAtMs)],

@@ -12,7 +12,9 @@ import { exitStatus } from "../../terminal/program.ts";
 import { tableLines } from "../../terminal/table.ts";
 import { printError, printResult, printResults } from "../../terminal/terminal.ts";
 import { parseHeader } from "../produce/message_readers.ts";
-import { withClient } from "../shared/queue_client.ts";
+import { withQueueClient } from "../shared/queue_refusals.ts";
+import { lookUpQueueKind } from "../../queue/client/queues/queue_lookup.ts";
+import type { Client } from "../../queue/client/client.ts";
 
 export const setFlags = {
   cron: {
@@ -57,11 +59,12 @@ export function setSchedule(
 ): Promise<number> {
   const { cron, zone, value, key, priority, missed } = flags;
   const headers = flags.header.map(parseHeader);
-  return withClient(flags, async (client) => {
+  return withQueueClient(flags, topic, async (client) => {
     const options = { cron, zone, value, key, headers, priority, missed };
     const schedule = await client.schedules(topic).set(name, options);
+    const target = await labelOf(client, topic);
     await printResult(output, scheduleObject(schedule), [
-      `schedule ${name} of topic ${topic} is set; its next tick is ${timeText(schedule.nextAtMs)}`,
+      `schedule ${name} of ${target} is set; its next tick is ${timeText(schedule.nextAtMs)}`,
       ...problemLines(schedule),
     ]);
     const { warning } = schedule;
@@ -73,12 +76,12 @@ export function setSchedule(
 export function listSchedules(
   { flags, args: { topic }, ...output }: Invocation<QueueFlags, RequiredArgs<"topic">>,
 ): Promise<number> {
-  return withClient(flags, async (client) => {
+  return withQueueClient(flags, topic, async (client) => {
     const schedules = await client.schedules(topic).list();
     const rows = schedules.map(({ name, cron, zone, lastAtMs, nextAtMs }) => {
       return [name, cron, zone, timeText(lastAtMs), timeText(nextAtMs)];
     });
-    const lines = schedules.length === 0 ? [`topic ${topic} has no schedules`] : [
+    const lines = schedules.length === 0 ? [`${await labelOf(client, topic)} has no schedules`] : [
       ...tableLines(["NAME", "CRON", "ZONE", "LAST", "NEXT"], rows),
       ...schedules.flatMap(problemLines),
     ];
@@ -90,12 +93,12 @@ export function listSchedules(
 export function showSchedule(
   { flags, args: { topic, name }, ...output }: Invocation<QueueFlags, Named>,
 ): Promise<number> {
-  return withClient(flags, async (client) => {
+  return withQueueClient(flags, topic, async (client) => {
     const schedule = await client.schedules(topic).get(name);
     if (schedule === null) throw noSuchSchedule("show", topic, name);
     const { cron, zone, key, value, headers, priority, missed, partition } = schedule;
     const lines = [
-      `schedule ${name} of topic ${topic}, partition ${partition}`,
+      `schedule ${name} of ${await labelOf(client, topic)}, partition ${partition}`,
       `cron: ${cron} (${zone})`,
       `last tick: ${timeText(schedule.lastAtMs)}`,
       `next tick: ${timeText(schedule.nextAtMs)}`,
@@ -114,7 +117,7 @@ export function showSchedule(
 export function runSchedule(
   { flags, args: { topic, name }, ...output }: Invocation<QueueFlags, Named>,
 ): Promise<number> {
-  return withClient(flags, async (client) => {
+  return withQueueClient(flags, topic, async (client) => {
     const { address } = await client.schedules(topic).runNow(name);
     await printResult(output, { topic, name, address }, `schedule ${name} added job ${address}`);
     return exitStatus.done;
@@ -124,11 +127,16 @@ export function runSchedule(
 export function deleteSchedule(
   { flags, args: { topic, name }, ...output }: Invocation<QueueFlags, Named>,
 ): Promise<number> {
-  return withClient(flags, async (client) => {
+  return withQueueClient(flags, topic, async (client) => {
     if (!await client.schedules(topic).delete(name)) throw noSuchSchedule("delete", topic, name);
-    await printResult(output, { topic, name }, `deleted schedule ${name} of topic ${topic}`);
+    const target = await labelOf(client, topic);
+    await printResult(output, { topic, name }, `deleted schedule ${name} of ${target}`);
     return exitStatus.done;
   });
+}
+
+async function labelOf(client: Client, topic: string): Promise<string> {
+  return `${await lookUpQueueKind(client, topic) === "queue" ? "queue" : "topic"} ${topic}`;
 }
 
 function timeText(timeMs: number | null): string {

@@ -19,7 +19,7 @@ import type { FlagValues } from "../../terminal/flags.ts";
 import { printError } from "../../terminal/terminal.ts";
 import { counted } from "../../base/units.ts";
 import { backoffOf } from "../shared/backoff_flag.ts";
-import { reportOutages, withClient } from "../shared/queue_client.ts";
+import { reportOutages } from "../shared/queue_client.ts";
 import { RESULT_FORMATS } from "./command_result.ts";
 import { DenoLauncher } from "./deno_launcher.ts";
 import { DenoEndpoint } from "./deno_endpoint.ts";
@@ -29,12 +29,17 @@ import { runJobs } from "./job_command.ts";
 import { JobPoster } from "./job_poster.ts";
 import type { JobOutcome, JobRunner } from "./job_runner.ts";
 import type { CommandLauncher } from "./launcher.ts";
+import { withQueueClient } from "../shared/queue_refusals.ts";
 
 const IDLE_CHECK_INTERVAL_MS = 100;
 const PAUSE_CHECK_INTERVAL_MS = 100;
 
 export const workFlags = {
-  group: { type: "name", required: true, help: "work group to join; its workers share the jobs" },
+  group: {
+    type: "name",
+    required: true,
+    help: "work group to join; for a queue, give its name again",
+  },
   from: {
     type: "choice",
     choices: ["earliest", "latest"],
@@ -123,7 +128,8 @@ export function workOnTopic(invocation: WorkInvocation): Promise<number> {
   const settings = endpointSettingsOf(flags, words);
   // A worker that posts its jobs runs no programs.
   if (settings !== null) keepOnlyPermissions([]);
-  return withClient(flags, async (client) => {
+  const queue = flags.group === invocation.args.topic ? flags.group : undefined;
+  return withQueueClient(flags, queue, async (client) => {
     if (settings !== null) {
       using endpoint = new DenoEndpoint(settings.url, settings.certificateAuthority);
       const report = (text: string) => printError(terminal, text);

@@ -21,6 +21,7 @@ import type {
 } from "./job_reports.ts";
 import { explainHistory } from "./history_findings.ts";
 import { explainSteps } from "./step_findings.ts";
+import { inQueueTerms, queueKindOf } from "../../queue/protocol/queue_terms.ts";
 
 /** Restricts a diagnosis to one topic or one group. */
 export interface JobScope {
@@ -57,6 +58,12 @@ export function explainJobs(evidence: Evidence, scope: JobScope = {}): Finding[]
   )
     .sort((left, right) => right.ratio - left.ratio);
   const byQueue = Map.groupBy(atRisk, ({ group, topic }) => `${group} ${topic}`);
+  const ofGroups = [
+    ...recentEvictions(evidence, scope).map((report) => evictedResults(report, evidence, command)),
+    ...stepFindings(evidence, scope, command),
+    ...(evidence.jobs?.histories ?? []).filter(coversGroup(evidence, scope))
+      .flatMap((report) => explainHistory(report, command, ageOf(report.server, evidence))),
+  ];
   return [
     ...queues.filter(isIn(scope)).flatMap((queue) =>
       QUEUE_RULES.flatMap((rule) => rule(queue, command) ?? [])
@@ -64,10 +71,7 @@ export function explainJobs(evidence: Evidence, scope: JobScope = {}): Finding[]
     ),
     ...[...byTopic.values()].flatMap((reports) => withoutGroup(reports, evidence, command)),
     ...[...byQueue.values()].map(([worst]) => nearRetention(worst, evidence, command)),
-    ...recentEvictions(evidence, scope).map((report) => evictedResults(report, evidence, command)),
-    ...stepFindings(evidence, scope, command),
-    ...(evidence.jobs?.histories ?? []).filter(coversGroup(evidence, scope))
-      .flatMap((report) => explainHistory(report, command, ageOf(report.server, evidence))),
+    ...ofGroups.map((finding) => groupFinding(finding, evidence)),
   ];
 }
 
@@ -96,9 +100,9 @@ export function describeQueues(evidence: Evidence, scope: JobScope): Finding[] {
       QUEUE_RULES.every((rule) => (rule(queue, command)?.level ?? "warning") === "warning")
     )
     .map((queue) => {
-      const { group, topic, workers, isPaused } = queue;
+      const { group, workers, isPaused } = queue;
       const text = `Group ${group} ${isPaused ? "is paused and " : ""}has ` +
-        `${counted(workers, "worker")}, and no job in ${topic} is overdue`;
+        `${counted(workers, "worker")}, and no job${inTopic(queue)} is overdue`;
       return queueFinding(
         { ...codeAndLevel("healthy"), text, advice: null, command: null },
         queue,
@@ -122,13 +126,33 @@ function queueFinding(statement: Statement, queue: QueueReport, evidence: Eviden
   const fact = `its coordinator, ${server}, counts ${states.join(", ")} and ` +
     `${counted(failedAttempts, "failed attempt")}${age}`;
   const { label }: FindingDefinition = FINDINGS[statement.code];
-  return {
+  return inOwnTerms(queue.group, [topic], {
     ...statement,
     ...label !== undefined && { queue: { group: queue.group, label } },
     subject: topic,
     fact,
     ageMs: ageOf(server, evidence),
-  };
+  });
+}
+
+/** Rewords a finding about a group with these topics, if that is a queue or a subscription. */
+function inOwnTerms(group: string, topics: readonly string[], finding: Finding): Finding {
+  const kind = queueKindOf(group, topics);
+  if (kind === null) return finding;
+  const reworded = (text: string) => inQueueTerms(kind, group, text);
+  const { text, advice } = finding;
+  return { ...finding, text: reworded(text), advice: advice && reworded(advice) };
+}
+
+/** Like {@link inOwnTerms}, for a finding whose subject is a whole group. */
+function groupFinding(finding: Finding, { jobs }: Evidence): Finding {
+  const queues = jobs?.queues.filter(({ group }) => group === finding.subject) ?? [];
+  return inOwnTerms(finding.subject, queues.map(({ topic }) => topic), finding);
+}
+
+/** Names the topic of some jobs, unless the name of their queue already does. */
+function inTopic({ group, topic }: JobScope, preposition = "in"): string {
+  return group === topic ? "" : ` ${preposition} ${topic}`;
 }
 
 function ageOf(server: string, { contacts, ageMs }: Evidence): number {
@@ -142,7 +166,7 @@ function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null
     if (oldestReadyMs < FINDINGS.jobs_paused.threshold * 1_000) return null;
     return {
       ...codeAndLevel("jobs_paused"),
-      text: `Group ${group} is paused, and ${jobs} in ${topic}`,
+      text: `Group ${group} is paused, and ${jobs}${inTopic(queue)}`,
       advice: "To resume it",
       command: command(`group resume ${group}`),
     };
@@ -173,7 +197,7 @@ function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null
     }
     return {
       ...codeAndLevel("jobs_no_worker"),
-      text: `Group ${group} has no worker, and ${jobs} in ${topic}`,
+      text: `Group ${group} has no worker, and ${jobs}${inTopic(queue)}`,
       ...workerAdvice(queue, command),
     };
   }
@@ -182,14 +206,17 @@ function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null
   if (oldestReadyMs < FINDINGS.jobs_behind.threshold * 1_000) return null;
   return {
     ...codeAndLevel("jobs_behind"),
-    text: `Group ${group} is ${roundedDuration(oldestReadyMs)} behind, and ${jobs} in ${topic}`,
+    text: `Group ${group} is ${roundedDuration(oldestReadyMs)} behind, and ${jobs}${
+      inTopic(queue)
+    }`,
     ...typeof queue.fullLines === "number"
       ? {
         advice: "One key may be waiting for its limit while the others are served. To see the keys",
         command: command(`group keys ${group}`),
       }
       : {
-        advice: "Add workers for this topic, or check the group's rate and concurrency limits",
+        advice: `Add workers${group === topic ? "" : " for this topic"}, or check the group's ` +
+          "rate and concurrency limits",
         command: command(`group describe ${group}`),
       },
   };
@@ -213,7 +240,7 @@ function lostJobs(queue: QueueReport, command: CommandLine): Statement | null {
   if (sinceLossMs >= FINDINGS.jobs_lost.threshold * 1_000) return null;
   return {
     ...codeAndLevel("jobs_lost"),
-    text: `Group ${group} has lost ${counted(lost, "job")} in ${topic}, most recently ` +
+    text: `Group ${group} has lost ${counted(lost, "job")}${inTopic(queue)}, most recently ` +
       `${roundedDuration(sinceLossMs)} ago: the messages were deleted before the jobs finished`,
     advice: "Raise or remove the topic's retention limits, which this command shows",
     command: command(`topic describe ${topic}`),
@@ -221,11 +248,11 @@ function lostJobs(queue: QueueReport, command: CommandLine): Statement | null {
 }
 
 function deadJobs(queue: QueueReport, command: CommandLine): Statement | null {
-  const { group, topic, dead, sinceDeathMs } = queue;
+  const { group, dead, sinceDeathMs } = queue;
   if (sinceDeathMs >= FINDINGS.jobs_died.threshold * 1_000) return null;
   return {
     ...codeAndLevel("jobs_died"),
-    text: `Group ${group} has ${counted(dead, "dead job")} in ${topic}, and the newest died ` +
+    text: `Group ${group} has ${counted(dead, "dead job")}${inTopic(queue)}, and the newest died ` +
       `${roundedDuration(sinceDeathMs)} ago`,
     advice: "Read the errors, and then use `trilog job retry` or `trilog job cancel`",
     command: command(`job list ${group} --state dead`),
@@ -233,7 +260,7 @@ function deadJobs(queue: QueueReport, command: CommandLine): Statement | null {
 }
 
 function failingJobs(queue: QueueReport, command: CommandLine): Statement | null {
-  const { group, topic, recentFailures: failed } = queue;
+  const { group, recentFailures: failed } = queue;
   const succeeded = queue.recentCompletions + queue.recentSuspensions;
   if (failed < FINDINGS.jobs_failing.threshold || failed <= succeeded) return null;
   // With few retries or a short backoff, the failed jobs are already dead.
@@ -241,7 +268,9 @@ function failingJobs(queue: QueueReport, command: CommandLine): Statement | null
   return {
     ...codeAndLevel("jobs_failing"),
     text:
-      `Most attempts of group ${group} in ${topic} fail: ${groupedNumber(failed)} of the last ` +
+      `Most attempts of group ${group}${inTopic(queue)} fail: ${
+        groupedNumber(failed)
+      } of the last ` +
       groupedNumber(failed + succeeded),
     advice: "Read the errors",
     command: command(`job list ${group} --state ${state}`),
@@ -249,12 +278,12 @@ function failingJobs(queue: QueueReport, command: CommandLine): Statement | null
 }
 
 function unsentLetters(queue: QueueReport, command: CommandLine): Statement | null {
-  const { group, topic, unsentLetters, refusedLetters, letterLagMs } = queue;
+  const { group, unsentLetters, refusedLetters, letterLagMs } = queue;
   if (refusedLetters > 0) {
     return {
       ...codeAndLevel("dead_letters_refused"),
       text: `The dead-letter topic of group ${group} refuses ` +
-        `${counted(refusedLetters, "dead job")} from ${topic}`,
+        `${counted(refusedLetters, "dead job")}${inTopic(queue, "from")}`,
       advice: "Change that topic's settings, or retry or cancel the jobs. To see the reason",
       command: command(`group describe ${group}`),
     };
@@ -262,7 +291,10 @@ function unsentLetters(queue: QueueReport, command: CommandLine): Statement | nu
   if (letterLagMs < FINDINGS.dead_letters_behind.threshold * 1_000) return null;
   return {
     ...codeAndLevel("dead_letters_behind"),
-    text: `Group ${group} has not copied ${counted(unsentLetters, "dead job")} from ${topic} to ` +
+    text:
+      `Group ${group} has not copied ${counted(unsentLetters, "dead job")}${
+        inTopic(queue, "from")
+      } to ` +
       `its dead-letter topic, and the oldest has waited ${roundedDuration(letterLagMs)}`,
     advice: "Check that the dead-letter topic exists and is writable. To see the last error",
     command: command(`group describe ${group}`),
@@ -270,12 +302,14 @@ function unsentLetters(queue: QueueReport, command: CommandLine): Statement | nu
 }
 
 function fullTable(queue: QueueReport, command: CommandLine): Statement | null {
-  const { group, topic, fullPartitions } = queue;
+  const { group, fullPartitions } = queue;
   if (fullPartitions === 0) return null;
   return {
     ...codeAndLevel("jobs_table_full"),
-    text: `Group ${group} accepts no new jobs from ${counted(fullPartitions, "partition")} of ` +
-      `${topic}: it tracks a million ranges of unfinished jobs in each, which is the limit`,
+    text: `Group ${group} accepts no new jobs from ${counted(fullPartitions, "partition")}` +
+      `${
+        inTopic(queue, "of")
+      }: it tracks a million ranges of unfinished jobs in each, which is the limit`,
     advice: "New jobs are accepted as these finish. Cancel dead, delayed or suspended jobs " +
       "that are no longer needed, or add partitions",
     command: command(`group describe ${group}`),
@@ -283,7 +317,7 @@ function fullTable(queue: QueueReport, command: CommandLine): Statement | null {
 }
 
 function fullLines(queue: QueueReport, command: CommandLine): Statement | null {
-  const { group, topic, longestLine } = queue;
+  const { group, longestLine } = queue;
   if (!queue.fullLines) return null;
   const owner = longestLine?.key === null
     ? "the jobs without a key"
@@ -294,8 +328,8 @@ function fullLines(queue: QueueReport, command: CommandLine): Statement | null {
       `least ${counted(longestLine.waiting, "job")}`;
   return {
     ...codeAndLevel("jobs_lines_full"),
-    text: `Group ${group} has no room for more jobs in the lines of its keys, so some jobs in ` +
-      `${topic} wait in offset order${longest}`,
+    text: `Group ${group} has no room for more jobs in the lines of its keys, so some jobs` +
+      `${inTopic(queue)} wait in offset order${longest}`,
     advice: "Add workers, raise the limits for each key, or cancel jobs. To see the keys",
     command: command(`group keys ${group}`),
   };
@@ -308,8 +342,8 @@ function stuckKey(queue: QueueReport, command: CommandLine): Statement | null {
   if (stuckKeyMs < maxWaitMs || oldestReadyMs >= maxWaitMs || queue.isPaused) return null;
   return {
     ...codeAndLevel("jobs_key_stuck"),
-    text: `A key of group ${group} has been stuck for ${roundedDuration(stuckKeyMs)} in ` +
-      `${topic}, and ${counted(blocked, "job")} ${blocked === 1 ? "is" : "are"} blocked`,
+    text: `A key of group ${group} has been stuck for ${roundedDuration(stuckKeyMs)}` +
+      `${inTopic(queue)}, and ${counted(blocked, "job")} ${blocked === 1 ? "is" : "are"} blocked`,
     advice: "An earlier job with that key keeps failing or is still running. To find it",
     command: command(`job list ${group} --topic ${topic}`),
   };
@@ -350,11 +384,12 @@ function nearRetention(
   command: CommandLine,
 ): Finding {
   const percent = Math.floor(100 * Math.min(1, ratio));
-  return {
+  return inOwnTerms(group, [topic], {
     ...codeAndLevel("jobs_near_retention"),
     subject: topic,
     queue: { group, label: FINDINGS.jobs_near_retention.label },
-    text: `Retention may delete jobs in ${topic} before group ${group} has finished them`,
+    text: `Retention may delete jobs${inTopic({ group, topic })} before group ${group} has ` +
+      "finished them",
     fact: limit === "time"
       ? `${server} reports that the oldest open job has reached ${percent}% of the retention time`
       : `${server} reports that the messages from the oldest open job on fill ${percent}% of ` +
@@ -364,7 +399,7 @@ function nearRetention(
     command: command(
       `topic alter ${topic} --retention-${limit} ${limit === "time" ? "DURATION" : "SIZE"}`,
     ),
-  };
+  });
 }
 
 /** Returns one report for each group in the scope that has had results evicted. */

@@ -72,7 +72,7 @@ function explainPart(subject: string, evidence: Evidence): Finding[] {
   const groupFindings = [...explainJobs(evidence, scope), ...describeQueues(evidence, scope)];
   if (groupFindings.length > 0) return groupFindings;
   if (subject === STORE_SUBJECT) return explainWholeStore(evidence);
-  const reason = "no server, topic, work group or TOPIC/PARTITION has this name";
+  const reason = "no server, queue, topic, work group or TOPIC/PARTITION has this name";
   throw new TrilogError("invalid_argument", `Cannot explain ${subject}: ${reason}`);
 }
 

@@ -25,6 +25,7 @@ import { scheduleHandlers } from "./schedule_routes.ts";
 import { type ServedStore, storeHandlers } from "./store_routes.ts";
 import { topicHandlers } from "./topic_routes.ts";
 import { longPollMs, workHandlers } from "./work_routes.ts";
+import { withQueueRefusals } from "./queue_refusals.ts";
 
 type DerivedOptions = "clock" | "newIdentity" | "routes";
 
@@ -108,7 +109,8 @@ export class HttpApi extends HttpRouter {
       ...observationHandlers(queue, observation, () => this.counts.families()),
       ...descriptionHandlers(SUBJECTS),
     };
-    const routes = Object.entries(handlers).map(([name, run]) => routeOf(name as RouteName, run));
+    const routes = Object.entries(handlers)
+      .map(([name, run]) => withQueueRefusals(queue, routeOf(name as RouteName, run)));
     const newIdentity = () => queue.newRequestId();
     super({ ...options, clock: queue.clock, newIdentity, routes });
   }

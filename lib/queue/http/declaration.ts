@@ -50,7 +50,7 @@ export function withAlias<F extends Field>(alias: string, field: F): F {
 }
 
 export const topicField = required(topicName, "The name of the topic.");
-export const groupField = required(name, "The name of the work group.");
+export const groupField = required(name, "The name of the queue or work group.");
 export const partitionField = required(whole, "The number of the partition, starting at 0.");
 export const offsetField = required(whole, "The offset of the message in its partition.");
 /** The response of a route that has nothing else to return. */

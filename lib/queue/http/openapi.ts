@@ -30,7 +30,7 @@ export const COMMON_FAILURES = {
 export const OTHER_FAILURES = {
   401: "The login is missing or wrong.",
   404: "Something that the request names does not exist.",
-  409: "The topic already exists, or the group still has workers.",
+  409: "The topic already exists, or the queue or group still has workers.",
   413: "The request or one of its messages is too large.",
   429: "Too many wrong passwords have come from the caller's address.",
   431: "The request line and the headers are too large together.",

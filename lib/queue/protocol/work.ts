@@ -64,8 +64,8 @@ export const COORDINATOR_PARTITIONS = 16;
 const WORK = { since: COORDINATOR_LEVEL, act: "use work groups" } as const;
 
 export function noSuchWorkGroup(group: string): TrilogError {
-  const message = `Cannot find work group ${group}: it does not exist; see trilog group list`;
-  return new TrilogError("no_such_group", message);
+  const reason = "it does not exist; see trilog group list";
+  return new TrilogError("no_such_group", `Cannot find queue or work group ${group}: ${reason}`);
 }
 
 /**

@@ -1,6 +1,7 @@
 """What a program has declared about a queue or a subscription, and the creation of its parts."""
 
-from collections.abc import Callable
+import contextlib
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -12,6 +13,7 @@ from ._invalid_input import InvalidInputGrace
 from ._middleware import Middleware
 from ._options import Fields
 from ._requests import Operation, Request, is_outage, path_of
+from ._terms import in_queue_terms
 
 DEFAULT_KEEP_RESULTS = 3_600
 
@@ -79,7 +81,23 @@ class Definition:
     def encode(self, data: object, action: str) -> str:
         return self.values.input_text(data, self.input, action)
 
-    def send(self, request: Request) -> Operation[Fields]:
+    def reworded(self, message: str, verb: str = "use") -> str:
+        return in_queue_terms("subscription" if self.event else "queue", self.name, message, verb)
+
+    @contextlib.contextmanager
+    def own_errors(self, verb: str = "use") -> Iterator[None]:
+        """Makes the errors of a block name this queue. `verb` is what the block does to it."""
+        try:
+            yield
+        except TrilogError as error:
+            error.args = (self.reworded(str(error), verb),)
+            raise
+
+    def send(self, request: Request, verb: str = "use") -> Operation[Fields]:
+        with self.own_errors(verb):
+            return (yield from self._send_once_created(request))
+
+    def _send_once_created(self, request: Request) -> Operation[Fields]:
         """Sends a request once the queue exists, and creates it again if it has been deleted."""
         yield from self.create()
         try:

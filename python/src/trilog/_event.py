@@ -90,6 +90,9 @@ class EventDefinition(Definition):
     def label(self) -> str:
         return f"event {self.name}"
 
+    def reworded(self, message: str, verb: str = "use") -> str:
+        return message
+
     def create(self) -> Operation[None]:
         yield from super().create()
         for subscription in list(self.subscriptions.definitions.values()):
@@ -185,6 +188,11 @@ def runnable_queues(given: BaseQueue[Any, Any] | BaseEvent[Any]) -> list[BaseQue
 
 
 def _delete(subscription: Definition, event: EventDefinition) -> Operation[bool]:
+    with subscription.own_errors("delete"):
+        return (yield from _delete_parts(subscription, event))
+
+
+def _delete_parts(subscription: Definition, event: EventDefinition) -> Operation[bool]:
     topics = yield from topics_of_group(subscription.name)
     subscription.require_no_other_topic("delete", topics)
     existed = True

@@ -154,6 +154,10 @@ class _Handle:
         return f"<{type(self).__name__} {next(iter(self._reference.values()))}>"
 
     def _send(self, request: Request) -> Operation[Fields]:
+        with self._queue.own_errors():
+            return (yield from self._send_with_group(request))
+
+    def _send_with_group(self, request: Request) -> Operation[Fields]:
         try:
             return (yield request)
         except TrilogError as error:

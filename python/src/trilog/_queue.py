@@ -215,7 +215,7 @@ class BaseQueue(Generic[Input, Output]):
         while len(items) < limit:
             query = {**fields, "limit": min(100, limit - len(items))}
             page = yield from self._manage("GET", route, fields=query)
-            _log_warnings(page)
+            self._log_warnings(page)
             items += page[route]
             if page["next"] is None:
                 break
@@ -251,7 +251,7 @@ class BaseQueue(Generic[Input, Output]):
         fields = fields_of(selection, Cancellation if action == "cancel" else Selection)
         request = Request("POST", path, fields, _BULK_TIMEOUT)
         response = yield from self._definition.send(request)
-        _log_warnings(response)
+        self._log_warnings(response)
         return int(response["count"])
 
     def _rerun(
@@ -269,7 +269,11 @@ class BaseQueue(Generic[Input, Output]):
         fields = {**fields_of(settings, Settings), "topics": [definition.topic]}
         if definition.start:
             fields["start"] = definition.start
-        _log_warnings((yield from self._manage("PUT", fields=fields)))
+        self._log_warnings((yield from self._manage("PUT", fields=fields)))
+
+    def _log_warnings(self, response: Fields) -> None:
+        for warning in response.get("warnings", []):
+            log.warning("%s", self._definition.reworded(warning))
 
 
 class AddableQueue(BaseQueue[Input, Output]):
@@ -283,7 +287,9 @@ class AddableQueue(BaseQueue[Input, Output]):
 
     def _send(self, fields: Fields) -> Operation[Fields]:
         path = self._definition.topic_path("messages")
-        return self._definition.send(Request("POST", path, {**fields, **request_id()}))
+        return self._definition.send(
+            Request("POST", path, {**fields, **request_id()}), "add jobs to"
+        )
 
     def _add(self, job: NewJob[Input]) -> Operation[Fields]:
         message = self._message(job, "add a job with this input")
@@ -335,6 +341,10 @@ class AddableQueue(BaseQueue[Input, Output]):
         return added
 
     def _delete(self) -> Operation[bool]:
+        with self._definition.own_errors("delete"):
+            return (yield from self._delete_parts())
+
+    def _delete_parts(self) -> Operation[bool]:
         queue = self._definition
         try:
             group = yield Request("GET", queue.group_path())
@@ -360,7 +370,7 @@ class AddableQueue(BaseQueue[Input, Output]):
             except TrilogError as error:
                 if not has_topic:
                     raise
-                rest = "group and its history" if history else "group"
+                rest = "settings and its history" if history else "settings"
                 reason = f"its jobs are deleted, but its {rest} may remain. {error}"
                 message = f"Cannot finish the deletion of queue {self.name}: {reason}"
                 raise TrilogError("outcome_unknown", message) from error
@@ -381,11 +391,6 @@ def ensure_deleted(request: Request) -> Operation[None]:
     except TrilogError as error:
         if error.code not in ("no_such_topic", "no_such_group"):
             raise
-
-
-def _log_warnings(response: Fields) -> None:
-    for warning in response.get("warnings", []):
-        log.warning("%s", warning)
 
 
 class ManagedQueue(BaseQueue[Input, Output]):

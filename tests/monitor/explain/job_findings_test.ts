@@ -62,6 +62,18 @@ Deno.test("the queue of a library is not told to start a shell worker", () => {
   assertStringIncludes(commandFor("g"), "trilog work logs --group g");
 });
 
+Deno.test("the findings about a queue name neither a group nor its topic", () => {
+  const queue = { ...HEALTHY, group: "logs", ready: 3, oldestReadyMs: 60_000, workers: 0 };
+  const eviction = { server: "b1", group: "logs", evicted: 1, sinceEvictionMs: 5_000 };
+  const queues = [{ ...queue, dead: 2, sinceDeathMs: 5_000 }];
+  const evictions = [{ ...eviction, oldestResultMs: null, cause: "table" }];
+  assertEquals(explainJobs(evidence({ queues, evictions })).map(({ text }) => text), [
+    "Queue logs has no worker, and 3 jobs wait",
+    "Queue logs has 2 dead jobs, and the newest died 5s ago",
+    "Results of queue logs were evicted early, most recently 5s ago: the table of results was full",
+  ]);
+});
+
 Deno.test("waiting jobs are a problem only if nothing will run them", () => {
   const waiting = { ready: 4_000, unscanned: 1_000, oldestReadyMs: 60_000, workers: 0 };
   assertEquals(problemsOf(waiting), [
@@ -149,7 +161,7 @@ Deno.test("a topic or a work group as the subject shows the counts of its own qu
   );
   assertEquals(explainSubject("logs", found).slice(1), [queue]);
   assertEquals(explainSubject("h", found).map(({ level }) => level), ["suspect"]);
-  assertThrows(() => explainSubject("nobody", found), Error, "no server, topic, work group");
+  assertThrows(() => explainSubject("nobody", found), Error, "no server, queue, topic, work group");
 });
 
 Deno.test("a queue that two coordinators report counts once", () => {

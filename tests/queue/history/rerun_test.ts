@@ -87,7 +87,7 @@ Deno.test("a job or a group that cannot be run again is refused, and nothing is 
 
     await client.jobs("audit").configure({ topics: ["q"] });
     for (const jobs of ["q/0/3", { state: "done" }]) {
-      await refused(jobs, "audit also reads topic q");
+      await refused(jobs, "audit also reads queue q");
     }
     assertEquals(await client.offset("q", 0, "latest"), 5);
     const debounced = client.queue("d", { history: true, debounce: { quietMs: 0 } });

@@ -140,7 +140,7 @@ Deno.test("a worker reports each failed attempt, and the one that made its job d
     for (const value of ["fatal", "flaky", "slow"]) await client.enqueue("mail", value);
     await allDead;
     await worker.stop({ graceMs: 0 });
-    const timeout = "Cannot finish the job: it ran longer than the group's timeout of 500ms";
+    const timeout = "Cannot finish the job: it ran longer than its timeout of 500ms";
     assertEquals(events.sort(), [
       ...[
         "fatal dead no",

@@ -281,7 +281,7 @@ Deno.test("a full outbox stops only the group that fills it, and loses no messag
       assertEquals((await full.counts()).ready, 7);
       await (await other.add(1)).result();
       assertEquals(await codes(), ["outbox_full", "outbox_failing"]);
-      assertMatch((await findings())[1].text, /^Jobs of group a .* send to stuck for 1m/);
+      assertMatch((await findings())[1].text, /^Jobs of queue a .* send to stuck for 1m/);
     }
     await jobs.at(-1).result();
     await wait(6_000);

@@ -206,7 +206,7 @@ Deno.test("a duplicate id supersedes nothing, and retrying a dead job warns", ()
     await worker.stop();
     assertEquals(ran, ["new"]);
     await queue.retry({ state: "dead" }, { onWarning });
-    assertMatch(warnings.join(), /^Group q is debounced, .* may overwrite/);
+    assertMatch(warnings.join(), /^Queue q is debounced, .* may overwrite/);
     await queue.add("newest", { key: "doc" });
     assertEquals((await queue.counts()).superseded, 1);
   }));

@@ -175,7 +175,9 @@ Deno.test("a flag of trilog group set changes only its part of a setting", async
   const set = async (flags: object) => {
     const options = await world.settle(featureOptionsOf(flags as never, group));
     await world.settle(group.configure({ topics: ["mail"], ...options }));
-    return settingsLines("mail", (await world.settle(group.describe())).settings).slice(1);
+    return settingsLines("mail", ["mail"], (await world.settle(group.describe())).settings).slice(
+      1,
+    );
   };
   assertEquals(await set({ keyRate: "unlimited" }), []);
   await set({ keyRate: "10/1s", history: "old", historyInputs: "omit" });

@@ -149,7 +149,7 @@ Deno.test("a timeout fails the attempt, and a handler that hangs does not keep i
   await world.run(20_000);
   assertEquals(jobs.map(({ signal }) => signal.reason?.code), ["deadline_exceeded", undefined]);
   assertEquals(outcomesOf(world), [
-    "0 retry Cannot finish the job: it ran longer than the group's timeout of 5s",
+    "0 retry Cannot finish the job: it ran longer than its timeout of 5s",
     "1 done -",
   ]);
 });

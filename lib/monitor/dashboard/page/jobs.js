@@ -40,7 +40,7 @@ export function Jobs({ segments: [name = "", ...segments], query }) {
       <div class="jobs-page">
         <${QueueLinks} queues=${queues} chosen=${name} />
         ${queue === undefined
-          ? html`<${Note} kind="empty">There is no queue ${name}, or you may not inspect its topics.<//>`
+          ? html`<${Note} kind="empty">There is no queue ${name}, or you may not inspect it.<//>`
           : html`
             <${Queue} key=${name} queue=${queue} queues=${queues} segments=${segments}
               jobKey=${query.get("key") || null} changes=${changes} />
@@ -59,13 +59,13 @@ function NoQueues() {
     <section class="card">
       <h2>There are no queues yet</h2>
       <p
-        class="soft">A queue is a topic with a work group. It is listed here if you may inspect or consume its topics.</p>
+        class="soft">A queue is created when an application first uses it, or by these commands. It is listed here if you may inspect or consume it.</p>
       <ol class="steps">
         <li>
           <${ClientCommand} words="topic create mail --until-done" />
         </li>
         <li>
-          <${ClientCommand} words="group set senders --topic mail" />
+          <${ClientCommand} words="group set mail --topic mail" />
         </li>
       </ol>
     </section>

@@ -71,13 +71,13 @@ export function Schedules({ queue: { topics }, actions }) {
       <input type="search" class="long" aria-label="Search schedules" placeholder="Search schedules"
         value=${text} onInput=${(event) => setView({ text: event.target.value, start: 0 })} />
       <span class="small soft" role="status">${schedules.length === 0
-        ? "A schedule sends a job to its topic at each tick."
+        ? "A schedule adds a job to the queue at each tick."
         : `${formatInteger(count)} of ${formatInteger(schedules.length)}`}</span>
       <button type="button" class="push" onClick=${() => edit(null)}>Add a schedule</button></div>
     <${Failure} text=${failure} />
     ${schedules.length === 0
       ? failure === null &&
-        html`<${Note} kind="empty">The topics of this queue have no schedules.<//>`
+        html`<${Note} kind="empty">This queue has no schedules.<//>`
       : html`<ol class="job-list">${
         shown.map((schedule) =>
           html`

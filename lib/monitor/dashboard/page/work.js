@@ -51,7 +51,7 @@ export function Workers({ name, withPartitions = false }) {
     <${Failure} text=${failure} />
     ${
     workers.length === 0
-      ? html`<${Note} kind="empty">This group has no workers.<//>`
+      ? html`<${Note} kind="empty">There are no workers.<//>`
       : html`<${PlainTable} columns=${WORKER_COLUMNS} rows=${workers} keyOf=${({ worker }) =>
         worker} />`
   }

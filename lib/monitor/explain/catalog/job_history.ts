@@ -9,7 +9,7 @@ const RECENT_SECONDS = 3_600;
 export const HISTORY_FINDINGS = {
   history_stalled: {
     level: "warning",
-    meaning: `No finished job could be copied to a group's history for ${MAX_FAILING_SECONDS} s.`,
+    meaning: `No finished job could be copied to a queue's history for ${MAX_FAILING_SECONDS} s.`,
     threshold: MAX_FAILING_SECONDS,
     label: "history stalled",
     alert: {
@@ -19,7 +19,7 @@ export const HISTORY_FINDINGS = {
       ],
       duration: "1m",
       severity: "warning",
-      summary: "The history of {{ $labels.group }} is stalled",
+      summary: "The history of queue {{ $labels.group }} is stalled",
       description: "Finished jobs cannot be copied to {{ $labels.topic }}. Jobs still run, but " +
         "the history gets a gap after ten minutes. Run `trilog explain` to find the cause.",
     },
@@ -27,7 +27,7 @@ export const HISTORY_FINDINGS = {
   history_gap: {
     level: "warning",
     meaning: `A job that finished in the last ${RECENT_SECONDS / 60} minutes got no entry in its ` +
-      "group's history.",
+      "queue's history.",
     threshold: RECENT_SECONDS,
     label: "history has a gap",
     alert: {
@@ -37,7 +37,7 @@ export const HISTORY_FINDINGS = {
       ],
       duration: null,
       severity: "warning",
-      summary: "The history of {{ $labels.group }} has a gap",
+      summary: "The history of queue {{ $labels.group }} has a gap",
       description: "Some finished jobs have no entry, so a search does not find them. " +
         "`trilog explain GROUP` names the cause.",
     },

@@ -29,13 +29,13 @@ const IS_ATTENDED = [
 export const JOB_FINDINGS = {
   jobs_paused: {
     level: "busy",
-    meaning: `A job has been ready for ${MAX_WAIT_SECONDS} s in a paused group.`,
+    meaning: `A job has been ready for ${MAX_WAIT_SECONDS} s in a paused queue.`,
     label: "paused",
     threshold: MAX_WAIT_SECONDS,
   },
   jobs_behind: {
     level: "busy",
-    meaning: `A job has been ready for ${BACKLOG_SECONDS} s although its group has workers.`,
+    meaning: `A job has been ready for ${BACKLOG_SECONDS} s although its queue has workers.`,
     label: "behind",
     threshold: BACKLOG_SECONDS,
     alert: {
@@ -48,9 +48,9 @@ export const JOB_FINDINGS = {
       ],
       duration: "1m",
       severity: "warning",
-      summary: "Jobs of {{ $labels.group }} wait in {{ $labels.topic }}",
-      description: `A job has been ready for ${BACKLOG_SECONDS} s in a group that has workers ` +
-        "and is not paused. Add workers, or raise the group's limits with `trilog group set`.",
+      summary: "Jobs of queue {{ $labels.group }} wait in {{ $labels.topic }}",
+      description: `A job has been ready for ${BACKLOG_SECONDS} s in a queue that has workers ` +
+        "and is not paused. Add workers, or raise the queue's limits with `trilog group set`.",
     },
   },
   jobs_no_worker: {
@@ -68,9 +68,9 @@ export const JOB_FINDINGS = {
       ],
       duration: "1m",
       severity: "critical",
-      summary: "Group {{ $labels.group }} has no worker for {{ $labels.topic }}",
-      description: `A job has been ready for ${MAX_WAIT_SECONDS} s in a group that is not ` +
-        "paused, and no worker serves its queue. Start a worker.",
+      summary: "Queue {{ $labels.group }} has no worker for {{ $labels.topic }}",
+      description: `A job has been ready for ${MAX_WAIT_SECONDS} s in a queue that is not ` +
+        "paused, and no worker serves it. Start a worker.",
     },
   },
   jobs_no_group: {
@@ -105,7 +105,7 @@ export const JOB_FINDINGS = {
       ],
       duration: "10m",
       severity: "warning",
-      summary: "Most attempts of {{ $labels.group }} in {{ $labels.topic }} fail",
+      summary: "Most attempts of queue {{ $labels.group }} in {{ $labels.topic }} fail",
       description: `At least ${MIN_FAILURES} attempts failed in ${ACTIVITY_MINUTES} minutes, and ` +
         "fewer succeeded. Read the errors with `trilog job list GROUP --state delayed`.",
     },
@@ -123,7 +123,8 @@ export const JOB_FINDINGS = {
       ],
       duration: "1m",
       severity: "warning",
-      summary: "Dead letters of {{ $labels.group }} from {{ $labels.topic }} are not being sent",
+      summary:
+        "Dead letters of queue {{ $labels.group }} from {{ $labels.topic }} are not being sent",
       description: `A dead job has waited ${MAX_WAIT_SECONDS} s to be copied. Check that the ` +
         "dead-letter topic exists and is writable. `trilog group describe` shows the last error.",
     },
@@ -137,7 +138,7 @@ export const JOB_FINDINGS = {
       expression: [`max by ${QUEUE} (trilog_jobs_refused_dead_letters) > 0`],
       duration: "1m",
       severity: "warning",
-      summary: "Dead letters of {{ $labels.group }} from {{ $labels.topic }} are refused",
+      summary: "Dead letters of queue {{ $labels.group }} from {{ $labels.topic }} are refused",
       description: "The dead-letter topic refuses the copy of a dead job. Read the reason with " +
         "`trilog group describe`, and change that topic's settings, or retry or cancel the job.",
     },
@@ -154,7 +155,7 @@ export const JOB_FINDINGS = {
       expression: [`min by ${QUEUE} (trilog_jobs_since_death_seconds) < ${RECENT_SECONDS}`],
       duration: null,
       severity: "warning",
-      summary: "A job of {{ $labels.group }} in {{ $labels.topic }} has died",
+      summary: "A job of queue {{ $labels.group }} in {{ $labels.topic }} has died",
       description: `A job was rejected or used up its retries in the last ${RECENT_SECONDS / 60} ` +
         "minutes. Read its errors with `trilog job list GROUP --state dead`, and then retry or " +
         "cancel it.",
@@ -171,7 +172,7 @@ export const JOB_FINDINGS = {
       expression: [`min by ${QUEUE} (trilog_jobs_since_loss_seconds) < ${RECENT_SECONDS}`],
       duration: null,
       severity: "critical",
-      summary: "Jobs of {{ $labels.group }} in {{ $labels.topic }} were lost",
+      summary: "Jobs of queue {{ $labels.group }} in {{ $labels.topic }} were lost",
       description: "The message of an unfinished job was deleted in the last " +
         `${RECENT_SECONDS / 60} minutes. Raise or remove the topic's retention limits, and ` +
         "enqueue the job again.",
@@ -187,7 +188,7 @@ export const JOB_FINDINGS = {
       expression: [`max by ${QUEUE} (trilog_jobs_retention_used_ratio) >= ${RETENTION_RATIO}`],
       duration: "1m",
       severity: "warning",
-      summary: "Retention may delete jobs of {{ $labels.group }} in {{ $labels.topic }}",
+      summary: "Retention may delete jobs of queue {{ $labels.group }} in {{ $labels.topic }}",
       description: `An unfinished job has used up ${100 * RETENTION_RATIO} % of a retention ` +
         "limit. Add workers, or raise the limit with `trilog topic alter`.",
     },
@@ -207,34 +208,34 @@ export const JOB_FINDINGS = {
       ],
       duration: "4m",
       severity: "warning",
-      summary: "A key of {{ $labels.group }} in {{ $labels.topic }} is stuck",
-      description: `In an ordered group without a backlog, a job has waited ${MAX_WAIT_SECONDS} ` +
+      summary: "A key of queue {{ $labels.group }} in {{ $labels.topic }} is stuck",
+      description: `In an ordered queue without a backlog, a job has waited ${MAX_WAIT_SECONDS} ` +
         "s for an earlier job with its key. Run `trilog explain GROUP`, and retry or cancel the " +
         "earlier job.",
     },
   },
   jobs_table_full: {
     level: "trouble",
-    meaning: "A group tracks as many jobs in a partition as it can, so new jobs wait.",
+    meaning: "A queue tracks as many jobs in a partition as it can, so new jobs wait.",
     label: "full",
     alert: {
       name: "TrilogJobTableIsFull",
       expression: [`max by ${QUEUE} (trilog_jobs_full_partitions) > 0`],
       duration: "1m",
       severity: "critical",
-      summary: "Group {{ $labels.group }} accepts no new jobs from {{ $labels.topic }}",
-      description: "A group tracks as many jobs in a partition as it can, so new jobs wait. " +
+      summary: "Queue {{ $labels.group }} accepts no new jobs from {{ $labels.topic }}",
+      description: "A queue tracks as many jobs in a partition as it can, so new jobs wait. " +
         "Retry or cancel dead, delayed and suspended jobs, or add partitions.",
     },
   },
   jobs_lines_full: {
     level: "warning",
-    meaning: "The lines of a group with `perKey` are full, so some jobs wait in offset order.",
+    meaning: "The lines of a queue with `perKey` are full, so some jobs wait in offset order.",
     label: "lines full",
   },
   results_evicted: {
     level: "warning",
-    meaning: "A result was deleted before its group's `--keep-results` time in the last " +
+    meaning: "A result was deleted before its queue's `--keep-results` time in the last " +
       `${RECENT_SECONDS / 60} minutes, because the table of results or most disks were full.`,
     threshold: RECENT_SECONDS,
     label: "results evicted",
@@ -243,7 +244,7 @@ export const JOB_FINDINGS = {
       expression: [`min by (job, group) (trilog_jobs_since_eviction_seconds) < ${RECENT_SECONDS}`],
       duration: null,
       severity: "warning",
-      summary: "Results of {{ $labels.group }} are evicted early",
+      summary: "Results of queue {{ $labels.group }} are evicted early",
       description: `A result was deleted early in the last ${RECENT_SECONDS / 60} minutes, ` +
         "because the table of results or most disks were full. Free some disk space, return " +
         "smaller results, or keep them for a shorter time with `trilog group set GROUP --keep-results`.",

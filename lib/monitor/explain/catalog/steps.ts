@@ -15,23 +15,23 @@ const FREE_RECORDS = "Cancel dead or suspended jobs that are no longer needed, o
 export const STEP_FINDINGS = {
   job_records_large: {
     level: "suspect",
-    meaning: "A group starts no new jobs, because job records use three quarters of their limit.",
+    meaning: "A queue starts no new jobs, because job records use three quarters of their limit.",
     label: "held back",
     alert: {
       name: "TrilogJobsAreHeldBack",
       expression: heldBackBy("records_large"),
       duration: "5m",
       severity: "warning",
-      summary: "Group {{ $labels.group }} starts no new jobs",
+      summary: "Queue {{ $labels.group }} starts no new jobs",
       description:
-        "Job records use three quarters of their limit, so the largest groups run only " +
+        "Job records use three quarters of their limit, so the largest queues run only " +
         `children and jobs that have begun. ${FREE_RECORDS}`,
     },
   },
   job_records_full: {
     level: "trouble",
     meaning:
-      "Job records have reached their limit, so early signals are refused and a group runs one " +
+      "Job records have reached their limit, so early signals are refused and a queue runs one " +
       "job at a time.",
     label: "records full",
     alert: {
@@ -39,24 +39,24 @@ export const STEP_FINDINGS = {
       expression: heldBackBy("records_full"),
       duration: "1m",
       severity: "critical",
-      summary: "Group {{ $labels.group }} refuses early signals",
+      summary: "Queue {{ $labels.group }} refuses early signals",
       description:
-        "Job records have reached their limit, so early signals are refused and the group " +
+        "Job records have reached their limit, so early signals are refused and the queue " +
         `runs one job at a time. ${FREE_RECORDS}`,
     },
   },
   outbox_full: {
     level: "trouble",
     meaning:
-      "A group gets no deliveries, because its unsent messages fill the coordinator's outbox.",
+      "A queue gets no deliveries, because its unsent messages fill the coordinator's outbox.",
     label: "outbox full",
     alert: {
       name: "TrilogOutboxIsFull",
       expression: heldBackBy("outbox_full"),
       duration: "1m",
       severity: "critical",
-      summary: "Group {{ $labels.group }} has filled its coordinator's outbox",
-      description: "A group gets no deliveries until the messages of its jobs are sent. " +
+      summary: "Queue {{ $labels.group }} has filled its coordinator's outbox",
+      description: "A queue gets no deliveries until the messages of its jobs are sent. " +
         "`trilog explain GROUP` names the receiver that does not accept them.",
     },
   },
@@ -73,8 +73,8 @@ export const STEP_FINDINGS = {
       ],
       duration: "1m",
       severity: "warning",
-      summary: "Jobs of {{ $labels.group }} cannot send to {{ $labels.receiver }}",
-      description: "A topic or a work group has not accepted what jobs have sent for " +
+      summary: "Jobs of queue {{ $labels.group }} cannot send to {{ $labels.receiver }}",
+      description: "A topic or a queue has not accepted what jobs have sent for " +
         `${MAX_FAILING_SECONDS} s. Nothing is lost. Run \`trilog explain\` to find the cause.`,
     },
   },
@@ -92,7 +92,7 @@ export const STEP_FINDINGS = {
       ],
       duration: null,
       severity: "critical",
-      summary: "Messages of {{ $labels.group }} for {{ $labels.receiver }} were dropped",
+      summary: "Messages of queue {{ $labels.group }} for {{ $labels.receiver }} were dropped",
       description: "A message, a child or an outcome was dropped in the last " +
         `${RECENT_SECONDS / 60} minutes, because its topic was deleted. Create the topic again, ` +
         "or stop sending to it.",

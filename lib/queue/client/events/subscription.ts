@@ -44,7 +44,14 @@ export class Subscription<
    * event and its other subscriptions remain, and this client's `publish` no longer creates this one.
    * Rejects with `group_not_empty` while it has workers.
    */
-  async delete(): Promise<boolean> {
+  delete(): Promise<boolean> {
+    return this.deleteParts().catch((thrown) =>
+      Promise.reject(this.setup.ownError(thrown, "delete"))
+    );
+  }
+
+  /** Deletes the group, and then the history. */
+  private async deleteParts(): Promise<boolean> {
     const { client, name, setup } = this;
     setup.requireNoOtherTopic("delete", await topicsOfGroup(client, name));
     const history = await client.jobs(name).describe().then(

@@ -100,6 +100,8 @@ export interface HandleSource<Result> {
   readonly values?: ValueOptions;
   /** Converts the value of a job that is done. */
   readonly decode?: ((value: unknown) => Promise<Result>) | undefined;
+  /** Makes an error name the job's queue. */
+  readonly ownError?: (thrown: unknown) => unknown;
 }
 
 /**
@@ -112,7 +114,7 @@ export class JobHandle<Result = unknown> {
 
   /** Returns the state, the progress and the result of the job as they are now. */
   async status(): Promise<JobStatus<Result>> {
-    return await this.statusOf((await this.source.reader.read()).job);
+    return await this.statusOf((await this.named(() => this.source.reader.read())).job);
   }
 
   /**
@@ -124,8 +126,10 @@ export class JobHandle<Result = unknown> {
   async result(options: JobWaitOptions = {}): Promise<Result> {
     const { group, reader } = this.source;
     const bounds = boundsOf(options, DEFAULT_RESULT_TIMEOUT_MS);
-    const response = await reader.awaitEnd("result", bounds);
-    return await this.decode(resultTextOf(group, response, bounds.timeoutMs));
+    const text = await this.named(async () =>
+      resultTextOf(group, await reader.awaitEnd("result", bounds), bounds.timeoutMs)
+    );
+    return await this.decode(text);
   }
 
   /**
@@ -134,7 +138,7 @@ export class JobHandle<Result = unknown> {
    */
   async *watch(options: JobWaitOptions = {}): AsyncIterableIterator<JobStatus<Result>> {
     const bounds = boundsOf(options, Infinity);
-    for await (const job of this.source.reader.updates(bounds)) yield await this.statusOf(job);
+    for await (const job of this.updates(bounds)) yield await this.statusOf(job);
   }
 
   /**
@@ -150,14 +154,16 @@ export class JobHandle<Result = unknown> {
       value: text,
       requestId: client.newRequestId(),
     }).catch((thrown) => {
-      throw thrown instanceof TrilogError ? unwrapDiskFull(thrown) : thrown;
+      throw this.ownError(thrown instanceof TrilogError ? unwrapDiskFull(thrown) : thrown);
     });
   }
 
   /** Returns the steps, waits and children of an unfinished job, and its parent. */
   async timeline(): Promise<JobTimeline> {
     const { client, group, reader, values } = this.source;
-    const timeline = await readTimeline(client, group, (await reader.read()).job);
+    const timeline = await this.named(async () =>
+      readTimeline(client, group, (await reader.read()).job)
+    );
     return publicTimelineOf(timeline, (text) => parsedJson(text, values));
   }
 
@@ -168,7 +174,26 @@ export class JobHandle<Result = unknown> {
    */
   async history<Input = unknown>(): Promise<JobHistory<Input, Result>> {
     const { client, group, target, values } = this.source;
-    return publicHistoryOf(await readJobHistory(client, group, target), values);
+    return publicHistoryOf(await this.named(() => readJobHistory(client, group, target)), values);
+  }
+
+  /** Yields the stored statuses, and fails with an error that names the job's queue. */
+  private async *updates(bounds: WaitBounds): AsyncIterableIterator<WireJobStatus> {
+    try {
+      yield* this.source.reader.updates(bounds);
+    } catch (thrown) {
+      throw this.ownError(thrown);
+    }
+  }
+
+  /** Runs requests whose errors name the job's queue, if it has one. */
+  private named<T>(run: () => Promise<T>): Promise<T> {
+    return run().catch((thrown) => Promise.reject(this.ownError(thrown)));
+  }
+
+  /** Returns an error in the terms of the job's queue, if it has one. */
+  private ownError(thrown: unknown): unknown {
+    return this.source.ownError?.(thrown) ?? thrown;
   }
 
   /** Parses the JSON texts of a status. */

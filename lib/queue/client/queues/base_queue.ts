@@ -136,7 +136,7 @@ export class BaseQueue<
 
   /** Returns a page of unfinished jobs with their inputs and errors, ordered by address. */
   async list(options: JobListOptions = {}): Promise<QueueJobPage<Stored<Input>>> {
-    const page = await this.withGroup((group) => group.list(options));
+    const page = await this.withGroup((group) => group.list(this.setup.withOwnWarnings(options)));
     return { ...page, jobs: page.jobs.map((job) => this.withInput(job)) };
   }
 
@@ -166,7 +166,7 @@ export class BaseQueue<
 
   /** Makes dead, delayed or suspended jobs ready now. See {@link JobGroup.retry}. */
   retry(jobs: JobReference | JobFilter, options: JobRetryOptions = {}): Promise<number> {
-    return this.withGroup((group) => group.retry(jobs, options));
+    return this.withGroup((group) => group.retry(jobs, this.setup.withOwnWarnings(options)));
   }
 
   /**
@@ -186,15 +186,19 @@ export class BaseQueue<
     options: RerunOptions = {},
   ): Promise<AddedJob<Result> | RerunReport> {
     const { client, name } = this;
-    await this.setup.create();
-    if (!isJobReference(jobs)) return await rerunJobs(client, name, jobs, options);
-    const rerun = await rerunJob(client, name, jobs, options);
-    return await this.added(rerun, rerun.id, rerun.duplicate);
+    try {
+      await this.setup.create();
+      if (!isJobReference(jobs)) return await rerunJobs(client, name, jobs, options);
+      const rerun = await rerunJob(client, name, jobs, options);
+      return await this.added(rerun, rerun.id, rerun.duplicate);
+    } catch (thrown) {
+      throw this.setup.ownError(thrown);
+    }
   }
 
   /** Finishes jobs without running them, and returns their number. See {@link JobGroup.cancel}. */
   cancel(jobs: JobReference | JobFilter, options: JobCancelOptions = {}): Promise<number> {
-    return this.withGroup((group) => group.cancel(jobs, options));
+    return this.withGroup((group) => group.cancel(jobs, this.setup.withOwnWarnings(options)));
   }
 
   /** Changes settings. A worker that starts later applies the settings of its own queue object again. */
@@ -228,13 +232,16 @@ export class BaseQueue<
   }
 
   /**
-   * Like {@link onceCreated}, but reports a full disk with its own code.
+   * Like {@link onceCreated}, but reports a full disk with its own code, and names the queue in
+   * errors. `verb` is what the request does to the queue.
    *
    * @internal
    */
-  protected withQueue<T>(run: () => Promise<T>): Promise<T> {
+  protected withQueue<T>(run: () => Promise<T>, verb?: string): Promise<T> {
     return this.onceCreated(run).catch((thrown) => {
-      throw thrown instanceof TrilogError ? unwrapDiskFull(thrown) : thrown;
+      throw thrown instanceof TrilogError
+        ? this.setup.ownError(unwrapDiskFull(thrown), verb)
+        : thrown;
     });
   }
 
@@ -287,6 +294,7 @@ export class BaseQueue<
       target,
       reader: new JobStatusReader(client, group, target),
       values: this.options,
+      ownError: (thrown) => this.setup.ownError(thrown),
       decode: output && ((value) => validated(output, value, "use the result of the job")),
     };
   }

@@ -89,8 +89,9 @@ export class Queue<
   /** Validates and stores one job. */
   private async store(data: Input, options: EnqueueOptions): Promise<AddedJob<Result>> {
     const value = await this.encode(data, "add a job with this input");
-    const { address, duplicate } = await this.withQueue(() =>
-      this.client.storeJob(this.name, value, options)
+    const { address, duplicate } = await this.withQueue(
+      () => this.client.storeJob(this.name, value, options),
+      "add a job to",
     );
     return await this.added(parseJobAddress(address), options.id, duplicate);
   }
@@ -153,13 +154,13 @@ export class Queue<
       const sent = await sendInChunks(client, topic, encoded, rows?.requestIds);
       if (sent.error !== null && sent.deliveries.every((one) => one === null)) throw sent.error;
       return sent;
-    });
+    }, "add jobs to");
     const added = await Promise.all(
       deliveries.map((delivery, at) =>
         delivery && this.added({ topic, ...delivery }, encoded[at].id, delivery.duplicate)
       ),
     );
-    if (error !== null) throw new AddManyError(error, added);
+    if (error !== null) throw new AddManyError(this.setup.ownError(error, "add jobs to"), added);
     return added as AddedJob<Result>[];
   }
 
@@ -180,7 +181,14 @@ export class Queue<
    * while it has workers, and with `invalid_argument` if its work group also reads another topic.
    * After `outcome_unknown`, only a part may be deleted, so call it again.
    */
-  async delete(): Promise<boolean> {
+  delete(): Promise<boolean> {
+    return this.deleteParts().catch((thrown) =>
+      Promise.reject(this.setup.ownError(thrown, "delete"))
+    );
+  }
+
+  /** Deletes the topic, the history and the group, in this order. */
+  private async deleteParts(): Promise<boolean> {
     const { client, name } = this;
     const group = client.jobs(name);
     const { workers, topics, settings } = await group.describe().catch((thrown) => {
@@ -207,7 +215,7 @@ export class Queue<
     const hadGroup = await deleteRest().catch((thrown) => {
       if (!hadTopic) throw thrown;
       if (isGroupGone(thrown)) return true;
-      const rest = settings?.history ? "group and its history" : "group";
+      const rest = settings?.history ? "settings and its history" : "settings";
       const reason = `its jobs are deleted, but its ${rest} may remain. ${
         toTrilogError(thrown).message
       }`;

@@ -11,6 +11,9 @@ import { FEATURE_NAMES } from "../jobs/feature_options.ts";
 import { sendConfiguration } from "../jobs/group_configuration.ts";
 import { limitsForEarlierServers, settingsRequestOf } from "../jobs/job_group_options.ts";
 import type { QueueSettings } from "./queue_types.ts";
+import { queueError } from "./queue_errors.ts";
+import { inQueueTerms, type QueueKind } from "../../protocol/queue_terms.ts";
+import type { JobRetryOptions } from "../jobs/job_types.ts";
 
 export const DEFAULT_KEEP_RESULTS_MS = 3_600_000;
 /** The timeout allows for the creation of the coordinator partitions in a new cluster. */
@@ -51,6 +54,7 @@ export class QueueSetup {
   readonly topic: string;
   /** The subject of its errors, such as `queue mail`. */
   readonly label: string;
+  private readonly kind: QueueKind;
   private readonly request: ReturnType<typeof settingsRequestOf>;
   private created: Promise<void> | null = null;
 
@@ -63,12 +67,25 @@ export class QueueSetup {
     readonly source: EventSource | null,
   ) {
     this.topic = source?.event ?? name;
-    this.label = `${source === null ? "queue" : "subscription"} ${name}`;
+    this.kind = source === null ? "queue" : "subscription";
+    this.label = `${this.kind} ${name}`;
     this.request = settingsRequestOf(name, {
       ...settings,
       topics: [this.topic],
       from: source?.from,
     });
+  }
+
+  /** Returns an error that names this queue. `verb` is what the call does to it. */
+  ownError<Thrown>(thrown: Thrown, verb?: string): Thrown | TrilogError {
+    return queueError(this.kind, this.name, thrown, verb);
+  }
+
+  /** Returns options whose callback `onWarning`, if they have one, gets warnings about this queue. */
+  withOwnWarnings<Options extends Pick<JobRetryOptions, "onWarning">>(options: Options): Options {
+    const onWarning = options?.onWarning;
+    if (typeof onWarning !== "function") return options;
+    return { ...options, onWarning: (text) => onWarning(inQueueTerms(this.kind, this.name, text)) };
   }
 
   /**
@@ -95,8 +112,8 @@ export class QueueSetup {
     const other = topics.find((topic) => topic !== this.topic);
     if (other === undefined) return;
     const whole = this.source === null ? "queue" : "event";
-    const reason = `work group ${this.name} reads topic ${other}, which is not part of the ` +
-      `${whole}. Choose another name, or use client.jobs for that group`;
+    const reason = `its work group reads topic ${other}, which is not part of the ${whole}. ` +
+      "Choose another name, or use client.jobs for that group";
     throw new TrilogError("invalid_argument", `Cannot ${action} ${this.label}: ${reason}`);
   }
 

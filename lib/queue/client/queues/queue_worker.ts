@@ -65,6 +65,7 @@ export function startWorker<Input, Output, Data, Result>(
     { ...Object.fromEntries(defined), group: name },
     runnerOf(queue, handler, grace),
     prepare,
+    (thrown) => setup.ownError(thrown, "run the jobs of"),
   );
 }
 

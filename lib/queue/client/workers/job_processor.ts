@@ -139,7 +139,8 @@ export class JobProcessor {
   private readonly callbacks = new Set<Promise<void>>();
 
   /**
-   * The worker requests no jobs until `prepare` has resolved.
+   * The worker requests no jobs until `prepare` has resolved. `ownError` makes the error that ends it
+   * name its queue.
    *
    * @internal
    */
@@ -149,6 +150,7 @@ export class JobProcessor {
     options: ProcessOptions,
     handler: JobHandler,
     prepare?: (signal: AbortSignal) => Promise<void>,
+    private readonly ownError: (thrown: unknown) => unknown = (thrown) => thrown,
   ) {
     requireProcessOptions(options);
     const concurrency = integerOption("concurrency", options.concurrency ?? 1, 1);
@@ -227,8 +229,9 @@ export class JobProcessor {
     } catch (thrown) {
       // A program that handles the rejection of `ready` must not crash because `finished` rejects too.
       if (this.isReadyObserved && !this.isConnected) this.finished.catch(() => {});
-      this.connection.reject(thrown);
-      throw thrown;
+      const error = this.ownError(thrown);
+      this.connection.reject(error);
+      throw error;
     }
     this.connection.reject(new TrilogError("cancelled", "Cannot start the worker: it was stopped"));
   }

@@ -37,7 +37,7 @@ export class RunningJobs {
     return afterLongDelay(this.clock, timeoutMs, () => {
       // The error message does not identify the job, so that all timeouts have the same text. The
       // coordinator stores identical texts only once.
-      const reason = `it ran longer than the group's timeout of ${formatDuration(timeoutMs)}`;
+      const reason = `it ran longer than its timeout of ${formatDuration(timeoutMs)}`;
       job.timeOut(new TrilogError("deadline_exceeded", `Cannot finish the job: ${reason}`));
     });
   }

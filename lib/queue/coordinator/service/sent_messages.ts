@@ -185,7 +185,7 @@ export function stepsDisabledError(action: string, group: string): TrilogError {
 }
 
 function stepsDisabledReason(group: string): string {
-  return `group ${group} does not have steps. Give its queue the option steps, or run ` +
+  return `group ${group} does not have steps. Give the queue the option steps, or run ` +
     `trilog group set ${group} --steps`;
 }
 

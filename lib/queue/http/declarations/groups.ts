@@ -227,7 +227,7 @@ const retriedState = optional(
 export const GROUP_ROUTES = {
   "GET /groups": {
     operation: "listGroups",
-    does: "list the work groups with the counts of their jobs",
+    does: "list the queues and other work groups with the counts of their jobs",
     answers: {
       groups: required(
         list(record("GroupSummary", {
@@ -240,13 +240,13 @@ export const GROUP_ROUTES = {
   },
   "GET /groups/{group}": {
     operation: "getGroup",
-    does: "return the settings, counts and workers of a work group",
+    does: "return the settings, counts and workers of a queue or work group",
     path,
     answers: groupDetails,
   },
   "PUT /groups/{group}": {
     operation: "configureGroup",
-    does: "create a work group or change it; omitted settings keep their values",
+    does: "create or change a queue or work group; omitted settings keep their values",
     path,
     takes: {
       topics: optional(list(topicName, limits.memberTopics, 0), "The topics to add to the group."),

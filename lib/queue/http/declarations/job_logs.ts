@@ -21,7 +21,7 @@ const lines = required(
 export const JOB_LOG_ROUTES = {
   "POST /topics/{topic}/groups/{group}/log": {
     operation: "logJobLines",
-    does: "store log lines of a job in the history of its group",
+    does: "store log lines of a job in the history of its queue",
     path: { topic: topicField, group: groupField },
     takes: {
       address: optional(address.schema, address.description),

@@ -6,7 +6,7 @@ import { list, topicName } from "../schema.ts";
 import { content, delay, jobId, ONE_BODY } from "./messages.ts";
 
 const fields = {
-  topic: required(topicName, "The topic that receives the message."),
+  topic: required(topicName, "The queue or topic that receives the message."),
   ...content,
   id: optional(jobId, "A label by which the job can be found. It prevents no duplicate."),
   delay_seconds: optional(delay, "The time until the job is due."),
@@ -21,6 +21,6 @@ export const newChild = object("NewChild", {
   ...fields,
   group: optional(
     topicName,
-    "The work group that runs the child. The default is the topic's name.",
+    "The queue or work group that runs the child. The default is the topic's name.",
   ),
 }, rules);

@@ -32,7 +32,7 @@ const answers = { schedule: required(schedule, "The schedule.") };
 export const SCHEDULE_ROUTES = {
   "GET /topics/{topic}/schedules": {
     operation: "listSchedules",
-    does: "list the schedules of a topic",
+    does: "list the schedules of a queue or topic",
     path: { topic: topicField },
     answers: {
       schedules: required(list(schedule), "The schedules, by name."),

@@ -69,7 +69,10 @@ export const searchOmission = record("SearchOmission", {
 
 const search = {
   takes: {
-    group: optional(name, "The work group to search. The default is all that the caller may read."),
+    group: optional(
+      name,
+      "The queue or work group to search. The default is all that the caller may read.",
+    ),
     ...searchConditions,
     after: optional(text, "The `next` of the previous page of the same search."),
     limit: withDefault(

@@ -21,7 +21,7 @@ const value = optional(
 const attempt = required(whole, "The number of the running attempt. A new step resets it to 1.");
 
 const timelineChild = record("TimelineChild", {
-  group: required(text, "The work group that runs the child."),
+  group: required(text, "The queue or work group that runs the child."),
   address: required(nullable(text), "The address of the child, or null until it is stored."),
   state: required(nullable(word(...RESULT_OUTCOMES)), "How the child has ended, or null."),
   result: required(anyJson, "The value of a child that is done, or null."),

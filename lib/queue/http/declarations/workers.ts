@@ -61,7 +61,7 @@ export const anyJson = json as Schema<Json>;
 export const givenJson: Schema<string> = { ...jsonWithDoubles, fromText: undefined };
 
 export const parentJob = record("ParentJob", {
-  group: required(text, "The work group that runs the parent."),
+  group: required(text, "The queue or work group that runs the parent."),
   address: addressField,
 });
 
@@ -154,7 +154,7 @@ function withDetails<Details extends Fields>(title: string, details: Details) {
 export const WORKER_ROUTES = {
   "POST /topics/{topic}/groups/{group}/take": {
     operation: "takeJobs",
-    does: "lease the next jobs of a work group",
+    does: "lease the next jobs of a queue or work group",
     path,
     takes: {
       max: withDefault(whole, 1, `The maximum number of jobs. At most ${MAX_BATCH} are returned.`),
@@ -238,7 +238,7 @@ export const WORKER_ROUTES = {
   "POST /topics/{topic}/groups/{group}/release": {
     ...withDetails("ReleasedJob", pause),
     operation: "releaseJobs",
-    does: "return a job to its group without counting the attempt",
+    does: "return a job to its queue without counting the attempt",
   },
   "POST /topics/{topic}/groups/{group}/reject": {
     ...withDetails("RejectedJob", error),

@@ -54,10 +54,11 @@ class ServedQueue:
             self.polling.cancel()
 
     async def _poll(self, leases: Leases, on_ready: Callable[[], None]) -> None:
-        await prepare(leases)
-        self.is_ready = True
-        on_ready()
-        await self._polls.run()
+        with leases.queue.own_errors("run the jobs of"):
+            await prepare(leases)
+            self.is_ready = True
+            on_ready()
+            await self._polls.run()
 
     async def _await_end(self) -> None:
         ledger = self.ledger
