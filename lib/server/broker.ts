@@ -47,6 +47,7 @@ export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
       ...options,
       clock: broker.process.calendar,
       addresses: () => ({ address: broker.address, publicAddress: options.publicAddress }),
+      clientsBufferBytes: mux.clients.maxBytes,
       managers: broker.queue.managers,
       // The data directory's feature level is a lower bound even while no manager responds.
       level: () => Math.max(broker.level, directory.level),

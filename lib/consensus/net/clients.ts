@@ -27,6 +27,8 @@ export interface Client {
 
 /** Total memory use is recomputed whenever it may have grown by this fraction of its limit. */
 const CHECK_FRACTION = 1 / 16;
+/** A lowered limit is divided among this many consumers that have unread responses. */
+const BUSY_CONSUMERS = 64;
 
 export class Clients {
   private readonly all = new Set<Client>();
@@ -37,7 +39,7 @@ export class Clients {
    */
   logicalTime = 0;
 
-  private readonly maxBytes: number;
+  readonly maxBytes: number;
 
   /** `maxBufferBytes` can only lower `limits.clientsBufferBytes`. */
   constructor(private readonly maxClients: number, maxBufferBytes = Infinity) {
@@ -55,6 +57,14 @@ export class Clients {
    */
   get chunkBytes(): number {
     return this.maxBytes / 8 / this.all.size;
+  }
+
+  /**
+   * The size of the responses that one client may leave unread before its next fetch waits. If the
+   * limit has been lowered, a few consumers of a backlog would otherwise be dropped.
+   */
+  get unreadBytesEach(): number {
+    return this.maxBytes < limits.clientsBufferBytes ? this.maxBytes / BUSY_CONSUMERS : Infinity;
   }
 
   /**

@@ -224,7 +224,7 @@ export class Broker {
       : new UserCache({ access, disk: options.disk, managers, clock, logger });
     this.userOffers = this.newUserOffers();
     this.managerLink = this.newManagerLink();
-    this.fetching = new FetchService(clock);
+    this.fetching = new FetchService(clock, undefined, this.process.mux.clients.unreadBytesEach);
     this.metrics = new BrokerMetrics(calendar);
     this.retention = new Retention({ clock: settledClock, logger, random, marks: options.marks });
     const finishedOffsets = new FinishedOffsets(this.coordinatorLink);
@@ -465,6 +465,7 @@ export class Broker {
 
   /** Registers the handlers that produce, fetch and trace messages. */
   private serveMessages(): void {
+    const { unreadBytesEach } = this.process.mux.clients;
     this.handle(produceMethod, "produce", (partition, request, call) => {
       return this.metrics.recordProduce(request.batch, produce(partition, request, call));
     });
@@ -472,14 +473,14 @@ export class Broker {
       return await trace.describe(offset, producerId);
     });
     this.handle(fetchMethod, "consume", async (partition, request, call) => {
-      const path = responsePathOf(call, this.clock);
+      const path = responsePathOf(call, this.clock, unreadBytesEach);
       const response = await fetchForClient(call, this.fetching, partition, request, path);
       this.metrics.recordFetch(response.batches);
       recordFetch(partition.trace, request, response, call);
       return response;
     });
     this.handle(fetchWithoutZstdMethod, "consume", async (partition, request, call) => {
-      const path = responsePathOf(call, this.clock);
+      const path = responsePathOf(call, this.clock, unreadBytesEach);
       const stored = await fetchForClient(call, this.fetching, partition, request, path);
       const maxBytes = Math.min(request.maxBytes, limits.batchBytes);
       const batches = await withoutZstd(

@@ -82,12 +82,13 @@ export const loginHandlers: Handlers = {
 
 export class KafkaGateway implements OtherProtocol {
   private readonly dispatcher: Dispatcher;
-  private readonly unreadResponses = new UnreadResponses();
+  private readonly unreadResponses: UnreadResponses;
   private tokenVerifiers: UserVerifiers | null = null;
   private featureLevelWait: Promise<void> | null = null;
   private readonly saltOf: (name: string) => Uint8Array;
 
   constructor(private readonly host: KafkaHost) {
+    this.unreadResponses = new UnreadResponses(host.clientsBufferBytes);
     const view = new ClusterView(host);
     const configs = new TopicConfigs(host);
     const secret = utf8(host.newRequestId());

@@ -27,6 +27,8 @@ export interface KafkaHost {
   addresses(): ServerAddresses;
   /** The default is the limits of real servers. */
   readonly limits?: ServerLimits | undefined;
+  /** The memory for the buffers of all clients. The default is `limits.clientsBufferBytes`. */
+  readonly clientsBufferBytes?: number;
   /** Whether a topic is created automatically when a client requests one that does not exist. */
   readonly autoCreatesTopics: boolean;
   /**

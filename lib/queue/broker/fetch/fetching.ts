@@ -9,7 +9,7 @@ import { ByteReservations } from "../../../base/byte_reservations.ts";
 import { type Clock, TIME_SLICE_MS, yieldToEventLoop } from "../../../base/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import { TurnBudget } from "../../../base/turn_budget.ts";
+import { TURN_BYTES, TurnBudget } from "../../../base/turn_budget.ts";
 import {
   type BatchHeader,
   clearTransactional,
@@ -48,6 +48,8 @@ const LARGE_RESPONSES_BYTES = 2 * limits.largeBatchBytes;
 export interface ResponsePath {
   /** Resolves when the connection has room for a large response. */
   ready(): Promise<void>;
+  /** Returns null, or a promise that resolves when the client has read its earlier responses. */
+  congestion?(): Promise<void> | null;
   /** Resolves when the response of the running request has been sent, or the connection has ended. */
   sent(): Promise<void>;
 }
@@ -80,8 +82,13 @@ export class FetchService {
   private readonly largeResponses: ByteReservations;
   private readonly waits: FetchWaits;
 
-  constructor(private readonly clock: Clock, private readonly maxWaiting: number = MAX_WAITING) {
-    this.budget = new TurnBudget(clock);
+  /** `turnBytes` can only lower the size of the responses that one turn of the event loop builds. */
+  constructor(
+    private readonly clock: Clock,
+    private readonly maxWaiting: number = MAX_WAITING,
+    turnBytes = Infinity,
+  ) {
+    this.budget = new TurnBudget(clock, Math.min(TURN_BYTES, turnBytes));
     this.largeResponses = new ByteReservations(clock, LARGE_RESPONSES_BYTES);
     this.waits = new FetchWaits(clock);
   }
@@ -142,7 +149,10 @@ export class FetchService {
       for (;;) {
         // One new message may wake thousands of fetches, so the work per event-loop turn is
         // limited.
-        if (budget.isExhausted) await this.waitForBudget(fetchLimits);
+        for (let congestion; (congestion = path?.congestion?.()) || budget.isExhausted;) {
+          if (congestion) await congestion;
+          await this.waitForBudget(fetchLimits);
+        }
         while (unopened?.hasMore) {
           const opening = unopened.openChanged();
           if (opening !== null) await opening;

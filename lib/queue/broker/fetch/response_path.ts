@@ -1,12 +1,18 @@
-/** This module tells a fetch when the connection of a trilog client can take a large response. */
+/** This module tells a fetch when the connection of a trilog client can take another response. */
 
 import { type Clock, yieldToEventLoop } from "../../../base/clock.ts";
 import { limits } from "../../../base/limits.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { ResponsePath } from "./fetching.ts";
 
-export function responsePathOf(call: Pick<Call, "connection">, clock: Clock): ResponsePath {
-  const ready = () => call.connection.drained(limits.clientFrameBytes);
+export function responsePathOf(
+  { connection }: Pick<Call, "connection">,
+  clock: Clock,
+  maxUnreadBytes: number,
+): ResponsePath {
+  const ready = () => connection.drained(limits.clientFrameBytes);
+  const congestion = () =>
+    connection.queuedBytes < maxUnreadBytes ? null : connection.drained(maxUnreadBytes);
   // The response is queued within the turn in which the fetch returns.
-  return { ready, sent: () => yieldToEventLoop(clock).then(ready) };
+  return { ready, congestion, sent: () => yieldToEventLoop(clock).then(ready) };
 }

@@ -38,21 +38,25 @@ import { partitionFor, topicNameOf } from "../produce/producing.ts";
 /** A request with up to this many topics and partitions is opened without time slices. */
 const MAX_SHORT_REQUEST_ITEMS = 256;
 
-/**
- * When unread responses exceed this size (a quarter of the memory for all clients), fetch responses
- * are kept small.
- */
-const UNREAD_BYTES_THRESHOLD = limits.clientsBufferBytes / 4;
+/** When unread responses exceed this fraction of the memory for all clients, responses are small. */
+const UNREAD_FRACTION = 1 / 4;
+/** The fraction of that memory that one response may take otherwise. */
+const RESPONSE_FRACTION = limits.peerFrameBytes / limits.clientsBufferBytes;
 
 /** Tracks the total size of the responses that a broker's Kafka clients have not read yet. */
 export class UnreadResponses {
   private bytes = 0;
 
+  /** Clients are disconnected when their buffers together exceed `clientsBufferBytes`. */
+  constructor(private readonly clientsBufferBytes: number = limits.clientsBufferBytes) {}
+
   /**
    * The maximum bytes of messages in the next response. Only its first batch may exceed the limit.
    */
   get maxResponseBytes(): number {
-    return this.bytes < UNREAD_BYTES_THRESHOLD ? limits.peerFrameBytes : limits.messageBytes / 4;
+    return this.bytes < this.clientsBufferBytes * UNREAD_FRACTION
+      ? Math.floor(this.clientsBufferBytes * RESPONSE_FRACTION)
+      : limits.messageBytes / 4;
   }
 
   /**
