@@ -49,6 +49,15 @@ export class ByteReservations {
     });
   }
 
+  /** Reserves `bytes` if that needs no wait, and otherwise returns null. */
+  tryReserve(bytes: number): Release | null {
+    return this.waiters.size === 0 && this.hasRoom(bytes) ? this.take(bytes) : null;
+  }
+
+  private hasRoom(bytes: number): boolean {
+    return this.reservedBytes === 0 || this.reservedBytes + bytes <= this.capacityBytes;
+  }
+
   private take(bytes: number): Release {
     let isReserved = true;
     const release = () => {
@@ -65,7 +74,7 @@ export class ByteReservations {
 
   private grantWaiting(): void {
     for (const waiter of this.waiters) {
-      if (this.reservedBytes > 0 && this.reservedBytes + waiter.bytes > this.capacityBytes) return;
+      if (!this.hasRoom(waiter.bytes)) return;
       this.waiters.delete(waiter);
       waiter.grant();
     }

@@ -4,6 +4,7 @@ import type { Mutant } from "./mutant.ts";
 
 const GROUP = "lib/queue/broker/memory/raft_group_memory.ts";
 const killers = ["tests/queue/broker/memory_slow_test.ts"];
+const transitKillers = ["tests/queue/broker/transit_memory_test.ts"];
 
 export const memoryMutants: readonly Mutant[] = [
   {
@@ -49,5 +50,29 @@ export const memoryMutants: readonly Mutant[] = [
     put: "Infinity",
     breaks: "A server whose allocator keeps free pages refuses new work until it is restarted.",
     killers: ["tests/queue/broker/process_guard_test.ts"],
+  },
+  {
+    name: "fetches-ignore-unread-responses",
+    file: "lib/queue/broker/fetch/response_path.ts",
+    find: "connection.queuedBytes < maxUnreadBytes",
+    put: "true",
+    breaks: "A small server disconnects a consumer that reads the backlogs of many partitions.",
+    killers: transitKillers,
+  },
+  {
+    name: "kafka-responses-ignore-budget",
+    file: "lib/queue/kafka/gateway.ts",
+    find: "new UnreadResponses(host.clientsBufferBytes)",
+    put: "new UnreadResponses()",
+    breaks: "A small server disconnects Kafka consumers that read a backlog at the same time.",
+    killers: transitKillers,
+  },
+  {
+    name: "scans-keep-all-their-pages",
+    file: "lib/queue/coordinator/work_groups/dispatch/partition_scan.ts",
+    find: "    if (!this.mayKeep(records)) return;\n",
+    put: "",
+    breaks: "Workers that start on many backlogs make a small server hold a large batch of each.",
+    killers: transitKillers,
   },
 ];

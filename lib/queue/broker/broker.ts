@@ -267,6 +267,7 @@ export class Broker {
       queue,
       topics: this.topics,
       limits: this.hosting.limits,
+      scannedPagesBytes: this.memory.budget.shareBytes("read_ahead") / 2,
       marks: this.options.marks,
       afterRound: this.options.afterRound,
       observeRounds: this.options.observeRounds,

@@ -43,6 +43,8 @@ export interface CoordinatorServiceOptions {
   readonly topics: TopicDirectory;
   readonly rpc: Handlers<Call>;
   readonly limits: ServerLimits;
+  /** The memory for the large pages of all scans. It is unlimited by default. */
+  readonly scannedPagesBytes?: number;
   readonly afterRound?: WorkGroupCoordinatorOptions["afterRound"];
   readonly observeRounds?: WorkGroupCoordinatorOptions["observeRounds"];
   readonly afterBackupDelay?: ((delayMs: number) => void) | undefined;
@@ -79,7 +81,7 @@ export class Leaderships {
   private readonly tableLimits: TableLimits;
 
   constructor(private readonly options: CoordinatorServiceOptions) {
-    this.scanBudget = new ScanBudget(options.clock);
+    this.scanBudget = new ScanBudget(options.clock, options.scannedPagesBytes);
     this.tableLimits = new TableLimits(options.clock, options.openCoordinatorPartitions);
   }
 

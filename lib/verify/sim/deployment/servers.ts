@@ -58,6 +58,7 @@ export class BrokerMachine extends Machine {
     this.world.options.memory?.shares,
   );
   runtimeMemory: RuntimeMemory | undefined;
+  maxClientBufferBytes: number | undefined;
 
   protected override launch(options: ProcessOptions): Program {
     const managers = this.world.peers.map(({ address }) => address);
@@ -65,6 +66,7 @@ export class BrokerMachine extends Machine {
       ...options,
       ...timed(options),
       ...this.brokerSettings(),
+      maxClientBufferBytes: this.maxClientBufferBytes,
       managers,
     });
     this.broker = broker;

@@ -103,6 +103,7 @@ export class JobSupply implements JobSource {
   private readonly fairGroups: FairGroups;
   private scanWaiters = 0;
   private isInRound = false;
+  private isStopped = false;
   private requestCount = 0;
   private reviewedMs = -Infinity;
   /** The revisions of the state machine at the last check and at the last review. */
@@ -231,6 +232,7 @@ export class JobSupply implements JobSource {
   }
 
   stop(): void {
+    this.isStopped = true;
     this.fairGroups.stop();
     for (const { lines } of this.partitions.values()) lines?.detach();
   }
@@ -431,6 +433,7 @@ export class JobSupply implements JobSource {
         const group = this.options.machine.group(sharePartition.group);
         return group !== undefined && this.options.startsOnlyChildren(group);
       },
+      isCurrent: () => !this.isStopped && this.isCurrent(partition),
       hasWaitingParents: () => this.hasWaitingParents(sharePartition),
       settings: () => this.options.machine.group(sharePartition.group)?.settings,
       latestQuietEndMs: (nowMs) =>

@@ -5,6 +5,7 @@
  * at a time, and always continues at the end of the table.
  */
 
+import type { Release } from "../../../../base/byte_reservations.ts";
 import type { Clock } from "../../../../base/clock.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import {
@@ -20,7 +21,7 @@ import type { Debouncer } from "./debouncer.ts";
 import { expiryOf } from "./expiry.ts";
 import { notBeforeOf, priorityOf } from "./job_headers.ts";
 import { classesOf, classesOfQueues } from "../table/job_states.ts";
-import { contentBytes } from "./message_cache.ts";
+import { contentBytes, memoryOfAll } from "./message_cache.ts";
 import { endOf, type FetchedRecords, type MessageSource } from "../message_source.ts";
 import type { ResultTable } from "../results/result_table.ts";
 import { isFull, type Round } from "./round.ts";
@@ -44,6 +45,8 @@ export interface PartitionScanOptions {
   readonly debouncer?: Debouncer | null;
   /** Returns whether a worker has recently asked for jobs of the partition. */
   readonly isInUse: () => boolean;
+  /** Returns whether the coordinator still uses this scan. */
+  readonly isCurrent: () => boolean;
   /** Returns whether the group's jobs may depend on a parent that waits for children. */
   readonly hasWaitingParents: () => boolean;
   /** Called with a page whose messages workers will probably need soon. */
@@ -84,6 +87,8 @@ const RECORD_COST_BYTES = 16;
 const MAX_LOSSES_WITH_RESULTS = 1_000;
 /** The spans that a full table may gain while the scan looks for the children of waiting parents. */
 const RESERVE_SPANS = 1_000_000;
+/** A page has whole batches. One that takes more memory than this needs a reservation. */
+const LARGE_PAGE_BYTES = 64 * 1024;
 const SECOND_MS = 1_000;
 const UNDELIVERED = { classes: classesOf("waiting", "blocked", "invisible") };
 
@@ -99,6 +104,10 @@ export class PartitionScan {
   /** The value that the table's `next` will have once the recorded changes are committed. */
   private admittedTo = 0;
   private page: ScannedPage | null = null;
+  /** The memory of the last page if it was large, and otherwise 0. */
+  private largePageBytes = 0;
+  /** Ends the reservation for the page that is being read or admitted. */
+  private releasePage: Release | null = null;
   private isReading = false;
   private pausedUntilMs = -Infinity;
   private failedAtMs = -Infinity;
@@ -158,6 +167,8 @@ export class PartitionScan {
   read(isUrgent: boolean): void {
     const { clock, budget } = this.options;
     if (this.isReading) return;
+    // A table may stay full for hours, and the page can be read again.
+    if (this.releasePage !== null && !this.mayAdmit) this.discardPage();
     const nowMs = clock.monotonicMs();
     if (nowMs < this.failedAtMs + READ_RETRY_DELAY_MS || nowMs < this.pausedUntilMs) return;
     const isThrottled = !isUrgent && this.hasBacklog && budget.isExhausted;
@@ -242,7 +253,12 @@ export class PartitionScan {
       else if (untilMs <= nowMs) onReady(offset, priority);
     }
     this.skipTo(endOf(page.fetched), round);
-    this.page = null;
+    this.discardPage();
+  }
+
+  private discardPage(): void {
+    this.releasePage?.();
+    this.page = this.releasePage = null;
   }
 
   /** Records the link of a child to its parent. */
@@ -294,10 +310,13 @@ export class PartitionScan {
       await reading;
     } catch (thrown) {
       this.failedAtMs = clock.monotonicMs();
+      // The retries for an unavailable partition must not take the memory from other scans.
+      this.largePageBytes = 0;
       this.pauseIfIdle();
       return onFailed(thrown);
     } finally {
       this.isReading = false;
+      if (this.page === null) this.discardPage();
     }
     const wasLong = clock.monotonicMs() - startedMs >= LONG_READ_MS - LONG_READ_STEP_MS;
     if (!wasLong || this.page !== null || this.hasChanges) return onRead();
@@ -307,6 +326,10 @@ export class PartitionScan {
   private async readPage(isUrgent: boolean): Promise<void> {
     const { messages, sharePartition, logTimeMs, budget, cache, fifo } = this.options;
     if (fifo?.isRecovered === false) await fifo.recover(messages, logTimeMs());
+    if (budget.pages !== null && this.largePageBytes > 0 && this.hasBacklog) {
+      this.releasePage = await budget.pages.reserve(this.largePageBytes);
+      if (!this.options.isCurrent()) return;
+    }
     const { next, reachedEndAtMs } = this;
     const calledMs = logTimeMs();
     const isLong = this.mayWaitLong();
@@ -318,6 +341,7 @@ export class PartitionScan {
     this.startOffset = Math.max(this.startOffset, startOffset);
     this.endOffset = Math.max(this.endOffset, endOffset);
     if (isNextRange(endOffset, this.lostRangesEnd)) await this.readLostRanges(endOffset);
+    if (!this.mayKeep(records)) return;
     const isAtEnd = endOf(fetched) >= endOffset;
     if (isAtEnd) this.reachedEndAtMs = startedMs;
     if (endOf(fetched) <= next) return this.pauseIfIdle();
@@ -326,6 +350,18 @@ export class PartitionScan {
     this.pageLength = records.length;
     if (isUrgent || isAtEnd) cache(fetched);
     else budget.charge(contentBytes(records) + records.length * RECORD_COST_BYTES);
+  }
+
+  /**
+   * Returns whether there is memory for a page. The size of a backlog's first page is known only
+   * once it has been read. If it does not fit, the next read waits for a reservation of that size.
+   */
+  private mayKeep(records: readonly BatchRecord[]): boolean {
+    const { pages } = this.options.budget;
+    if (pages === null) return true;
+    const bytes = memoryOfAll(records);
+    this.largePageBytes = bytes > LARGE_PAGE_BYTES ? bytes : 0;
+    return this.largePageBytes === 0 || (this.releasePage ??= pages.tryReserve(bytes)) !== null;
   }
 
   /**

@@ -1,0 +1,75 @@
+/** These tests check that the messages on their way through a small server fit into its memory. */
+
+import { assert, assertEquals } from "@std/assert";
+import { MemoryBudget } from "../../../lib/base/memory_budget.ts";
+import { memoryOfAll } from "../../../lib/queue/coordinator/work_groups/dispatch/message_cache.ts";
+import { fetchMethod } from "../../../lib/queue/protocol/mod.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
+
+const KIB = 1024;
+const MIB = 1024 * KIB;
+const TOPICS = Array.from({ length: 16 }, (_, at) => `t${at}`);
+const BATCH_LENGTH = 100;
+
+/** Starts one broker. Each of its topics has one batch of about 100 KiB. */
+async function startWithBacklogs(configure) {
+  const options = { managers: 1, brokers: 1, segmentBytes: MIB };
+  const prepare = ({ deployment }) => configure(deployment.brokers[0]);
+  const cluster = await VirtualCluster.start(1, options, undefined, prepare);
+  const { program: { client }, deployment: { brokers: [{ broker }] } } = cluster;
+  const producer = client.producer();
+  const messages = Array.from({ length: BATCH_LENGTH }, () => ({ value: "j".repeat(KIB) }));
+  for (const topic of TOPICS) {
+    await cluster.settle(client.createTopic(topic));
+    await cluster.settle(Promise.all(messages.map((message) => producer.send(topic, message))));
+  }
+  /** Runs until `isDone`, and returns the highest value of `measure`. */
+  const peakUntil = async (isDone, measure) => {
+    let peak = 0;
+    await cluster.until("the end", () => (peak = Math.max(peak, measure()), isDone()));
+    return peak;
+  };
+  return { cluster, client, broker, peakUntil };
+}
+
+Deno.test("fetches wait until their client has read the earlier responses", async () => {
+  const { client, broker, peakUntil } = await startWithBacklogs((machine) => {
+    machine.maxClientBufferBytes = 4 * MIB;
+  });
+  const request = { offset: 0, maxBytes: MIB, minBytes: 1, maxWaitMs: 0, isolation: "committed" };
+  const responses = [];
+  for (const topic of TOPICS) {
+    client.partitionRequest(topic, 0, fetchMethod, request, { deadlineMs: 10_000 }).then((one) => responses.push(one));
+  }
+  const queuedBytes = () =>
+    Math.max(...[...broker.process.mux.admitted.keys()].map((one) => one.queuedBytes));
+  const peakBytes = await peakUntil(() => responses.length === TOPICS.length, queuedBytes);
+  assert(responses.every(({ batches }) => batches.length > 0));
+  assert(peakBytes < 300 * KIB, String(peakBytes));
+});
+
+Deno.test("a response to a Kafka consumer takes a sixteenth of the memory for clients", async () => {
+  for (const [bytes, expected] of [[24 * MIB, 1.5 * MIB], [undefined, 8 * MIB]]) {
+    const prepare = ({ deployment }) => deployment.brokers[0].maxClientBufferBytes = bytes;
+    const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 }, undefined, prepare);
+    const [{ unreadResponses }] = cluster.deployment.brokers[0].broker.process.mux.otherProtocols;
+    assertEquals(unreadResponses.maxResponseBytes, expected);
+    unreadResponses.add(4 * expected);
+    assertEquals(unreadResponses.maxResponseBytes, 256 * KIB);
+  }
+});
+
+Deno.test("the scans of many backlogs take turns with their large pages", async () => {
+  const budget = new MemoryBudget(32 * MIB, ["read_ahead"]);
+  const { client, broker, peakUntil } = await startWithBacklogs((machine) => {
+    machine.budget = budget;
+  });
+  let handled = 0;
+  for (const topic of TOPICS) client.process(topic, { group: topic }, () => void (handled += 1));
+  const pagesBytes = () =>
+    [...broker.coordinators.leaderships.all.values()]
+      .flatMap(({ work }) => [...work?.supply.partitions.values() ?? []])
+      .reduce((sum, { scan }) => sum + memoryOfAll(scan.page?.fetched.records ?? []), 0);
+  const peakBytes = await peakUntil(() => handled === TOPICS.length * BATCH_LENGTH, pagesBytes);
+  assert(peakBytes > 0 && peakBytes <= budget.shareBytes("read_ahead") / 2, String(peakBytes));
+});
