@@ -76,12 +76,20 @@ Deno.test("the shares together leave room for the runtime", () => {
 
 Deno.test("coordinator partitions divide a share by need", () => {
   const others = (...sizes) => [...sizes, ...new Array(15 - sizes.length).fill(0)];
-  assertEquals(partOfShare("results", 1_600, others()), 1_600);
-  assertEquals(partOfShare("results", 1_600, others(1_500, 200)), 700);
+  assertEquals(partOfShare("results", 1_600, others(), 0), 1_600);
+  assertEquals(partOfShare("results", 1_600, others(1_500, 200), 0), 700);
   // Records cannot be evicted, so the other partitions keep what they have.
-  assertEquals(partOfShare("job_records", 1_600, others(1_000, 200)), 400);
-  assertEquals(partOfShare("job_records", 1_600, others(1_600)), 100);
-  assertEquals(partOfShare("results", 1_600, [0, 0]), 100);
+  assertEquals(partOfShare("job_records", 1_600, others(1_000, 200), 0), 400);
+  assertEquals(partOfShare("job_records", 1_600, others(1_600), 0), 100);
+});
+
+Deno.test("a broker that lacks coordinator partitions keeps its results, but lends nothing", () => {
+  const allButOne = new Array(14).fill(0);
+  assertEquals(partOfShare("results", 1_600, allButOne, 0), 100);
+  assertEquals(partOfShare("results", 1_600, allButOne, 900), 900);
+  assertEquals(partOfShare("results", 1_600, allButOne, 1_600), 1_500);
+  assertEquals(partOfShare("results", 1_600, [0, 0], 1_600), 300);
+  assertEquals(partOfShare("job_records", 1_600, allButOne, 900), 100);
 });
 
 Deno.test("a ping carries the budget after the fields that 0.5.0 reads", () => {

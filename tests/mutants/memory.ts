@@ -52,6 +52,22 @@ export const memoryMutants: readonly Mutant[] = [
     killers: ["tests/queue/broker/process_guard_test.ts"],
   },
   {
+    name: "young-garbage-causes-full-collections",
+    file: "lib/queue/broker/memory/process_guard.ts",
+    find: "      this.runtime.collector!.collectYoung();\n",
+    put: "",
+    breaks: "A server near its budget spends a quarter of its time in full collections.",
+    killers: ["tests/queue/broker/process_guard_test.ts"],
+  },
+  {
+    name: "missing-replica-evicts-results",
+    file: "lib/queue/coordinator/service/table_limits.ts",
+    find: "Math.max(equalBytes, keptBytes)",
+    put: "equalBytes",
+    breaks: "A leader whose broker lacks one coordinator partition evicts most of its results.",
+    killers: ["tests/base/memory_budget_test.ts"],
+  },
+  {
     name: "fetches-ignore-unread-responses",
     file: "lib/queue/broker/fetch/response_path.ts",
     find: "connection.queuedBytes < maxUnreadBytes",

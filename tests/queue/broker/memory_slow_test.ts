@@ -193,7 +193,7 @@ function fakeProcesses() {
         const used = bytes.get(machine) ?? 0;
         return { residentBytes: used, allocatedBytes: used };
       };
-      machine.runtimeMemory = { usage, collector: { collectAll() {}, shrink() {} } };
+      machine.runtimeMemory = { usage, collector: { collectYoung() {}, collectAll() {}, shrink() {} } };
     }
   };
   return { bytes, prepare };

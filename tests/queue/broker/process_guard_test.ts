@@ -9,16 +9,16 @@ const MIB = 2 ** 20;
 /** The sizes of the returned process are in MiB, and its budget is 200 MiB. */
 function guarded() {
   const clock = new VirtualClock();
-  const process = { fixed: 60, live: 10, garbage: 0, collections: 0 };
+  const process = { fixed: 60, live: 10, garbage: 0, young: 0, collections: 0 };
   const collect = () => {
     process.garbage = 0;
     process.collections += 1;
   };
   const usage = () => ({
-    residentBytes: (process.fixed + process.live + process.garbage) * MIB,
-    allocatedBytes: (process.live + process.garbage) * MIB,
+    residentBytes: (process.fixed + process.live + process.garbage + process.young) * MIB,
+    allocatedBytes: (process.live + process.garbage + process.young) * MIB,
   });
-  const collector = { collectAll: collect, shrink: collect };
+  const collector = { collectYoung: () => process.young = 0, collectAll: collect, shrink: collect };
   const guard = new ProcessGuard({ usage, collector }, 200 * MIB, clock);
   guard.start(() => {});
   return { clock, process, guard };
@@ -51,6 +51,17 @@ Deno.test("pages that the allocator keeps cause neither refusals nor endless col
   await clock.run(60_000);
   assertEquals(process.collections, 1);
   assert(guard.fillRatio < 0.85);
+});
+
+Deno.test("young garbage causes no full collection", async () => {
+  const { clock, process } = guarded();
+  process.fixed = 165;
+  await clock.run(500);
+  for (let round = 0; round < 10; round += 1) {
+    process.young = 15;
+    await clock.run(500);
+    assertEquals([process.collections, process.young], [1, 0]);
+  }
 });
 
 Deno.test("garbage in pages that are resident anyway is left to V8", async () => {

@@ -15,7 +15,7 @@ export interface MemoryUsage {
 export interface RuntimeMemory {
   readonly usage: () => MemoryUsage;
   /** It is null if the runtime offers none. `shrink` also returns free pages to the system. */
-  readonly collector: { collectAll(): void; shrink(): void } | null;
+  readonly collector: { collectYoung(): void; collectAll(): void; shrink(): void } | null;
 }
 
 /** The fractions of the budget that are resident when the guard collects, shrinks and refuses. */
@@ -77,6 +77,11 @@ export class ProcessGuard {
   private check(): void {
     const { budgetBytes } = this;
     let usage = this.runtime.usage();
+    if (this.isCollectionDue(usage)) {
+      // Most garbage is young, and collecting only that takes a hundredth of the time.
+      this.runtime.collector!.collectYoung();
+      usage = this.runtime.usage();
+    }
     if (this.isCollectionDue(usage)) usage = this.collect();
     this.residentBytes = usage.residentBytes;
     this.lowestResidentBytes = Math.min(this.lowestResidentBytes, usage.residentBytes);

@@ -75,8 +75,11 @@ export class TableLimits {
     const hosted = [...this.partitions()];
     const others = hosted.filter((other) => other !== partition)
       .map((other) => this.measured(other).tables);
-    const partOf = (name: ShareName) =>
-      partOfShare(name, budget.shareBytes(name), others.map((tables) => tables[name] ?? 0));
+    const own = this.measured(partition).tables;
+    const partOf = (name: ShareName) => {
+      const otherSizes = others.map((tables) => tables[name] ?? 0);
+      return partOfShare(name, budget.shareBytes(name), otherSizes, own[name] ?? 0);
+    };
     // After a restart the elections end one by one, and a window that has been read does not shrink.
     const led = hosted.filter(({ replica }) => replica.isLeader || !replica.raft.leader)
       .map((one) => this.measured(one));
@@ -132,15 +135,24 @@ export function partOfShare(
   name: ShareName,
   shareBytes: number,
   otherSizes: readonly number[],
+  ownBytes: number,
 ): number {
   const equalBytes = Math.max(1, Math.floor(shareBytes / COORDINATOR_PARTITIONS));
   // A follower may also hold partitions whose sizes this broker cannot see.
-  if (otherSizes.length < COORDINATOR_PARTITIONS - 1) return equalBytes;
+  const unseen = COORDINATOR_PARTITIONS - 1 - otherSizes.length;
   if (MEMORY_SHARES[name].whenFull !== "evict") {
+    if (unseen > 0) return equalBytes;
     return Math.max(equalBytes, otherSizes.reduce((left, bytes) => left - bytes, shareBytes));
   }
-  // The larger tables shrink to the same limit, which makes the division max-min fair.
-  let [leftBytes, claimants] = [shareBytes, COORDINATOR_PARTITIONS];
+  if (unseen <= 0) return fairPart(shareBytes, otherSizes);
+  // The table may not grow, but a replica that is missing for a while must not cost it its contents.
+  const keptBytes = Math.min(ownBytes, fairPart(shareBytes - unseen * equalBytes, otherSizes));
+  return Math.max(equalBytes, keptBytes);
+}
+
+/** The larger tables shrink to the same limit, which makes the division max-min fair. */
+function fairPart(bytesOfAll: number, otherSizes: readonly number[]): number {
+  let [leftBytes, claimants] = [bytesOfAll, otherSizes.length + 1];
   for (const bytes of otherSizes.toSorted((left, right) => left - right)) {
     if (bytes > leftBytes / claimants) break;
     leftBytes -= bytes;
