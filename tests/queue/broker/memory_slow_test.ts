@@ -193,7 +193,10 @@ function fakeProcesses() {
         const used = bytes.get(machine) ?? 0;
         return { residentBytes: used, allocatedBytes: used };
       };
-      machine.runtimeMemory = { usage, collector: { collectYoung() {}, collectAll() {}, shrink() {} } };
+      machine.runtimeMemory = {
+        usage,
+        collector: { collectYoung() {}, collectAll() {}, shrink() {} },
+      };
     }
   };
   return { bytes, prepare };

@@ -39,7 +39,9 @@ Deno.test("fetches wait until their client has read the earlier responses", asyn
   const request = { offset: 0, maxBytes: MIB, minBytes: 1, maxWaitMs: 0, isolation: "committed" };
   const responses = [];
   for (const topic of TOPICS) {
-    client.partitionRequest(topic, 0, fetchMethod, request, { deadlineMs: 10_000 }).then((one) => responses.push(one));
+    client.partitionRequest(topic, 0, fetchMethod, request, { deadlineMs: 10_000 }).then((one) =>
+      responses.push(one)
+    );
   }
   const queuedBytes = () =>
     Math.max(...[...broker.process.mux.admitted.keys()].map((one) => one.queuedBytes));
