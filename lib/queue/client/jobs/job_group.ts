@@ -85,17 +85,19 @@ export class JobGroup {
     private readonly client: ConfigurationAccess & JobIdAccess,
     readonly group: string,
     private readonly read: JsonReader = parsedJson,
+    private readonly reword: (warning: string) => string = (warning) => warning,
   ) {
     nameOption("group", group);
   }
 
   /**
-   * Returns the same group, whose lists convert progress and results with `read`.
+   * Returns the same group, whose lists convert progress and results with `read`, and whose printed
+   * warnings pass through `reword`.
    *
    * @internal
    */
-  reading(read: JsonReader): JobGroup {
-    return new JobGroup(this.client, this.group, read);
+  reading(read: JsonReader, reword?: (warning: string) => string): JobGroup {
+    return new JobGroup(this.client, this.group, read, reword);
   }
 
   /** Returns the group's topics, settings, counts and workers. */
@@ -287,7 +289,7 @@ export class JobGroup {
     return {
       client: this.client,
       group: this.group,
-      warn: this.client.warn ?? printWarning,
+      warn: (warning) => (this.client.warn ?? printWarning)(this.reword(warning)),
       call: (method, fields) => this.call(method, fields),
       positionsOf: (job) => this.positionsOf(job),
     };

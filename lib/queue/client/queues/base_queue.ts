@@ -228,7 +228,8 @@ export class BaseQueue<
   /** Runs a management call of the group. */
   private withGroup<T>(run: (group: JobGroup) => Promise<T>): Promise<T> {
     const read = (text: string | null) => parsedJson(text, this.options);
-    return this.withQueue(() => run(this.client.jobs(this.name).reading(read)));
+    const reword = (warning: string) => this.setup.ownWarning(warning);
+    return this.withQueue(() => run(this.client.jobs(this.name).reading(read, reword)));
   }
 
   /**

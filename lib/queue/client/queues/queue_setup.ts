@@ -81,11 +81,16 @@ export class QueueSetup {
     return queueError(this.kind, this.name, thrown, verb);
   }
 
+  /** Returns a warning in the terms of this queue. */
+  ownWarning(text: string): string {
+    return inQueueTerms(this.kind, this.name, text);
+  }
+
   /** Returns options whose callback `onWarning`, if they have one, gets warnings about this queue. */
   withOwnWarnings<Options extends Pick<JobRetryOptions, "onWarning">>(options: Options): Options {
     const onWarning = options?.onWarning;
     if (typeof onWarning !== "function") return options;
-    return { ...options, onWarning: (text) => onWarning(inQueueTerms(this.kind, this.name, text)) };
+    return { ...options, onWarning: (text) => onWarning(this.ownWarning(text)) };
   }
 
   /**
