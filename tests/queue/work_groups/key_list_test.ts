@@ -7,7 +7,7 @@ import { busiestKeys } from "../../../lib/queue/coordinator/work_groups/keys/key
 import { MAX_SAMPLED_JOBS } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { FairWorld } from "./fair_world.ts";
-import { WorkWorld } from "./work_world.ts";
+import { TestWorker, WorkWorld } from "./work_world.ts";
 
 for (const settings of [{}, { ordered: true }, { perKey: { concurrency: 1 } }]) {
   Deno.test(`keys are listed by their waiting jobs with ${JSON.stringify(settings)}`, async () => {
@@ -54,17 +54,20 @@ Deno.test("a list does not wait if all keys have been read", async () => {
 });
 
 Deno.test("a list is incomplete if a change of the setting discards the lines meanwhile", async () => {
-  const world = new FairWorld();
-  world.add("a");
+  const world = new FairWorld({}, 2);
+  world.add("a", 1, 0);
+  world.add("b", 1, 1);
   await world.run(1_000);
-  world.readMs = 500;
+  world.unreadablePartition = 1;
   world.newLeader();
   const listing = world.leader.countKeys("g");
   await world.run(100);
   world.setPerKey(null);
-  await world.counts();
+  // This request discards the lines of its partition, and the other partition then ends the wait.
+  await new TestWorker(world, "w").take(1, { partitionRefs: [{ topic: "jobs", partition: 0 }] });
+  world.unreadablePartition = null;
   const { keys, isComplete } = await world.settle(listing);
-  assertEquals([[...keys], isComplete], [[], false]);
+  assertEquals([keys.map(({ name }) => name), isComplete], [["b"], false]);
 });
 
 Deno.test("a cluster below feature level 5 refuses to list keys", async () => {
