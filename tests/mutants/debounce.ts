@@ -49,8 +49,8 @@ export const debounceMutants: readonly Mutant[] = [
     find: "Math.max(quietEndMs, burst.notBeforeMs)",
     put: "quietEndMs",
     breaks: "After the quiet time is shortened, a job runs before an older one that it has spared.",
-    killers,
-    filter: "shortened",
+    killers: ["tests/verify/sim/mix/plans_slow_test.ts"],
+    filter: "shorter-quiet-time-reorders-key",
   },
   {
     name: "new-leader-forgets-former-quiet-time",
