@@ -48,7 +48,7 @@ def test_jobs_are_listed_retried_and_cancelled_by_key(server, client, name):
     assert queue.keys() == trilog.KeyList([trilog.KeyCounts("ü", 1, 0)], 1, complete=True)
     with fails_with("invalid_argument", "a condition is None"):
         queue.cancel(key=None, state="delayed")
-    for select in (queue.list, queue.search, client.search):
+    for select in (queue.list, queue.search, client.search_jobs):
         with fails_with("invalid_argument", "the key is None"):
             select(key=None)
     assert queue.list(key="") == []
