@@ -87,13 +87,16 @@ export const EXCUSES = {
     sentence: "A new share group therefore begins at the end of its topics.",
   },
   added_partition: {
-    page: "jobs/ids.md",
+    page: "jobs/queue-details.md",
     sentence: "adding partitions can admit one duplicate of each current id",
   },
-  purged_ids: { page: "jobs/ids.md", sentence: "SQS's `PurgeQueue` frees all ids of its topic." },
+  purged_ids: {
+    page: "jobs/queue-details.md",
+    sentence: "SQS's `PurgeQueue` frees all ids of its topic.",
+  },
   late_retry: { page: "jobs/rest.md", sentence: "is repeated unchanged within a minute" },
   late_row: {
-    page: "jobs/database.md",
+    page: "jobs/queue-details.md",
     sentence: "A row can therefore arrive too late in only two ways",
   },
   evicted_result: { page: "guarantees.md", sentence: "evict it sooner" },
