@@ -110,7 +110,7 @@ export const EXCUSES = {
       "for an hour, and neither runs nor discards the older jobs that seem to have expired.",
   },
   unreported_attempt: {
-    page: "jobs/retries.md",
+    page: "jobs/worker-details.md",
     sentence: "A delivery can end without a report from its worker.",
   },
   lost_lock: {
