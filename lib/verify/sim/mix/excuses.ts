@@ -131,16 +131,15 @@ export const EXCUSES = {
   },
   forgotten_producer: {
     page: "kafka/producers.md",
-    sentence: "and does not know the producers of a deleted topic or of a restored backup",
+    sentence: "[does not know the producer](../reference/limits.md#producers), as after a restore",
   },
   forgotten_transactional_id: {
     page: "reference/limits.md",
     sentence: "The least recently used idle ids are forgotten early.",
   },
   fenced_producer: {
-    page: "guarantees.md",
-    sentence: "A delayed copy of the InitProducerId with which a producer starts _fences_ the " +
-      "running producer",
+    page: "kafka/transactions.md",
+    sentence: "A delayed InitProducerId _fences_ the running producer",
   },
   partial_transaction: {
     page: "operations/lost-majority.md",
