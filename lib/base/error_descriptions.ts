@@ -416,7 +416,7 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "clients also fail with this code when a new or restored cluster appears at their " +
       "addresses.",
       "Check `--data`, `--join`, `--peers` and `--managers`. Restart the clients of a cluster " +
-      "that was replaced.",
+      "that was replaced, unless the message says that they have continued with a restored one.",
     ],
     wrong_replica: [
       "A different server answers at the address than expected, for example because that " +

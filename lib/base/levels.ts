@@ -151,6 +151,8 @@ export const BACKDATED_STATE_LEVEL = FIFTH_LEVEL;
 export const BACKUP_DELAYS_LEVEL = FIFTH_LEVEL;
 /** The managers know how often the cluster is backed up, and when a backup was last stored. */
 export const BACKUP_ROUTINE_LEVEL = FIFTH_LEVEL;
+/** A cluster remembers which one it has replaced by a restore, so that clients can continue. */
+export const RESTORE_ORIGINS_LEVEL = FIFTH_LEVEL;
 /** A wait for children may have a deadline, at which the unfinished children are cancelled. */
 export const CHILD_TIMEOUTS_LEVEL = FIFTH_LEVEL;
 /** Cancelling a parent also cancels the children that have died, even if they were retried. */

@@ -89,8 +89,8 @@ class Process:
 
 
 class Server(Process):
-    def __init__(self, directory, *flags, listen="127.0.0.1:0"):
-        data = directory / f"data-{next(_numbers)}"
+    def __init__(self, directory, *flags, listen="127.0.0.1:0", data=None):
+        self.data = data = data or directory / f"data-{next(_numbers)}"
         words = [BINARY, "server", "--json", "--data", data, "--listen", listen, *flags]
         super().__init__(directory, words)
 

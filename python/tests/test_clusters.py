@@ -184,6 +184,42 @@ def test_nothing_continues_against_another_cluster_at_the_same_address(tmp_path,
         assert urllib3.request("GET", f"http://{address}/topics/{name}").status == 404
 
 
+def test_an_application_continues_with_a_restored_cluster(tmp_path, name, command):
+    address, file, gate = free_addresses(1)[0], tmp_path / "backup", tmp_path / "gate"
+    client = trilog.Client(address)
+    queue, idle = client.queue(name), trilog.AsyncClient(address).queue(name)
+    by_address = trilog.Client(address).queue(name)
+    with Server(tmp_path, listen=address) as old:
+        run_trilog("cluster", "backups", "--every=15m", "--bootstrap", old.address)
+        saved = queue.add({"file": str(gate)})
+        run_trilog("cluster", "backup", file, "--routine", "--bootstrap", address)
+        lost = queue.add({"file": str(gate)})
+        worker = command("sample_app:blocking", "--concurrency=2", TRILOG_BOOTSTRAP=address)
+        eventually(lambda: by_address.counts().running == 2)
+        asyncio.run(idle.counts())
+        producer = client.register_producer(name)
+    with Server(tmp_path) as hidden:
+        run_trilog("cluster", "restore", file, "--bootstrap", hidden.address)
+        assert trilog.Client(hidden.address).queue(name).add({"pid": 1}).address == lost.address
+    with Server(tmp_path, listen=address, data=hidden.data) as restored:
+        assert restored.address == address
+        with fails_with("wrong_cluster", "may name another job"):
+            by_address.cancel(address=lost.address)
+        for call in (lost.result, lost.status):
+            with fails_with("no_such_job", "restored from a backup that does not have it"):
+                call()
+        with fails_with("wrong_cluster"):
+            producer.enqueue("{}")
+        assert asyncio.run(idle.add({})).address == f"{name}/0/2"
+        worker.await_output("this client continues with it")
+        gate.touch()
+        assert saved.result(PATIENCE) == 1
+        # The handler of the lost job returns 1, and that of its heir a process id.
+        assert queue.job(lost.address).result(PATIENCE) > 1
+        assert queue.add({}).result(PATIENCE) == 1
+        assert worker.process.poll() is None
+
+
 def test_one_server_of_another_cluster_ends_a_client_only_after_a_while(monkeypatch):
     clock = SimpleNamespace(monotonic=lambda: 0)
     monkeypatch.setattr(_cluster, "time", clock)

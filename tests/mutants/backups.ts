@@ -8,6 +8,7 @@ import type { Mutant } from "./mutant.ts";
 const CUT = "tests/cli/backup/cut_slow_test.ts";
 const DELAYS = "tests/cli/backup/delays_test.ts";
 const ROUTINE = "tests/cli/backup/routine_test.ts";
+const RUNNING = "tests/cli/backup/running_application_test.ts";
 const ORDER = "tests/cli/backup/reading_order_slow_test.ts";
 const RESTORE = "tests/cli/backup/restore_slow_test.ts";
 
@@ -52,10 +53,64 @@ export const backupMutants: readonly Mutant[] = [
   {
     name: "restore-forgets-routine",
     file: "lib/cli/backup/restore_plan.ts",
-    find: "everyMs ? { everyMs, takenAtMs } : null",
+    find: "everyMs ? { everyMs, takenAtMs, clusterId } : null",
     put: "null",
     breaks: "A restored cluster refuses its routine backups, and does not report that.",
     killers: [ROUTINE],
+  },
+  {
+    name: "client-follows-any-restore",
+    file: "lib/queue/client/connection/succession.ts",
+    find: "origin.restoredFrom !== clusterId()",
+    put: "origin.restoredFrom === null",
+    breaks: "An application continues with the restored backup of another cluster.",
+    killers: [RUNNING],
+    filter: "follows neither",
+  },
+  {
+    name: "lost-job-takes-reused-address",
+    file: "lib/queue/client/jobs/restored_jobs.ts",
+    find: " || offset >= saved.endOffset",
+    put: "",
+    breaks: "After a restore, the handle of a lost job gets the result of another job.",
+    killers: [RUNNING],
+    filter: "a worker, a waiter",
+  },
+  {
+    name: "lost-job-takes-earlier-topic",
+    file: "lib/queue/client/jobs/restored_jobs.ts",
+    find: " || !isSameTopic",
+    put: "",
+    breaks: "After a restore, a handle names a job of an earlier topic with the same name.",
+    killers: [RUNNING],
+    filter: "earlier topic",
+  },
+  {
+    name: "reader-keeps-lost-offset",
+    file: "lib/queue/client/client.ts",
+    find: "new PartitionReader(this.pinned, ",
+    put: "new PartitionReader(this, ",
+    breaks: "After a restore, a reader continues at an offset of the lost cluster.",
+    killers: [RUNNING],
+    filter: "idle client",
+  },
+  {
+    name: "reused-address-cancelled",
+    file: "lib/queue/client/queues/base_queue.ts",
+    find: 'typeof jobs === "string" ? pinnedOf(this.client) : this.client',
+    put: "this.client",
+    breaks: "A cancellation that meets a restore cancels the job that has reused the address.",
+    killers: [RUNNING],
+    filter: "idle client",
+  },
+  {
+    name: "restore-forgets-unrecorded-results",
+    file: "lib/cli/backup/backup_results.ts",
+    find: "yield* pagesOf(from, to, untilMs);",
+    put: "yield* pagesOf(from, to, null);",
+    breaks: "After a restore, a search silently omits the jobs from before the history began.",
+    killers: ["tests/queue/history/copying_test.ts"],
+    filter: "before the history began",
   },
   {
     name: "cut-before-commits-arrive",

@@ -74,8 +74,8 @@ export const jobResultMutants: readonly Mutant[] = [
   {
     name: "backup-omits-results",
     file: "lib/cli/backup/backup_results.ts",
-    find: "return { results, ids };",
-    put: "return { results: [], ids };",
+    find: "return { results, ids, unrecordedUntilMs };",
+    put: "return { results: [], ids, unrecordedUntilMs };",
     breaks: "A restore forgets the results of finished jobs.",
     ...MODEL,
   },

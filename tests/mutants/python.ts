@@ -194,8 +194,8 @@ export const pythonMutants: readonly Mutant[] = [
   {
     name: "http-serves-client-of-another-cluster",
     file: "lib/queue/http/cluster_header.ts",
-    find: "expected === undefined || expected === clusterId",
-    put: "true",
+    find: "headers[HEADER] !== undefined && headers[HEADER] !== clusterId",
+    put: "false",
     breaks: "An HTTP client of a lost cluster changes the cluster that has replaced it.",
     killers: ["tests/queue/http/cluster_header_test.ts"],
   },

@@ -9,6 +9,7 @@ import { TrilogError } from "../../base/errors.ts";
 import {
   CONSISTENT_BACKUPS_LEVEL,
   INSPECT_PERMISSION_LEVEL,
+  JOB_HISTORY_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
@@ -161,7 +162,7 @@ export async function backUp(
         await (withData ? readWithoutCut(context, level) : readSettings(client, readMetadata));
       writeHeader(context, source.metadata, header);
     }
-    await writeSource(context, source, formatLevel);
+    await writeSource(context, source, formatLevel, header);
     if (level >= SCHEDULES_LEVEL) {
       await writeSchedules(context, source.metadata.topics, formatLevel);
     }
@@ -287,6 +288,7 @@ async function writeSource(
   context: BackupContext,
   source: BackupSource,
   formatLevel: number,
+  { routineEveryMs }: Header,
 ): Promise<void> {
   const { client, writer } = context;
   const options = await optionsByTopic(managerCaller(client.managers, REQUEST_MS));
@@ -297,6 +299,10 @@ async function writeSource(
     const topicOptions = options.get(name) ?? null;
     writer.add({ kind: "topic", topic: name, partitions, ...settings, options: topicOptions });
     await source.copyTopic(topic, compactionOf(topicOptions ?? []) !== null);
+    // Without a routine, the file stays readable for earlier releases.
+    if (routineEveryMs === null) continue;
+    const raftGroupIds = topic.partitions.map(({ raftGroupId }) => raftGroupId);
+    writer.add({ kind: "origin", topic: name, raftGroupIds });
   }
   writeGroups(context, source, formatLevel);
   for (const page of source.stepPages ?? []) writer.add({ kind: "work_steps", page });
@@ -352,7 +358,8 @@ function writeGroups(
       warn(`the errors of group ${group} are omitted because they need feature level 3`);
     }
     const saved = new Set(sharePartitions.filter(isCopied).map(partitionLabel));
-    for (const page of pagesOfResults(workGroup, (job) => saved.has(partitionLabel(job)))) {
+    const isSaved = (job: { topic: string; partition: number }) => saved.has(partitionLabel(job));
+    for (const page of pagesOfResults(workGroup, isSaved, formatLevel >= JOB_HISTORY_LEVEL)) {
       if (formatLevel < JOB_RESULTS_LEVEL) {
         warn(`the results of group ${group} are omitted because they need feature level 4`);
         break;

@@ -15,6 +15,7 @@
  * - One `store` part if the cluster has a key-value store, and its keys in `keys` parts (data).
  * - One `topic` part per topic. Each partition of the topic follows, as `batch` parts that hold the
  *   stored record batches and a `partition` part that holds the offset range (data).
+ * - If the cluster has a backup routine, an `origin` part after each topic (data).
  * - One `position` part per committed offset of a consumer group (data).
  * - One `work_group` part per work group. The group's job states in each partition follow in a
  *   `work_lane` part. States that do not fit continue in `work_page` parts, and the errors of
@@ -42,9 +43,11 @@ import {
   HIGHEST_LEVEL,
   INSPECT_PERMISSION_LEVEL,
   JOB_ERRORS_LEVEL,
+  JOB_HISTORY_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
   LARGE_BATCHES_LEVEL,
+  RESTORE_ORIGINS_LEVEL,
   SCHEDULES_LEVEL,
   STORE_LEVEL,
   TOPIC_OPTIONS_LEVEL,
@@ -102,6 +105,7 @@ const partCodecs = {
     startOffset: t.whole,
     endOffset: t.whole,
   }),
+  origin: t.record({ topic: t.name, raftGroupIds: t.list(t.token) }),
   position: t.record({
     group: t.name,
     topic: t.name,
@@ -126,6 +130,7 @@ type Kind = keyof typeof partCodecs;
 /** Returns the feature level that a cluster needs to restore a part. */
 export function levelFor(part: Part): number {
   if (part.kind === "cluster") return part.routineEveryMs ? BACKUP_ROUTINE_LEVEL : FIRST_LEVEL;
+  if (part.kind === "origin") return RESTORE_ORIGINS_LEVEL;
   if (part.kind === "schedule") return SCHEDULES_LEVEL;
   if (part.kind === "store") return STORE_LEVEL;
   if (part.kind === "user") {
@@ -134,7 +139,9 @@ export function levelFor(part: Part): number {
     return grants.some(isKeyGrant) ? STORE_LEVEL : FIRST_LEVEL;
   }
   if (part.kind === "work_failures") return JOB_ERRORS_LEVEL;
-  if (part.kind === "work_results") return JOB_RESULTS_LEVEL;
+  if (part.kind === "work_results") {
+    return part.page.unrecordedUntilMs ? JOB_HISTORY_LEVEL : JOB_RESULTS_LEVEL;
+  }
   if (part.kind === "work_steps") {
     const hasTimeout = part.page.records.some(({ steps }) => steps.some(hasChildTimeout));
     return hasTimeout ? CHILD_TIMEOUTS_LEVEL : JOB_STEPS_LEVEL;
@@ -193,61 +200,75 @@ export function encodePart(part: Part): [header: Uint8Array, payload: Uint8Array
   return [header, payload];
 }
 
-/**
- * Writes a backup to a temporary file, which {@link finish} renames. Throws `file_exists` if the
- * target exists and `overwrite` is false, or if another process is writing the same backup.
- */
-export class BackupWriter implements BackupOutput {
-  private isOpen = true;
-  private readonly file: Deno.FsFile;
-  private readonly temporaryPath: string;
+/** Runs an operation on a file, and turns the system's error into one for the user. */
+export type FileOperation = <T>(run: () => T) => T;
+
+export function writeAll(file: Deno.FsFile, bytes: Uint8Array): void {
+  for (let at = 0; at < bytes.length;) at += file.writeSync(bytes.subarray(at));
+}
+
+/** Writes the parts of a backup to an empty file. */
+export class PartWriter {
   private level = FIRST_LEVEL;
 
-  constructor(private readonly path: string, private readonly overwrite: boolean) {
-    this.refuseExisting();
-    this.temporaryPath = `${path}.tmp`;
-    this.file = fileOperation(`write ${path}`, () => {
-      // An existing temporary file is never reused. It may be another user's file or symlink, which
-      // would expose the password verifiers to that user.
-      this.refuseConcurrentBackup();
-      unlessMissing(() => Deno.removeSync(this.temporaryPath));
-      return Deno.openSync(this.temporaryPath, { write: true, createNew: true, mode: 0o600 });
-    });
-    lock(this.file);
-    this.writeAll(encodePreamble(this.level));
+  constructor(protected readonly file: Deno.FsFile, protected readonly operation: FileOperation) {
+    this.writePreamble();
   }
 
   add(part: Part): void {
     this.level = Math.max(this.level, levelFor(part));
-    for (const bytes of encodePart(part)) this.writeAll(bytes);
+    for (const bytes of encodePart(part)) this.operation(() => writeAll(this.file, bytes));
   }
 
   get position(): number {
-    return fileOperation(`write ${this.path}`, () => this.file.seekSync(0, Deno.SeekMode.Current));
+    return this.operation(() => this.file.seekSync(0, Deno.SeekMode.Current));
   }
 
   truncate(position: number): void {
-    fileOperation(`write ${this.path}`, () => {
+    this.operation(() => {
       this.file.truncateSync(position);
       this.file.seekSync(position, Deno.SeekMode.Start);
     });
   }
 
-  completeTemporaryFile(): string {
-    fileOperation(`write ${this.path}`, () => {
+  /** It must be written again at the end, because the parts decide the format version. */
+  protected writePreamble(): void {
+    this.operation(() => {
       this.file.seekSync(0, Deno.SeekMode.Start);
-      this.writeAll(encodePreamble(this.level));
-      if (!this.ownsTemporaryFile()) throw this.refusal(BACKUP_IN_PROGRESS);
+      writeAll(this.file, encodePreamble(this.level));
+    });
+  }
+}
+
+/**
+ * Writes a backup to a temporary file, which {@link finish} renames. Throws `file_exists` if the
+ * target exists and `overwrite` is false, or if another process is writing the same backup.
+ */
+export class BackupWriter extends PartWriter implements BackupOutput {
+  private isOpen = true;
+  private readonly temporaryPath: string;
+
+  constructor(private readonly path: string, private readonly overwrite: boolean) {
+    refuseExisting(path, overwrite);
+    const operation: FileOperation = (run) => fileOperation(`write ${path}`, run);
+    super(operation(() => createTemporaryFile(path)), operation);
+    this.temporaryPath = temporaryPathOf(path);
+  }
+
+  completeTemporaryFile(): string {
+    this.writePreamble();
+    this.operation(() => {
+      if (!this.ownsTemporaryFile()) throw refusal(this.path, BACKUP_IN_PROGRESS);
     });
     return this.temporaryPath;
   }
 
   finish(): void {
     this.completeTemporaryFile();
-    fileOperation(`write ${this.path}`, () => {
+    this.operation(() => {
       this.file.syncSync();
-      this.refuseExisting();
-      if (!this.ownsTemporaryFile()) throw this.refusal(BACKUP_IN_PROGRESS);
+      refuseExisting(this.path, this.overwrite);
+      if (!this.ownsTemporaryFile()) throw refusal(this.path, BACKUP_IN_PROGRESS);
       Deno.renameSync(this.temporaryPath, this.path);
       this.close();
     });
@@ -277,28 +298,34 @@ export class BackupWriter implements BackupOutput {
     this.isOpen = false;
     this.file.close();
   }
+}
 
-  private refuseExisting(): void {
-    if (this.overwrite || !existsSync(this.path)) return;
-    throw this.refusal("the file already exists; use --overwrite to replace it");
-  }
+function temporaryPathOf(path: string): string {
+  return `${path}.tmp`;
+}
 
-  /** Throws if another backup is writing the same file, because the result could be incomplete. */
-  private refuseConcurrentBackup(): void {
-    if (!statSync(this.temporaryPath, { throwIfNoEntry: false })?.isFile()) return;
-    using file = Deno.openSync(this.temporaryPath);
-    if (!lock(file)) throw this.refusal(BACKUP_IN_PROGRESS);
+/** Throws if another backup is writing the same file, because the result could be incomplete. */
+function createTemporaryFile(path: string): Deno.FsFile {
+  const temporaryPath = temporaryPathOf(path);
+  if (statSync(temporaryPath, { throwIfNoEntry: false })?.isFile()) {
+    using other = Deno.openSync(temporaryPath);
+    if (!lock(other)) throw refusal(path, BACKUP_IN_PROGRESS);
   }
+  // An existing temporary file is never reused. It may be another user's file or symlink, which
+  // would expose the password verifiers to that user.
+  unlessMissing(() => Deno.removeSync(temporaryPath));
+  const file = Deno.openSync(temporaryPath, { write: true, createNew: true, mode: 0o600 });
+  lock(file);
+  return file;
+}
 
-  private refusal(reason: string): TrilogError {
-    return new TrilogError("file_exists", `Cannot write ${this.path}: ${reason}`);
-  }
+function refuseExisting(path: string, overwrite: boolean): void {
+  if (overwrite || !existsSync(path)) return;
+  throw refusal(path, "the file already exists; use --overwrite to replace it");
+}
 
-  private writeAll(bytes: Uint8Array): void {
-    fileOperation(`write ${this.path}`, () => {
-      for (let at = 0; at < bytes.length;) at += this.file.writeSync(bytes.subarray(at));
-    });
-  }
+function refusal(path: string, reason: string): TrilogError {
+  return new TrilogError("file_exists", `Cannot write ${path}: ${reason}`);
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import { batched } from "../../base/batched.ts";
 import { callCoordinatorOf } from "../../queue/client/connection/coordinators.ts";
-import type { SavedWork } from "../../queue/client/jobs/work_groups.ts";
+import type { SavedResults, SavedWork } from "../../queue/client/jobs/work_groups.ts";
 import { type ResultPage, saveIdsMethod, saveResultsMethod } from "../../queue/protocol/mod.ts";
 import type { BackupContext } from "./backup_source.ts";
 
@@ -26,8 +26,10 @@ export async function readResults(
   { client }: BackupContext,
   group: string,
   sharePartitions: readonly ReadPartition[],
-): Promise<ResultPage> {
-  const [ids, results]: [ResultPage["ids"][number][], ResultPage["results"][number][]] = [[], []];
+): Promise<SavedResults> {
+  const ids: SavedResults["ids"][number][] = [];
+  const results: SavedResults["results"][number][] = [];
+  let unrecordedUntilMs: number | null = null;
   for (const { topic, partition, number: sharePartition } of sharePartitions) {
     for (let from: number | null = 0; from !== null;) {
       const request: { group: string; sharePartition: number; from: number } = {
@@ -50,30 +52,48 @@ export async function readResults(
       { group, from },
       REQUEST_MS,
     );
-    for (const result of page.results) {
+    const { unrecorded } = page;
+    unrecordedUntilMs = unrecorded?.untilMs ?? null;
+    for (const [at, result] of page.results.entries()) {
       const { topic, partition } = owners.get(result.sharePartition) ?? {};
-      if (topic !== undefined) results.push({ ...result, topic, partition: partition! });
+      const isUnrecorded = unrecorded !== null && at >= unrecorded.from && at < unrecorded.to;
+      if (topic !== undefined) {
+        results.push({ ...result, topic, partition: partition!, isUnrecorded });
+      }
     }
     [from, end] = [page.next ?? Infinity, Math.min(end, page.end)];
   }
-  return { results, ids };
+  return { results, ids, unrecordedUntilMs };
 }
 
-/** Returns the results of some of a group's partitions, in pages that fit into a request. */
+/**
+ * Returns the results of some of a group's partitions, in pages that fit into a request.
+ * `hasHistories` says whether the format of the file knows histories.
+ */
 export function* pagesOfResults(
   { results: saved }: SavedWork,
   isCopied: (job: { topic: string; partition: number }) => boolean,
+  hasHistories: boolean,
 ): Generator<ResultPage, void, void> {
   // A UTF-16 code unit takes at most three bytes.
   const sizeOf = (...texts: (string | null | undefined)[]) =>
     texts.reduce((sum, text) => sum + 3 * (text?.length ?? 0), FIELD_BYTES);
   const ids = saved?.ids.filter(isCopied) ?? [];
   for (const page of batched(ids, ({ topic, id }) => sizeOf(topic, id), PAGE_BYTES)) {
-    yield { results: [], ids: page };
+    yield { results: [], ids: page, unrecordedUntilMs: null };
   }
   const sizeOfResult = ({ topic, id, value, error }: ResultPage["results"][number]) =>
     sizeOf(topic, id, value, error?.worker, error?.message, error?.stack);
-  for (const page of batched(saved?.results.filter(isCopied) ?? [], sizeOfResult, PAGE_BYTES)) {
-    yield { results: page, ids: [] };
-  }
+  const results = saved?.results.filter(isCopied) ?? [];
+  const untilMs = hasHistories ? saved?.unrecordedUntilMs ?? null : null;
+  const from = Math.max(0, results.findIndex(({ isUnrecorded }) => isUnrecorded));
+  const to = results.findLastIndex(({ isUnrecorded }) => isUnrecorded) + 1;
+  const pagesOf = (start: number, end: number, unrecordedUntilMs: number | null) =>
+    [...batched(results.slice(start, end), sizeOfResult, PAGE_BYTES)]
+      .map((page) => ({ results: page, ids: [], unrecordedUntilMs }));
+  yield* pagesOf(0, from, null);
+  // A search must report that the history is incomplete, even if those results have expired.
+  if (untilMs !== null && from === to) yield { results: [], ids: [], unrecordedUntilMs: untilMs };
+  yield* pagesOf(from, to, untilMs);
+  yield* pagesOf(to, results.length, null);
 }

@@ -6,17 +6,15 @@
 
 import { existsSync } from "node:fs";
 import { TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL } from "../../base/levels.ts";
 import { systemErrorReason } from "../../terminal/system_errors.ts";
 import type { Terminal } from "../../terminal/terminal.ts";
 import {
   type BackupFile,
   type BackupOutput,
-  encodePart,
-  encodePreamble,
-  levelFor,
+  type FileOperation,
   type OpenBackup,
-  type Part,
+  PartWriter,
+  writeAll,
 } from "./backup_file.ts";
 
 /** The argument that selects standard output or standard input instead of a file. */
@@ -27,9 +25,8 @@ const COPY_BYTES = 1024 * 1024;
 
 /** The system deletes the file when the process ends, also if it is killed. */
 class UnnamedFile {
-  size = 0;
+  readonly file: Deno.FsFile;
   private readonly directory: string;
-  private readonly file: Deno.FsFile;
 
   /** `name` is what messages call the backup. */
   constructor(private readonly name: string, terminal: Terminal) {
@@ -43,19 +40,6 @@ class UnnamedFile {
         Deno.removeSync(path);
       }
     });
-  }
-
-  write(bytes: Uint8Array, position: number = this.size): void {
-    this.withAdvice(() => {
-      this.file.seekSync(position, Deno.SeekMode.Start);
-      for (let at = 0; at < bytes.length;) at += this.file.writeSync(bytes.subarray(at));
-    });
-    this.size = Math.max(this.size, position + bytes.length);
-  }
-
-  truncate(size: number): void {
-    this.withAdvice(() => this.file.truncateSync(size));
-    this.size = size;
   }
 
   /** Returns a reader with a position of its own, because a restore reads with several at once. */
@@ -78,7 +62,7 @@ class UnnamedFile {
     this.file.close();
   }
 
-  private withAdvice<T>(run: () => T): T {
+  readonly withAdvice: FileOperation = (run) => {
     try {
       return run();
     } catch (thrown) {
@@ -87,13 +71,12 @@ class UnnamedFile {
       const message = `${action}: ${systemErrorReason(thrown)}. ${advice}`;
       throw new TrilogError("invalid_argument", message, { cause: thrown });
     }
-  }
+  };
 }
 
 /** Collects a backup, and writes nothing to standard output before {@link finish}. */
-export class StreamWriter implements BackupOutput {
-  private readonly file: UnnamedFile;
-  private level = FIRST_LEVEL;
+export class StreamWriter extends PartWriter implements BackupOutput {
+  private readonly copy: UnnamedFile;
 
   constructor(private readonly terminal: Terminal) {
     if (terminal.stdoutIsTerminal) {
@@ -103,30 +86,18 @@ export class StreamWriter implements BackupOutput {
         `Cannot write a backup to a terminal: it is binary. ${advice}`,
       );
     }
-    this.file = new UnnamedFile("standard output", terminal);
-    this.file.write(encodePreamble(this.level));
-  }
-
-  add(part: Part): void {
-    this.level = Math.max(this.level, levelFor(part));
-    for (const bytes of encodePart(part)) this.file.write(bytes);
-  }
-
-  get position(): number {
-    return this.file.size;
-  }
-
-  truncate(position: number): void {
-    this.file.truncate(position);
+    const copy = new UnnamedFile("standard output", terminal);
+    super(copy.file, copy.withAdvice);
+    this.copy = copy;
   }
 
   completeTemporaryFile(): BackupFile {
-    this.file.write(encodePreamble(this.level), 0);
-    return this.file;
+    this.writePreamble();
+    return this.copy;
   }
 
   async finish(): Promise<void> {
-    const reader = this.file.open();
+    const reader = this.copy.open();
     const chunk = new Uint8Array(COPY_BYTES);
     for (let count; (count = reader.readSync(chunk)) !== null;) {
       await this.terminal.write(chunk.subarray(0, count));
@@ -135,7 +106,7 @@ export class StreamWriter implements BackupOutput {
   }
 
   abandon(): void {
-    this.file[Symbol.dispose]();
+    this.file.close();
   }
 }
 
@@ -145,12 +116,12 @@ export async function readStream(terminal: Terminal): Promise<BackupFile & Dispo
     const advice = "Send one to this command with |, or write ./- for a file of that name";
     throw new TrilogError("usage", `Cannot read a backup from a terminal: it is binary. ${advice}`);
   }
-  const file = new UnnamedFile("standard input", terminal);
+  const copy = new UnnamedFile("standard input", terminal);
   try {
-    for await (const chunk of terminal.stdin) file.write(chunk);
-    return file;
+    for await (const chunk of terminal.stdin) copy.withAdvice(() => writeAll(copy.file, chunk));
+    return copy;
   } catch (thrown) {
-    file[Symbol.dispose]();
+    copy[Symbol.dispose]();
     throw thrown;
   }
 }

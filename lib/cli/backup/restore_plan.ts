@@ -66,6 +66,7 @@ type Routed<Method> = Omit<RequestOf<Method>, keyof PartitionRequest>;
  */
 export type Step =
   | { readonly kind: "topic"; readonly request: RequestOf<typeof protocol.createClosedTopicMethod> }
+  | { readonly kind: "origin"; readonly request: RequestOf<typeof protocol.recordOriginMethod> }
   | BatchesStep
   | { readonly kind: "jobs"; readonly request: Routed<typeof protocol.restoreJobsMethod> }
   | { readonly kind: "failures"; readonly request: Routed<typeof protocol.restoreFailuresMethod> }
@@ -130,6 +131,7 @@ export function* planRestore(
     const request = { restoreId, name, partitions, settings, options: options ?? [] };
     yield { kind: "topic", request };
   }
+  yield* originSteps(summary, restoreId);
   const packer = new BatchPacker(sizes);
   const committedOffsets: SavedOffset[] = [];
   const groups = new Map<string, WorkSettings>();
@@ -174,12 +176,23 @@ export function* planRestore(
   for (let at = 0; at < users.length; at += sizes.pageUsers) {
     yield { kind: "users", request: { restoreId, users: users.slice(at, at + sizes.pageUsers) } };
   }
-  const { routineEveryMs: everyMs, takenAtMs } = summary.cluster;
-  const routine = everyMs ? { everyMs, takenAtMs } : null;
+  const { routineEveryMs: everyMs, takenAtMs, clusterId } = summary.cluster;
+  const routine = everyMs ? { everyMs, takenAtMs, clusterId } : null;
   yield {
     kind: "open",
     request: { restoreId, topics: topics.length, users: users.length, routine },
   };
+}
+
+function originSteps({ origins, offsets, cluster }: BackupSummary, restoreId: string): Step[] {
+  return origins.map(({ topic, raftGroupIds }) => {
+    const partitions = raftGroupIds.map((raftGroupId, partition) => ({
+      raftGroupId,
+      endOffset: offsets.get(partitionLabel({ topic, partition }))?.end ?? 0,
+    }));
+    const origin = { topic, clusterId: cluster.clusterId, partitions };
+    return { kind: "origin", request: { restoreId, origin } };
+  });
 }
 
 /**
@@ -351,6 +364,8 @@ function whyRejected(step: Step): string | null {
       const reason = protocol.whyScheduleIsTooLarge(step.request.definition);
       return reason && `schedule ${step.request.name} is too large: ${reason}`;
     }
+    case "origin":
+      return whyOversized(protocol.recordOriginMethod, step.request);
     case "users":
       return whyOversized(protocol.stageUsersMethod, step.request);
     case "open":

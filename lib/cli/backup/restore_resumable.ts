@@ -178,7 +178,7 @@ export class ResumableRestore {
       await this.warnOfKeptSettings();
       return await this.restoreKeys();
     }
-    if (kind === "topic" || kind === "users") return;
+    if (kind === "topic" || kind === "origin" || kind === "users") return;
     const topics = this.summary.topics.slice(0, 1).map(({ topic }) => topic);
     await this.client.managers.request(
       protocol.createCoordinatorTopicMethod,
@@ -206,6 +206,8 @@ export class ResumableRestore {
           step.request,
           MANAGER_TIMEOUT_MS,
         );
+      case "origin":
+        return client.managers.request(protocol.recordOriginMethod, step.request, LONG_TIMEOUT_MS);
       case "batches":
         return this.sendBatches(step);
       case "jobs": {
@@ -370,6 +372,7 @@ function closedAmong(topics: readonly protocol.RestoredTopic[]): Set<string> {
 /** Returns a step's pipeline key. Steps with the same key must reach the cluster in order. */
 function keyOf(step: Step): string {
   if (step.kind === "batches") return partitionLabel(step);
+  if (step.kind === "origin") return step.request.origin.topic;
   if (step.kind === "schedule") return `${step.request.topic} ${step.request.name}`;
   if (step.kind === "steps") return step.request.page.group;
   if (step.kind === "jobs" || step.kind === "failures" || step.kind === "results") {

@@ -33,6 +33,8 @@ export interface BackupSummary {
    * are absent.
    */
   readonly offsets: ReadonlyMap<string, { readonly start: number; readonly end: number }>;
+  /** The Raft group ids that the partitions had, for the topics whose `origin` the file has. */
+  readonly origins: readonly PartOf<"origin">[];
   readonly workGroups: number;
   /**
    * The largest number of job spans (ranges of consecutive jobs with the same state) that any work
@@ -65,7 +67,7 @@ export function restoreIdOfFile(file: BackupFile): string {
 export function readSummary(file: BackupFile): BackupSummary {
   const reader = new SummaryReader(file);
   for (const part of readBackup(file)) reader.addPart(part);
-  const { cluster, store, topics, users, offsets, maxSpans } = reader;
+  const { cluster, store, topics, users, offsets, origins, maxSpans } = reader;
   if (cluster === null) throwCorrupt(file, "it has no cluster header");
   const workGroups = reader.workGroups.size;
   return {
@@ -75,6 +77,7 @@ export function readSummary(file: BackupFile): BackupSummary {
     topics: [...topics.values()],
     users,
     offsets,
+    origins,
     workGroups,
     maxSpans,
   };
@@ -88,6 +91,7 @@ class SummaryReader {
   readonly topics = new Map<string, BackedUpTopic>();
   readonly users: UserRecord[] = [];
   readonly offsets = new Map<string, { start: number; end: number }>();
+  readonly origins: PartOf<"origin">[] = [];
   maxSpans = 0;
   private messages = 0;
   readonly workGroups = new Set<string>();
@@ -128,6 +132,11 @@ class SummaryReader {
           end,
         });
       }
+      case "origin":
+        if (part.raftGroupIds.length !== topics.get(part.topic)?.partitions) {
+          throwCorrupt(file, `its origin of topic ${part.topic} does not match the topic`);
+        }
+        return void this.origins.push(part);
       case "work_group":
         if (part.settings.steps) this.groupsWithSteps.add(part.group);
         return void this.workGroups.add(part.group);

@@ -35,6 +35,8 @@ export interface ConnectOptions {
   readonly terminal?: Terminal | null;
   /** Aborts the wait. Commands that handle Ctrl-C themselves pass their signal here. */
   readonly signal?: AbortSignal;
+  /** Whether the command continues with a cluster that was restored from a backup of its own. */
+  readonly followsRestores?: boolean;
 }
 
 /**
@@ -44,10 +46,10 @@ export interface ConnectOptions {
 export async function withClient<T>(
   flags: ClientFlags,
   run: (client: Client) => Promise<T>,
-  { name = "trilog", connectMs, terminal = null, signal }: ConnectOptions = {},
+  { name = "trilog", connectMs, terminal = null, signal, followsRestores }: ConnectOptions = {},
 ): Promise<T> {
   const { bootstrap, runtime } = flags;
-  const options = { bootstrap, ...clientAccess(flags), name, ...runtime };
+  const options = { bootstrap, ...clientAccess(flags), name, followsRestores, ...runtime };
   const noticeTimer = terminal && clockOf(flags).after(NOTICE_MS, () => {
     printError(terminal, `waiting for the managers at ${listed(flags.bootstrap)}`);
   });

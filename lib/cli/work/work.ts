@@ -146,7 +146,7 @@ export function workOnTopic(invocation: WorkInvocation): Promise<number> {
     } finally {
       await launcher.close();
     }
-  }, { signal });
+  }, { signal, followsRestores: true });
 }
 
 /** Runs commands for jobs until the worker is stopped, and returns the exit status. */

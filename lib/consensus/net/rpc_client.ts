@@ -62,12 +62,13 @@ const LATE_MS = 30;
 
 export class RpcClient implements Caller {
   private readonly links = new Map<string, RpcLink>();
-  private closed = false;
+  /** Once it is set, it returns the error of every call. */
+  private refusalFor: ((address: string) => TrilogError) | null = null;
 
   constructor(private readonly options: LinkOptions) {}
 
   call(address: string, method: string, params: Packable, options: CallOptions): Promise<Packable> {
-    if (this.closed) return Promise.reject(new ClientClosedError(address));
+    if (this.refusalFor !== null) return Promise.reject(this.refusalFor(address));
     return this.linkTo(address).call(method, params, options);
   }
 
@@ -76,7 +77,7 @@ export class RpcClient implements Caller {
    * would.
    */
   connect(address: string): Promise<RemoteIdentity> {
-    if (this.closed) return Promise.reject(new ClientClosedError(address));
+    if (this.refusalFor !== null) return Promise.reject(this.refusalFor(address));
     return this.linkTo(address).connect();
   }
 
@@ -100,9 +101,11 @@ export class RpcClient implements Caller {
   }
 
   /** Ends all calls and connections, so that the process may exit. */
-  close(): void {
-    this.closed = true;
-    for (const [address, link] of this.links) link.close(new ClientClosedError(address));
+  close(
+    refusalFor: (address: string) => TrilogError = (address) => new ClientClosedError(address),
+  ): void {
+    this.refusalFor = refusalFor;
+    for (const [address, link] of this.links) link.close(refusalFor(address));
     this.links.clear();
   }
 }

@@ -6,7 +6,7 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { ClientClosedError, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { COORDINATOR_LEVEL, isUnsupportedVersion } from "../../base/levels.ts";
 import type { Random } from "../../base/prng.ts";
 import { Retry, withTimeout } from "../../base/retry.ts";
@@ -53,8 +53,14 @@ import type { Stored } from "./steps/step_types.ts";
 import type { QueueOptions } from "./queues/queue_types.ts";
 import { PartitionReader, type ReaderOptions } from "./consumer/partition_reader.ts";
 import { callEncoded } from "../protocol/calls.ts";
-import { type ClusterMetadata, COORDINATOR_TOPIC, type TopicMetadata } from "../protocol/mod.ts";
+import {
+  type ClusterMetadata,
+  COORDINATOR_TOPIC,
+  originMethod,
+  type TopicMetadata,
+} from "../protocol/mod.ts";
 import type { Method } from "../protocol/method.ts";
+import { ClusterRestoredError, repeatedAfterRestore, Succession } from "./connection/succession.ts";
 import { publicAddressOf } from "./connection/public_addresses.ts";
 import { PartitionReads } from "./consumer/partition_reads.ts";
 import { Relay } from "./relay/relay.ts";
@@ -142,6 +148,13 @@ export interface ClientOptions {
    * @internal
    */
   readonly warn?: (line: string) => void;
+  /**
+   * Whether the client continues with a cluster that was restored from a backup of its own. By
+   * default, only the clients of applications do.
+   *
+   * @internal
+   */
+  readonly followsRestores?: boolean | undefined;
 }
 
 const CLIENT_OPTIONS: FieldNames<ClientOptions> = {
@@ -159,6 +172,7 @@ const CLIENT_OPTIONS: FieldNames<ClientOptions> = {
   newRequestId: true,
   sockets: true,
   warn: true,
+  followsRestores: true,
 };
 
 /** The timeout of an interactive request, in milliseconds. */
@@ -177,13 +191,13 @@ export class Client {
   /** @internal */
   readonly random: Random;
   /** @internal */
-  readonly managers: Managers;
+  managers!: Managers;
   /**
    * Sends requests to the coordinators of consumer groups.
    *
    * @internal
    */
-  readonly groups: GroupRequests;
+  groups!: GroupRequests;
   /**
    * Returns a new request id, by which a server detects retries of a request.
    *
@@ -201,24 +215,38 @@ export class Client {
   /** @internal */
   readonly warn: ((line: string) => void) | undefined;
   /** @internal */
-  readonly logWriter: LogWriter;
+  logWriter!: LogWriter;
   /** @internal */
-  readonly rpc: Caller;
-  /** Returns another client with the same options. */
-  private readonly duplicate: () => Client;
+  rpc!: Caller;
+  /**
+   * The view of this client that stays with its present cluster. Whatever keeps offsets, leases or
+   * addresses uses it, because they mean other things in a restored cluster.
+   *
+   * @internal
+   */
+  pinned!: this;
+  /** Returns another client with the same options, for one cluster or for any. */
+  private readonly duplicate: (clusterId: string | null) => Client;
   /** The connections that this client owns, or null if it uses those of a server. */
-  private readonly connections: RpcClient | null;
-  private readonly routing: Routing;
-  private readonly partitionErrors: PartitionErrors;
-  private readonly metadata: MetadataCache;
-  private readonly leaders: LeaderWatch;
-  private readonly offsetRequests: OffsetRequests;
-  private readonly transactions: Transactions;
+  private connections!: RpcClient | null;
+  private expectedClusterId!: string | null;
+  private succession!: Succession | null;
+  private routing!: Routing;
+  private partitionErrors!: PartitionErrors;
+  private metadata!: MetadataCache;
+  private leaders!: LeaderWatch;
+  private offsetRequests!: OffsetRequests;
+  private transactions!: Transactions;
+  /** The view that each consumer uses, and that its transactions must use too. */
+  private readonly consumerViews = new WeakMap<Consumer, Client>();
+  /** The client that asks another cluster for its origin, while it does. */
+  private originReader: Client | null = null;
+  private isClosed = false;
   private readonly locks: Locks = new Locks(this);
   /** The producer that batches jobs without an id. It is created on first use. */
   private jobProducer: Producer | null = null;
 
-  private constructor(options: ClientOptions) {
+  private constructor(options: ClientOptions, clusterId: string | null = null) {
     if (typeof options !== "object" || options === null) {
       const reason = 'the options are missing. Pass { bootstrap: ["HOST:PORT"] }';
       throw new TrilogError("invalid_argument", `Cannot create client: ${reason}`);
@@ -233,28 +261,67 @@ export class Client {
     // Only trilog's own commands and servers can pass these internal options.
     this.reword = (options.credential ?? options.caller) ? undefined : withLibraryAdvice;
     this.warnAboutUnknown("the client", options, CLIENT_OPTIONS);
+    this.duplicate = (clusterId) => new Client({ ...options, followsRestores: false }, clusterId);
+    if (options.followsRestores ?? this.reword !== undefined) this.follow(options, clusterId);
+    else this.attach(options, clusterId, null);
+    this.kv = new StoreRequests(new ClusterStoreBackend(this), this);
+  }
+
+  /** Creates everything that belongs to one cluster. With null, the first to respond is that one. */
+  private attach(
+    options: ClientOptions,
+    clusterId: string | null,
+    succession: Succession | null,
+  ): void {
+    const { clock, random } = this;
+    this.pinned = this;
+    this.expectedClusterId = clusterId;
+    this.succession = succession;
     this.connections = options.caller === undefined ? this.createConnections(options) : null;
     this.rpc = this.connections ?? options.caller!;
     const bootstrap = addressesOption("bootstrap", options.bootstrap);
-    this.managers = new Managers(this.rpc, this.clock, this.random, bootstrap);
-    this.routing = new Routing(this.random);
+    this.managers = new Managers(this.rpc, clock, random, bootstrap, succession);
+    this.routing = new Routing(random);
     this.partitionErrors = new PartitionErrors((raftGroupId) => this.routing.has(raftGroupId));
-    this.metadata = new MetadataCache(
-      this.clock,
-      this.random,
-      this.managers,
-      this.routing,
-      this.reword,
-    );
+    this.metadata = new MetadataCache(clock, random, this.managers, this.routing, this.reword);
     // Only servers probe, because a cluster has few of them, and may have thousands of clients.
-    const probes = this.connections === null ? new BrokerProbes(this.clock, this.rpc) : null;
-    this.leaders = new LeaderWatch(this.clock, this.rpc, this.routing, probes);
-    this.offsetRequests = new OffsetRequests(this.clock, this);
-    this.groups = new GroupRequests(this.clock, this);
+    const probes = this.connections === null ? new BrokerProbes(clock, this.rpc) : null;
+    this.leaders = new LeaderWatch(clock, this.rpc, this.routing, probes);
+    this.offsetRequests = new OffsetRequests(clock, this);
+    this.groups = new GroupRequests(clock, this);
     this.logWriter = new LogWriter(this, options.warn ?? printWarning);
-    this.duplicate = () => new Client(options);
     this.transactions = new Transactions(this);
-    this.kv = new StoreRequests(new ClusterStoreBackend(this), this);
+    this.jobProducer = null;
+  }
+
+  /**
+   * Attaches a new view to a cluster, and shares its parts. A view inherits everything else from this
+   * client, and keeps its own parts when this client moves on.
+   */
+  private follow(options: ClientOptions, clusterId: string | null): void {
+    const view: this = Object.create(this);
+    const succession = new Succession({
+      clock: this.clock,
+      clusterId: () => view.clusterId,
+      readOrigin: () => {
+        const reader = this.originReader = this.duplicate(null);
+        if (this.isClosed) reader.close();
+        return reader.managers.request(originMethod, { topic: null }, ATTEMPT_TIMEOUT_MS)
+          .finally(() => reader.close());
+      },
+      follow: (successor) => {
+        if (this.isClosed) throw new ClientClosedError(options.bootstrap[0]);
+        view.connections!.close(() => new ClusterRestoredError());
+        view.leaders.close();
+        this.follow(options, successor);
+        (this.warn ?? printWarning)(
+          "The cluster was restored from a backup, and this client continues with it. What was " +
+            "stored after that backup is lost",
+        );
+      },
+    });
+    view.attach(options, clusterId, succession);
+    Object.assign(this, view);
   }
 
   /**
@@ -263,7 +330,7 @@ export class Client {
    * @internal
    */
   get clusterId(): string | null {
-    return this.routing.clusterId;
+    return this.routing.clusterId ?? this.expectedClusterId;
   }
 
   /** Commands and servers pass their own options on together with those of the library. */
@@ -277,7 +344,7 @@ export class Client {
     const { name = "client" } = options;
     // The cluster id is checked because another cluster may use the same partition ids for
     // different topics.
-    const clusterId = () => this.routing.clusterId;
+    const clusterId = () => this.clusterId;
     return new MappedRpcClient({
       bootstrap: options.bootstrap,
       publicAddressOf,
@@ -356,7 +423,9 @@ export class Client {
    * of jobs that are not stored yet are still sent, for up to three seconds.
    */
   close(): void {
-    this.logWriter.close(this.duplicate);
+    this.isClosed = true;
+    this.originReader?.close();
+    this.logWriter.close(() => this.duplicate(this.clusterId));
     this.locks.close();
     this.leaders.close();
     this.connections?.close();
@@ -408,8 +477,9 @@ export class Client {
    * with `unavailable` or `outcome_unknown`. A job with an `id` can then safely be enqueued again.
    */
   enqueue(topic: string, value: unknown, options: EnqueueOptions = {}): Promise<Enqueued> {
-    if (this.tracing === undefined) return this.storeJob(topic, value, options);
-    return this.tracing.sendOne(topic, options, (traced) => this.storeJob(topic, value, traced));
+    const store = (given: EnqueueOptions) =>
+      repeatedAfterRestore(this, () => this.storeJob(topic, value, given));
+    return this.tracing?.sendOne(topic, options, store) ?? store(options);
   }
 
   /**
@@ -418,8 +488,9 @@ export class Client {
    * @internal
    */
   storeJob(topic: string, value: unknown, options: EnqueueOptions): Promise<Enqueued> {
-    const producer = this.jobProducer ??= this.producer({ lingerMs: 0 });
-    return enqueueJob(this, topic, value, options, { producer });
+    const { pinned } = this;
+    const producer = pinned.jobProducer ??= pinned.producer({ lingerMs: 0 });
+    return enqueueJob(pinned, topic, value, options, { producer });
   }
 
   /** Returns the schedules of a topic, which add jobs at the times of cron expressions. */
@@ -433,7 +504,9 @@ export class Client {
    */
   consumer(group: string, topics: readonly string[], options: ConsumerOptions = {}): Consumer {
     this.warnAboutUnknown("client.consumer", options, names.CONSUMER_OPTIONS);
-    return new Consumer(this, group, topics, options);
+    const consumer = new Consumer(this.pinned, group, topics, options);
+    this.consumerViews.set(consumer, this.pinned);
+    return consumer;
   }
 
   /**
@@ -495,7 +568,8 @@ export class Client {
     options: TransactionOptions = {},
   ): Promise<T> {
     this.warnAboutUnknown("client.transaction", options, names.TRANSACTION_OPTIONS);
-    return this.transactions.run(work, options);
+    const view = (options.consumer && this.consumerViews.get(options.consumer)) ?? this;
+    return view.transactions.run(work, options);
   }
 
   /** Returns the object that lists, retries and cancels a work group's jobs, and configures it. */
@@ -520,7 +594,7 @@ export class Client {
   /** Creates a reader for one partition, starting at a given offset. */
   reader(topic: string, partition: number, options: ReaderOptions): PartitionReader {
     this.warnAboutUnknown("client.reader", options, names.READER_OPTIONS);
-    return new PartitionReader(this, topic, partition, options);
+    return new PartitionReader(this.pinned, topic, partition, options);
   }
 
   /**
@@ -603,6 +677,7 @@ export class Client {
     request: Omit<Request, keyof PartitionRequest>,
     { deadlineMs, signal, pin, group, onUnknownOutcome }: RequestOptions,
   ): Promise<Result> {
+    const { pinned } = this;
     let isLost = false;
     if (group !== undefined) {
       // A routing error is ignored here, because the attempts below will report it.
@@ -621,7 +696,9 @@ export class Client {
     let route: Route | null = null;
     const result = await retry.run(async (remainingMs) => {
       route = null;
+      this.requireSameCluster(pinned);
       route = await this.routeWithin(remainingMs, topic, partition, pin);
+      this.requireSameCluster(pinned);
       const attemptMs = Math.min(retry.remainingMs, longPollMs(request) + ATTEMPT_TIMEOUT_MS);
       const response = await this.askLeader(route, method, request, attemptMs)
         .catch((thrown) => {
@@ -641,6 +718,11 @@ export class Client {
     });
     if (result.kind === "answered") return result.response;
     throw failureOf(result, method, isLost || retry.mayHaveHappened);
+  }
+
+  /** A request may hold an offset or an address, so it does not continue in a restored cluster. */
+  private requireSameCluster(pinned: Client): void {
+    if (this.pinned !== pinned) throw new ClusterRestoredError();
   }
 
   /** Like {@link pinnedRoute}, but with a timeout. A cached route needs no timer. */
@@ -706,6 +788,7 @@ export class Client {
     request: Omit<Request, keyof PartitionRequest>,
     deadlineMs: number,
   ): Promise<Result> {
+    const { pinned } = this;
     const { raftGroupId, epoch } = route;
     const fullRequest = { ...request, raftGroupId, epoch } as unknown as Request;
     const timeoutMs = Math.max(1, Math.ceil(deadlineMs));
@@ -718,7 +801,8 @@ export class Client {
     } catch (thrown) {
       const { address } = route;
       const broker = { address, name: this.routing.brokerAt(address) };
-      this.throwIfClusterReplaced(toTrilogError(thrown));
+      const loss = pinned.lossAfter(toTrilogError(thrown));
+      if (loss !== null) throw this.lossError(await pinned.succession?.errorFor(loss) ?? loss);
       const error = retryableIfWrongCluster(address, toTrilogError(thrown));
       throw this.partitionErrors.record(
         raftGroupId,
@@ -730,16 +814,25 @@ export class Client {
   }
 
   /**
-   * Throws `wrong_cluster` after a failed call to a broker if another cluster now runs at the
-   * addresses of this client's cluster.
+   * Returns `wrong_cluster` after a failed call to a broker if another cluster now runs at the
+   * addresses of this client's cluster, and otherwise null.
    */
-  private throwIfClusterReplaced(failure: TrilogError): void {
+  private lossAfter(failure: TrilogError): TrilogError | null {
+    if (failure instanceof ClusterRestoredError) return failure;
     // A client inside a server keeps retrying, because that server is itself part of the cluster.
-    const fatalError = this.connections === null ? null : this.managers.loss.errorAfter(failure);
-    if (fatalError === null) return;
+    const loss = this.connections === null ? null : this.managers.loss.errorAfter(failure);
     // Keep polling the managers, because the original cluster may return.
-    this.metadata.requestRefresh();
-    throw fatalError;
+    if (loss !== null) this.metadata.requestRefresh();
+    return loss;
+  }
+
+  /**
+   * Producers and the store may repeat their requests in a restored cluster, because it reuses neither
+   * producer ids nor revisions. {@link partitionRequest} ends all other requests itself.
+   */
+  private lossError(error: TrilogError): TrilogError {
+    if (this.pinned === this || !(error instanceof ClusterRestoredError)) return error;
+    return new TrilogError("unavailable", error.message, { cause: error });
   }
 
   /**

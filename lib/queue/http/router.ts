@@ -15,7 +15,7 @@ import type { Principal } from "../access/access.ts";
 import { delegated, type ManagerRequests } from "../access/delegation.ts";
 import type { Admission } from "./admission.ts";
 import { checkChange, checkHost } from "./browsers.ts";
-import { checkCluster, withCluster } from "./cluster_header.ts";
+import { namesOtherCluster, OtherClusterRefusals, withCluster } from "./cluster_header.ts";
 import { keptAlive } from "./event_stream.ts";
 import type { Exchange, Route } from "./exchange.ts";
 import {
@@ -70,12 +70,14 @@ export class HttpRouter {
   private readonly routes = new Map<string, Map<string, Route>>();
   private readonly expensiveRouteLock = new KeyedMutex<Route>(limits.httpConnections);
   private readonly sessions: Sessions;
+  private readonly refusals: OtherClusterRefusals;
 
   constructor(private readonly options: HttpRouterOptions) {
     let randomKey: Uint8Array | undefined;
     const { admission, clock, newIdentity } = options;
     const { sessionKey = () => randomKey ??= utf8(newIdentity() + newIdentity()) } = options;
     this.sessions = new Sessions(sessionKey, admission, clock);
+    this.refusals = new OtherClusterRefusals(clock, options.managers);
     for (
       const route of [...options.routes, this.signIn(), this.signOut(), ...options.pages ?? []]
     ) {
@@ -139,7 +141,9 @@ export class HttpRouter {
       checkHost(headers, this.options.hostNames);
       const clusterId = this.options.clusterId?.();
       // A new cluster does not have the caller's login, which would hide the real cause.
-      if (clusterId !== undefined) checkCluster(headers, clusterId);
+      if (clusterId !== undefined && namesOtherCluster(request, clusterId)) {
+        return await this.refusals.of(request, clusterId);
+      }
       const principal = route?.open ? ANONYMOUS : await this.principalOf(request);
       if (route === undefined) {
         if (methods === undefined) throw requestError("no_such_route", "there is no such path");

@@ -2,7 +2,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { type AlterTopicOptions, TopicAdmin, type TopicDetails } from "../client/topic_admin.ts";
-import { deleteTopicMethod, metadataMethod } from "../protocol/mod.ts";
+import { deleteTopicMethod, metadataMethod, originMethod } from "../protocol/mod.ts";
 import { callerClient } from "./caller_client.ts";
 import type { InputOf } from "./declaration.ts";
 import type { TOPIC_ROUTES, topicDetails } from "./declarations/topics.ts";
@@ -39,6 +39,13 @@ export function topicHandlers(queue: Queue): Handlers<typeof TOPIC_ROUTES> {
       const [details] = await adminOf(exchange).list([topic]);
       if (details !== undefined) return success(fieldsOf(details));
       throw new TrilogError("no_such_topic", `Cannot show topic ${topic}: there is no such topic`);
+    },
+    async "GET /topics/{topic}/origin"({ managers, remainingMs }, request) {
+      const { topic } = await managers.request(originMethod, request, remainingMs());
+      return success({
+        restored_from: topic?.clusterId ?? null,
+        end_offsets: topic?.partitions.map(({ endOffset }) => endOffset) ?? [],
+      });
     },
     async "PATCH /topics/{topic}"(exchange, input) {
       return success(fieldsOf(await adminOf(exchange).alter(input.topic, optionsOf(input))));

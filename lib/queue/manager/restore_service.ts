@@ -9,7 +9,14 @@ import { TrilogError } from "../../base/errors.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import { CLUSTER } from "../access/access.ts";
 import type { Command } from "../metadata/command.ts";
-import { createClosedTopic, endRestore, openRestore, stageUsers } from "../metadata/restores.ts";
+import { requireClusterId } from "../metadata/brokers.ts";
+import {
+  createClosedTopic,
+  endRestore,
+  openRestore,
+  recordOrigin,
+  stageUsers,
+} from "../metadata/restores.ts";
 import { sortedValues } from "../metadata/state.ts";
 import { serve } from "../protocol/calls.ts";
 import * as protocol from "../protocol/mod.ts";
@@ -17,7 +24,8 @@ import type { GatedContext } from "./gate.ts";
 import type { PermissionCheck } from "./leadership.ts";
 import { refuseCostlyVerifiers } from "./user_service.ts";
 
-export function serveRestores({ rpc, machine, leadership, gate }: GatedContext): void {
+export function serveRestores(context: GatedContext): void {
+  const { rpc, machine, leadership, gate } = context;
   const serveChange = <Request>(
     method: protocol.Method<Request, protocol.Changed>,
     command: Command<Request, protocol.Changed>,
@@ -54,6 +62,7 @@ export function serveRestores({ rpc, machine, leadership, gate }: GatedContext):
     }
     if (!machine.state.topics.has(name)) gate.requirePartitionCapacity(name, partitions);
   });
+  serveChange(protocol.recordOriginMethod, recordOrigin, gate.cluster);
   serveChange(protocol.stageUsersMethod, stageUsers, (request, call) => {
     gate.cluster(request, call);
     for (const { verifiers } of request.users) refuseCostlyVerifiers(verifiers);
@@ -67,6 +76,19 @@ export function serveRestores({ rpc, machine, leadership, gate }: GatedContext):
     endRestore,
     ({ restoreId }, call) => requireRestore(restoreId, call),
   );
+  serveReads(context);
+}
+
+function serveReads({ rpc, machine, leadership }: GatedContext): void {
+  serve(rpc, protocol.originMethod, async ({ topic }, call) => {
+    await leadership.barrier(call);
+    const { state } = machine;
+    return {
+      clusterId: requireClusterId(state, "read the origin of the cluster"),
+      restoredFrom: state.restoredFrom,
+      topic: topic === null ? null : state.topicOrigins.get(topic) ?? null,
+    };
+  });
   serve(rpc, protocol.restoredTopicsMethod, async (_, call) => {
     await leadership.barrier(call);
     return { topics: sortedValues(machine.state.restoredTopics) };

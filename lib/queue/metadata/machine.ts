@@ -208,7 +208,8 @@ export class MetadataMachine implements StateMachine {
     const { version, placementVersion, counters, brokers, topics, groups, users } = this.current;
     const numbers = [...counters.keys()].sort().map((purpose) => counters.get(purpose)!);
     const sizes = [brokers, topics, groups, users].map(({ size }) => size);
-    const { backupRoutine } = this.current;
+    const { backupRoutine, topicOrigins } = this.current;
+    if (topicOrigins.size > 0) sizes.push(topicOrigins.size);
     const routine = backupRoutine ? [backupRoutine.everyMs, backupRoutine.storedAtMs ?? 0] : [];
     return mixOf(version, placementVersion, ...numbers, ...sizes, ...routine);
   }

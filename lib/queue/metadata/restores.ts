@@ -6,7 +6,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
+import { RESTORE_ORIGINS_LEVEL, RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import {
   createClosedTopicMethod,
@@ -15,6 +15,7 @@ import {
   type RestoredTopic,
   stageUsersMethod,
 } from "../protocol/backups.ts";
+import { recordOriginMethod } from "../protocol/restore_origins.ts";
 import { change } from "./command.ts";
 import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
 import { createConfiguredTopic } from "./topic_options.ts";
@@ -30,6 +31,21 @@ export const createClosedTopic = change({
     if (state.restoredTopics.get(topic.name)?.restoreId === restoreId) return;
     createConfiguredTopic.apply(state, topic, context);
     state.restoredTopics.set(topic.name, { topic: topic.name, restoreId, isOpen: false });
+  },
+});
+
+export const recordOrigin = change({
+  name: "restores.record_origin",
+  since: RESTORE_ORIGINS_LEVEL,
+  fields: recordOriginMethod.request,
+  apply(state, { restoreId, origin }) {
+    // A delayed command must not describe a later topic with the same name.
+    const restored = state.restoredTopics.get(origin.topic);
+    if (restored?.restoreId !== restoreId || restored.isOpen) return;
+    if (origin.partitions.length > state.topics.get(origin.topic)!.partitions.length) {
+      throw refusal(`the origin of topic ${origin.topic} has too many partitions`);
+    }
+    state.topicOrigins.set(origin.topic, origin);
   },
 });
 
@@ -77,6 +93,7 @@ export const openRestore = change({
       // The file is the last stored backup of what this cluster now holds.
       const { everyMs, takenAtMs: storedAtMs } = routine;
       state.backupRoutine ??= { everyMs, setUpAtMs: storedAtMs, begunAtMs: null, storedAtMs };
+      state.restoredFrom = routine.clusterId;
     }
     // A restore without topics keeps its staged users, so that a retry of this command still finds
     // the expected counts.
@@ -102,7 +119,13 @@ export const endRestore = change({
   },
 });
 
-export const restoreCommands = [createClosedTopic, stageUsers, openRestore, endRestore];
+export const restoreCommands = [
+  createClosedTopic,
+  recordOrigin,
+  stageUsers,
+  openRestore,
+  endRestore,
+];
 
 /**
  * Returns the topics of a restore, sorted by name so that all replicas change them in the same

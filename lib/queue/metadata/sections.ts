@@ -18,6 +18,7 @@ import {
   decodeVersion1Topics,
   levelOneGroupSections,
 } from "./compat/snapshot_sections.ts";
+import { topicOrigin } from "../protocol/restore_origins.ts";
 import { topicOptions } from "../protocol/topic_options.ts";
 import { storedRequest } from "./requests.ts";
 import {
@@ -103,6 +104,11 @@ export const sections: readonly Section[] = [
     all: ({ backupRoutine }) => backupRoutine === null ? [] : [backupRoutine],
     add: (state, routine) => state.backupRoutine = routine,
   })),
+  optional(listSection("restored_from", t.token, {
+    all: ({ restoredFrom }) => restoredFrom === null ? [] : [restoredFrom],
+    add: (state, clusterId) => state.restoredFrom = clusterId,
+  })),
+  optional(recordSection("topic_origins", topicOrigin, "topic", (state) => state.topicOrigins)),
   optional(listSection("history", historySample, {
     all: (state) => state.history.list,
     add: (state, sample) => state.history.add(sample),

@@ -13,6 +13,7 @@ import {
   type HistorySample,
   type NodeNumber,
   type RestoredTopic,
+  type TopicOrigin,
   topicSettings,
 } from "../protocol/mod.ts";
 import { outlivesTopic, type TopicOption } from "../protocol/topic_options.ts";
@@ -283,6 +284,9 @@ export class MetadataState extends LevelOneGroupState {
   readonly stagedUsers = new Map<string, StagedUser>();
   /** It is null if the cluster expects no backups; see `backup_routine.ts`. */
   backupRoutine: BackupRoutine | null = null;
+  /** The id of the cluster whose clients may continue with this one; see `restores.ts`. */
+  restoredFrom: string | null = null;
+  readonly topicOrigins = new Map<string, TopicOrigin>();
   /**
    * The log timestamps of the topic deletions that this manager has applied, by topic name. They
    * are not stored in snapshots.
@@ -381,6 +385,7 @@ export class MetadataState extends LevelOneGroupState {
     this.topics.delete(topic.name);
     this.topicNames.delete(topic.number);
     this.restoredTopics.delete(topic.name);
+    this.topicOrigins.delete(topic.name);
     const retainedOptions = this.topicOptions.get(topic.name)?.filter(outlivesTopic) ?? [];
     if (retainedOptions.length > 0) this.topicOptions.set(topic.name, retainedOptions);
     else this.topicOptions.delete(topic.name);

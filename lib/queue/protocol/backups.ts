@@ -253,10 +253,10 @@ export const openRestoreMethod = method(
     restoreId: t.token,
     topics: t.whole,
     users: t.whole,
-    /** The backup routine of the file's cluster. A cluster that has one keeps its own. */
+    /** The file's cluster, if it had a backup routine. A cluster that has one keeps its own. */
     routine: t.since(
       BACKUP_ROUTINE_LEVEL,
-      t.nullable(t.record({ everyMs: t.whole, takenAtMs: t.whole })),
+      t.nullable(t.record({ everyMs: t.whole, takenAtMs: t.whole, clusterId: t.token })),
       null,
     ),
   },

@@ -6,7 +6,7 @@
 import { utf8, utf8Length } from "../../base/bytes.ts";
 import * as t from "../../base/codec.ts";
 import { exceedsJsonLimits } from "../../base/json.ts";
-import { DEBOUNCE_LEVEL, JOB_RESULTS_LEVEL } from "../../base/levels.ts";
+import { DEBOUNCE_LEVEL, JOB_HISTORY_LEVEL, JOB_RESULTS_LEVEL } from "../../base/levels.ts";
 import { failedAttempt, JOB_STATES } from "./jobs.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "./method.ts";
 
@@ -235,6 +235,8 @@ const savedIdFields = { offset: t.whole, id: t.text, enqueuedAtMs: t.nullable(t.
 export const resultPage = t.record({
   results: t.list(t.record({ topic: t.name, partition: t.whole, ...savedResultFields })),
   ids: t.list(t.record({ topic: t.name, partition: t.whole, ...savedIdFields })),
+  /** If it is set, these results have no entries in the group's history, which began at this date. */
+  unrecordedUntilMs: t.since(JOB_HISTORY_LEVEL, t.nullable(t.whole), null),
 });
 export type ResultPage = t.Decoded<typeof resultPage>;
 
@@ -248,6 +250,15 @@ export const saveResultsMethod = readMethod(
     next: t.nullable(t.whole),
     /** The sequence number that the next new result will get. */
     end: t.whole,
+    /**
+     * It is set if jobs had finished before the group's history began at `untilMs`. The results of
+     * this page with indexes in [from, to) are among them.
+     */
+    unrecorded: t.since(
+      JOB_HISTORY_LEVEL,
+      t.nullable(t.record({ from: t.whole, to: t.whole, untilMs: t.whole })),
+      null,
+    ),
   },
   RESULTS,
 );

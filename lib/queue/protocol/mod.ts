@@ -32,6 +32,7 @@ export * from "./method.ts";
 export * from "./metrics.ts";
 export * from "./parent_link.ts";
 export * from "./partitions.ts";
+export * from "./restore_origins.ts";
 export * from "./schedules.ts";
 export * from "./search.ts";
 export * from "./sqs.ts";

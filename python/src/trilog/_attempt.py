@@ -38,7 +38,7 @@ class Attempt:
         self.number: int = job["attempt"]
         self.is_last: bool = job["last_attempt"]
         store = reporter.report_line if terms.get("keeps_logs") else None
-        self.log = AttemptLog(job["address"], store)
+        self.log = AttemptLog(job["address"], store, terms.get("cluster"))
         self.started_at = 0.0
         #: The exceptions after which the job is retried. A Django task has its own.
         self.retry_for = queue.retry_for

@@ -24,6 +24,8 @@ class Line(NamedTuple):
     attempt: int
     time_ms: int
     text: str
+    #: The cluster in which the job has its address.
+    cluster: str | None = None
 
     @property
     def size(self) -> int:
@@ -55,10 +57,13 @@ def _lines_of(text: str) -> Iterator[str]:
 class AttemptLog:
     """It must not refer to its attempt, because a cycle would keep the handler's variables."""
 
-    def __init__(self, address: str, store: Callable[[str, Line], None] | None) -> None:
+    def __init__(
+        self, address: str, store: Callable[[str, Line], None] | None, cluster: str | None = None
+    ) -> None:
         """Without `store`, the lines are printed."""
         self._address = address
         self._store = store
+        self._cluster = cluster
         self._owner = os.getpid()
         # A finalizer or a signal handler may log while its thread holds the lock.
         self._lock = threading.RLock()
@@ -82,7 +87,8 @@ class AttemptLog:
         with self._lock:
             # Readers sort lines by time, so a clock that is set back must not reorder them.
             self._last_ms = max(self._last_ms, int(time.time() * 1000))
-            for line in (Line(attempt, self._last_ms, one) for one in _lines_of(text)):
+            for one in _lines_of(text):
+                line = Line(attempt, self._last_ms, one, self._cluster)
                 if not self._steps_to_replay:
                     self._write(line)
                     continue

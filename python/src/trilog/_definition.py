@@ -7,6 +7,7 @@ from typing import Any
 
 from . import _redirection
 from ._changes import Values
+from ._cluster import ClusterRestoredError
 from ._connection import Connection
 from ._errors import TrilogError, invalid
 from ._invalid_input import InvalidInputGrace
@@ -40,6 +41,8 @@ class Definition:
     invalid_input: InvalidInputGrace = field(default_factory=InvalidInputGrace)
     #: The cluster on which the queue is known to exist. Each test may have its own.
     created_on: Connection | None = None
+    #: The number of restores at that time. A restored cluster may lack the queue.
+    restores: int = 0
     strict_values: bool = False
     #: For a subscription, the event whose topic it reads, and where it starts in that topic.
     event: str | None = None
@@ -59,11 +62,14 @@ class Definition:
 
     @property
     def is_created(self) -> bool:
-        return self.created_on is (_redirection.target or self.connection)
+        connection = _redirection.target or self.connection
+        return self.created_on is connection and self.restores == len(connection.cluster.lost)
 
     @is_created.setter
     def is_created(self, value: bool) -> None:
-        self.created_on = (_redirection.target or self.connection) if value else None
+        connection = _redirection.target or self.connection
+        self.created_on = connection if value else None
+        self.restores = len(connection.cluster.lost)
 
     def group_path(self, *segments: str) -> str:
         return path_of("groups", self.name, *segments)
@@ -93,9 +99,17 @@ class Definition:
             error.args = (self.reworded(str(error), verb),)
             raise
 
-    def send(self, request: Request, verb: str = "use") -> Operation[Fields]:
+    def send(
+        self, request: Request, verb: str = "use", *, has_address: bool = False
+    ) -> Operation[Fields]:
+        """Repeats the request in a restored cluster, unless it names a job by its address."""
         with self.own_errors(verb):
-            return (yield from self._send_once_created(request))
+            while True:
+                try:
+                    return (yield from self._send_once_created(request))
+                except ClusterRestoredError:
+                    if has_address:
+                        raise
 
     def _send_once_created(self, request: Request) -> Operation[Fields]:
         """Sends a request once the queue exists, and creates it again if it has been deleted."""

@@ -2,18 +2,20 @@
 
 import dataclasses
 import math
+import re
 import time
 from collections.abc import AsyncIterator, Iterator
 from typing import Any, Generic
 
 from ._async_transport import AsyncTransport
+from ._cluster import ClusterRestoredError, cluster_of
 from ._definition import Definition, topic_exists
 from ._errors import TrilogError, invalid
 from ._history import JobHistory, history_of
 from ._json import convert
 from ._options import Duration, Fields, seconds_of
 from ._records import JobFailedError, JobStatus, Output
-from ._requests import RESPONSE_TIMEOUT, Operation, Pause, Request, is_outage, request_id
+from ._requests import RESPONSE_TIMEOUT, Operation, Pause, Request, is_outage, path_of, request_id
 from ._transport import Transport
 
 _LONG_POLL_SECONDS = 20
@@ -43,6 +45,28 @@ def _unscanned_status(address: str) -> Fields:
     return {"job": job, "keeps_results": True, "version": 0}
 
 
+@dataclasses.dataclass
+class _Pin:
+    """The cluster in which an address names its job, or None before the first response."""
+
+    cluster: str | None = None
+
+    def follow_restore(self, address: str, error: ClusterRestoredError) -> Operation[None]:
+        """Raises `no_such_job` if the backup lacked the job, whose address another may have now."""
+        if (match := re.fullmatch(r"([^/]+)/(\d+)/(\d+)", address)) is None:
+            raise error
+        topic, partition, offset = match.groups()
+        origin = yield Request("GET", path_of("topics", topic, "origin"))
+        # After a second restore, only the backup of the cluster in between is known.
+        if origin["restored_from"] not in (None, error.lost):
+            raise error
+        if int(offset) >= dict(enumerate(origin["end_offsets"])).get(int(partition), 0):
+            self.cluster = error.lost
+            reason = "the cluster was restored from a backup that does not have it. Add it again"
+            raise TrilogError("no_such_job", f"Cannot find job {address}: {reason}") from None
+        self.cluster = cluster_of(origin)
+
+
 class _Wait:
     """One call that reads the status of a job, perhaps many times."""
 
@@ -50,6 +74,7 @@ class _Wait:
         self._handle = handle
         self._queue = handle._queue
         self._reference = handle._reference
+        self._pin = handle._pin if "address" in self._reference else _Pin()
         self._timeout = math.inf if timeout is None else seconds_of("timeout", timeout)
         self._began = time.monotonic()
         self._deadline = self._began + self._timeout
@@ -62,12 +87,13 @@ class _Wait:
         path = self._queue.group_path("job")
         request = Request("GET", path, fields, limit, timeout, waiting_since=since)
         try:
-            response = yield from self._handle._send(request)
+            response = yield from self._handle._send(request, self._pin)
         except TrilogError as error:
             if self._last is not None or not self._awaits_group(error):
                 raise
             response = _unscanned_status(self._reference["address"])
         self._last = response
+        self._pin.cluster = cluster_of(response) or self._pin.cluster
         # A later job with the same id must not take over the wait.
         self._reference = {"address": response["job"]["address"]}
         return response
@@ -149,13 +175,26 @@ class _Handle:
         self._queue = queue
         self._reference = reference
         self._id = id
+        self._pin = _Pin()
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {next(iter(self._reference.values()))}>"
 
-    def _send(self, request: Request) -> Operation[Fields]:
-        with self._queue.own_errors():
-            return (yield from self._send_with_group(request))
+    def _send(self, request: Request, pin: _Pin | None = None) -> Operation[Fields]:
+        """Repeats the request in a restored cluster that has the same job."""
+        address, pin = (request.fields or {}).get("address"), pin or self._pin
+        while True:
+            pinned = dataclasses.replace(request, cluster=pin.cluster)
+            try:
+                with self._queue.own_errors():
+                    response = yield from self._send_with_group(pinned)
+            except ClusterRestoredError as error:
+                if address is not None:
+                    yield from pin.follow_restore(address, error)
+                continue
+            if address is not None:
+                pin.cluster = cluster_of(response)
+            return response
 
     def _send_with_group(self, request: Request) -> Operation[Fields]:
         try:
@@ -288,6 +327,7 @@ class AddedJob(JobHandle[Output]):
 
     def __init__(self, transport: Transport, queue: Definition, stored: Fields) -> None:
         super().__init__(transport, queue, {"address": stored["address"]}, stored["id"])
+        self._pin = _Pin(stored.get("cluster"))
         #: The address of the job, as `topic/partition/offset`.
         self.address: str = stored["address"]
         #: Whether a job with the same id already existed, so that none was added.
@@ -301,6 +341,7 @@ class AsyncAddedJob(AsyncJobHandle[Output]):
 
     def __init__(self, transport: AsyncTransport, queue: Definition, stored: Fields) -> None:
         super().__init__(transport, queue, {"address": stored["address"]}, stored["id"])
+        self._pin = _Pin(stored.get("cluster"))
         #: The address of the job, as `topic/partition/offset`.
         self.address: str = stored["address"]
         #: Whether a job with the same id already existed, so that none was added.

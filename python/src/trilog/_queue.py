@@ -9,6 +9,7 @@ from typing_extensions import TypedDict, Unpack
 
 from ._async_transport import AsyncTransport
 from ._batches import batches
+from ._cluster import cluster_of
 from ._definition import Definition, topic_exists
 from ._errors import TrilogError, invalid
 from ._handle import AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle, reference_of
@@ -236,7 +237,8 @@ class BaseQueue(Generic[Input, Output]):
         if not isinstance(address, str) or address.count("/") != 2:
             raise invalid(f"find job {address!r}", "an address is TOPIC/PARTITION/OFFSET")
         try:
-            job: Fields = (yield from self._manage("GET", "jobs", *address.split("/")))["job"]
+            request = Request("GET", self._definition.group_path("jobs", *address.split("/")))
+            job: Fields = (yield from self._definition.send(request, has_address=True))["job"]
         except TrilogError as error:
             if error.code != "no_such_job":
                 raise
@@ -250,7 +252,7 @@ class BaseQueue(Generic[Input, Output]):
         path = self._definition.group_path("jobs", action)
         fields = fields_of(selection, Cancellation if action == "cancel" else Selection)
         request = Request("POST", path, fields, _BULK_TIMEOUT)
-        response = yield from self._definition.send(request)
+        response = yield from self._definition.send(request, has_address="address" in fields)
         self._log_warnings(response)
         return int(response["count"])
 
@@ -258,11 +260,13 @@ class BaseQueue(Generic[Input, Output]):
         self, job: str | None, id: str | None, tag: str | None, where: Fields
     ) -> Operation[Fields | RerunReport]:
         path, fields = self._definition.group_path("rerun"), rerun_fields(job, id, tag, where)
-        response = yield from self._definition.send(Request("POST", path, fields, _BULK_TIMEOUT))
+        request = Request("POST", path, fields, _BULK_TIMEOUT)
+        response = yield from self._definition.send(request, has_address=job is not None)
         if "address" not in response:
             return report_of(response)
         # A job with a new tag can exist only because the response to this call was lost.
-        return {**response, "duplicate": tag is not None and response["existing"] > 0}
+        is_duplicate = tag is not None and response["existing"] > 0
+        return {**response, "duplicate": is_duplicate, "cluster": cluster_of(response)}
 
     def _configure(self, settings: Settings) -> Operation[None]:
         definition = self._definition
@@ -304,7 +308,8 @@ class AddableQueue(BaseQueue[Input, Output]):
             return stored
 
     def _store(self, message: Fields) -> Operation[Fields]:
-        return {**(yield from self._send(message)), "id": message.get("id")}
+        response = yield from self._send(message)
+        return {**response, "id": message.get("id"), "cluster": cluster_of(response)}
 
     def _add_many(
         self, jobs: Iterable[Input | NewJob[Input]], handle_of: Callable[[Fields], Any]
@@ -332,8 +337,8 @@ class AddableQueue(BaseQueue[Input, Output]):
             except TrilogError as error:
                 failure, response = error, error.response
             for message, result in zip(batch, response.get("results", []), strict=False):
-                is_stored = result["status"] == "success"
-                added.append(handle_of({**result, "id": message.get("id")}) if is_stored else None)
+                stored = {**result, "id": message.get("id"), "cluster": cluster_of(response)}
+                added.append(handle_of(stored) if result["status"] == "success" else None)
             if failure is not None and not any(added):
                 raise failure
             if failure is not None:

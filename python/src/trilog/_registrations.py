@@ -2,7 +2,9 @@
 
 import base64
 
+from . import _redirection
 from ._async_transport import AsyncTransport
+from ._cluster import cluster_of
 from ._options import Fields
 from ._records import Message
 from ._requests import Operation, Request, request_id
@@ -19,20 +21,27 @@ def register(role: str, topic: str, partition: int | None = None) -> Operation[i
 
 
 class _Registration:
-    def __init__(self, topic: str, id: int) -> None:
+    def __init__(self, transport: Transport | AsyncTransport, topic: str, id: int) -> None:
         #: The name of the topic.
         self.topic = topic
         #: The id of the registration, with which a later process can continue it.
         self.id = id
+        # A restored cluster has no registrations, and gives their ids to others.
+        self._cluster = _redirection.redirected(transport.connection).cluster.id
+
+    def _send(self, method: str, path: str, fields: Fields) -> Operation[Fields]:
+        response = yield Request(method, path, fields, cluster=self._cluster)
+        self._cluster = cluster_of(response)
+        return response
 
     def _enqueue(self, text: str, partition: int | None) -> Operation[Message]:
         fields = {"topic": self.topic, "producer_id": self.id, "message": text, **_only(partition)}
-        response = yield Request("POST", "/producer/produce", {**fields, **request_id()})
+        response = yield from self._send("POST", "/producer/produce", {**fields, **request_id()})
         return Message(text, text.encode(), response["partition"], response["offset"])
 
     def _dequeue(self, partition: int | None) -> Operation[Message | None]:
         fields = {"topic": self.topic, "consumer_id": self.id, **_only(partition)}
-        response = yield Request("POST", "/consumer/consume", {**fields, **request_id()})
+        response = yield from self._send("POST", "/consumer/consume", {**fields, **request_id()})
         text, exact = response["message"], response.get("message_base64")
         if text is None:
             return None
@@ -42,17 +51,17 @@ class _Registration:
 
     def _size(self, partition: int | None) -> Operation[int]:
         fields = {"topic": self.topic, "consumer_id": self.id, **_only(partition)}
-        return int((yield Request("GET", "/size", fields))["size"])
+        return int((yield from self._send("GET", "/size", fields))["size"])
 
     def _unregister(self, role: str) -> Operation[None]:
-        yield Request("DELETE", f"/{role}", {f"{role}_id": self.id})
+        yield from self._send("DELETE", f"/{role}", {f"{role}_id": self.id})
 
 
 class Producer(_Registration):
     """A registered producer of one topic."""
 
     def __init__(self, transport: Transport, topic: str, id: int) -> None:
-        super().__init__(topic, id)
+        super().__init__(transport, topic, id)
         self._run = transport.run
 
     def enqueue(self, text: str, *, partition: int | None = None) -> Message:
@@ -68,7 +77,7 @@ class Consumer(_Registration):
     """A registered consumer of one topic, which starts at its first message."""
 
     def __init__(self, transport: Transport, topic: str, id: int) -> None:
-        super().__init__(topic, id)
+        super().__init__(transport, topic, id)
         self._run = transport.run
 
     def dequeue(self, *, partition: int | None = None) -> Message | None:
@@ -88,7 +97,7 @@ class AsyncProducer(_Registration):
     """The asyncio form of `Producer`."""
 
     def __init__(self, transport: AsyncTransport, topic: str, id: int) -> None:
-        super().__init__(topic, id)
+        super().__init__(transport, topic, id)
         self._run = transport.run
 
     async def enqueue(self, text: str, *, partition: int | None = None) -> Message:
@@ -104,7 +113,7 @@ class AsyncConsumer(_Registration):
     """The asyncio form of `Consumer`."""
 
     def __init__(self, transport: AsyncTransport, topic: str, id: int) -> None:
-        super().__init__(topic, id)
+        super().__init__(transport, topic, id)
         self._run = transport.run
 
     async def dequeue(self, *, partition: int | None = None) -> Message | None:

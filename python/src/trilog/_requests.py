@@ -15,7 +15,7 @@ from typing import TypeVar
 from urllib.parse import quote, urlencode
 
 from . import _redirection
-from ._cluster import CLUSTER_HEADER
+from ._cluster import CLUSTER_HEADER, Response
 from ._connection import Connection
 from ._errors import TrilogError, invalid
 from ._json import dumps
@@ -57,6 +57,8 @@ class Request:
     is_inconclusive: Callable[[Fields], bool] | None = None
     #: For the long poll of a wait for a job, the monotonic time at which that wait began.
     waiting_since: float | None = None
+    #: The only cluster that may serve the request. The default is the client's present one.
+    cluster: str | None = None
 
 
 @dataclass(frozen=True)
@@ -98,6 +100,7 @@ class Attempts:
             servers = Servers(_redirection.redirected(servers.connection))
         self._servers = servers
         self._cluster = servers.connection.cluster
+        self._expected = request.cluster
         self._request = request
         timeout = servers.connection.timeout if request.timeout is None else request.timeout
         self._deadline = time.monotonic() + timeout
@@ -119,7 +122,8 @@ class Attempts:
 
     @property
     def headers(self) -> dict[str, str]:
-        headers, cluster = self._servers.connection.headers, self._cluster.id
+        self._expected = self._expected or self._cluster.id
+        headers, cluster = self._servers.connection.headers, self._expected
         return headers if cluster is None else {**headers, CLUSTER_HEADER: cluster}
 
     @property
@@ -141,7 +145,7 @@ class Attempts:
         if not isinstance(fields, dict) or fields.get("status") not in ("success", "failure"):
             return self._after_proxy_response(status)
         if fields.get("code") == "wrong_cluster":
-            self._cluster.record_foreign(self._url)
+            self._cluster.record_foreign(self._url, self._expected, fields.get("successor"))
             return self.after_failure("another cluster runs there", was_sent=False)
         self._cluster.record_response(cluster)
         is_inconclusive = self._request.is_inconclusive
@@ -149,7 +153,9 @@ class Attempts:
             message = fields.get("message", "Cannot complete the request: it has changed nothing")
             raise self._error("outcome_unknown", f"{message}. An earlier attempt may still arrive")
         if status == 200:
-            return fields
+            response = Response(fields)
+            response.cluster = cluster
+            return response
         message = fields.get("message", f"the response has status {status}")
         results = fields.get("results", [])
         self._results = [
@@ -199,7 +205,7 @@ class Attempts:
         request, count = self._request, len(self._servers.connection.urls)
         self._may_have_effect |= was_sent and request.method != "GET"
         self._failures += 1
-        self._cluster.require_present(self._servers.connection.urls)
+        self._cluster.require_present(self._servers.connection.urls, self._expected)
         if self._servers.current == self._server:
             self._servers.current = (self._server + 1) % count
         remaining = self._deadline - time.monotonic()
@@ -223,7 +229,11 @@ class Attempts:
 
     def _error(self, code: str, message: str, fields: Fields | None = None) -> TrilogError:
         results = {"results": self._results} if self._results else {}
-        return TrilogError(code, message, {**(fields or {}), **results})
+        error = TrilogError(code, message)
+        # A batch that fails may have stored some of its jobs.
+        error.response = response = Response({**(fields or {}), **results})
+        response.cluster = self._expected
+        return error
 
     @property
     def _url(self) -> str:

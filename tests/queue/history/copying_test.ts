@@ -228,3 +228,19 @@ Deno.test("a restore keeps the entries, copies none again, and adds a gap after 
   assertEquals(gaps.map(({ reason }) => reason), ["restored"]);
   assertEquals(gaps[0].fromMs, Math.min(gaps[0].toMs, entries[1].summary.endedAtMs));
 });
+
+Deno.test("a search after a restore still finds the jobs from before the history began", async () => {
+  const world = await World.start(1, { managers: 1, brokers: 1 });
+  await world.settle(runAll(world.client.queue("q"), ["a", "b"]));
+  await world.settle(runAll(world.client.queue("q", { history: true }), ["c"]));
+  await world.settle(awaitHistory(world.client, hasEntries(1)));
+  const search = async (one: World) => {
+    const { jobs, omissions } = await one.settle(one.client.queue("q").search());
+    const reasons = omissions.map(({ reason }) => reason);
+    return { ids: jobs.map(({ id }) => id).sort(), reasons };
+  };
+  const before = await search(world);
+  assertEquals([before.ids, before.reasons.length], [["a", "b", "c"], 1]);
+  const after = await search(await World.restored(await world.backUp()));
+  assertEquals([after.ids, after.reasons.includes(before.reasons[0])], [before.ids, true]);
+});

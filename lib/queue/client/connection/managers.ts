@@ -10,6 +10,7 @@ import type { Caller } from "../../../consensus/net/rpc_client.ts";
 import { errorReason, ServerFailures } from "../../../base/failures.ts";
 import { resolvesWithin, Retry } from "../../../base/retry.ts";
 import { ClusterLoss } from "./cluster_loss.ts";
+import { ClusterRestoredError, type Succession } from "./succession.ts";
 import { failureOf, isConclusive } from "./unknown_outcomes.ts";
 import { LeaderTracker } from "./leader_tracker.ts";
 import { callEncoded, type Calls } from "../../protocol/calls.ts";
@@ -50,6 +51,7 @@ export class Managers {
     private readonly clock: Clock,
     random: Random,
     private readonly bootstrap: readonly string[],
+    private readonly succession: Succession | null = null,
   ) {
     this.tracker = new LeaderTracker(bootstrap, random, true);
     this.loss = new ClusterLoss(clock, () => this.tracker.candidates);
@@ -134,7 +136,9 @@ export class Managers {
     const error = result.kind === "refused"
       ? result.error
       : unreachableError(failures, result.error!);
-    throw failureOf({ kind: result.kind, error }, method, retry.mayHaveHappened);
+    const failure = failureOf({ kind: result.kind, error }, method, retry.mayHaveHappened);
+    if (this.succession === null || this.loss.errorAfter(error) === null) throw failure;
+    throw await this.succession.errorFor(failure);
   }
 
   /**
@@ -214,7 +218,7 @@ function abandonedOutcome(
  * one address.
  */
 export function retryableIfWrongCluster(address: string, error: TrilogError): TrilogError {
-  if (error.code !== "wrong_cluster") return error;
+  if (error.code !== "wrong_cluster" || error instanceof ClusterRestoredError) return error;
   return skipServerError(address, error, "it belongs to another cluster");
 }
 

@@ -3,6 +3,7 @@
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { unwrapDiskFull } from "../../../base/retry.ts";
 import { eventOfGroup, groupOfSubscription } from "../../protocol/subscriptions.ts";
+import { repeatedAfterRestore } from "../connection/succession.ts";
 import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
 import type { Enqueued, EnqueueOptions } from "../jobs/enqueue_options.ts";
 import { requireSchema } from "../jobs/job_json.ts";
@@ -89,8 +90,9 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
    */
   async publish(data: Input, options: AddOptions = {}): Promise<Enqueued> {
     const { tracing } = this.client;
-    if (tracing === undefined) return await this.store(data, options);
-    return await tracing.sendOne(this.name, options, (traced) => this.store(data, traced));
+    const store = (given: EnqueueOptions) =>
+      repeatedAfterRestore(this.client, () => this.store(data, given));
+    return await (tracing?.sendOne(this.name, options, store) ?? store(options));
   }
 
   /** Validates and stores one event, and creates its topic again if that has been deleted. */

@@ -26,6 +26,7 @@ import {
   isCoordinatorTopicMissing,
 } from "../connection/coordinators.ts";
 import { printWarning } from "../system_stderr.ts";
+import { pinnedOf } from "../connection/succession.ts";
 import { type ConfigurationAccess, sendConfiguration } from "./group_configuration.ts";
 import { formatJobAddress, parseJobAddress, parseJobReference } from "./job_address.ts";
 import {
@@ -167,8 +168,10 @@ export class JobGroup {
 
   /** Returns the handle through which to read the state, the progress and the result of a job. */
   job(job: JobReference): JobHandle {
-    const { client, group } = this;
-    return new JobHandle({ client, group, target: targetOf(job), reader: this.statusReader(job) });
+    const { client: owner, group } = this;
+    const [client, target] = [pinnedOf(owner), targetOf(job)];
+    const reader = new JobStatusReader(client, group, target);
+    return new JobHandle({ owner, client, group, target, reader });
   }
 
   /** @internal */

@@ -1,16 +1,18 @@
 /** This module defines the handle through which an application follows one job. */
 
+import type { Clock } from "../../../base/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { unwrapDiskFull } from "../../../base/retry.ts";
 import { counted } from "../../../base/units.ts";
 import { printable } from "../../../base/visible.ts";
 import { hasEnded, MAX_RESULT_BYTES, type WireJobStatus } from "../../protocol/mod.ts";
 import { eventOfGroup } from "../../protocol/subscriptions.ts";
+import { ClusterRestoredError, pinnedOf } from "../connection/succession.ts";
 import { formatJobAddress } from "./job_address.ts";
 import { jsonOf, parsedJson } from "./job_json.ts";
 import { publicTimelineOf, readTimeline, sendSignal } from "../steps/job_signals.ts";
 import {
-  type JobStatusReader,
+  JobStatusReader,
   type JobTarget,
   type StatusResponse,
   timeoutError,
@@ -18,11 +20,11 @@ import {
 } from "./job_status_reader.ts";
 import type { JobStatus, JobStatusState, JobWaitOptions } from "./job_status_types.ts";
 import type { JobAttempt } from "./job_types.ts";
+import { type OriginAccess, restoredAddressOf } from "./restored_jobs.ts";
 import { successorOf, supersededFields } from "./superseded.ts";
 import { numberOption, requireKnownOptions } from "../options.ts";
 import type { JobHistory } from "../search/history_types.ts";
 import { publicHistoryOf, readJobHistory } from "../search/job_history.ts";
-import type { SearchAccess } from "../search/search_sources.ts";
 import type { JobTimeline } from "../steps/step_types.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 
@@ -91,9 +93,14 @@ export function resultTextOf(
   throw new TrilogError("forgotten", `${action}: ${reason}`);
 }
 
+type HandleAccess = OriginAccess & { newRequestId(): string };
+
 /** What a handle needs from its group or its queue. */
 export interface HandleSource<Result> {
-  readonly client: SearchAccess & { newRequestId(): string };
+  /** The client that has created the handle. */
+  readonly owner: HandleAccess;
+  /** Its view of the cluster in which the target names the job. */
+  readonly client: HandleAccess;
   readonly group: string;
   readonly target: JobTarget;
   readonly reader: JobStatusReader;
@@ -110,11 +117,11 @@ export interface HandleSource<Result> {
  */
 export class JobHandle<Result = unknown> {
   /** @internal */
-  constructor(private readonly source: HandleSource<Result>) {}
+  constructor(private source: HandleSource<Result>) {}
 
   /** Returns the state, the progress and the result of the job as they are now. */
   async status(): Promise<JobStatus<Result>> {
-    return await this.statusOf((await this.named(() => this.source.reader.read())).job);
+    return await this.statusOf((await this.call(({ reader }) => reader.read())).job);
   }
 
   /**
@@ -124,10 +131,11 @@ export class JobHandle<Result = unknown> {
    * group keeps none, and with `deadline_exceeded` after `timeoutMs`.
    */
   async result(options: JobWaitOptions = {}): Promise<Result> {
-    const { group, reader } = this.source;
+    const { group, client: { clock } } = this.source;
     const bounds = boundsOf(options, DEFAULT_RESULT_TIMEOUT_MS);
-    const text = await this.named(async () =>
-      resultTextOf(group, await reader.awaitEnd("result", bounds), bounds.timeoutMs)
+    const remaining = remainderOf(bounds, clock);
+    const text = await this.call(async ({ reader }) =>
+      resultTextOf(group, await reader.awaitEnd("result", remaining()), bounds.timeoutMs)
     );
     return await this.decode(text);
   }
@@ -137,8 +145,8 @@ export class JobHandle<Result = unknown> {
    * that of a finished or dead job. States that pass quickly may be skipped.
    */
   async *watch(options: JobWaitOptions = {}): AsyncIterableIterator<JobStatus<Result>> {
-    const bounds = boundsOf(options, Infinity);
-    for await (const job of this.updates(bounds)) yield await this.statusOf(job);
+    const remaining = remainderOf(boundsOf(options, Infinity), this.source.client.clock);
+    for await (const job of this.updates(remaining)) yield await this.statusOf(job);
   }
 
   /**
@@ -147,24 +155,21 @@ export class JobHandle<Result = unknown> {
    * that no wait has consumed. Rejects with `job_finished` if the job is finished.
    */
   async signal(name: string, value?: unknown): Promise<boolean> {
-    const { client, group, target } = this.source;
     const text = jsonOf(value, "the signal", MAX_RESULT_BYTES, this.source.values);
-    return await sendSignal(client, group, target, {
-      name,
-      value: text,
-      requestId: client.newRequestId(),
-    }).catch((thrown) => {
-      throw this.ownError(thrown instanceof TrilogError ? unwrapDiskFull(thrown) : thrown);
-    });
+    const signal = { name, value: text, requestId: this.source.client.newRequestId() };
+    return await this.call(({ client, group, target }) =>
+      sendSignal(client, group, target, signal).catch((thrown) => {
+        throw thrown instanceof TrilogError ? unwrapDiskFull(thrown) : thrown;
+      })
+    );
   }
 
   /** Returns the steps, waits and children of an unfinished job, and its parent. */
   async timeline(): Promise<JobTimeline> {
-    const { client, group, reader, values } = this.source;
-    const timeline = await this.named(async () =>
-      readTimeline(client, group, (await reader.read()).job)
+    const timeline = await this.call(async ({ client, group, reader }) =>
+      await readTimeline(client, group, (await reader.read()).job)
     );
-    return publicTimelineOf(timeline, (text) => parsedJson(text, values));
+    return publicTimelineOf(timeline, (text) => parsedJson(text, this.source.values));
   }
 
   /**
@@ -173,27 +178,45 @@ export class JobHandle<Result = unknown> {
    * entry. It needs the consume permission.
    */
   async history<Input = unknown>(): Promise<JobHistory<Input, Result>> {
-    const { client, group, target, values } = this.source;
-    return publicHistoryOf(await this.named(() => readJobHistory(client, group, target)), values);
+    const read = this.call(({ client, group, target }) => readJobHistory(client, group, target));
+    return publicHistoryOf(await read, this.source.values);
   }
 
-  /** Yields the stored statuses, and fails with an error that names the job's queue. */
-  private async *updates(bounds: WaitBounds): AsyncIterableIterator<WireJobStatus> {
-    try {
-      yield* this.source.reader.updates(bounds);
-    } catch (thrown) {
-      throw this.ownError(thrown);
+  /** Yields the stored statuses, and continues in a restored cluster that has the same job. */
+  private async *updates(bounds: () => WaitBounds): AsyncIterableIterator<WireJobStatus> {
+    for (;;) {
+      const { source } = this;
+      try {
+        return yield* source.reader.updates(bounds());
+      } catch (thrown) {
+        await this.followRestore(source, thrown);
+      }
     }
   }
 
-  /** Runs requests whose errors name the job's queue, if it has one. */
-  private named<T>(run: () => Promise<T>): Promise<T> {
-    return run().catch((thrown) => Promise.reject(this.ownError(thrown)));
+  /** Runs a call, and repeats it in a restored cluster that has the same job. */
+  private async call<T>(run: (source: HandleSource<Result>) => Promise<T>): Promise<T> {
+    for (;;) {
+      const { source } = this;
+      try {
+        return await run(source);
+      } catch (thrown) {
+        await this.followRestore(source, thrown);
+      }
+    }
   }
 
-  /** Returns an error in the terms of the job's queue, if it has one. */
-  private ownError(thrown: unknown): unknown {
-    return this.source.ownError?.(thrown) ?? thrown;
+  /** Moves the handle to the restored cluster. Any other error is thrown in the queue's terms. */
+  private async followRestore(source: HandleSource<Result>, thrown: unknown): Promise<void> {
+    const client = pinnedOf(source.owner);
+    if (!(thrown instanceof ClusterRestoredError) || client === source.client) {
+      throw source.ownError?.(thrown) ?? thrown;
+    }
+    const { address: earlier, isStored: _, ...others } = source.target;
+    const address = earlier && await restoredAddressOf(earlier, source.client, client);
+    const target = { ...others, address };
+    const reader = new JobStatusReader(client, source.group, target);
+    this.source = { ...source, client, target, reader };
   }
 
   /** Parses the JSON texts of a status. */
@@ -238,6 +261,16 @@ export class AddedJob<Result = unknown> extends JobHandle<Result> {
     // A web server will return the job as JSON, or log it.
     Object.defineProperty(this, "source", { enumerable: false });
   }
+}
+
+/** Returns a function that returns the given bounds at first, and from then on what is left of them. */
+function remainderOf(bounds: WaitBounds, clock: Clock): () => WaitBounds {
+  let endMs: number | null = null;
+  return () => {
+    if (endMs !== null) return { ...bounds, timeoutMs: Math.max(0, endMs - clock.monotonicMs()) };
+    endMs = clock.monotonicMs() + bounds.timeoutMs;
+    return bounds;
+  };
 }
 
 function boundsOf(options: JobWaitOptions, defaultMs: number): WaitBounds {

@@ -22,6 +22,7 @@ import {
   type CoordinatorAccess,
   coordinatorPartitionOf,
 } from "../connection/coordinators.ts";
+import { repeatedAfterRestore } from "../connection/succession.ts";
 import { refusalAfterLostAttempt } from "../connection/unknown_outcomes.ts";
 import { formatJobAddress } from "./job_address.ts";
 import { identityOf } from "./job_ids.ts";
@@ -123,7 +124,9 @@ export class TopicSchedules implements Schedules {
     const request = { ...fields, topic } as Omit<Request, keyof PartitionRequest>;
     const partition = coordinatorPartitionOf(topic);
     const options = { deadlineMs, onUnknownOutcome };
-    return callCoordinatorPartition(access, partition, method, request, options, [topic]);
+    const send = () =>
+      callCoordinatorPartition(access, partition, method, request, options, [topic]);
+    return repeatedAfterRestore(access, send);
   }
 
   private scheduleOf({ name, definition, ...status }: ScheduleStatus): Schedule {

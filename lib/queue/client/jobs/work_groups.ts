@@ -242,7 +242,7 @@ export interface SavedWork {
   readonly sharePartitions:
     readonly (SavedSharePartition & { readonly failures?: readonly FailurePage[] })[];
   /** The results of finished jobs and the ids of the others, if the group keeps results. */
-  readonly results?: ResultPage | undefined;
+  readonly results?: SavedResults | undefined;
 }
 
 /**
@@ -303,4 +303,12 @@ async function nullIfMissing<T>(response: Promise<T>): Promise<T | null> {
     if (["no_such_group", "no_such_topic", "no_such_partition"].includes(code)) return null;
     throw thrown;
   }
+}
+
+/** All results of a group, oldest first, and the ids of its unfinished jobs. */
+export interface SavedResults extends Pick<ResultPage, "ids"> {
+  /** `isUnrecorded` is true for a job that had finished before the group's history began. */
+  readonly results: readonly (ResultPage["results"][number] & { readonly isUnrecorded: boolean })[];
+  /** The date at which the history began, or null unless jobs had finished before that. */
+  readonly unrecordedUntilMs: number | null;
 }

@@ -8,6 +8,7 @@ import { deferred } from "../../../base/deferred.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { retriesExhaustedError, Retry } from "../../../base/retry.ts";
 import type { PartitionAccess } from "../connection/access.ts";
+import { repeatedAfterRestore } from "../connection/succession.ts";
 import {
   copyMessage,
   type EncodedMessage,
@@ -114,7 +115,7 @@ export class Producer {
    */
   async prepare(topic: string): Promise<void> {
     if (this.topics.has(topic)) return;
-    const { partitions } = await this.client.topic(topic);
+    const { partitions } = await repeatedAfterRestore(this.client, () => this.client.topic(topic));
     if (this.topics.has(topic)) return;
     const accumulators = partitions.map(({ partition }) => this.newAccumulator(topic, partition));
     this.topics.set(topic, { accumulators, count: 0 });

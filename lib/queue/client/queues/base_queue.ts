@@ -5,6 +5,7 @@ import { unwrapDiskFull } from "../../../base/retry.ts";
 import { validDelayMs } from "../../protocol/delays.ts";
 import type { TopicMetadata } from "../../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
+import { pinnedOf, repeatedAfterRestore } from "../connection/succession.ts";
 import { formatJobAddress, type JobAddress } from "../jobs/job_address.ts";
 import type { JobGroup } from "../jobs/job_group.ts";
 import { SETTING_NAMES } from "../jobs/job_group_options.ts";
@@ -160,13 +161,13 @@ export class BaseQueue<
 
   /** Returns an unfinished job with its input and errors, or null if there is no such job. */
   async get(job: JobReference): Promise<QueueJobDetails<Stored<Input>> | null> {
-    const details = await this.withGroup((group) => group.get(job));
+    const details = await this.withGroup((group) => group.get(job), job);
     return details && this.withInput(details);
   }
 
   /** Makes dead, delayed or suspended jobs ready now. See {@link JobGroup.retry}. */
   retry(jobs: JobReference | JobFilter, options: JobRetryOptions = {}): Promise<number> {
-    return this.withGroup((group) => group.retry(jobs, this.setup.withOwnWarnings(options)));
+    return this.withGroup((group) => group.retry(jobs, this.setup.withOwnWarnings(options)), jobs);
   }
 
   /**
@@ -185,12 +186,12 @@ export class BaseQueue<
     jobs: JobReference | JobSearchFilter,
     options: RerunOptions = {},
   ): Promise<AddedJob<Result> | RerunReport> {
-    const { client, name } = this;
+    const [client, name] = [pinnedOf(this.client), this.name];
     try {
       await this.setup.create();
       if (!isJobReference(jobs)) return await rerunJobs(client, name, jobs, options);
       const rerun = await rerunJob(client, name, jobs, options);
-      return await this.added(rerun, rerun.id, rerun.duplicate);
+      return await this.added(client, rerun, rerun.id, rerun.duplicate);
     } catch (thrown) {
       throw this.setup.ownError(thrown);
     }
@@ -198,7 +199,7 @@ export class BaseQueue<
 
   /** Finishes jobs without running them, and returns their number. See {@link JobGroup.cancel}. */
   cancel(jobs: JobReference | JobFilter, options: JobCancelOptions = {}): Promise<number> {
-    return this.withGroup((group) => group.cancel(jobs, this.setup.withOwnWarnings(options)));
+    return this.withGroup((group) => group.cancel(jobs, this.setup.withOwnWarnings(options)), jobs);
   }
 
   /** Changes settings. A worker that starts later applies the settings of its own queue object again. */
@@ -225,21 +226,35 @@ export class BaseQueue<
     return { ...job, data: inputOf(job.value, this.options) as Stored<Input> | undefined };
   }
 
-  /** Runs a management call of the group. */
-  private withGroup<T>(run: (group: JobGroup) => Promise<T>): Promise<T> {
+  /** Runs a management call of the group. An address may name another job after a restore. */
+  private withGroup<T>(
+    run: (group: JobGroup) => Promise<T>,
+    jobs?: JobReference | JobFilter,
+  ): Promise<T> {
     const read = (text: string | null) => parsedJson(text, this.options);
     const reword = (warning: string) => this.setup.ownWarning(warning);
-    return this.withQueue(() => run(this.client.jobs(this.name).reading(read, reword)));
+    const client = typeof jobs === "string" ? pinnedOf(this.client) : this.client;
+    const call = (pinned: QueueAccess) => run(pinned.jobs(this.name).reading(read, reword));
+    return this.withQueue(call, undefined, client);
   }
 
   /**
    * Like {@link onceCreated}, but reports a full disk with its own code, and names the queue in
-   * errors. `verb` is what the request does to the queue.
+   * errors. `verb` is what the request does to the queue. `run` gets the view of one cluster, and is
+   * called again if `client` moves on to a restored one.
    *
    * @internal
    */
-  protected withQueue<T>(run: () => Promise<T>, verb?: string): Promise<T> {
-    return this.onceCreated(run).catch((thrown) => {
+  protected withQueue<T>(
+    run: (pinned: QueueAccess) => Promise<T>,
+    verb?: string,
+    client: QueueAccess = this.client,
+  ): Promise<T> {
+    const attempt = () => {
+      const pinned = pinnedOf(client);
+      return this.onceCreated(() => run(pinned));
+    };
+    return repeatedAfterRestore(client, attempt).catch((thrown) => {
       throw thrown instanceof TrilogError
         ? this.setup.ownError(unwrapDiskFull(thrown), verb)
         : thrown;
@@ -287,10 +302,14 @@ export class BaseQueue<
    *
    * @internal
    */
-  protected sourceOf(target: JobTarget): HandleSource<Result> {
-    const { client, name: group, options: { output } } = this;
+  protected sourceOf(
+    target: JobTarget,
+    client: QueueAccess = pinnedOf(this.client),
+  ): HandleSource<Result> {
+    const { name: group, options: { output } } = this;
     return {
       group,
+      owner: this.client,
       client,
       target,
       reader: new JobStatusReader(client, group, target),
@@ -306,19 +325,20 @@ export class BaseQueue<
    * @internal
    */
   protected async added(
+    pinned: QueueAccess,
     job: JobAddress,
     id: string | undefined,
     duplicate: boolean,
   ): Promise<AddedJob<Result>> {
     // The job is stored, so a failed lookup of its topic must not fail the call.
-    const metadata = await this.client.topic(this.setup.topic).catch(() => null);
+    const metadata = await pinned.topic(this.setup.topic).catch(() => null);
     const { topic, partition, offset } = job;
     const raftGroupId = metadata?.partitions[partition]?.raftGroupId ?? null;
     const address = { topic, partition, offset, raftGroupId };
     const isStored = async () =>
       (await this.latestTopic())?.partitions[partition]?.raftGroupId === raftGroupId;
     return new AddedJob(
-      this.sourceOf({ address, id: id ?? null, ...raftGroupId !== null && { isStored } }),
+      this.sourceOf({ address, id: id ?? null, ...raftGroupId !== null && { isStored } }, pinned),
       formatJobAddress(job),
       duplicate,
     );

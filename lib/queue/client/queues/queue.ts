@@ -89,11 +89,12 @@ export class Queue<
   /** Validates and stores one job. */
   private async store(data: Input, options: EnqueueOptions): Promise<AddedJob<Result>> {
     const value = await this.encode(data, "add a job with this input");
-    const { address, duplicate } = await this.withQueue(
-      () => this.client.storeJob(this.name, value, options),
-      "add a job to",
-    );
-    return await this.added(parseJobAddress(address), options.id, duplicate);
+    let storedIn = this.client;
+    const { address, duplicate } = await this.withQueue((pinned) => {
+      storedIn = pinned;
+      return pinned.storeJob(this.name, value, options);
+    }, "add a job to");
+    return await this.added(storedIn, parseJobAddress(address), options.id, duplicate);
   }
 
   /**
@@ -140,8 +141,7 @@ export class Queue<
     rows?: RowSending,
   ): Promise<AddedJob<Result>[]> {
     const { name: topic } = this;
-    const client = rows ? checkingRequests(this.client, rows.requireRecent) : this.client;
-    const nowMs = client.clock.wallMs();
+    const nowMs = this.client.clock.wallMs();
     const encoded = await Promise.all(
       jobs.map(async ({ data, ...options }, at) => {
         const text = rows
@@ -150,14 +150,15 @@ export class Queue<
         return encodeJob(text, options, nowMs);
       }),
     );
-    const { deliveries, error } = await this.withQueue(async () => {
+    const { deliveries, error, pinned } = await this.withQueue(async (pinned) => {
+      const client = rows ? checkingRequests(pinned, rows.requireRecent) : pinned;
       const sent = await sendInChunks(client, topic, encoded, rows?.requestIds);
       if (sent.error !== null && sent.deliveries.every((one) => one === null)) throw sent.error;
-      return sent;
+      return { ...sent, pinned };
     }, "add jobs to");
     const added = await Promise.all(
       deliveries.map((delivery, at) =>
-        delivery && this.added({ topic, ...delivery }, encoded[at].id, delivery.duplicate)
+        delivery && this.added(pinned, { topic, ...delivery }, encoded[at].id, delivery.duplicate)
       ),
     );
     if (error !== null) throw new AddManyError(this.setup.ownError(error, "add jobs to"), added);

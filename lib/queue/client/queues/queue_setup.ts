@@ -6,6 +6,7 @@ import { isUnsupportedVersion } from "../../../base/levels.ts";
 import { describeWorkMethod } from "../../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import { callCoordinatorOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
+import { ClusterRestoredError, pinnedOf } from "../connection/succession.ts";
 import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
 import { FEATURE_NAMES } from "../jobs/feature_options.ts";
 import { sendConfiguration } from "../jobs/group_configuration.ts";
@@ -57,6 +58,8 @@ export class QueueSetup {
   private readonly kind: QueueKind;
   private readonly request: ReturnType<typeof settingsRequestOf>;
   private created: Promise<void> | null = null;
+  /** The view of the cluster in which the queue was created. A restored cluster may lack the queue. */
+  private createdIn: QueueAccess | null = null;
 
   /** Throws `invalid_argument` for invalid settings. */
   constructor(
@@ -98,6 +101,8 @@ export class QueueSetup {
    * creates the rest.
    */
   create(): Promise<void> {
+    if (this.createdIn !== pinnedOf(this.client)) this.reset();
+    this.createdIn = pinnedOf(this.client);
     return this.created ??= this.createMissing().catch((thrown) => {
       this.created = null;
       throw thrown;
@@ -144,6 +149,7 @@ export class QueueSetup {
       } catch (thrown) {
         const error = toTrilogError(thrown);
         if (isCausedByClosedClient(error)) return;
+        if (error instanceof ClusterRestoredError) continue;
         const mayNotCreate = (error.code === "not_authorized" && !hasTopics) ||
           this.lacksHistoryTopic(error);
         const isOutage = error.retryable || ["unavailable", "outcome_unknown"].includes(error.code);

@@ -35,6 +35,7 @@ import {
   coordinatorPartitionOf,
   isCoordinatorTopicMissing,
 } from "../connection/coordinators.ts";
+import { ClusterRestoredError } from "../connection/succession.ts";
 import { startOption } from "../jobs/job_group_options.ts";
 import { Job, type JobContext, type JobReport } from "./job.ts";
 import { JobProgress } from "./job_progress.ts";
@@ -209,6 +210,10 @@ export class JobPrefetcher {
       keepsResults: false,
       values: valueOptionsOf(options),
     };
+  }
+
+  get hasFailed(): boolean {
+    return this.failure !== null;
   }
 
   /** Returns between one and `maxJobs` jobs, or none if the worker was stopped. */
@@ -676,7 +681,9 @@ export class JobPrefetcher {
     this.checkTimer?.cancel();
     for (const { reject } of this.waiters.splice(0)) reject(reason);
     const cause = toTrilogError(reason);
-    const message = `Cannot finish the job: its worker has failed (${cause.message})`;
+    const message = cause instanceof ClusterRestoredError
+      ? "Cannot finish the job: the cluster was restored. The job runs again if the backup has it"
+      : `Cannot finish the job: its worker has failed (${cause.message})`;
     this.runningJobs.abortAll(new TrilogError("cancelled", message, { cause }));
   }
 

@@ -124,7 +124,6 @@ export class JobProcessor {
   readonly finished: Promise<void>;
   private readonly worker: Worker;
   private readonly clock: Clock;
-  private readonly logWriter: WorkAccess["logWriter"];
   private readonly handler: JobHandler;
   /** The jobs whose handlers are running, each with a function that ends the wait for it. */
   private readonly running = new Map<Job, () => void>();
@@ -145,7 +144,7 @@ export class JobProcessor {
    * @internal
    */
   constructor(
-    access: WorkAccess,
+    private readonly access: WorkAccess,
     topics: readonly string[],
     options: ProcessOptions,
     handler: JobHandler,
@@ -164,14 +163,15 @@ export class JobProcessor {
     }
     const { clock, tracing } = access;
     this.clock = clock;
-    this.logWriter = access.logWriter;
     this.handler = tracing === undefined
       ? handler
       : (job) => tracing.process(job, options.group, () => handler(job));
-    this.worker = new Worker(access, topics, options, () => {
+    const onConnected = () => {
       this.isConnected = true;
       this.connection.resolve();
-    });
+    };
+    const prepareAgain = prepare && (() => this.untilStopped(prepare(this.stopping.signal)));
+    this.worker = new Worker(access, topics, options, onConnected, prepareAgain);
     this.observer = {
       onError: (error, job) => this.call("onError", options.onError, error, job),
       onDead: (error, job) => this.call("onDead", options.onDead, error, job),
@@ -223,7 +223,7 @@ export class JobProcessor {
       this.worker.announceUnreported(this.hasErrorCallback ? this.observer.onError : undefined);
       if (this.callbacks.size > 0) {
         await Promise.race([Promise.all(this.callbacks), this.graceEnd.promise]);
-        await this.logWriter?.flush();
+        await this.access.logWriter?.flush();
       }
       for (const loop of loops) if (loop.status === "rejected") throw loop.reason;
     } catch (thrown) {

@@ -4,6 +4,7 @@
  * regardless of the number of partitions.
  */
 
+import { ClusterRestoredError, pinnedOf } from "../connection/succession.ts";
 import type { Job } from "./job.ts";
 import { UnreportedOutcomeError } from "./job_errors.ts";
 import { JobPrefetcher } from "./job_prefetcher.ts";
@@ -16,17 +17,27 @@ import type { WorkAccess, WorkOptions } from "./work_options.ts";
  * when you request the first job.
  */
 export class Worker implements AsyncIterable<Job> {
-  private readonly prefetcher: JobPrefetcher;
+  private prefetcher: JobPrefetcher;
+  private readonly newPrefetcher: () => JobPrefetcher;
+  /** The preparation of the cluster that the worker has followed last. */
+  private preparing: Promise<void> | null = null;
+  private isStopped = false;
   private readonly warn: (line: string) => void;
 
-  /** @internal */
+  /**
+   * In a restored cluster, the worker requests no jobs until `prepareAgain` has resolved.
+   *
+   * @internal
+   */
   constructor(
     access: WorkAccess,
     topics: readonly string[],
     options: WorkOptions,
     onConnected?: () => void,
+    private readonly prepareAgain?: () => Promise<void>,
   ) {
-    this.prefetcher = new JobPrefetcher(access, topics, options, onConnected);
+    this.newPrefetcher = () => new JobPrefetcher(pinnedOf(access), topics, options, onConnected);
+    this.prefetcher = this.newPrefetcher();
     this.warn = access.warn ?? printWarning;
   }
 
@@ -35,8 +46,12 @@ export class Worker implements AsyncIterable<Job> {
    * again before the previous job is finished. Rejects if the worker has failed permanently.
    */
   async next(): Promise<Job | null> {
-    const [job = null] = await this.prefetcher.next(1);
-    return job;
+    try {
+      const [job = null] = await this.prefetcher.next(1);
+      return job;
+    } catch (thrown) {
+      return await this.followRestore(thrown) ? await this.next() : null;
+    }
   }
 
   /**
@@ -44,7 +59,27 @@ export class Worker implements AsyncIterable<Job> {
    * worker was stopped.
    */
   async nextBatch(maximum: number): Promise<Job[]> {
-    return await this.prefetcher.next(integerOption("most", maximum, 1));
+    try {
+      return await this.prefetcher.next(integerOption("most", maximum, 1));
+    } catch (thrown) {
+      return await this.followRestore(thrown) ? await this.nextBatch(maximum) : [];
+    }
+  }
+
+  /**
+   * Joins the group again as a new worker, and returns false if this one was stopped. The jobs of the
+   * lost cluster stay with their prefetcher, which has aborted them and can report nothing.
+   */
+  private async followRestore(thrown: unknown): Promise<boolean> {
+    if (!(thrown instanceof ClusterRestoredError)) throw thrown;
+    const rejoin = async () => {
+      await this.prepareAgain?.();
+      if (!this.isStopped) this.prefetcher = this.newPrefetcher();
+      this.preparing = null;
+    };
+    if (this.prefetcher.hasFailed && !this.isStopped) this.preparing ??= rejoin();
+    await this.preparing;
+    return !this.isStopped;
   }
 
   /**
@@ -99,6 +134,7 @@ export class Worker implements AsyncIterable<Job> {
    * outcomes.
    */
   stop(): Promise<void> {
+    this.isStopped = true;
     return this.prefetcher.stop();
   }
 }

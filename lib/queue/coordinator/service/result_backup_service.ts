@@ -19,12 +19,20 @@ export function savedResults(
   context: StatusContext,
   { from }: Pick<RequestOf<typeof saveResultsMethod>, "from">,
 ): ResponseOf<typeof saveResultsMethod> {
-  const { results } = context;
-  if (results === undefined) return { results: [], next: null, end: 0 };
+  const { results, time, nowMs } = context;
+  if (results === undefined) return { results: [], next: null, end: 0, unrecorded: null };
   const { page, next } = resultPage(results, from);
   const saved = page.filter((result) => !isExpired(context, result))
     .map((result) => ({ ...result, ...datesOf(context, result) }));
-  return { results: saved, next: next?.sequence ?? null, end: results.nextSequence };
+  const indexOf = (sequence: number) => saved.filter((one) => one.sequence < sequence).length;
+  const range = results.cursor && results.unrecorded;
+  const unrecorded = range &&
+    {
+      from: indexOf(range.from),
+      to: indexOf(range.to),
+      untilMs: time.toDate(range.untilMs, nowMs),
+    };
+  return { results: saved, next: next?.sequence ?? null, end: results.nextSequence, unrecorded };
 }
 
 export function savedIds(
@@ -70,5 +78,8 @@ export function restorableResults(
       endedAtMs: time.toLogTime(result.endedAtMs, nowMs),
     })),
     ids: page.ids.map((one) => ({ ...one, sharePartition: sharePartitionOf(one) })),
+    unrecordedUntilMs: page.unrecordedUntilMs
+      ? time.toLogTime(page.unrecordedUntilMs, nowMs)
+      : null,
   };
 }

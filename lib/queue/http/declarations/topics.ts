@@ -3,7 +3,7 @@
 import { limits } from "../../../base/limits.ts";
 import { confirmation, type Declarations, topicField, withAlias } from "../declaration.ts";
 import { optional, required, withDefault } from "../object_schema.ts";
-import { flag, integer, list, seconds, text, whole } from "../schema.ts";
+import { flag, integer, list, nullable, seconds, text, whole } from "../schema.ts";
 import { stale } from "./cluster.ts";
 
 const partitions = integer(1, limits.topicPartitions);
@@ -62,6 +62,21 @@ export const TOPIC_ROUTES = {
     does: "return the settings of a topic",
     path: { topic: topicField },
     answers: topicDetails,
+  },
+  "GET /topics/{topic}/origin": {
+    operation: "getTopicOrigin",
+    does: "say which addresses of a lost cluster still name the same messages after its restore",
+    path: { topic: topicField },
+    answers: {
+      restored_from: required(
+        nullable(text),
+        "The lost cluster. It is null unless that cluster had routine backups with this topic.",
+      ),
+      end_offsets: required(
+        list(whole, undefined, 0),
+        "For each partition, the first offset that the backup lacks.",
+      ),
+    },
   },
   "PATCH /topics/{topic}": {
     operation: "alterTopic",

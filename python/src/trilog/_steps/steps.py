@@ -16,6 +16,7 @@ from typing import Any, Literal
 
 from .._attempt import Attempt
 from .._clock import monotonic
+from .._cluster import ClusterRestoredError
 from .._errors import PermanentError, Suspended, TrilogError, invalid
 from .._options import Fields, SendOptions
 from .._records import NewMessage, Step
@@ -302,7 +303,12 @@ class Steps:
                 {"job": attempt.name, "name": name, **fields},
                 timeout=math.inf,
                 is_obsolete=lambda: attempt.end_reason is not None,
+                cluster=attempt.terms.get("cluster"),
             )
+        except ClusterRestoredError as error:
+            attempt.abort(None, {}, error, monotonic())
+            attempt.require_running()
+            raise
         except TrilogError as error:
             if error.code == "fenced" and route == "wait" and error._follows_lost_response:
                 # The lost attempt has probably suspended the job, which has since finished.

@@ -25,6 +25,10 @@ class Leases:
     names: set[str] = field(default_factory=set)
     #: The length of a lease. The first response replaces this cautious value.
     seconds: float = 1.0
+    #: The cluster that has granted the leases, or None until it has responded.
+    cluster: str | None = None
+    #: The jobs that a lost cluster had leased. A restored one may use the same names for others.
+    lost_names: set[str] = field(default_factory=set)
 
 
 def size_of(item: Fields) -> int:

@@ -33,7 +33,7 @@ class Ledger:
         self._on_change = on_change
         self._paused_until = 0.0
         self.assignments: list[Assignment] = []
-        self.renewals = Renewals(leases, self._lose)
+        self.renewals = Renewals(leases, self._lose, self.leave_cluster)
         self.reports = Reports(leases, on_change)
 
     def demand(self) -> Fields | None:
@@ -59,7 +59,8 @@ class Ledger:
             emptiest.open.add(job["job"])
             emptiest.unstarted.add(job["job"])
             shares[emptiest].append(job)
-        terms = {**response, "start_deadline": time.monotonic() + START_SECONDS}
+        deadline = time.monotonic() + START_SECONDS
+        terms = {**response, "start_deadline": deadline, "cluster": self._leases.cluster}
         had_room = {job["job"] for job in jobs[:immediate]}
         for assignment, share in shares.items():
             names, delay = [job["job"] for job in share], START_SECONDS + _CLOCK_SECONDS
@@ -142,6 +143,24 @@ class Ledger:
             self.reports.add(name, route, fields, functools.partial(assignment.tell, "reported"))
         else:
             self.reports.add(name, route, fields)
+
+    def leave_cluster(self, lost: str) -> None:
+        """Aborts the jobs of a cluster that a restored one has replaced, and reports nothing."""
+        leases = self._leases
+        if leases.cluster != lost:
+            return
+        names = leases.names.union(*(one.open for one in self.assignments))
+        self._lose(names)
+        for assignment in self.assignments:
+            for name in list(assignment.open):
+                self._close(assignment, name, None, {})
+                if assignment.plan.has_hooks:
+                    # The attempt may have failed just now, and its hooks would await the report.
+                    assignment.tell("reported", {"job": name, "status": "success"})
+        leases.lost_names |= names
+        leases.names.clear()
+        leases.cluster = None
+        self._on_change()
 
     def _lose(self, names: set[str]) -> None:
         for assignment in self.assignments:

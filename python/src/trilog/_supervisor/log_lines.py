@@ -33,6 +33,7 @@ _MAX_DROPPING_JOBS = 1_000
 class _Item:
     address: str
     attempt: int
+    cluster: str | None
     lines: list[Fields] = field(default_factory=list)
     size: int = 0
 
@@ -55,8 +56,9 @@ class LogLines:
                 self._dropped[address] = line, self._dropped.get(address, (line, 0))[1] + 1
             return self._warn("jobs log faster than the cluster takes the lines")
         item = self._last_items.get(address)
-        if item is None or item.attempt != line.attempt or item.size >= _ITEM_BYTES:
-            item = self._last_items[address] = _Item(address, line.attempt)
+        is_same = item is not None and (item.attempt, item.cluster) == (line.attempt, line.cluster)
+        if item is None or not is_same or item.size >= _ITEM_BYTES:
+            item = self._last_items[address] = _Item(address, line.attempt, line.cluster)
             self._items.append(item)
         item.lines.append({"text": line.text, "time_ms": line.time_ms})
         size = line.size + _LINE_OBJECT_BYTES
@@ -87,13 +89,19 @@ class LogLines:
             await asyncio.wait_for(self._is_empty.wait(), _FLUSH_SECONDS)
 
     async def _send(self, batch: list[_Item]) -> None:
+        # After a restore, the address of an earlier job may be that of another.
+        cluster = self._leases.cluster
         jobs = [
-            {"address": one.address, "attempt": one.attempt, "lines": one.lines} for one in batch
+            {"address": one.address, "attempt": one.attempt, "lines": one.lines}
+            for one in batch
+            if one.cluster == cluster
         ]
+        if not jobs:
+            return
         path, fields = self._leases.queue.work_path("log"), {"jobs": jobs, **request_id()}
         try:
             await self._leases.transport.send(
-                Request("POST", path, fields, timeout=_DELIVERY_SECONDS)
+                Request("POST", path, fields, timeout=_DELIVERY_SECONDS, cluster=cluster)
             )
         except TrilogError as error:
             self._warn(str(error))

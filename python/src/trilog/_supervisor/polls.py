@@ -4,11 +4,13 @@ import asyncio
 import contextlib
 from collections.abc import Callable
 
+from .._cluster import ClusterRestoredError, cluster_of
 from .._errors import TrilogError
 from .._options import Fields
 from .._requests import RESPONSE_TIMEOUT, Request, is_outage
 from .identity import REFUSALS
 from .leases import Leases
+from .preparation import prepare
 from .wakeup import Wakeup
 
 #: The coordinator of an idle queue rests while all polls last this long.
@@ -27,6 +29,7 @@ class Polls:
         worker_name: str,
         demand: Callable[[], Fields | None],
         on_response: Callable[[Fields, int], None],
+        on_restored: Callable[[str], None],
     ) -> None:
         """`on_response` also gets the number of the jobs that were taken to start at once."""
         self._leases = leases
@@ -34,6 +37,9 @@ class Polls:
         self._worker_name = worker_name
         self._demand = demand
         self._on_response = on_response
+        self._on_restored = on_restored
+        #: The cluster of the last jobs. A poll must learn of its loss, to create the queue again.
+        self._cluster: str | None = None
         self._failed_polls = 0
         self._is_polling = False
         self._is_stopping = False
@@ -47,7 +53,12 @@ class Polls:
         try:
             while not self._is_stopping:
                 if demand := self._demand() or (_NO_JOBS if self._identity.must_list else None):
-                    await self._take(demand)
+                    try:
+                        await self._take(demand)
+                    except ClusterRestoredError as error:
+                        self._on_restored(error.lost)
+                        self._cluster = None
+                        await prepare(self._leases)
                 else:
                     await self.wakeup.wait()
             if self._ending is not None:
@@ -99,9 +110,18 @@ class Polls:
                 self._last_poll_ended.set()
         self._failed_polls = 0
         if response is not None:
+            self._cluster = self._leases.cluster = cluster_of(response)
+            self._drop_reused_names(response)
             self._leases.names.update(job["job"] for job in response["jobs"])
             self._leases.seconds = response["lease_seconds"]
             self._on_response(response, demand["immediate"])
+
+    def _drop_reused_names(self, response: Fields) -> None:
+        """A handler may still end the lost job. The new one returns under another name."""
+        jobs = [job for job in response["jobs"] if job["job"] not in self._leases.lost_names]
+        if len(jobs) < len(response["jobs"]):
+            response["jobs"] = jobs
+            self._identity.record_forgotten_jobs()
 
     async def _list_jobs(self, response_timeout: float | None = None) -> None:
         """Ends a waiting poll, and releases the jobs that the supervisor does not know of."""
@@ -129,7 +149,14 @@ class Polls:
         path = self._leases.queue.lease_path("take")
         limit = response_timeout or RESPONSE_TIMEOUT + wait_seconds
         request = Request(
-            "POST", path, fields, limit, _OUTAGE_SECONDS / 2, is_obsolete, next_fields=after_failure
+            "POST",
+            path,
+            fields,
+            limit,
+            _OUTAGE_SECONDS / 2,
+            is_obsolete,
+            next_fields=after_failure,
+            cluster=self._cluster,
         )
         try:
             response = await self._leases.transport.send(request)

@@ -2,6 +2,7 @@
 
 import asyncio
 
+from .._cluster import ClusterRestoredError
 from .._errors import TrilogError
 from .._requests import is_outage
 from .leases import Leases
@@ -22,6 +23,8 @@ async def prepare(leases: Leases) -> None:
             for warning in response.get("warnings", []):
                 leases.warn(warning)
             return
+        except ClusterRestoredError:
+            continue
         except TrilogError as error:
             may_not_create = error.code == "not_authorized" and not has_topics
             may_not_create |= queue.lacks_history_topic(error)

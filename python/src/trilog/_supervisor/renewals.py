@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable
 
 from .._batches import batches
+from .._cluster import ClusterRestoredError
 from .._errors import TrilogError
 from .._options import Fields
 from .._requests import RESPONSE_TIMEOUT, Request, is_outage
@@ -14,9 +15,15 @@ _PROGRESS_INTERVAL = 0.25
 
 
 class Renewals:
-    def __init__(self, leases: Leases, on_lost: Callable[[set[str]], None]) -> None:
+    def __init__(
+        self,
+        leases: Leases,
+        on_lost: Callable[[set[str]], None],
+        on_restored: Callable[[str], None],
+    ) -> None:
         self._leases = leases
         self._on_lost = on_lost
+        self._on_restored = on_restored
         self._progress: dict[str, object] = {}
         self._wakeup = Wakeup()
 
@@ -43,24 +50,27 @@ class Renewals:
                 else {"job": name}
                 for name in self._leases.names
             ]
-            for batch in batches(items, size_of, BATCH_CHARACTERS):
-                await self._renew(batch)
+            cluster = self._leases.cluster
+            try:
+                for batch in batches(items, size_of, BATCH_CHARACTERS):
+                    await self._renew(batch, cluster)
+            except ClusterRestoredError as error:
+                self._on_restored(error.lost)
             self.schedule()
             if has_progress:
                 await asyncio.sleep(_PROGRESS_INTERVAL)
 
-    async def _renew(self, items: list[Fields]) -> None:
+    async def _renew(self, items: list[Fields], cluster: str | None) -> None:
         leases = self._leases
         # A server that hangs must leave time to renew the lease through another one.
         limit = min(RESPONSE_TIMEOUT, max(1, leases.seconds / 4))
-        request = Request(
-            "POST", leases.queue.lease_path("renew"), {"jobs": items}, limit, limit * 4
-        )
+        path = leases.queue.lease_path("renew")
+        request = Request("POST", path, {"jobs": items}, limit, limit * 4, cluster=cluster)
         try:
             response = await leases.transport.send(request)
         except TrilogError as error:
             if error.code in INVALID_ITEM and any("progress" in item for item in items):
-                return await self._renew_without_invalid_progress(items, error)
+                return await self._renew_without_invalid_progress(items, cluster, error)
             if not is_outage(error) and "results" not in error.response:
                 raise
             response = error.response
@@ -71,7 +81,7 @@ class Renewals:
             self._on_lost(fenced)
 
     async def _renew_without_invalid_progress(
-        self, items: list[Fields], error: TrilogError
+        self, items: list[Fields], cluster: str | None, error: TrilogError
     ) -> None:
         if len(items) == 1:
             name, queue = items[0]["job"], self._leases.queue.name
@@ -80,4 +90,4 @@ class Renewals:
             self._leases.warn(f"The progress of a job of queue {queue} is ignored: {error}")
             items = [{"job": name}]
         for item in items:
-            await self._renew([item])
+            await self._renew([item], cluster)

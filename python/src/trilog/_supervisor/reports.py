@@ -5,6 +5,7 @@ from collections import defaultdict
 from collections.abc import Callable
 
 from .._batches import batches
+from .._cluster import ClusterRestoredError
 from .._errors import TrilogError
 from .._options import Fields
 from .._requests import Request
@@ -21,14 +22,17 @@ class Reports:
     def __init__(self, leases: Leases, on_reported: Callable[[], None]) -> None:
         self._leases = leases
         self._on_reported = on_reported
-        self._by_route: defaultdict[str, list[Fields]] = defaultdict(list)
+        #: The outcomes by the cluster that has leased their jobs, and by their route.
+        self._by_route: defaultdict[tuple[str | None, str], list[Fields]] = defaultdict(list)
+        #: The cluster of the outcomes that are being reported.
+        self._cluster: str | None = None
         self._on_result: dict[str, OnResult] = {}
         self._wakeup = Wakeup()
         #: The number of outcomes that the cluster has not confirmed.
         self.pending = 0
 
     def add(self, name: str, route: str, fields: Fields, on_result: OnResult | None = None) -> None:
-        self._by_route[route].append({"job": name, **fields})
+        self._by_route[self._leases.cluster, route].append({"job": name, **fields})
         if on_result is not None:
             self._on_result[name] = on_result
         self.pending += 1
@@ -38,12 +42,22 @@ class Reports:
         while True:
             await self._wakeup.wait()
             by_route, self._by_route = self._by_route, defaultdict(list)
-            for route, items in by_route.items():
+            for (cluster, route), items in by_route.items():
+                self._cluster = cluster
                 for batch in batches(items, size_of, BATCH_CHARACTERS):
-                    await self._report(route, batch)
+                    try:
+                        await self._report(route, batch)
+                    except ClusterRestoredError:
+                        self._abandon(batch)
                     self._leases.names.difference_update(item["job"] for item in batch)
                     self.pending -= len(batch)
                     self._on_reported()
+
+    def _abandon(self, items: list[Fields]) -> None:
+        """The jobs run again if the backup has them. The hooks must not wait for their results."""
+        for item in items:
+            self._leases.lost_names.add(item["job"])
+            self._pass_on({"job": item["job"], "status": "success"})
 
     async def _report(self, route: str, items: list[Fields]) -> None:
         try:
@@ -95,7 +109,9 @@ class Reports:
 
     async def _send(self, route: str, fields: Fields) -> Fields:
         path, limit = self._leases.queue.lease_path(route), _MAX_INTERNAL_ERRORS
-        request = Request("POST", path, fields, timeout=math.inf, max_internal_errors=limit)
+        request = Request(
+            "POST", path, fields, timeout=math.inf, max_internal_errors=limit, cluster=self._cluster
+        )
         return await self._leases.transport.send(request)
 
     def _forget(self, name: str) -> None:

@@ -30,7 +30,9 @@ class ServedQueue:
         self._changed = Wakeup()
         self.ledger = Ledger(leases, options.prefetch, turns, self.wake)
         name = options.name or default_name()
-        self._polls = Polls(leases, name, self.ledger.demand, self.ledger.receive)
+        self._polls = Polls(
+            leases, name, self.ledger.demand, self.ledger.receive, self.ledger.leave_cluster
+        )
         self.is_ready = False
         self.polling = spawn(self._poll(leases, on_ready))
         self._renewing = spawn(self.ledger.renewals.run())

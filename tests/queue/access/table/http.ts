@@ -70,6 +70,7 @@ const apiRows: readonly Row[] = [
   row("login", "POST /session"),
   row("login", "DELETE /session"),
   row("login", "GET /topics/{topic}"),
+  row("login", "GET /topics/{topic}/origin"),
   row("admin scratch", "PATCH /topics/{topic}", async (user) => ({
     topic: await objects.scratchTopic(user),
     retention_seconds: 3_600,

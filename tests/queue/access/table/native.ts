@@ -525,6 +525,11 @@ const backupRows: readonly Row[] = [
   row(CLUSTER, protocol.beginBackupMethod, { requestId: "begin" }),
   row(CLUSTER, protocol.confirmBackupMethod, { requestId: "confirm" }),
   row("login", protocol.restoredTopicsMethod, {}),
+  row("login", protocol.originMethod, { topic: null }),
+  row(CLUSTER, protocol.recordOriginMethod, {
+    restoreId: "none",
+    origin: { topic: "none", clusterId: "lost", partitions: [] },
+  }),
   row("admin fresh", protocol.createClosedTopicMethod, async (user) => {
     return { ...await newTopic(user), restoreId: user.cluster.newName() };
   }, { note: "also for the other topics of the restore" }),

@@ -1,6 +1,7 @@
 /** MACHINE. This module divides the results of a group into pages for a backup, and restores them. */
 
 import * as t from "../../../../base/codec.ts";
+import { JOB_HISTORY_LEVEL } from "../../../../base/levels.ts";
 import type { WorkTable } from "../table/work_table.ts";
 import {
   bytesOfId,
@@ -16,7 +17,11 @@ const PAGE_BYTES = 256 * 1024;
 const UNFINISHED = ["waiting", "leased", "dead", "blocked", "copied", "invisible"] as const;
 
 /** The sequence numbers of restored results are ignored. */
-export const restoredResults = t.record({ results: t.list(storedResult), ids: t.list(openId) });
+export const restoredResults = t.record({
+  results: t.list(storedResult),
+  ids: t.list(openId),
+  unrecordedUntilMs: t.since(JOB_HISTORY_LEVEL, t.nullable(t.whole), null),
+});
 export type RestoredResults = t.Decoded<typeof restoredResults>;
 
 function pageOf<Item>(items: Iterable<Item>, bytesOf: (item: Item) => number) {
@@ -62,6 +67,7 @@ export function restoreResults(
     const table = tableOf(one.sharePartition);
     if (table !== undefined && isOpen(table, one.offset)) results.addId(one);
   }
+  const first = results.nextSequence;
   for (const result of page.results) {
     const { sharePartition, offset, count, id, enqueuedAtMs } = result;
     const table = tableOf(sharePartition);
@@ -77,4 +83,9 @@ export function restoreResults(
       results.add({ ...result, sequence: results.nextSequence, endedAtMs });
     }
   }
+  const { unrecorded, nextSequence: to } = results;
+  // A repeated page adds no results, and must not change the range.
+  if (page.unrecordedUntilMs === null || (unrecorded !== null && to === first)) return;
+  const from = unrecorded?.to === first ? unrecorded.from : first;
+  results.unrecorded = { from, to, untilMs: Math.min(page.unrecordedUntilMs, timeMs) };
 }
