@@ -1,6 +1,6 @@
 /**
  * This script backs up three servers with the commands of deploy/backup, loses all of them, and
- * restores them from S3. `run.ts` starts it in a network namespace.
+ * restores them, first from a folder and then from S3. `run.ts` starts it in a network namespace.
  */
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
@@ -18,6 +18,7 @@ const S3 = {
   AWS_SECRET_ACCESS_KEY: KEYS.secretKey,
   AWS_DEFAULT_REGION: "us-east-1",
 };
+const RESTORE = "restic dump latest trilog.backup | trilog cluster restore -";
 const MIB = 2 ** 20;
 
 class Site {
@@ -134,6 +135,14 @@ async function checkFailures(site: Site): Promise<void> {
   await site.run("trilog cluster backup ./-; trilog cluster restore ./- --check");
 }
 
+/** The backups that have failed just before must not be what `latest` names. */
+async function restoreFromFolder(site: Site): Promise<void> {
+  await site.burn();
+  await site.startServers();
+  console.log(`from a folder: ${(await site.run(RESTORE, FOLDER)).trim()}`);
+  assertStringIncludes(await site.run("trilog verify --receipts early"), "0 of 1,000 lost");
+}
+
 async function checkOverdue(site: Site): Promise<void> {
   await site.run("trilog cluster backups --every 1s");
   const warning = /The last stored backup is .* old, although/;
@@ -180,9 +189,7 @@ async function restoreFromS3(site: Site): Promise<void> {
   await site.startServers();
   assertStringIncludes(await runJob("store", false), "this cluster expects no backups");
   assertEquals((await site.snapshots(S3)).length, 1);
-  console.log(
-    (await site.run("restic dump latest trilog.backup | trilog cluster restore -", S3)).trim(),
-  );
+  console.log(`from S3: ${(await site.run(RESTORE, S3)).trim()}`);
   assertStringIncludes(
     await site.run("trilog verify --receipts sent"),
     "0 of 1,000 lost, 0 changed",
@@ -201,9 +208,11 @@ await withHarness(async (harness) => {
   await site.run("umask 077; trilog token create > token");
   await site.startServers();
   await site.run("trilog topic create orders --partitions 3; trilog cluster backups --every 15m");
+  await site.run("seq 1000 | trilog produce orders --receipts early");
   await site.produce(32);
   await backUpToFolder(site);
   await checkFailures(site);
+  await restoreFromFolder(site);
   await checkOverdue(site);
   await startS3(harness, site);
   await restoreFromS3(site);
