@@ -39,17 +39,17 @@ def test_each_subscription_gets_the_typed_events_since_its_creation(client, name
         receipt.job(id="1").result(PATIENCE)
 
 
-def test_a_subscription_runs_a_job_again_only_while_its_event_has_no_other(client, name, work):
+def test_a_subscription_runs_a_job_again_without_the_others(client, name, work):
     paid = client.event(name)
     stock = paid.subscription("stock", history=True)
     stock.handler(lambda job: job.data)
     paid.publish(42, id="a")
     work(paid)
     assert stock.job(id="a").result(PATIENCE) == 42
+    receipt = paid.subscription("receipt")
+    receipt.create()
     assert stock.rerun(id="a").result(PATIENCE) == 42
-    paid.subscription("receipt").create()
-    with fails_with("invalid_argument", f"{name}.receipt also reads"):
-        stock.rerun(id="a")
+    assert receipt.counts().ready == 0
 
 
 def test_a_cancellation_or_a_deletion_affects_no_other_subscription(server, name):

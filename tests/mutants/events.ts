@@ -43,4 +43,22 @@ export const eventMutants: readonly Mutant[] = [
     killers: [EVENTS],
     filter: "a worker that returns",
   },
+  {
+    name: "rerun-reaches-other-subscriptions",
+    file: "lib/queue/coordinator/work_groups/dispatch/partition_scan.ts",
+    find: "isForOtherGroup(record, this.options.sharePartition)",
+    put: "false",
+    breaks: "All subscriptions of an event run the job that one of them runs again.",
+    killers: ["tests/queue/history/rerun_test.ts"],
+    filter: "reaches no other subscription",
+  },
+  {
+    name: "subscriptions-share-ids-of-reruns",
+    file: `${CLIENT}/rerun/rerun_message.ts`,
+    find: 'if (group === topic) return "";',
+    put: 'return "";',
+    breaks: "A subscription's rerun adds nothing after another one has used the same tag.",
+    killers: ["tests/queue/history/rerun_test.ts"],
+    filter: "reaches no other subscription",
+  },
 ];

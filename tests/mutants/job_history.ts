@@ -72,4 +72,13 @@ export const jobHistoryMutants: readonly Mutant[] = [
     killers: ["tests/queue/work_groups/feature_settings_test.ts"],
     filter: "a history needs the permission",
   },
+  {
+    name: "expired-job-loses-its-input",
+    file: `${GROUPS}/history/history_entries.ts`,
+    find: "result.successor === null",
+    put: "result.attempts > 0",
+    breaks: "A job that expired or was cancelled before it ran cannot be found or run again.",
+    killers: ["tests/queue/history/rerun_test.ts"],
+    filter: "before it ran",
+  },
 ];

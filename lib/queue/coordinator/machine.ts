@@ -32,7 +32,7 @@ import type { Change } from "./work_groups/table/changes.ts";
 import { FailureLog } from "./work_groups/failures/failure_log.ts";
 import { recordFailures, restoreFailures } from "./work_groups/failures/failure_records.ts";
 import { DetailsBuffer, type DetailsPool } from "./work_groups/history/details_buffer.ts";
-import { hasRun, needsMessage } from "./work_groups/history/history_entries.ts";
+import { needsMessage } from "./work_groups/history/history_entries.ts";
 import { workSettings } from "../protocol/work.ts";
 import { catchRefusal } from "../partition/commands.ts";
 import { type CommandOf, type CoordinatorCommand, decodeCommand } from "./commands.ts";
@@ -191,7 +191,7 @@ export class GroupMachine implements StateMachine {
     const number = group.sharePartitions.get(raftGroupId)?.number;
     return (this.results.of(group.name)?.uncopied() ?? []).filter((result) =>
       result.sharePartition === number &&
-      needsMessage({ result, hasRun: hasRun(group, result, this.details) })
+      needsMessage({ result })
     ).map(({ offset }) => offset);
   }
 

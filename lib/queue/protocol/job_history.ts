@@ -40,7 +40,7 @@ const MAX_DATE_MS = 8.64e15;
  * What an entry has of its job's message.
  * - `kept` means all of it, and `shortened` that a part exceeded its limit.
  * - `omitted` means only the key, because the history does not keep inputs.
- * - `never_ran` means nothing, because no worker has received the job.
+ * - `never_ran` means nothing, because the job was superseded, lost or purged before it ran.
  * - `missing` means nothing, because the message had been deleted or the entry is for a range.
  */
 export const INPUT_STATES = ["kept", "shortened", "omitted", "never_ran", "missing"] as const;

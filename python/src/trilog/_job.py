@@ -28,7 +28,13 @@ from ._verdicts import is_final_failure
 Typed = TypeVar("Typed")
 
 _MAX_PROGRESS_BYTES = 1_024
-_OPTION_HEADERS = {"trilog-id", "trilog-priority", "trilog-not-before", "trilog-expires"}
+_OPTION_HEADERS = {
+    "trilog-id",
+    "trilog-priority",
+    "trilog-not-before",
+    "trilog-expires",
+    "trilog-only-group",
+}
 
 
 class BaseJob(Generic[Input]):

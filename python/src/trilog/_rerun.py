@@ -17,7 +17,13 @@ class LeftOutJobs:
 
     #: Why they were left out.
     reason: Literal[
-        "unfinished", "no_input", "shortened_input", "same_id", "other_topic", "changed"
+        "unfinished",
+        "cancelled_or_expired",
+        "no_input",
+        "shortened_input",
+        "same_id",
+        "other_topic",
+        "changed",
     ]
     #: Their number.
     count: int

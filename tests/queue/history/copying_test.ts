@@ -60,7 +60,7 @@ Deno.test("an entry has a job's input, errors, steps and result, also after a fa
     assertEquals(details.steps.map(({ name, value }) => [name, value]), [["add", "43"]]);
   }));
 
-Deno.test("a job that never ran has no input, and one that was suspended or dead has", () =>
+Deno.test("a cancelled job keeps its input, whether it was delayed, suspended or dead", () =>
   scenario(async ({ client, wait }) => {
     const queue = client.queue("q", { history: true, steps: true });
     const worker = queue.process(async (job) => {
@@ -74,7 +74,7 @@ Deno.test("a job that never ran has no input, and one that was suspended or dead
     await worker.stop();
     const { entries } = await awaitHistory(client, hasEntries(3));
     assertEquals(entries.map(({ summary, value }) => [summary.id, summary.input, text(value)]), [
-      ["delayed", "never_ran", null],
+      ["delayed", "kept", '"delayed"'],
       ["suspended", "kept", '"suspended"'],
       ["dead", "kept", '"dead"'],
     ]);

@@ -26,7 +26,11 @@ Deno.test("a rerun has the input, key and headers of its original, but not its d
     const rerun = await queue.rerun("q/0/0", { tag: "t" });
     assertEquals([await rerun.result(), rerun.address], [{ order: 42 }, "q/0/1"]);
     assertEquals([seen[1].id, seen[1].key, seen[1].headers], ["a~rerun-t", "k", { h: "1" }]);
-    assertEquals(seen[1].job.headers.map(({ key }) => key), ["h", "trilog-id"]);
+    assertEquals(seen[1].job.headers.map(({ key }) => key), [
+      "h",
+      "trilog-only-group",
+      "trilog-id",
+    ]);
     assertNotEquals(seen[1].idempotencyKey, seen[0].idempotencyKey);
     const again = await queue.rerun({ id: "a" }, { tag: "t" });
     assertEquals([again.address, again.duplicate], ["q/0/1", true]);
@@ -69,7 +73,6 @@ Deno.test("a job or a group that cannot be run again is refused, and nothing is 
       failure(queue.rerun(jobs, options), "invalid_argument", text);
     await refused("q/0/0", "only a part of its input");
     await refused("q/0/1", "it is still delayed");
-    await refused("q/0/2", "never ran");
     await refused("q/0/3", "a tag has", { tag: "a b" });
     await refused({ idPrefix: "" }, "the filter is empty");
     await refused({ idPrefix: "", state: "done" }, "the beginning of the id is empty");
@@ -79,16 +82,11 @@ Deno.test("a job or a group that cannot be run again is refused, and nothing is 
     const report = await queue.rerun({ since: 0 });
     assertEquals([report.added, ...reasonsOf(report)], [
       1,
-      ["no_input", 1, "q/0/2"],
+      ["cancelled_or_expired", 1, "q/0/2"],
       ["shortened_input", 1, "q/0/0"],
       ["unfinished", 1, "q/0/1"],
     ]);
     await worker.stop();
-
-    await client.jobs("audit").configure({ topics: ["q"] });
-    for (const jobs of ["q/0/3", { state: "done" }]) {
-      await refused(jobs, "audit also reads queue q");
-    }
     assertEquals(await client.offset("q", 0, "latest"), 5);
     const debounced = client.queue("d", { history: true, debounce: { quietMs: 0 } });
     await failure(debounced.rerun({ state: "done" }), "invalid_argument", "debounced");
@@ -138,7 +136,7 @@ Deno.test("the HTTP API runs one job again, or all that match a filter", () =>
     const route = "POST /groups/senders/rerun";
     assertEquals(await world.ok(route, { id: "a", tag: "t" }), {
       ...{ tag: "t", added: 1, existing: 0, left_out: [], omissions: [] },
-      ...{ address: "mail/0/2", id: "a~rerun-t" },
+      ...{ address: "mail/0/2", id: "a~senders~rerun-t" },
     });
     const { added, existing, left_out } = await world.ok(route, { id_prefix: "a", tag: "t" });
     assertEquals([added, existing, left_out[0].addresses], [0, 1, ["mail/0/1"]]);
@@ -193,19 +191,55 @@ Deno.test("the commands run jobs again, and print their lines without control ch
     await worker.stop();
   }));
 
-Deno.test("a subscription runs a job again only while its event has no other", () =>
-  scenario(async ({ client }) => {
-    const paid = client.event("paid");
-    const stock = paid.subscription("stock", { history: true });
-    const worker = stock.process(({ data }) => data);
-    await paid.publish(42, { id: "a" });
-    await stock.job({ id: "a" }).result();
-    const again = await stock.rerun({ id: "a" }, { tag: "t" });
-    assertEquals([again.address, await again.result()], ["paid/0/1", 42]);
-    await paid.subscription("receipt").create();
-    for (const jobs of [{ id: "a" }, { state: "done" }]) {
-      const { message } = await failure(stock.rerun(jobs), "invalid_argument");
-      assertMatch(message, /paid\.receipt also reads topic paid.*retry it instead/);
-    }
+Deno.test("a job that expired or was cancelled before it ran is found by its input, and runs again", () =>
+  scenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { history: true });
+    await queue.add("Ann", { id: "expired", key: "k", expiresInMs: 100 });
+    await queue.add("Bob", { id: "cancelled" });
+    await queue.cancel({ id: "cancelled" });
+    await wait(2_000);
+    const worker = queue.process(({ data }) => data);
+    await wait(6_000);
+    const { jobs, omissions } = await queue.search({ key: "k", text: "ann" });
+    assertEquals([jobs.map(({ state }) => state), omissions], [["expired"], []]);
+    assertEquals((await queue.rerun({ since: 0 })).added, 0);
+    assertEquals((await queue.rerun({ state: "expired" }, { tag: "t" })).added, 1);
+    assertEquals(await queue.job({ id: "expired~rerun-t" }).result(), "Ann");
+    assertEquals(await (await queue.rerun({ id: "cancelled" })).result(), "Bob");
     await worker.stop();
+  }));
+
+Deno.test("the rerun of a subscription's job reaches no other subscription", () =>
+  scenario(async ({ client, wait }) => {
+    const paid = client.event("paid");
+    const all = [
+      paid.subscription("stock", { history: true }),
+      paid.subscription("receipt", { history: true, ordered: true, steps: true }),
+      paid.subscription("report", { perKey: { concurrency: 1 } }),
+    ];
+    const [stock, receipt, report] = all;
+    const seen = all.map(() => []);
+    const workers = all.map((one, at) => one.process(({ id }) => void seen[at].push(id)));
+    await paid.publish(42, { id: "a", key: "k" });
+    await wait(2_000);
+    await (await stock.rerun({ id: "a" }, { tag: "t" })).result();
+    assertEquals((await receipt.rerun({ state: "done" }, { tag: "t" })).added, 1);
+    await wait(1_000);
+    const { added, leftOut } = await stock.rerun({ state: "done" }, { tag: "u" });
+    assertEquals([added, leftOut[0].reason], [1, "same_id"]);
+    await paid.publish(43, { id: "b", key: "k" });
+    await wait(2_000);
+    assertEquals(seen, [
+      ["a", "a~paid.stock~rerun-t", "a~paid.stock~rerun-u", "b"],
+      ["a", "a~paid.receipt~rerun-t", "b"],
+      ["a", "b"],
+    ]);
+    const { completed, ready, lost, unscanned } = await report.counts();
+    assertEquals([completed, ready, lost, unscanned], [2, 0, 0, 0]);
+    const found = await receipt.search();
+    assertEquals([found.jobs.map(({ id }) => id), found.omissions], [seen[1].toReversed(), []]);
+    const [{ headers }] = (await stock.search({ idPrefix: "a~" })).jobs;
+    await client.queue("copies").add(1, { headers });
+    assertEquals((await client.queue("copies").counts()).ready, 1);
+    await Promise.all(workers.map((worker) => worker.stop()));
   }));

@@ -38,7 +38,7 @@ export const outcomeOf = (job) => job.superseded ? SUPERSEDED : OUTCOMES[job.sta
 
 const ABSENT_INPUTS = {
   omitted: "(the history of this queue keeps no inputs)",
-  never_ran: "(a history keeps no input of a job that never ran)",
+  never_ran: "(the history has no input, because the job never ran)",
   missing: "(the input is no longer stored)",
 };
 

@@ -4,6 +4,7 @@ import { displayText } from "../../../base/bytes.ts";
 import { ID_HEADER } from "../../protocol/job_ids.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/work.ts";
 import { TrilogError } from "../../../base/errors.ts";
+import { ONLY_GROUP_HEADER } from "../../protocol/only_group.ts";
 import { childHeaderIn, PARENT_HEADER } from "../../protocol/parent_link.ts";
 import type { ChildJob, ChildOutcomes } from "../steps/child_job.ts";
 import type { FailureOptions, Job, PauseOptions } from "../workers/job.ts";
@@ -26,6 +27,7 @@ const OPTION_HEADERS = [
   NOT_BEFORE_HEADER,
   EXPIRES_HEADER,
   PARENT_HEADER,
+  ONLY_GROUP_HEADER,
 ];
 
 /** What a handler returns instead of a result after `job.retry` or `job.release`. */

@@ -15,13 +15,7 @@ import { FILTER_NAMES, searchQueryOf } from "../search/search_options.ts";
 import type { JobSearchFilter, JobSearchOmission } from "../search/search_types.ts";
 import { withTagAdvice } from "./rerun_job.ts";
 import { isRerunWith, rerunOf, tagOf } from "./rerun_message.ts";
-import {
-  type GroupTopics,
-  obstacleOf,
-  requireOnlyGroup,
-  type RerunAccess,
-  topicsToRerunIn,
-} from "./rerun_rules.ts";
+import { type GroupTopics, obstacleOf, type RerunAccess, topicsToRerunIn } from "./rerun_rules.ts";
 import type { LeftOutJobs, LeftOutReason, RerunOptions, RerunReport } from "./rerun_types.ts";
 
 /** The size of the jobs that are held at a time, with an estimate of their objects. */
@@ -31,6 +25,7 @@ const MAX_LISTED = 100;
 
 const CAUSES: Readonly<Record<LeftOutReason, string>> = {
   unfinished: "still waiting or running",
+  cancelled_or_expired: "cancelled or expired, because the filter does not name that state",
   no_input: "without a stored input",
   shortened_input: "with a shortened input",
   same_id: "with the id of another job that was run again",
@@ -79,7 +74,6 @@ export async function prepareRerun(
     );
   }
   const topics = await topicsToRerunIn(client, group);
-  for (const topic of topics.keys()) requireOnlyGroup(group, topics, topic);
   return () => new BulkRerun(client, group, topics, tag, periodBytes).run(filter);
 }
 
@@ -129,9 +123,9 @@ class BulkRerun {
     let jobs: SearchedJob[] | null = [];
     let [count, totalBytes] = [0, 0];
     for await (const job of this.search(filter, this.omissions)) {
-      const obstacle = obstacleOf(job, this.topics);
-      if (obstacle !== null) {
-        this.leaveOut(obstacle.reason, job, job.count);
+      const reason = this.reasonToLeaveOut(job, filter);
+      if (reason !== null) {
+        this.leaveOut(reason, job, job.count);
         continue;
       }
       const bytes = sizeOf(job);
@@ -156,9 +150,17 @@ class BulkRerun {
   private async jobsOf(filter: JobSearchFilter): Promise<SearchedJob[]> {
     const jobs = [];
     for await (const job of this.search(filter, new Map())) {
-      if (obstacleOf(job, this.topics) === null) jobs.push(withoutDetails(job));
+      if (this.reasonToLeaveOut(job, filter) === null) jobs.push(withoutDetails(job));
     }
     return jobs;
+  }
+
+  /** A job that was cancelled or has expired was meant not to run, so a wide filter spares it. */
+  private reasonToLeaveOut(job: SearchedJob, filter: JobSearchFilter): LeftOutReason | null {
+    const isSelected = filter.state !== undefined || filter.address !== undefined;
+    const isUnwanted = job.state === "cancelled" || job.state === "expired";
+    if (isUnwanted && !isSelected) return "cancelled_or_expired";
+    return obstacleOf(job, this.topics)?.reason ?? null;
   }
 
   private async *search(filter: JobSearchFilter, omissions: Map<string, JobSearchOmission>) {
@@ -176,7 +178,7 @@ class BulkRerun {
 
   private async add(jobs: SearchedJob[]): Promise<void> {
     jobs.sort((one, other) => one.partition - other.partition || one.offset - other.offset);
-    for (const topic of this.topics.keys()) {
+    for (const topic of this.topics) {
       const own = jobs.filter((job) => job.topic === topic);
       const reruns = own.map((job) => rerunOf(job, this.tag, this.client.clock.wallMs()));
       const { deliveries, error } = await sendInChunks(this.client, topic, reruns);

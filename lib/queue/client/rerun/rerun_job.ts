@@ -8,7 +8,7 @@ import { sendInChunks } from "../queues/queue_batches.ts";
 import { findJob } from "../search/find_job.ts";
 import type { JobSearchFilter } from "../search/search_types.ts";
 import { rerunOf, tagOf } from "./rerun_message.ts";
-import { obstacleOf, requireOnlyGroup, type RerunAccess, topicsToRerunIn } from "./rerun_rules.ts";
+import { obstacleOf, type RerunAccess, topicsToRerunIn } from "./rerun_rules.ts";
 import type { RerunOptions } from "./rerun_types.ts";
 
 export interface Rerun extends JobAddress {
@@ -34,7 +34,6 @@ export async function rerunJob(
   const target = targetOf((reference as { address?: string })?.address ?? reference);
   const topics = await topicsToRerunIn(client, group);
   const job = await findJob(client, group, target);
-  requireOnlyGroup(group, topics, job.topic);
   const obstacle = obstacleOf(job, topics);
   if (obstacle !== null) {
     const message = `Cannot run job ${formatJobAddress(job)} again: ${obstacle.text}`;

@@ -3,6 +3,7 @@
 import { EMPTY_BYTES, hexOf } from "../../../base/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { visible } from "../../../base/visible.ts";
+import { ONLY_GROUP_HEADER, onlyGroupHeader } from "../../protocol/only_group.ts";
 import { PARENT_HEADER } from "../../protocol/parent_link.ts";
 import { QUEUE_DELAY_HEADER } from "../../protocol/sqs.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../protocol/work.ts";
@@ -15,9 +16,10 @@ import type { SearchedJob } from "../search/source_reads.ts";
 import type { RerunOptions } from "./rerun_types.ts";
 
 export const RERUN_TAG = /^[A-Za-z0-9_-]{1,40}$/;
-const SUFFIX = /~rerun-[A-Za-z0-9_-]{1,40}$/;
+const TAG_SUFFIX = /~rerun-[A-Za-z0-9_-]{1,40}$/;
 /** So many UTF-16 code units of a long id leave room for its hash and for any suffix. */
 const KEPT_ID_LENGTH = 128;
+const MAX_GROUP_LENGTH_IN_ID = 40;
 
 /** A rerun begins its own trace, because that of its original may be a week old. */
 const DROPPED_HEADERS = [
@@ -25,6 +27,7 @@ const DROPPED_HEADERS = [
   EXPIRES_HEADER,
   QUEUE_DELAY_HEADER,
   PARENT_HEADER,
+  ONLY_GROUP_HEADER,
   "traceparent",
   "tracestate",
 ];
@@ -47,14 +50,24 @@ export function isRerunWith(tag: string, { id }: SearchedJob): boolean {
  * adds one job, and does not double their number with each call.
  */
 export function rerunIdOf(job: SearchedJob, tag: string): string {
-  const base = job.id?.replace(SUFFIX, "") || formatJobAddress(job);
-  const id = `${base}~rerun-${tag}`;
-  if (isValidJobId(id)) return id;
-  return `${base.slice(0, KEPT_ID_LENGTH).toWellFormed()}~${hexOf(idHashOf(base))}~rerun-${tag}`;
+  const groupPart = groupPartOf(job);
+  const untagged = job.id?.replace(TAG_SUFFIX, "") ?? "";
+  const hasGroupPart = untagged !== job.id && untagged.endsWith(groupPart);
+  const original = hasGroupPart ? untagged.slice(0, untagged.length - groupPart.length) : untagged;
+  const [base, suffix] = [original || formatJobAddress(job), `${groupPart}~rerun-${tag}`];
+  if (isValidJobId(base + suffix)) return base + suffix;
+  return `${base.slice(0, KEPT_ID_LENGTH).toWellFormed()}~${hexOf(idHashOf(base))}${suffix}`;
+}
+
+/** The groups of a topic share its ids, and two of them may run one job again with the same tag. */
+function groupPartOf({ queue: group, topic }: SearchedJob): string {
+  if (group === topic) return "";
+  return `~${group.length > MAX_GROUP_LENGTH_IN_ID ? hexOf(idHashOf(group)) : group}`;
 }
 
 export function rerunOf(job: SearchedJob, tag: string, nowMs: number): EncodedJob {
   const headers = job.headers.filter(({ key }) => !DROPPED_HEADERS.includes(key));
+  headers.push(onlyGroupHeader({ topic: job.topic, group: job.queue }));
   const options = { id: rerunIdOf(job, tag), key: job.key, headers };
   const rerun = encodeJob(job.value ?? EMPTY_BYTES, options, nowMs);
   // A Kafka producer can send a null value, which often means a deletion.

@@ -4,7 +4,6 @@ import { TrilogError } from "../../../base/errors.ts";
 import { describeWorkMethod, hasEnded } from "../../protocol/mod.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 import type { EnqueueAccess } from "../jobs/enqueue.ts";
-import { listJobGroups } from "../jobs/job_group.ts";
 import type { SearchAccess } from "../search/search_sources.ts";
 import type { SearchedJob } from "../search/source_reads.ts";
 import type { FoundInput } from "../search/search_types.ts";
@@ -17,37 +16,24 @@ const REQUEST_TIMEOUT_MS = 5_000;
 const INPUT_PROBLEMS: Readonly<Record<Exclude<FoundInput, "kept">, string>> = {
   shortened: "only a part of its input is stored, because that exceeded 256 KiB",
   omitted: "its history keeps no inputs",
-  never_ran: "a history keeps no input of a job that never ran",
+  never_ran: "it never ran, and its history has no input for it",
   missing: "its input is no longer stored. Only a queue with a history keeps inputs",
 };
 
-/** The topics of a group, each with another work group that reads it, or else with null. */
-export type GroupTopics = ReadonlyMap<string, string | null>;
+export type GroupTopics = ReadonlySet<string>;
 
 /** Rejects with `invalid_argument` if the group is debounced. */
 export async function topicsToRerunIn(client: RerunAccess, group: string): Promise<GroupTopics> {
-  const [{ settings, lanes }, groups] = await Promise.all([
-    callCoordinatorOf(client, group, describeWorkMethod, { group }, REQUEST_TIMEOUT_MS),
-    listJobGroups(client),
-  ]);
-  if (settings.debounce !== null) {
-    throw groupRefusal(group, "it is debounced, so an old input could supersede a newer one");
-  }
-  const otherReaderOf = (topic: string) =>
-    groups.find((other) => other.group !== group && other.topics.includes(topic))?.group ?? null;
-  return new Map(lanes.map(({ topic }) => [topic, otherReaderOf(topic)]));
-}
-
-export function requireOnlyGroup(group: string, topics: GroupTopics, topic: string): void {
-  const other = topics.get(topic);
-  if (!other) return;
-  const reason = `work group ${other} also reads topic ${topic}, and would run the new job too. ` +
-    "If the job is dead, retry it instead, which affects only its own group";
-  throw groupRefusal(group, reason);
-}
-
-function groupRefusal(group: string, reason: string): TrilogError {
-  return new TrilogError("invalid_argument", `Cannot run jobs of ${group} again: ${reason}`);
+  const { settings, lanes } = await callCoordinatorOf(
+    client,
+    group,
+    describeWorkMethod,
+    { group },
+    REQUEST_TIMEOUT_MS,
+  );
+  if (settings.debounce === null) return new Set(lanes.map(({ topic }) => topic));
+  const reason = "it is debounced, so an old input could supersede a newer one";
+  throw new TrilogError("invalid_argument", `Cannot run jobs of ${group} again: ${reason}`);
 }
 
 /** Returns why a job cannot be run again, or null if it can. */

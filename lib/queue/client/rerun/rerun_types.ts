@@ -5,9 +5,9 @@ import type { JobSearchOmission } from "../search/search_types.ts";
 /** The options for running jobs again. */
 export interface RerunOptions {
   /**
-   * The end of the new jobs' ids, which are `ID~rerun-TAG`. For an hour, a call with the same tag adds
-   * no job twice, so it resumes one that was interrupted. It has 1 to 40 letters, digits, dashes or
-   * underscores, and defaults to a random one.
+   * The end of the new jobs' ids, which are `ID~rerun-TAG`, or `ID~EVENT.NAME~rerun-TAG` in a
+   * subscription. For an hour, a call with the same tag adds no job twice, so it resumes one that was
+   * interrupted. It has 1 to 40 letters, digits, dashes or underscores, and defaults to a random one.
    */
   readonly tag?: string | undefined;
 }
@@ -15,6 +15,7 @@ export interface RerunOptions {
 /**
  * Why a job was not run again.
  * - `unfinished` means that it is still waiting or running.
+ * - `cancelled_or_expired` means that it has one of these states, and the filter does not name it.
  * - `no_input` means that its input is not stored.
  * - `shortened_input` means that only a part of its input is stored.
  * - `same_id` means that an earlier job of the same call has its id, apart from a rerun's suffix.
@@ -23,6 +24,7 @@ export interface RerunOptions {
  */
 export type LeftOutReason =
   | "unfinished"
+  | "cancelled_or_expired"
   | "no_input"
   | "shortened_input"
   | "same_id"

@@ -47,7 +47,7 @@ export function removedJobs(group: string): JobSearchOmission {
 export function partialEntries(group: string): JobSearchOmission {
   const message = `Some finished jobs of ${group} could not be searched in full, because its ` +
     "history lacks all or a part of their inputs or errors. It has neither the key nor the input " +
-    "of a job that never ran, such as a superseded one.";
+    "of a job that was superseded, or purged together with very many others.";
   return omission(group, "removed", message);
 }
 

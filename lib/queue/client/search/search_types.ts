@@ -41,7 +41,7 @@ export interface JobSearchOptions extends JobSearchFilter {
  * - `kept` means all of it.
  * - `shortened` means its first 256 KiB.
  * - `omitted` means only the key, because the history keeps no inputs.
- * - `never_ran` means nothing, because a history keeps no input that no worker has received.
+ * - `never_ran` means nothing, because the job was superseded, lost or purged before it ran.
  * - `missing` means nothing, because the message has been deleted.
  */
 export type FoundInput = "kept" | "shortened" | "omitted" | "never_ran" | "missing";

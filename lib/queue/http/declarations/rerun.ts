@@ -11,7 +11,15 @@ const FILTER_NAMES = Object.keys(filter) as (keyof typeof filter)[];
 
 const leftOutJobs = record("LeftOutJobs", {
   reason: required(
-    word("unfinished", "no_input", "shortened_input", "same_id", "other_topic", "changed"),
+    word(
+      "unfinished",
+      "cancelled_or_expired",
+      "no_input",
+      "shortened_input",
+      "same_id",
+      "other_topic",
+      "changed",
+    ),
     "Why the jobs were not run again.",
   ),
   count: required(whole, "Their number."),

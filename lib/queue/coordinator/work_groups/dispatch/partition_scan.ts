@@ -13,6 +13,7 @@ import {
   type LostRange,
   offsetsWithoutJumps,
 } from "../../../protocol/epoch_offsets.ts";
+import { isForOtherGroup } from "../../../protocol/only_group.ts";
 import { childHeaderIn } from "../../../protocol/parent_link.ts";
 import type { JobPriority, WorkSettings } from "../../../protocol/work.ts";
 import type { SharePartition } from "../../machine.ts";
@@ -235,6 +236,10 @@ export class PartitionScan {
       if (offset < this.admittedTo) continue;
       this.skipTo(offset, round);
       this.admittedTo = offset + 1;
+      if (isForOtherGroup(record, this.options.sharePartition)) {
+        changes.add(number, "pass", offset, offset + 1);
+        continue;
+      }
       const priority = sharesSpans ? "normal" : priorityOf(record);
       const notBeforeMs = notBeforeOf(record, round.time, nowMs);
       const readyMs = this.readyTime(record.timestampMs, page.invisibleAtMs, nowMs, leadMs);

@@ -15,7 +15,6 @@ export interface FinishedJob {
   readonly result: StoredResult;
   readonly owner: SharePartition;
   readonly details: JobDetails | null;
-  /** Whether the job has run, so that its entry needs its message. */
   readonly hasRun: boolean;
 }
 
@@ -28,8 +27,8 @@ export function hasRun(group: WorkGroup, result: StoredResult, buffer: DetailsBu
 }
 
 /** Returns whether the message of a result must be kept until the result has been copied. */
-export function needsMessage({ result, hasRun }: Pick<FinishedJob, "result" | "hasRun">): boolean {
-  return hasRun && result.count === 1 && result.outcome !== "lost";
+export function needsMessage({ result }: Pick<FinishedJob, "result">): boolean {
+  return result.count === 1 && result.outcome !== "lost" && result.successor === null;
 }
 
 export function entryFor(
@@ -40,6 +39,7 @@ export function entryFor(
 ): HistoryEntry {
   const errors = details?.errors ?? (result.error === null ? [] : [result.error]);
   const input = keepsInputs ? message : null;
+  const absence = hasRun || needsMessage({ result }) ? "missing" : "never_ran";
   return {
     summary: {
       group: owner.group,
@@ -56,7 +56,7 @@ export function entryFor(
       endedAtLogMs: result.endedAtMs,
       sequence: result.sequence,
       runMs: result.runMs,
-      input: input ? "kept" : message ? "omitted" : hasRun ? "missing" : "never_ran",
+      input: input ? "kept" : message ? "omitted" : absence,
       details: stateOfDetails(result, details),
       successor: result.successor,
     },
