@@ -114,3 +114,17 @@ def test_the_worker_command_and_run_job_find_the_handlers_of_an_event(monkeypatc
         assert [one.name for one in targets.load(target)] == ["paid.receipt", "paid.stock"]
     assert targets.load("shop:receipt") == [module.receipt]
     assert run_job(module.receipt, Order(7)).result == ["paid", 7]
+
+
+def test_a_job_creates_the_events_to_which_it_sends(client, name, work):
+    audits = [client.event(f"{name}-{kind}").subscription("audit") for kind in ("begun", "paid")]
+    orders = client.queue(name, steps=True, retries=0)
+
+    @orders.handler
+    def pay(job):
+        job.step("begin", lambda step: step.send(f"{name}-begun", job.data))
+        job.send(f"{name}-paid", job.data)
+
+    work(orders)
+    orders.add(42).result(PATIENCE)
+    eventually(lambda: [audit.counts().ready for audit in audits] == [1, 1])

@@ -61,4 +61,13 @@ export const eventMutants: readonly Mutant[] = [
     killers: ["tests/queue/history/rerun_test.ts"],
     filter: "reaches no other subscription",
   },
+  {
+    name: "job-creates-no-event",
+    file: `${CLIENT}/queues/queue_worker.ts`,
+    find: "prepareEvents(client, messages, job.attempt > 1)",
+    put: "null",
+    breaks: "A job that sends to an event which no program has published yet fails until it is dead.",
+    killers: [EVENTS],
+    filter: "job.send creates",
+  },
 ];

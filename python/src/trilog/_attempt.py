@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
 from ._attempt_log import AttemptLog, Line
-from ._definition import Definition
+from ._definition import Definition, topic_exists
 from ._errors import TrilogError
 from ._options import Fields
 from ._requests import Operation
@@ -120,6 +120,12 @@ class Attempt:
     def prepare_child(self, queue: Definition) -> Operation[None]:
         """A job that a test runs without a server creates no queue."""
         return queue.create()
+
+    def prepare_event(self, event: Definition) -> Operation[None]:
+        """Creates an event as `publish` does. A failed attempt may have met a deleted topic."""
+        if self.number > 1 and not (yield from topic_exists(event.topic)):
+            event.reset()
+        yield from event.create()
 
     def require_running(self) -> None:
         if self.end_reason is not None:

@@ -94,6 +94,7 @@ class Client(_BaseClient):
         definition.client_middleware = self._middleware
         definition.invalid_input = InvalidInputGrace(invalid_input_grace)
         definition.strict_values = strict_values
+        definition.events = self._declarations.events
         self._declarations.add_queue(name)
         return Queue(self._transport, definition)
 
@@ -120,7 +121,7 @@ class Client(_BaseClient):
     ) -> Event[Any]:
         """Declares an event. Each of its subscriptions gets a job with data of type `input`."""
         definition = EventDefinition(self._transport.connection, name, input, None, partitions, {})
-        definition.subscriptions = self._declarations.add_event(name)
+        self._declarations.add_event(definition)
         definition.client_middleware = self._middleware
         definition.strict_values = strict_values
         return Event(self._transport, definition)
@@ -212,6 +213,7 @@ class AsyncClient(_BaseClient):
         definition.client_middleware = self._middleware
         definition.invalid_input = InvalidInputGrace(invalid_input_grace)
         definition.strict_values = strict_values
+        definition.events = self._declarations.events
         self._declarations.add_queue(name)
         return AsyncQueue(self._transport, definition)
 
@@ -238,7 +240,7 @@ class AsyncClient(_BaseClient):
     ) -> AsyncEvent[Any]:
         """See `Client.event`."""
         definition = EventDefinition(self._transport.connection, name, input, None, partitions, {})
-        definition.subscriptions = self._declarations.add_event(name)
+        self._declarations.add_event(definition)
         definition.client_middleware = self._middleware
         definition.strict_values = strict_values
         return AsyncEvent(self._transport, definition)

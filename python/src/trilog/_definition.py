@@ -1,7 +1,7 @@
 """What a program has declared about a queue or a subscription, and the creation of its parts."""
 
 import contextlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -47,6 +47,8 @@ class Definition:
     #: For a subscription, the event whose topic it reads, and where it starts in that topic.
     event: str | None = None
     start: str | None = None
+    #: The events that the client has declared, to which the jobs may send messages.
+    events: Mapping[str, "Definition"] = field(default_factory=dict)
 
     @property
     def topic(self) -> str:

@@ -57,6 +57,8 @@ class Declarations:
     def __init__(self) -> None:
         self._queues: set[str] = set()
         self._events: dict[str, _Subscriptions] = {}
+        #: The first declaration of each event.
+        self.events: dict[str, Definition] = {}
 
     def add_queue(self, name: str) -> None:
         if name in self._events:
@@ -64,14 +66,17 @@ class Declarations:
         if len(self._queues) < _MAX_QUEUES:
             self._queues.add(name)
 
-    def add_event(self, name: str) -> _Subscriptions:
+    def add_event(self, event: "EventDefinition") -> None:
+        name = event.name
         _require_name("event", name)
         if name in self._queues:
             raise invalid(f"use event {name}", "a queue has this name. Choose another one")
         if f"{name}.".startswith("sqs."):
             reason = "the groups of SQS queues begin with sqs and a dot. Choose another name"
             raise invalid(f"use event {name}", reason)
-        return self._events.setdefault(name, _Subscriptions())
+        event.subscriptions = self._events.setdefault(name, _Subscriptions())
+        event.events = self.events
+        self.events.setdefault(name, event)
 
 
 def _require_name(kind: str, name: object) -> None:
@@ -132,6 +137,7 @@ class BaseEvent(Generic[Input]):
         own = Definition(event.connection, group, event.input, output, event.partitions, fields)
         own.event, own.start, own.invalid_input = self.name, start, InvalidInputGrace(grace)
         own.client_middleware, own.strict_values = event.client_middleware, event.strict_values
+        own.events = event.events
         return own
 
     def _declare(self, subscription: Declared) -> Declared:

@@ -235,6 +235,8 @@ class Job(BaseJob[Input]):
         finally:
             # Its traceback holds this frame, and a cycle would keep the handler's variables.
             del error
+        if steps.scopes.attempt.messages:
+            self._run(steps.prepare_completion())
         return result
 
 
@@ -336,4 +338,6 @@ class AsyncJob(BaseJob[Input]):
                 steps.end_run(error)
         finally:
             del error
+        if steps.scopes.attempt.messages:
+            await self._run(steps.prepare_completion())
         return result

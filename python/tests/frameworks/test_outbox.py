@@ -144,6 +144,15 @@ def test_two_relays_keep_the_order_through_a_restart_of_postgresql(url, postgres
         assert inputs_of(queue, 250) == list(range(250))
 
 
+def test_the_row_of_an_event_reaches_each_subscription(db, path, client, name):
+    paid = client.event(name)
+    subscriptions = [paid.subscription("receipt"), paid.subscription("stock")]
+    outbox.add(db, paid, {"order": 42})
+    with outbox.Relay(lambda: sqlite3.connect(path), [paid]) as relay:
+        relay.flush()
+    assert [inputs_of(one, 1) for one in subscriptions] == [[{"order": 42}]] * 2
+
+
 def test_invalid_rows_are_marked_and_the_others_continue(db, queue, relay, caplog):
     options = ['{"priority":"top"}', '{"delay":1}', '{"delayMs":"1"}', "[]", '{"key":"\\ud800"}']
     invalid = [("{", None), ("NaN", None), (f'"{"x" * 2**21}"', None)]

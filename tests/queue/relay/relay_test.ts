@@ -9,7 +9,7 @@ import { textOf } from "../../../lib/base/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { resolvesWithin } from "../../../lib/base/retry.ts";
 import { outboxSchema, TrilogError } from "../../../lib/queue/client/mod.ts";
-import { failure, scenario, schema } from "../results/scenario.ts";
+import { failure, scenario, schema, smallScenario } from "../results/scenario.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -312,4 +312,22 @@ Deno.test("a row that outlasts all traces of its job gives the next one the same
     await wait(1_000);
     assertEquals(keys.map((key) => keys.indexOf(key)), [0, 1, 2, 0, 1, 5]);
     await Promise.all([relay.stop(), worker.stop()]);
+  }));
+
+Deno.test("the rows of an event are validated, and reach each subscription once", () =>
+  smallScenario(async ({ client }) => {
+    const box = outbox(client);
+    const paid = client.event("paid", { input: schema((n) => n > 0 ? n : undefined) });
+    const subscriptions = ["receipt", "stock"].map((name) => paid.subscription(name));
+    box.insert("paid", "1", null, 3_600);
+    box.insert("paid", "0");
+    box.insert("paid", "2", { delay: 5 });
+    box.insert("paid", "3");
+    const relays = [box.relay([paid]), box.relay([paid])];
+    await Promise.all(relays.map((relay) => relay.flush()));
+    for (const one of subscriptions) {
+      assertEquals((await one.list()).jobs.map(({ data }) => data), [1, 3]);
+    }
+    assertEquals([box.left().length, box.errors.length], [2, 2]);
+    await Promise.all(relays.map((relay) => relay.stop()));
   }));

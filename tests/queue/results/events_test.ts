@@ -5,7 +5,7 @@ import { Client } from "../../../lib/queue/client/mod.ts";
 import { workMethod } from "../../../lib/queue/protocol/mod.ts";
 import { runJob } from "../../../lib/queue/testing/mod.ts";
 import { SecuredCluster } from "../access/secured_cluster.ts";
-import { failure, scenario, schema } from "./scenario.ts";
+import { failure, scenario, schema, smallScenario } from "./scenario.ts";
 
 const idsOf = async (subscription) => (await subscription.list()).jobs.map(({ id }) => id).sort();
 
@@ -181,3 +181,25 @@ Deno.test("runJob runs the handler of a subscription with its event's validator"
   assertEquals((await runJob(receipt, handler, { n: 7 })).result, ["paid", 7]);
   client.close();
 });
+
+Deno.test("job.send creates a declared event and its subscriptions, also after a deletion", () =>
+  smallScenario(async ({ client, wait }) => {
+    const audits = ["started", "saved", "paid"].map((name) => client.event(name).subscription("a"));
+    const orders = client.queue("orders", { steps: true, backoffMs: 500 });
+    const worker = orders.process(async (job) => {
+      await job.step("start", ({ send }) => send("started", job.data));
+      await job.save("page", 1, { messages: [{ topic: "saved", value: job.data }] });
+      job.send("paid", job.data);
+      return job.attempt;
+    }, { onError() {} });
+    const dataOf = async (one) => (await one.list()).jobs.map(({ data }) => data);
+    assertEquals(await (await orders.add(1)).result(), 1);
+    await wait(1_000);
+    assertEquals(await Promise.all(audits.map(dataOf)), [[1], [1], [1]]);
+    await client.deleteTopic("started");
+    await wait(6_000);
+    await (await orders.add(2)).result();
+    await wait(3_000);
+    assertEquals(await dataOf(audits[0]), [2]);
+    await worker.stop();
+  }));

@@ -10,14 +10,35 @@ import type { QueueSetup } from "../queues/queue_setup.ts";
 /** The subscriptions of one event, by the names of their groups. */
 export type DeclaredSubscriptions = Map<string, QueueSetup>;
 
-const declaredEvents = new WeakMap<object, Map<string, DeclaredSubscriptions>>();
+/** Creates an event as `publish` does. With `mayBeDeleted`, it first checks that the topic exists. */
+type Prepare = (mayBeDeleted: boolean) => Promise<unknown>;
 
-export function declareEvent(client: object, name: string): DeclaredSubscriptions {
+interface DeclaredEvent {
+  readonly subscriptions: DeclaredSubscriptions;
+  readonly prepare: Prepare;
+}
+
+const declaredEvents = new WeakMap<object, Map<string, DeclaredEvent>>();
+
+/** Only the `prepare` of an event's first declaration is kept. */
+export function declareEvent(client: object, name: string, prepare: Prepare): DeclaredSubscriptions {
   if (isQueueDeclared(client, name)) throw collision("event", name, "a queue");
-  const events = declaredEvents.get(client) ?? new Map<string, DeclaredSubscriptions>();
-  const subscriptions = events.get(name) ?? new Map<string, QueueSetup>();
-  declaredEvents.set(client, events.set(name, subscriptions));
-  return subscriptions;
+  const events = declaredEvents.get(client) ?? new Map<string, DeclaredEvent>();
+  const event = events.get(name) ?? { subscriptions: new Map<string, QueueSetup>(), prepare };
+  declaredEvents.set(client, events.set(name, event));
+  return event.subscriptions;
+}
+
+/** Creates the declared events to which a job sends messages. Returns null if it sends to none. */
+export function prepareEvents(
+  client: object,
+  messages: readonly { readonly topic: string }[],
+  mayBeDeleted: boolean,
+): Promise<unknown> | null {
+  const declared = declaredEvents.get(client);
+  if (declared === undefined || messages.length === 0) return null;
+  const events = [...new Set(messages.flatMap(({ topic }) => declared.get(topic) ?? []))];
+  return events.length === 0 ? null : Promise.all(events.map((one) => one.prepare(mayBeDeleted)));
 }
 
 export function requireNoEventNamed(client: object, queue: string): void {

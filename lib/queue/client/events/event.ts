@@ -5,14 +5,16 @@ import { unwrapDiskFull } from "../../../base/retry.ts";
 import { eventOfGroup, groupOfSubscription } from "../../protocol/subscriptions.ts";
 import { repeatedAfterRestore } from "../connection/succession.ts";
 import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
+import { encodeJob } from "../jobs/enqueue.ts";
 import type { Enqueued, EnqueueOptions } from "../jobs/enqueue_options.ts";
-import { requireSchema } from "../jobs/job_json.ts";
+import { jsonOf, requireSchema } from "../jobs/job_json.ts";
 import { integerOption, nameOption, requireKnownOptions } from "../options.ts";
 import { QUEUE_SETTINGS } from "../queues/base_queue.ts";
 import type { QueueAccess } from "../queues/queue_access.ts";
+import { AddManyError, checkingRequests, type RowSending, sendInChunks } from "../queues/queue_batches.ts";
 import { encodeInput } from "../queues/queue_input.ts";
 import { missingTopicError, requireNoQueue } from "../queues/queue_setup.ts";
-import type { AddOptions } from "../queues/queue_types.ts";
+import type { AddOptions, JobToAdd } from "../queues/queue_types.ts";
 import type { Stored } from "../steps/step_types.ts";
 import { VALUE_OPTION_NAMES, valueOptionsOf } from "../values/json_values.ts";
 import { type DeclaredSubscriptions, declareEvent } from "./declarations.ts";
@@ -48,7 +50,7 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
     valueOptionsOf(options);
     requireSchema("input", options.input);
     integerOption("partitions", options.partitions ?? 1, 1);
-    this.subscriptions = declareEvent(client, name);
+    this.subscriptions = declareEvent(client, name, (check) => this.prepareForJob(check));
   }
 
   /**
@@ -109,9 +111,52 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
         if (!(thrown instanceof TrilogError)) throw thrown;
         if (isRepeated || thrown.code !== "no_such_topic") throw unwrapDiskFull(thrown);
       }
-      this.topicCreation = null;
-      for (const setup of this.subscriptions.values()) setup.reset();
+      this.reset();
     }
+  }
+
+  /** @internal */
+  get declared(): EventOptions<Input, Data> {
+    return this.options;
+  }
+
+  /**
+   * Publishes the rows of a relay, which has run the validator itself.
+   *
+   * @internal
+   */
+  addRows(events: readonly JobToAdd<Input>[], rows: RowSending): Promise<unknown> {
+    const store = (traced: readonly JobToAdd<Input>[]) => this.storeRows(traced, rows);
+    return this.client.tracing?.sendMany(this.name, events, store) ?? store(events);
+  }
+
+  private async storeRows(events: readonly JobToAdd<Input>[], rows: RowSending) {
+    const client = checkingRequests(this.client, rows.requireRecent);
+    const encoded = events.map(({ data, ...options }) =>
+      encodeJob(jsonOf(data, "the event") ?? "", options, client.clock.wallMs())
+    );
+    await this.prepare();
+    const { deliveries, error } = await sendInChunks(client, this.name, encoded, rows.requestIds);
+    if (error === null) return deliveries;
+    // The relay tries again, and reads only which of the rows were stored.
+    if (error.code === "no_such_topic") this.reset();
+    throw deliveries.some(Boolean) ? new AddManyError(error, deliveries as never) : error;
+  }
+
+  /** The coordinator sends a job's messages, so no error tells this object of a deletion. */
+  private async prepareForJob(mayBeDeleted: boolean): Promise<void> {
+    if (mayBeDeleted) {
+      await this.client.topic(this.name).catch((thrown) => {
+        if (toTrilogError(thrown).code === "no_such_topic") this.reset();
+      });
+    }
+    await this.prepare();
+  }
+
+  /** Makes the next call of {@link prepare} check again, because the topic was deleted. */
+  private reset(): void {
+    this.topicCreation = null;
+    for (const setup of this.subscriptions.values()) setup.reset();
   }
 
   /** Creates what is missing and what the user may create. Returns false if the topic was refused. */

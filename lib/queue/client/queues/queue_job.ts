@@ -179,7 +179,7 @@ export class QueueJob<Data = unknown> {
   /**
    * Sends a message exactly once: when the enclosing step is stored, or else when this attempt completes
    * the job. Text and bytes are sent unchanged, and other values as JSON. Inside a step, prefer the `send`
-   * that its function receives.
+   * that its function receives. An event that this client has declared is created as by `publish`.
    */
   send(topic: string, value: unknown, options: SendOptions = {}): void {
     this.steps.send(topic, value, options);

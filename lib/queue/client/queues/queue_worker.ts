@@ -1,6 +1,7 @@
 /** This module runs the handler of a queue with decoded input, and checks its output. */
 
 import { TrilogError } from "../../../base/errors.ts";
+import { prepareEvents } from "../events/declarations.ts";
 import { childQueueWarnings } from "./child_queues.ts";
 import { InvalidInputGrace } from "./invalid_input.ts";
 import type { QueueAccess } from "./queue_access.ts";
@@ -63,17 +64,21 @@ export function startWorker<Input, Output, Data, Result>(
     client,
     [setup.topic],
     { ...Object.fromEntries(defined), group: name },
-    runnerOf(queue, handler, grace),
+    runnerOf(queue, handler, grace, client),
     prepare,
     (thrown) => setup.ownError(thrown, "run the jobs of"),
   );
 }
 
-/** Returns the function that gives a job to the handler of a queue, and returns its value. */
+/**
+ * Returns the function that gives a job to the handler of a queue, and returns its value. With
+ * `client`, the job creates the events of that client to which it sends messages.
+ */
 export function runnerOf<Input, Output, Data, Result>(
   queue: QueueOptions<Input, Output, Data, Result>,
   handler: QueueHandler<Data, Output>,
   grace?: InvalidInputGrace,
+  client?: QueueAccess,
 ): (job: Job) => Promise<unknown> {
   return async (job: Job) => {
     const input = job.value?.length ? job.json() : undefined;
@@ -86,6 +91,9 @@ export function runnerOf<Input, Output, Data, Result>(
     }
     const view = job.view = new QueueJob(job, data);
     const steps = job.steps as JobSteps | null;
+    if (steps !== null && client !== undefined) {
+      steps.prepareTopics = (messages) => prepareEvents(client, messages, job.attempt > 1);
+    }
     const output = await (steps === null ? handler(view) : steps.run(() => handler(view)));
     if (queue.output !== undefined && job.needsResult && !job.isAborted) {
       await checkOutput(queue.output, output, queue).catch(asPermanent);

@@ -7,10 +7,9 @@ import { validDelayMs } from "../../protocol/delays.ts";
 import { asError } from "../workers/job_errors.ts";
 import { DEFAULT_UNIQUE_FOR_MS } from "../jobs/job_ids.ts";
 import { durationOption, integerOption, numberOption, requireKnownOptions } from "../options.ts";
-import { RowMover } from "./row_mover.ts";
+import { RowMover, type RowTarget } from "./row_mover.ts";
 import { DEFAULT_OUTBOX_TABLE } from "./outbox_schema.ts";
 import { OutboxTable, STRAY_AGE_MS } from "./outbox_table.ts";
-import type { Queue } from "../queues/queue.ts";
 import { RelayLoop } from "./relay_loop.ts";
 import type { InvalidOutboxRow, RelayOptions } from "./relay_types.ts";
 import { printWarning } from "../system_stderr.ts";
@@ -107,11 +106,13 @@ export class Relay {
   }
 }
 
-function queuesOption(given: RelayOptions["queues"]): readonly Queue[] {
+function queuesOption(given: RelayOptions["queues"]): readonly RowTarget[] {
   const isValid = Array.isArray(given) && given.length > 0 &&
     given.every((queue) => typeof queue?.addRows === "function");
-  if (!isValid) throw refusal("queues", "it must list at least one result of client.queue");
-  return given as readonly Queue[];
+  if (!isValid) {
+    throw refusal("queues", "it must list at least one result of client.queue or client.event");
+  }
+  return given as readonly RowTarget[];
 }
 
 function strayError(table: string, queues: readonly string[]): TrilogError {

@@ -20,7 +20,7 @@ export interface InvalidOutboxRow {
 
 /** The options of a relay. */
 export interface RelayOptions {
-  /** The queues whose rows are moved, as `client.queue` returns them. Their validators apply. */
+  /** The results of `client.queue` or `client.event` whose rows are moved. Their validators apply. */
   readonly queues: readonly { readonly name: string }[];
   /** The kind of database. */
   readonly dialect: OutboxDialect;

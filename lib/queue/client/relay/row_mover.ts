@@ -11,6 +11,7 @@ import { isIdOfRow } from "../workers/idempotency_key.ts";
 import { asError, reportedErrorOf } from "../workers/job_errors.ts";
 import { refusalOf } from "../jobs/job_json.ts";
 import type { OutboxRow, OutboxTable } from "./outbox_table.ts";
+import type { EventTopic } from "../events/event.ts";
 import type { Queue } from "../queues/queue.ts";
 import { AddManyError } from "../queues/queue_batches.ts";
 import type { AddOptions, JobToAdd } from "../queues/queue_types.ts";
@@ -21,6 +22,9 @@ import { parseWithBigInts } from "../values/exact_integers.ts";
 /** With the 30 seconds for which a request is repeated, this is the shortest lifetime of an id. */
 const MAX_READ_AGE_MS = 30_000;
 const VALIDATION_MS = 10_000;
+
+/** A queue or an event. Only a queue can look up its jobs, because an event has no work group. */
+export type RowTarget = Queue | EventTopic;
 
 export interface MoverOptions {
   readonly batchSize: number;
@@ -41,7 +45,7 @@ export class RowMover {
   constructor(
     private readonly clock: Clock,
     private readonly table: OutboxTable,
-    private readonly queue: Queue,
+    private readonly queue: RowTarget,
     private readonly options: MoverOptions,
   ) {}
 
@@ -86,18 +90,19 @@ export class RowMover {
   private async findEarlierJobs(rows: readonly OutboxRow[]): Promise<void> {
     const followsNewRows = (this.ageOfNewBatch?.() ?? Infinity) < MAX_READ_AGE_MS;
     this.ageOfNewBatch = null;
-    if (followsNewRows) return;
+    const { queue } = this;
+    if (followsNewRows || !("requireJob" in queue)) return;
     const old = rows.filter((row) => row.ageMs > MAX_READ_AGE_MS && isIdOfRow(jobIdOf(row)));
     const failures: unknown[] = [];
     await Promise.all(
       old.map((row) =>
-        this.queue.requireJob(jobIdOf(row)).then(() => this.sent.add(row.id), (thrown) => {
+        queue.requireJob(jobIdOf(row)).then(() => this.sent.add(row.id), (thrown) => {
           if (!isFinalLookupError(thrown)) failures.push(thrown);
         })
       ),
     );
     // A queue with a very long backlog cannot tell, and its rows must not wait until that has shrunk.
-    if (failures.length > 0 && (await this.queue.counts()).unscanned === 0) throw failures[0];
+    if (failures.length > 0 && (await queue.counts()).unscanned === 0) throw failures[0];
   }
 
   /** Marks the rows that the queue's validator refuses, and returns the others. */

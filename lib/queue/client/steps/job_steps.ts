@@ -65,6 +65,8 @@ function never(): Promise<never> {
 export class JobSteps {
   /** The spans of this attempt, or null if the client does not trace. */
   trace: AttemptTrace | null = null;
+  /** Creates the topics of messages before they are stored. Returns null if it has nothing to do. */
+  prepareTopics: (messages: readonly SentMessage[]) => Promise<unknown> | null = () => null;
   private readonly names: StepNames;
   private readonly order: StepOrder<Task>;
   private readonly scopes = new MessageScopes((predicate) => this.warn(predicate));
@@ -131,6 +133,8 @@ export class JobSteps {
     this.isOver = true;
     if (this.mistake !== null) throw this.mistake.error;
     if ("error" in ending) throw ending.error;
+    const preparing = this.prepareTopics(this.scopes.attempt.messages);
+    if (preparing !== null) await preparing;
     if (this.host.job.endReason === null) this.scopes.complete();
     return ending.output;
   }
@@ -408,6 +412,8 @@ export class JobSteps {
 
   /** Returns the stored value, which is an earlier one if the step was stored before. */
   private async store(call: Call): Promise<unknown> {
+    const preparing = this.prepareTopics(call.messages ?? []);
+    if (preparing !== null) await preparing;
     while (this.sentWait !== null) if (await this.sentWait) return never();
     if (this.mistake?.mayBeInStep) throw this.mistake.error;
     this.requireAttempt();

@@ -112,6 +112,15 @@ class Steps:
             finally:
                 del error  # Its traceback holds this frame.
 
+    def prepare_completion(self) -> Operation[None]:
+        """Creates the declared events to which the completion of the job will send messages."""
+        return self._prepare_events(self.scopes.attempt.messages)
+
+    def _prepare_events(self, messages: list[Fields]) -> Operation[None]:
+        events = self._attempt.queue.events
+        for topic in sorted({one["topic"] for one in messages if one["topic"] in events}):
+            yield from self._attempt.prepare_event(events[topic])
+
     @contextlib.contextmanager
     def _checked(self) -> Iterator[None]:
         """Encloses the checks of a call. What they refuse fails the attempt, even if caught."""
@@ -293,6 +302,7 @@ class Steps:
     def _store(self, route: str, name: str, fields: Fields) -> Operation[Fields]:
         """The worker keeps its jobs during an outage, so the request has no timeout."""
         attempt = self._attempt
+        yield from self._prepare_events(fields.get("messages", []))
         if self._mistake is not None and self._may_mistake_be_in_step:
             raise self._mistake
         self._require_attempt()

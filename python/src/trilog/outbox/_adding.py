@@ -9,6 +9,7 @@ from typing_extensions import Unpack
 
 from .._definition import Definition
 from .._errors import invalid
+from .._event import BaseEvent
 from .._options import AddOptions, Fields, Priority, message_of
 from .._queue import AddableQueue
 from .._records import Input
@@ -19,7 +20,7 @@ from ._table import Table
 
 def add(
     connection: Any,
-    queue: AddableQueue[Input, Any],
+    queue: AddableQueue[Input, Any] | BaseEvent[Input],
     data: Input,
     *,
     table: str = DEFAULT_TABLE,
@@ -28,10 +29,11 @@ def add(
     """Inserts a job that exists only if the transaction commits, and returns the job's id.
 
     `connection` is a connection of DB-API or Django, or a session or connection of SQLAlchemy. The
-    call neither commits nor contacts the cluster. The options are those of `Queue.add`.
+    call neither commits nor contacts the cluster. The options are those of `Queue.add`. With an
+    event instead of a queue, the relay publishes the data.
     """
-    if not isinstance(queue, AddableQueue):
-        raise invalid("add a job to the outbox", "pass a queue that client.queue has returned")
+    if not isinstance(queue, AddableQueue | BaseEvent):
+        raise invalid("add a job to the outbox", "pass a result of client.queue or client.event")
     text = queue._definition.encode(data, "add a job with this input")
     message, row_id = message_of(text, options, AddOptions), str(uuid.uuid4())
     # After the commit, the relay could only mark the row.
@@ -43,7 +45,7 @@ def add(
 
 async def add_async(
     session: Any,
-    queue: AddableQueue[Input, Any],
+    queue: AddableQueue[Input, Any] | BaseEvent[Input],
     data: Input,
     *,
     table: str = DEFAULT_TABLE,

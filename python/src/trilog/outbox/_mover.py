@@ -9,6 +9,7 @@ from collections.abc import Callable
 from .._batches import MAX_BATCH, batches
 from .._definition import Definition
 from .._errors import TrilogError, invalid
+from .._event import EventDefinition
 from .._options import Fields
 from .._requests import Request
 from .._transport import Transport
@@ -86,7 +87,9 @@ class Mover:
         """
         follows_new_rows = self._age_of_new_batch() < MAX_READ_AGE_SECONDS
         self._age_of_new_batch = lambda: math.inf
-        for row in [] if follows_new_rows else rows:
+        # An event has no work group that could know its jobs.
+        is_event = isinstance(self._queue, EventDefinition)
+        for row in [] if follows_new_rows or is_event else rows:
             if row.age_seconds <= MAX_READ_AGE_SECONDS:
                 continue
             try:
@@ -122,7 +125,7 @@ class Mover:
                 if result["status"] == "success":
                     self._sent.add(row.id)
             if error.code == "no_such_topic":
-                self._queue.is_created = False
+                self._queue.reset()
             if error.code not in _CAUSED_BY_ROW:
                 raise
             # Bisection finds the invalid rows, and sends the others in order.

@@ -10,6 +10,7 @@ from typing import Any
 from typing_extensions import Self
 
 from .._errors import TrilogError, invalid
+from .._event import BaseEvent
 from .._logs import enable_worker_log
 from .._options import Duration, seconds_of
 from .._queue import AddableQueue
@@ -49,7 +50,7 @@ class Relay:
     def __init__(
         self,
         connect: Callable[[], Any],
-        queues: Iterable[AddableQueue[Any, Any]],
+        queues: Iterable[AddableQueue[Any, Any] | BaseEvent[Any]],
         *,
         table: str = DEFAULT_TABLE,
         poll: Duration = 0.5,
@@ -58,8 +59,8 @@ class Relay:
         given = list(queues)
         if not callable(connect) or hasattr(connect, "cursor"):
             raise invalid("start a relay", "pass a function that opens a connection")
-        if not given or not all(isinstance(queue, AddableQueue) for queue in given):
-            raise invalid("start a relay", "pass a list of queues that client.queue has returned")
+        if not given or not all(isinstance(queue, AddableQueue | BaseEvent) for queue in given):
+            raise invalid("start a relay", "pass a list of queues or events of a client")
         if (interval := seconds_of("poll", poll)) == 0:
             raise invalid("use option poll", "it is 0")
         if (unique_for := seconds_of("unique_for", unique_for)) < MIN_UNIQUE_FOR_SECONDS:

@@ -61,6 +61,9 @@ class Delivery(Attempt):
         self.child_queues[queue.name] = queue
         yield from ()
 
+    def prepare_event(self, event: Definition) -> Operation[None]:
+        yield from ()
+
     def respond(self, request: Request | Pause) -> Fields:
         assert isinstance(request, Request) and request.fields is not None
         route, fields = request.path.rpartition("/")[2], copy.deepcopy(request.fields)
