@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from types import ModuleType
 
 import pytest
-from processes import PATIENCE, fails_with
+from processes import PATIENCE, eventually, fails_with
 
 import trilog
 import trilog.outbox

@@ -66,7 +66,8 @@ export const eventMutants: readonly Mutant[] = [
     file: `${CLIENT}/queues/queue_worker.ts`,
     find: "prepareEvents(client, messages, job.attempt > 1)",
     put: "null",
-    breaks: "A job that sends to an event which no program has published yet fails until it is dead.",
+    breaks:
+      "A job that sends to an event which no program has published yet fails until it is dead.",
     killers: [EVENTS],
     filter: "job.send creates",
   },

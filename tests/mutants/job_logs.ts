@@ -60,4 +60,13 @@ export const jobLogMutants: readonly Mutant[] = [
     killers: RERUN,
     filter: "bulk rerun",
   },
+  {
+    name: "history-misses-lines-of-waiting-job",
+    file: "lib/queue/client/search/job_history.ts",
+    find: "Math.max(job.errors.at(-1)?.atMs ?? 0, lastStepMs)",
+    put: "0",
+    breaks: "The history of a job that has just failed or begun a wait lacks its last lines.",
+    killers: ["tests/queue/history/logs_test.ts"],
+    filter: "has just failed",
+  },
 ];

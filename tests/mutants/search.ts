@@ -96,4 +96,13 @@ export const searchMutants: readonly Mutant[] = [
     killers: ["tests/queue/search/interfaces_test.ts"],
     filter: "a user finds only",
   },
+  {
+    name: "list-ignores-late-scan",
+    file: "lib/queue/coordinator/service/group_call.ts",
+    find: "if (isBehind) await this.coordinator.catchUp(this.name);",
+    put: "",
+    breaks: "A list omits the job that was just added if its partition stalls for a second.",
+    killers: ["tests/queue/search/search_test.ts"],
+    filter: "stalls for over a second",
+  },
 ];

@@ -107,6 +107,12 @@ async function changeJobs(
     onWarning: (warning) => warnings.push(warning),
     ...action === "cancel" && { freeId: input.free_id, freeFinishedId: input.free_finished_id },
   });
+  if (action === "retry" && count === 0 && (input.address ?? input.id) !== undefined) {
+    warnings.push(
+      `No dead, delayed or suspended job has this ${input.address ? "address" : "id"}. ` +
+        "To run a finished job again, use rerun",
+    );
+  }
   return success({ count, ...freedIds > 0 && { freed_ids: freedIds }, ...warningFields(warnings) });
 }
 

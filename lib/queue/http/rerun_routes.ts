@@ -25,7 +25,7 @@ export function rerunHandlers(queue: Queue): Handlers<typeof RERUN_ROUTES> {
           id: rerun.id,
         });
       }
-      const filter = searchFilterOf(exchange, given);
+      const filter = searchFilterOf(queue, exchange, given);
       const { leftOut, omissions, ...counts } = await rerunJobs(client, group, filter, { tag });
       return success({
         ...counts,

@@ -8,6 +8,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { exceedsJsonLimits, jsonText, parseJson, withoutWholeFraction } from "../../base/json.ts";
 import { compactJson, type JsonSource } from "../../base/json_text.ts";
 import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
+import { parseDuration } from "../../base/units.ts";
 import type { JsonFields } from "./message.ts";
 
 /** The JSON Schemas of the named objects of a document, by name. */
@@ -164,6 +165,14 @@ export const time: Schema<string> = simple(
   { type: "string", format: "date-time" },
   "a time such as 2026-11-21T08:00:00.000Z",
   (value) => typeof value === "string" && !Number.isNaN(Date.parse(value)),
+);
+
+export const timeOrAge: Schema<string> = simple(
+  { type: "string" },
+  "a time such as 2026-11-21T08:00:00.000Z, or a duration such as 24h",
+  (value) =>
+    typeof value === "string" &&
+    (parseDuration(value) !== null || !Number.isNaN(Date.parse(value))),
 );
 
 /** Bytes in padded base64. */

@@ -1,5 +1,6 @@
 /** This module implements the HTTP routes that search for jobs. */
 
+import { parseDuration } from "../../base/units.ts";
 import { formatJobAddress } from "../client/jobs/job_address.ts";
 import { supersededFields } from "../client/jobs/superseded.ts";
 import { resultJsonOf, searchJobs } from "../client/search/job_search.ts";
@@ -29,7 +30,7 @@ type SearchInput = InputOf<typeof SEARCH_ROUTES["GET /jobs/search"]>;
 export function searchHandlers(queue: Queue): Handlers<typeof SEARCH_ROUTES> {
   const search = async (exchange: Exchange, input: SearchInput) => {
     const { group = null, after, limit } = input;
-    const options = { ...searchFilterOf(exchange, input), after, limit };
+    const options = { ...searchFilterOf(queue, exchange, input), after, limit };
     const page = await searchJobs(callerClient(queue, exchange), group, options);
     return success({
       jobs: page.jobs.map(foundJobFields),
@@ -42,13 +43,15 @@ export function searchHandlers(queue: Queue): Handlers<typeof SEARCH_ROUTES> {
 }
 
 export function searchFilterOf(
+  { clock }: Queue,
   { parameters }: Exchange,
-  { address, id_prefix: idPrefix, key, state, text }: ValuesOf<typeof searchConditions>,
+  { address, id_prefix: idPrefix, key, state, text, ...times }: ValuesOf<typeof searchConditions>,
 ): JobSearchFilter {
-  // The declaration accepts what `Date.parse` does, which guesses at ambiguous dates.
-  const [since, until] = ["since", "until"].map((name) =>
-    parameters.optionalTime(name) ?? undefined
-  );
+  const [since, until] = (["since", "until"] as const).map((name) => {
+    const ageMs = parseDuration(times[name] ?? "");
+    // The declaration accepts what `Date.parse` does, which guesses at ambiguous dates.
+    return ageMs === null ? parameters.optionalTime(name) ?? undefined : clock.wallMs() - ageMs;
+  });
   return { address, idPrefix, key, state, text, since, until };
 }
 

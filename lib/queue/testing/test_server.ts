@@ -101,7 +101,7 @@ export class TestServer {
         groups: () => this.groups(options),
         metrics: () => readMetrics(this.address),
       });
-      if (activities.length === 0) return;
+      if (activities.length === 0) return await this.client.logWriter.flush();
       if (systemClock.monotonicMs() >= endMs) {
         const message = `Cannot wait until the queues are idle: ${activities.join(", and ")}`;
         throw new TrilogError("deadline_exceeded", message);

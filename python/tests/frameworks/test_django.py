@@ -187,6 +187,7 @@ def test_waiting_tasks_have_their_options_and_results(tasks):
     result, queue = task.using(priority=7).enqueue(1), task_queue("unserved", backend="direct")
     (job,) = eventually(lambda: queue.list(state="delayed"))
     assert (job["priority"], task.get_result(result.id).status) == ("high", "READY")
+    assert [found.address for found in queue.search(text=result.id).jobs] == [job["address"]]
     # The cluster returns no input for a job that is deep in a backlog.
     with mock.patch.object(queue, "get", return_value=None):
         assert (task.get_result(result.id).status, task.get_result(result.id).args) == ("READY", [])

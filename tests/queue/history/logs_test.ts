@@ -250,3 +250,19 @@ Deno.test("an HTTP worker stores lines once, also after the outcome of its job",
       assertEquals((await log(wrong)).http, 400);
     }
   }));
+
+Deno.test("the history of a job that has just failed or begun a wait has its last lines", () =>
+  scenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { history: true, steps: true, backoffMs: 60_000 });
+    const worker = queue.process(async (job) => {
+      job.log(job.data);
+      if (job.data === "delayed") throw new Error("refused");
+      await job.waitFor("approved");
+    }, { onError() {} });
+    for (const state of ["delayed", "suspended"]) {
+      const job = await queue.add(state);
+      while ((await job.status()).state !== state) await wait(10);
+      assertEquals((await job.history()).lines.map(({ text }) => text), [state]);
+    }
+    await worker.stop();
+  }));

@@ -144,6 +144,12 @@ Deno.test("the HTTP API runs one job again, or all that match a filter", () =>
       assertEquals((await world.ask(route, wrong)).http, 400);
     }
     assertEquals(await world.refusal(route, { address: "mail/0/9" }), "404 no_such_job");
+    const doneWith = async (times) =>
+      (await world.ok("POST /jobs/search", { state: "done", ...times })).jobs.length;
+    assertEquals([await doneWith({ since: "24h" }), await doneWith({ until: "1h" })], [1, 0]);
+    assertEquals((await world.ask("POST /jobs/search", { since: "soon" })).http, 400);
+    const retried = await world.ok("POST /groups/senders/jobs/retry", { id: "a" });
+    assertMatch(`${retried.count} ${retried.warnings}`, /^0 No dead, .* this id.*use rerun$/);
   }));
 
 Deno.test("the commands run jobs again, and print their lines without control characters", () =>

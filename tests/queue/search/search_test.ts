@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import { PermanentError } from "../../../lib/queue/client/mod.ts";
+import { QueueMessages } from "../../../lib/queue/coordinator/service/queue_messages.ts";
 import { encodeGap } from "../../../lib/queue/protocol/job_history.ts";
 import { alterTopicMethod } from "../../../lib/queue/protocol/mod.ts";
 import { awaitHistory, text } from "../history/stored_history.ts";
@@ -374,3 +375,19 @@ Deno.test("invalid searches and older clusters get clear refusals", async () => 
     await failure(client.searchJobs(), "unsupported_version", "search for jobs");
   }, FOURTH_LEVEL);
 });
+
+Deno.test("a list has the job that was just added, although its partition stalls for over a second", () =>
+  smallScenario(async ({ client, wait }) => {
+    const { read } = QueueMessages.prototype;
+    QueueMessages.prototype.read = async function (...request) {
+      const fetched = await read.apply(this, request);
+      if (fetched.records.length > 0) await wait(1_300);
+      return fetched;
+    };
+    try {
+      await client.queue("q").add(1);
+      assertEquals((await client.queue("q").list()).jobs.length, 1);
+    } finally {
+      QueueMessages.prototype.read = read;
+    }
+  }));

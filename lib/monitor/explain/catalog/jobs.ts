@@ -107,7 +107,8 @@ export const JOB_FINDINGS = {
       severity: "warning",
       summary: "Most attempts of queue {{ $labels.group }} in {{ $labels.topic }} fail",
       description: `At least ${MIN_FAILURES} attempts failed in ${ACTIVITY_MINUTES} minutes, and ` +
-        "fewer succeeded. Read the errors with `trilog job list GROUP --state delayed`.",
+        "fewer succeeded. Read the errors with `trilog job list GROUP --state delayed`, " +
+        "or with `--state dead` if the jobs have no retries left.",
     },
   },
   dead_letters_behind: {

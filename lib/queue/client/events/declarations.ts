@@ -21,7 +21,11 @@ interface DeclaredEvent {
 const declaredEvents = new WeakMap<object, Map<string, DeclaredEvent>>();
 
 /** Only the `prepare` of an event's first declaration is kept. */
-export function declareEvent(client: object, name: string, prepare: Prepare): DeclaredSubscriptions {
+export function declareEvent(
+  client: object,
+  name: string,
+  prepare: Prepare,
+): DeclaredSubscriptions {
   if (isQueueDeclared(client, name)) throw collision("event", name, "a queue");
   const events = declaredEvents.get(client) ?? new Map<string, DeclaredEvent>();
   const event = events.get(name) ?? { subscriptions: new Map<string, QueueSetup>(), prepare };

@@ -11,7 +11,12 @@ import { jsonOf, requireSchema } from "../jobs/job_json.ts";
 import { integerOption, nameOption, requireKnownOptions } from "../options.ts";
 import { QUEUE_SETTINGS } from "../queues/base_queue.ts";
 import type { QueueAccess } from "../queues/queue_access.ts";
-import { AddManyError, checkingRequests, type RowSending, sendInChunks } from "../queues/queue_batches.ts";
+import {
+  AddManyError,
+  checkingRequests,
+  type RowSending,
+  sendInChunks,
+} from "../queues/queue_batches.ts";
 import { encodeInput } from "../queues/queue_input.ts";
 import { missingTopicError, requireNoQueue } from "../queues/queue_setup.ts";
 import type { AddOptions, JobToAdd } from "../queues/queue_types.ts";

@@ -43,7 +43,7 @@ const NO_TIMELINE = { parent: null, steps: [], signals: [] };
 /** How long a read waits for the entry of a job that has just finished. */
 const ENTRY_WAIT_MS = 2_000;
 const ENTRY_POLL_MS = 100;
-/** A worker sends its last lines within this time after its job has ended. */
+/** A worker sends its last lines within this time after its attempt has ended. */
 const LAST_LINES_MS = 500;
 
 /** Rejects with `no_such_job`, whose message says what the search could not examine. */
@@ -65,10 +65,16 @@ export async function readJobHistory(
   const logTopic = settings.history?.logTopic ?? null;
   // A job that had no entry a moment ago has just finished, whatever this machine's clock says.
   const isRecent = found.entry === null && job.entry !== null;
-  const ageMs = isRecent ? 0 : Math.max(0, client.clock.wallMs() - (job.endedAtMs ?? 0));
+  const ageMs = isRecent ? 0 : Math.max(0, client.clock.wallMs() - lastRunEndMs(progress));
   if (logTopic !== null && ageMs < LAST_LINES_MS) await sleep(client.clock, LAST_LINES_MS - ageMs);
   const lines = logTopic === null ? [] : await linesOf(client, logTopic, job);
   return { ...progress, lines: lines ?? [], areLinesHidden: lines === null };
+}
+
+/** A run ends when its job finishes, when it fails, or when it begins a wait. */
+function lastRunEndMs({ job, timeline: { steps } }: Progress): number {
+  const lastStepMs = steps.reduce((latest, { startedAtMs }) => Math.max(latest, startedAtMs), 0);
+  return job.endedAtMs ?? Math.max(job.errors.at(-1)?.atMs ?? 0, lastStepMs);
 }
 
 async function progressOf(

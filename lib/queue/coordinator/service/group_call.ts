@@ -169,7 +169,10 @@ export class GroupCall {
   async scanned({ state, error, after }: JobQuery): Promise<SearchContext> {
     this.current();
     const mayMatchNewJobs = error === null && state !== "dead" && state !== "running";
-    if (mayMatchNewJobs && after === null) await this.coordinator.catchUp(this.name);
+    const isBehind = mayMatchNewJobs && after === null &&
+      !await this.coordinator.catchUp(this.name);
+    // A second wait outlasts a change of a partition's leader. A third would outlast the request.
+    if (isBehind) await this.coordinator.catchUp(this.name);
     return this.current();
   }
 }

@@ -13,6 +13,7 @@ import {
   seconds,
   text,
   time,
+  timeOrAge,
   whole,
   word,
 } from "../schema.ts";
@@ -29,8 +30,8 @@ export const searchConditions = {
   key: optional(text, "The whole key of the job."),
   state: optional(state, "The state of the job."),
   text: optional(text, "A text in the job's id, key, input, result or errors, in any letter case."),
-  since: optional(time, "The earliest `time` of the job."),
-  until: optional(time, "The latest `time` of the job."),
+  since: optional(timeOrAge, "The earliest `time` of the job, or a duration ago, such as `24h`."),
+  until: optional(timeOrAge, "The latest `time` of the job, or a duration ago."),
 };
 
 export const foundJob = record("FoundJob", {

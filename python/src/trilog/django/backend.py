@@ -74,15 +74,17 @@ class TrilogBackend(BaseTaskBackend):
         call = Call(task.module_path, normalize_json(args), normalize_json(kwargs))
         id, queue = ResultId.new(task.queue_name, call.task), self.queue(task.queue_name)
         result = call.result(task, str(id), "READY", enqueued_at=timezone.now())
+        # The job's id has another form, so a search finds the result's id only in the input.
+        data = {**vars(call), "result_id": str(id)}
         # Arguments that JSON cannot hold must fail now, while the transaction can be rolled back.
-        text = queue._definition.encode(vars(call), f"enqueue task {call.task}")
+        text = queue._definition.encode(data, f"enqueue task {call.task}")
         key = key_of(task, call.args, call.kwargs)
 
         def announce() -> None:
             signals.task_enqueued.send(type(self), task_result=result)
 
         def add() -> None:
-            queue.add(vars(call), id=id.job_id, **self._options_of(task, key))
+            queue.add(data, id=id.job_id, **self._options_of(task, key))
             announce()
 
         if self.declared.outbox is None:

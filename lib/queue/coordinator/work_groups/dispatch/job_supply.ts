@@ -66,6 +66,8 @@ export interface JobSource {
 /** The interval at which the share partitions are compared with the replicated state. */
 const REVIEW_INTERVAL_MS = 1_000;
 const MAX_SCAN_WAIT_MS = 1_000;
+/** A stall of this process uses up only one part of the wait, however long it lasts. */
+const SCAN_WAIT_PARTS = 4;
 /**
  * A request that lists or counts jobs does not wait for a scan that is behind by more offsets than
  * this.
@@ -344,7 +346,10 @@ export class JobSupply implements JobSource {
     };
     if (targets.size === 0) return true;
     this.scanWaiters += 1;
-    await this.progress.wait(() => targets.entries().every(hasReached), MAX_SCAN_WAIT_MS);
+    const isDone = () => targets.entries().every(hasReached);
+    for (let part = 0; part < SCAN_WAIT_PARTS && !isDone(); part += 1) {
+      await this.progress.wait(isDone, MAX_SCAN_WAIT_MS / SCAN_WAIT_PARTS);
+    }
     this.scanWaiters -= 1;
     return isReachable && targets.entries().every(isCovered);
   }
