@@ -403,7 +403,8 @@ groups:
           summary: "Most attempts of queue {{ $labels.group }} in {{ $labels.topic }} fail"
           description: >-
             At least 5 attempts failed in 5 minutes, and fewer succeeded. Read the errors with
-            `trilog job list GROUP --state delayed`.
+            `trilog job list GROUP --state delayed`, or with `--state dead` if the jobs have no
+            retries left.
 
       - alert: TrilogDeadLettersLag
         expr: |

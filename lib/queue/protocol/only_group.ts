@@ -1,7 +1,6 @@
 /** PURE. This module defines the header that reserves a job for one of its topic's work groups. */
 
 import { displayText, utf8 } from "../../base/bytes.ts";
-import type { BatchRecord } from "../batch/batch_reader.ts";
 
 /**
  * Its value is `TOPIC/GROUP`. It has no effect in another topic, where a copy of a job's headers
@@ -9,17 +8,22 @@ import type { BatchRecord } from "../batch/batch_reader.ts";
  */
 export const ONLY_GROUP_HEADER = "trilog-only-group";
 
+interface Header {
+  readonly key: string;
+  readonly value: Uint8Array | null;
+}
+
 interface Reader {
   readonly topic: string;
   readonly group: string;
 }
 
-export function onlyGroupHeader({ topic, group }: Reader): { key: string; value: Uint8Array } {
+export function onlyGroupHeader({ topic, group }: Reader): Header {
   return { key: ONLY_GROUP_HEADER, value: utf8(`${topic}/${group}`) };
 }
 
 export function isForOtherGroup(
-  { headers }: Pick<BatchRecord, "headers">,
+  { headers }: { readonly headers: readonly Header[] },
   reader: Reader,
 ): boolean {
   const value = headers.findLast(({ key }) => key === ONLY_GROUP_HEADER)?.value ?? null;

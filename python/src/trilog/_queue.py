@@ -471,7 +471,7 @@ class ManagedQueue(BaseQueue[Input, Output]):
 
         With the filter of a search, it does so for each matching job, oldest first, and reports
         those that it has left out. For an hour, a call with the same `tag` adds no job twice.
-        It refuses a debounced queue, and a topic that another work group or subscription reads.
+        It refuses a debounced queue. No other subscription runs the new job.
         """
         done = self._run(self._rerun(job, id, tag, where))
         return done if isinstance(done, RerunReport) else self._added(done)

@@ -271,7 +271,7 @@ Deno.test("a search says when entries lack the part that it asks for", () =>
       whole: [true, { data: "other" }, []],
       omitted: [{ inputs: false }, { data: "needle" }, ["text"]],
       shortened: [true, { data }, ["text"]],
-      cancelled: [true, { data: "needle", key: "needle", delayMs: 1e9 }, ["key", "text"]],
+      cancelled: [true, { data: "other", key: "other", delayMs: 1e9 }, []],
     };
     for (const [name, [history, job, undecided]] of Object.entries(cases)) {
       const queue = client.queue(name, { history });

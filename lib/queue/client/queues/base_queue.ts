@@ -173,8 +173,7 @@ export class BaseQueue<
   /**
    * Adds a new job with the input, key, headers and priority of one that has finished or is dead. Its
    * id is `ID~rerun-TAG`. Rejects with `no_such_job`, and with `invalid_argument` if the whole input
-   * is not stored, if the queue is debounced, or if another work group or subscription reads its
-   * topic.
+   * is not stored or the queue is debounced. No other subscription runs the new job.
    */
   rerun(job: JobReference, options?: RerunOptions): Promise<AddedJob<Result>>;
   /**
