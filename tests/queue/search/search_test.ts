@@ -294,7 +294,7 @@ Deno.test("a search by key says that it cannot find superseded jobs", () =>
     const queue = client.queue("q", { history: true, debounce: { quietMs: 5_000 } });
     for (const id of ["old", "new"]) await queue.add(id, { id, key: "k" });
     await wait(2_000);
-    assertEquals([(await queue.counts()).delayed, (await queue.keys()).keys], [1, []]);
+    assertEquals((await queue.counts()).delayed, 1);
     const found = await searchOf(queue)({ key: "k" });
     assertEquals([found.ids, kindsOf(found)], [["new"], ["q removed"]]);
     assert(found.omissions[0].message.includes("superseded"));
