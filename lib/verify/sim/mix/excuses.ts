@@ -131,7 +131,7 @@ export const EXCUSES = {
   },
   forgotten_producer: {
     page: "kafka/producers.md",
-    sentence: "[does not know the producer](../reference/limits.md#producers), as after a restore",
+    sentence: "as after a restore or a deletion of its topic",
   },
   forgotten_transactional_id: {
     page: "reference/limits.md",
