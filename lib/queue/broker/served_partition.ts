@@ -73,9 +73,9 @@ export class ServedPartition extends ServedReplica {
   readonly searches = new KeyedMutex<"time">(MAX_WAITING_SEARCHES);
   /**
    * Limits the work of reading individual messages. Each message, or the batch that contains it,
-   * may be a mebibyte in size.
+   * may be a mebibyte in size. The partitions of a broker with little memory share one budget.
    */
-  readonly budget: TurnBudget;
+  budget: TurnBudget;
   readonly trace: Trace;
   readonly participant: TransactionParticipant;
   readonly batchTickets: BatchTickets;

@@ -53,6 +53,19 @@ Deno.test("pages that the allocator keeps cause neither refusals nor endless col
   assert(guard.fillRatio < 0.85);
 });
 
+Deno.test("a long collection delays the next one, unless the process is about to be killed", async () => {
+  const { clock, process, guard } = guarded();
+  process.garbage = 100;
+  await clock.run(500);
+  guard.pauseMs = 1_000;
+  process.garbage = 100;
+  await clock.run(1_000);
+  assertEquals(process.collections, 1);
+  process.garbage = 125;
+  await clock.run(100);
+  assertEquals(process.collections, 2);
+});
+
 Deno.test("young garbage causes no full collection", async () => {
   const { clock, process } = guarded();
   process.fixed = 165;

@@ -75,3 +75,16 @@ Deno.test("the scans of many backlogs take turns with their large pages", async 
   const peakBytes = await peakUntil(() => handled === TOPICS.length * BATCH_LENGTH, pagesBytes);
   assert(peakBytes > 0 && peakBytes <= budget.shareBytes("read_ahead") / 2, String(peakBytes));
 });
+
+Deno.test("only the partitions of a small broker share their budget for reads", async () => {
+  for (const [bytes, expected] of [[256 * MIB, 1], [1024 * MIB, 2]]) {
+    const options = { managers: 1, brokers: 1, memory: { budgets: [bytes] } };
+    const cluster = await VirtualCluster.start(1, options);
+    const { program: { client }, deployment: { brokers: [{ broker }] } } = cluster;
+    for (const topic of ["a", "b"]) {
+      await cluster.settle(client.createTopic(topic).then(() => client.enqueue(topic, 1)));
+    }
+    const budgets = ["a", "b"].map((topic) => broker.servedReplica(topic, 0).budget);
+    assertEquals(new Set(budgets).size, expected);
+  }
+});

@@ -14,6 +14,7 @@ import {
 } from "../../../base/memory_budget.ts";
 import { MetricCollector } from "../../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
+import { TurnBudget } from "../../../base/turn_budget.ts";
 import { type MemoryReport, WHOLE_PROCESS } from "../../../consensus/net/disk_report.ts";
 import type { ServedReplica } from "../../replica/served_replica.ts";
 import {
@@ -42,6 +43,10 @@ export interface BrokerMemoryOptions {
 
 /** Tables grow without a write while a log is replayed, so they are also measured this often. */
 const IDLE_MEASUREMENT_MS = 10_000;
+/** The reads of one turn of the event loop may leave this fraction of the share for garbage. */
+const READ_FRACTION = 1 / 8;
+/** If that allows this many bytes, each partition keeps its own budget. */
+const AMPLE_READ_BYTES = 8 * 1024 * 1024;
 /** The shares whose use makes leaders act. Coordinators measure the other tables themselves. */
 const REPORTED_SHARES: readonly ShareName[] = [
   ...SHARE_NAMES.filter((name) => MEMORY_SHARES[name].whenFull === "refuse"),
@@ -51,6 +56,11 @@ const REPORTED_SHARES: readonly ShareName[] = [
 export class BrokerMemory {
   readonly budget: MemoryBudget;
   readonly detailsPool: DetailsPool;
+  /**
+   * Limits the batches that all partitions read in one turn for searches and workers, because the
+   * guard runs only between turns. It is null if memory is ample.
+   */
+  readonly readBudget: TurnBudget | null;
   /** The size of the entries that one leader may cache for a lagging follower. */
   entryCacheBytes: number = limits.entryCacheBytes;
   /** The names of the shares that are used up, and `WHOLE_PROCESS` if the process is full. */
@@ -64,6 +74,10 @@ export class BrokerMemory {
     this.budget = budget;
     const detailsBytes = Math.min(MAX_DETAILS_BYTES, budget.shareBytes("history_details"));
     this.detailsPool = new DetailsPool(detailsBytes);
+    const readBytes = budget.shareBytes("garbage") * READ_FRACTION;
+    this.readBudget = readBytes < AMPLE_READ_BYTES
+      ? new TurnBudget(options.clock, readBytes)
+      : null;
     this.guard = runtime ? new ProcessGuard(runtime, budget.bytes, options.clock) : null;
   }
 

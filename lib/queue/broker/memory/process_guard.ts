@@ -20,6 +20,8 @@ export interface RuntimeMemory {
 
 /** The fractions of the budget that are resident when the guard collects, shrinks and refuses. */
 const RESIDENT = { collect: 0.75, shrink: 0.85, full: 0.9 } as const;
+/** From this resident fraction on, a collection does not wait, because the alternative is a kill. */
+const URGENT_FRACTION = 0.95;
 /**
  * A process is full only if this fraction of the budget has survived a collection. The allocator may
  * keep free pages for ever, but reuses them, so they must not make the server refuse work.
@@ -98,8 +100,9 @@ export class ProcessGuard {
       return false;
     }
     const sinceMs = this.clock.monotonicMs() - this.collectedAtMs;
-    if (sinceMs < this.pauseMs * RUN_TO_PAUSE_RATIO) return false;
-    if (this.fillRatio >= 1 && sinceMs >= RECHECK_MS) return true;
+    const hasRun = sinceMs >= this.pauseMs * RUN_TO_PAUSE_RATIO;
+    if (!hasRun && residentBytes < budgetBytes * URGENT_FRACTION) return false;
+    if (hasRun && this.fillRatio >= 1 && sinceMs >= RECHECK_MS) return true;
     const isGrowing = residentBytes - this.lowestResidentBytes >= budgetBytes * GROWTH_FRACTION;
     return allocatedBytes - this.liveBytes >= budgetBytes * GARBAGE_FRACTION &&
       (isGrowing || residentBytes >= budgetBytes * RESIDENT.shrink);

@@ -101,6 +101,8 @@ export function startReplica(
   served.space = new GroupSpace(served, options.space);
   if (options.memory) {
     served.memory = new RaftGroupMemory(served, options.memory, options.space.peers);
+    const { readBudget } = options.memory;
+    if (readBudget !== null && served instanceof ServedPartition) served.budget = readBudget;
   }
   if (served instanceof ServedPartition) prioritizeCleanup(served, options.space);
   else shortenLogWhenFull(served.replica, options.space);
