@@ -16,6 +16,7 @@ from .._job import BaseJob
 from .._logs import running_attempt
 from .._options import Fields
 from .protocol import may_fail
+from .thread_end import start_application_thread
 
 log = logging.getLogger("trilog")
 
@@ -79,7 +80,7 @@ class Hooks:
                 self._calls.append((name, error, ending))
             if self.is_idle:
                 self.is_idle = False
-                threading.Thread(target=self._serve, name="trilog-hooks", daemon=True).start()
+                start_application_thread("trilog-hooks", self._serve)
         if is_full:
             reason = f"{_MAX_WAITING_CALLS:,} earlier calls are waiting"
             log.error("Cannot run %s for job %s: %s", name, ending.job.address, reason)

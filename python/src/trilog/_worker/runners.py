@@ -20,6 +20,7 @@ from .._middleware import Middleware, enter_async_middleware, enter_middleware
 from .._transport import Transport
 from .dispatcher import Dispatcher
 from .outcomes import complete, fail, input_of
+from .thread_end import start_application_thread
 from .wrappers import Handler, awaitable_handler
 
 #: A signal to all processes may end a handler's program this long before the worker stops.
@@ -53,7 +54,7 @@ class ThreadRunner:
                 self._idle_threads -= has_idle_thread
             if not has_idle_thread:
                 name = f"trilog-{self._dispatcher.queue.name}-{next(self._thread_numbers)}"
-                threading.Thread(target=self._serve, name=name, daemon=True).start()
+                start_application_thread(name, self._serve)
 
     def close(self) -> None:
         with self._lock:

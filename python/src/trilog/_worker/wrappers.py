@@ -12,6 +12,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
+from .thread_end import run_and_clean_up
 from .threads import in_thread
 
 Handler = Callable[[Any], Any]
@@ -50,7 +51,9 @@ class _Wrapper:
         return await pending
 
     async def _call_in_thread(self, job: object) -> Any:
-        call = asyncio.wrap_future(in_thread("trilog-wrapper", lambda: self._handler(job)))
+        call = asyncio.wrap_future(
+            in_thread("trilog-wrapper", lambda: run_and_clean_up(lambda: self._handler(job)))
+        )
         try:
             return await asyncio.shield(call)
         except asyncio.CancelledError:

@@ -11,7 +11,11 @@ from django.db import close_old_connections, connections, reset_queries
 
 from .._definition import Definition
 from .._job import AsyncJob
+from .._worker.thread_end import at_thread_end
 from .._worker.wrappers import is_async
+
+# A connection is part of a reference cycle, so it would outlive its thread until a full collection.
+at_thread_end(connections.close_all)
 
 
 def clean_connections(job: object) -> Any:
