@@ -13,6 +13,7 @@ from .._options import Fields
 from .._worker.options import default_name
 from ._api import base, normalize_json, signals
 from ._calls import Call, ResultId, in_django_time, update
+from ._invocation import invoke
 from ._retries import apply_retries
 
 
@@ -28,7 +29,7 @@ def run_task(backend: Any, queue: str, job: Job[Any]) -> Fields | None:
     try:
         context = [base.TaskContext(task_result=result)] if task.takes_context else []
         # The task may change these, which are copies of the call's arguments.
-        returned = task.call(*context, *result.args, **result.kwargs)
+        returned = invoke(task, job, [*context, *result.args], result.kwargs)
         # Another attempt would repeat the work, and return a value with the same defect.
         job._attempt.retry_for = ()
         value = normalize_json(returned)
