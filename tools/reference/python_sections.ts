@@ -31,7 +31,7 @@ export const PYTHON_MODULES: readonly Library[] = [
   },
   {
     name: "trilog.django",
-    sections: { "Django": "task_queue retry keyed_by clean_connections" },
+    sections: { "Django": "task_queue retry keyed_by current_job clean_connections" },
   },
   {
     name: "trilog.django.backend",

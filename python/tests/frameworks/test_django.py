@@ -1,5 +1,6 @@
 """The Django backend, with a real worker command and a real PostgreSQL."""
 
+import functools
 import io
 import json
 import os
@@ -13,18 +14,21 @@ from unittest import mock
 
 import django
 import pytest
+from asgiref.sync import async_to_sync, sync_to_async
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import CommandError, call_command
 from django.db import connection, transaction
 from django.test import TestCase, override_settings
 from django.utils import timezone
-from processes import Process, eventually, fails_with
+from processes import BINARY, PATIENCE, Process, eventually, fails_with
 
 import trilog
 from trilog import outbox
-from trilog.django import keyed_by, retry, task_queue
+from trilog._worker import runners
+from trilog.django import current_job, keyed_by, retry, task_queue
+from trilog.django._connections import declare_clean_up
 from trilog.outbox._table import Table
-from trilog.testing import run_job
+from trilog.testing import Server, run_job
 
 BACKEND = "trilog.django.backend.TrilogBackend"
 
@@ -254,6 +258,69 @@ def test_a_job_in_a_test_keeps_the_transaction_of_that_test(tasks):
     with transaction.atomic():
         run = run_job(task_queue(), {"task": "shop.tasks.increment", "args": [1]})
         assert (run.result["value"], tasks.query(2)) == (2, 3)
+
+
+def test_arguments_that_another_release_may_accept_have_the_retries_of_the_queue(tasks):
+    def attempts(name, *args, **kwargs):
+        call = {"task": f"shop.tasks.{name}", "args": args, "kwargs": kwargs}
+        return len(run_job(task_queue(), json.loads(json.dumps(call))).errors)
+
+    names = "add_one", "increment_async"
+    assert [attempts(name, 1, currency="EUR") for name in names] == [4, 4]
+    assert [attempts(name) for name in names] == [4, 4]
+    # These raise a TypeError of their own.
+    assert [attempts(name, "text") for name in ("add_one", "add_one_with_mock")] == [1, 1]
+
+
+def test_a_task_knows_its_job(tasks):
+    run = run_job(task_queue(), {"task": "shop.tasks.idempotency_key"})
+    assert re.fullmatch("[0-9a-f]{32}", run.result["value"])
+    run_job(task_queue(), {"task": "shop.tasks.increment", "args": [1]})
+    assert current_job() is None
+
+
+def test_an_async_task_is_cancelled_when_its_job_is_aborted(tasks, work):
+    with override_settings(TASKS={"default": {"BACKEND": BACKEND, "QUEUES": ["hanging"]}}):
+        worker = work(task_queue("hanging"))
+        task_queue("hanging").add({"task": "shop.tasks.hang"})
+        assert tasks.hanging.wait(PATIENCE)
+        worker.stop(0)
+        assert tasks.cancelled.wait(PATIENCE)
+
+
+def test_a_thread_of_the_worker_closes_its_connections_when_it_ends(
+    tasks, client, name, work, monkeypatch
+):
+    monkeypatch.setattr(runners, "_IDLE_SECONDS", 0.01)
+    blocking, wrapped = (client.queue(f"{name}-{number}", retries=0) for number in range(2))
+    opened = []
+
+    def connect(*ignored):
+        tasks.query(1)
+        opened.append(connection.connection)
+
+    async def connect_async(job):
+        await sync_to_async(connect)()
+
+    blocking.handler(lambda job: connect() or 1 / 0)
+    blocking.on_dead(connect)
+    wrapped.handler(functools.wraps(connect_async)(lambda job: async_to_sync(connect_async)(job)))
+    for queue in (blocking, wrapped):
+        declare_clean_up(queue._definition)
+        queue.add(1)
+    work(blocking, wrapped)
+    eventually(lambda: [one.closed for one in opened] == [True] * 3)
+
+
+def test_a_test_server_runs_the_tasks_in_the_outbox(tasks):
+    backend = {"BACKEND": BACKEND, "QUEUES": ["tested"], "OPTIONS": {"outbox": "default"}}
+    with override_settings(TASKS={"default": backend}), Server(command=BINARY) as server:
+        queue = task_queue("tested")
+        server.work(queue)
+        server.relay(lambda: connection, [queue])
+        tasks.count_down.using(queue_name="tested").enqueue(2)
+        server.idle(timeout=PATIENCE)
+        assert queue.counts().completed == 3
 
 
 def test_mistakes_are_named(tasks):

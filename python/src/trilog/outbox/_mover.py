@@ -42,6 +42,8 @@ class Mover:
         #: again, since their deletion may fail for longer than the queue remembers their ids.
         self._sent: set[str] = set()
         self._needs_deletion = False
+        #: The number of rows that have become jobs and have been deleted.
+        self.moved_rows = 0
         #: The age of the last batch, if that was complete and none of its rows had a job already.
         self._age_of_new_batch: _Stopwatch = lambda: math.inf
 
@@ -77,6 +79,7 @@ class Mover:
         if self._needs_deletion:
             ids = list(self._sent)
             self._database.run("delete rows of", lambda table: table.delete(ids))
+            self.moved_rows += len(ids)
         self._needs_deletion = False
 
     def _find_earlier_jobs(self, rows: list[Row]) -> None:

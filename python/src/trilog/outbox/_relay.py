@@ -93,13 +93,17 @@ class Relay:
         """Reads the table now instead of at the next poll. Call it after a commit."""
         self._woken.set()
 
-    def flush(self) -> None:
-        """Moves all committed rows in this thread, or raises. It needs no `start`."""
+    def flush(self) -> int:
+        """Moves all committed rows and returns their number, or raises. It needs no `start`."""
+        count = 0
         for mover in self._movers.values():
             has_more = True
             while has_more:
                 with self._lock:
+                    before = mover.moved_rows
                     has_more = mover.move_batch()
+                    count += mover.moved_rows - before
+        return count
 
     def stop(self) -> None:
         """Waits for the current batch, and closes the connections. Other rows stay in the table."""

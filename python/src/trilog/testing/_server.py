@@ -3,7 +3,7 @@
 import contextlib
 import os
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -15,9 +15,11 @@ from .._client import Client
 from .._errors import TrilogError
 from .._event import BaseEvent
 from .._options import Duration, Fields, seconds_of
-from .._queue import BaseQueue
+from .._queue import AddableQueue, BaseQueue
 from .._requests import Request, path_of, request_id
 from .._worker.worker import Worker
+from ..outbox import Relay
+from ..outbox._schema import DEFAULT_TABLE
 from ._idleness import activities_of
 from ._process import server_process
 
@@ -46,6 +48,7 @@ class Server:
         self._command = command
         self._flags = flags
         self._workers: list[Worker] = []
+        self._relays: list[Relay] = []
 
     def __enter__(self) -> Self:
         with contextlib.ExitStack() as stack:
@@ -76,6 +79,21 @@ class Server:
                 break
         return worker
 
+    def relay(
+        self,
+        connect: Callable[[], Any],
+        queues: Iterable[AddableQueue[Any, Any]],
+        *,
+        table: str = DEFAULT_TABLE,
+    ) -> None:
+        """Lets `idle` and `end_delays` move the committed rows of an outbox table to these queues.
+
+        The arguments are those of `Relay`. No row moves between those calls.
+        """
+        relay = Relay(connect, queues, table=table)
+        self._relays.append(relay)
+        self._stack.callback(relay.stop)
+
     def idle(self, *queues: BaseQueue[Any, Any] | str, timeout: Duration = 30) -> None:
         """Waits until no job is ready or running, and everything that jobs have sent has arrived.
 
@@ -83,7 +101,8 @@ class Server:
         After `timeout` it raises `deadline_exceeded`, and names the queues that are busy.
         """
         deadline = time.monotonic() + seconds_of("timeout", timeout)
-        while activities := activities_of(self._metrics(), self._groups(queues), self._metrics()):
+        self._move_rows()
+        while activities := self._activities(queues):
             if time.monotonic() >= deadline:
                 message = f"Cannot wait until the queues are idle: {', and '.join(activities)}"
                 raise TrilogError("deadline_exceeded", message)
@@ -94,6 +113,7 @@ class Server:
 
         Returns the number of these jobs. Waits without a deadline continue.
         """
+        self._move_rows()
         # All are listed first, or this call could also end the next wait of a woken job.
         waiting = [
             (group["group"], job)
@@ -103,6 +123,14 @@ class Server:
             if job["ready_at"] is not None
         ]
         return sum(self._end_delay(group, job) for group, job in waiting)
+
+    def _activities(self, queues: Sequence[BaseQueue[Any, Any] | str]) -> list[str]:
+        activities = activities_of(self._metrics(), self._groups(queues), self._metrics())
+        # The table is read last, because a job may insert rows just before it ends.
+        return activities or (["the outbox table has new rows"] if self._move_rows() else [])
+
+    def _move_rows(self) -> int:
+        return sum(relay.flush() for relay in self._relays)
 
     def _end_delay(self, group: str, job: Fields) -> int:
         address = {"address": job["address"]}

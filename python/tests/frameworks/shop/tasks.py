@@ -1,15 +1,18 @@
 """Tasks and native queues, which print what a test cannot see in their results."""
 
+import asyncio
 import contextlib
 import logging
 import os
+import threading
+from unittest import mock
 
 import django
 from asgiref.sync import sync_to_async
-from django.db import connection
+from django.db import connection, transaction
 
 import trilog
-from trilog.django import keyed_by, retry
+from trilog.django import current_job, keyed_by, retry
 
 if django.VERSION < (6,):
     from django_tasks import exceptions, signals, task
@@ -74,6 +77,42 @@ def synchronize(context, page, tenant="public"):
 def crash_once(context):
     if context.attempt == 1:
         os._exit(1)
+
+
+@task
+@transaction.atomic
+def add_one(number):
+    return number + 1
+
+
+@task
+@mock.patch("os.getcwd")
+def add_one_with_mock(number, supplied):
+    return number + 1
+
+
+@task
+async def idempotency_key():
+    return current_job().idempotency_key
+
+
+hanging, cancelled = threading.Event(), threading.Event()
+
+
+@task
+async def hang():
+    hanging.set()
+    try:
+        await asyncio.Event().wait()
+    except asyncio.CancelledError:
+        cancelled.set()
+        raise
+
+
+@task
+def count_down(number):
+    if number > 0:
+        count_down.using(queue_name="tested").enqueue(number - 1)
 
 
 client = trilog.Client()
