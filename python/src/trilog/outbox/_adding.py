@@ -33,7 +33,7 @@ def add(
     event instead of a queue, the relay publishes the data.
     """
     if not isinstance(queue, AddableQueue | BaseEvent):
-        raise invalid("add a job to the outbox", "pass a result of client.queue or client.event")
+        raise invalid("add a job to the outbox", "pass a queue or an event of a client")
     text = queue._definition.encode(data, "add a job with this input")
     message, row_id = message_of(text, options, AddOptions), str(uuid.uuid4())
     # After the commit, the relay could only mark the row.
