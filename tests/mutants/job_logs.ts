@@ -69,4 +69,13 @@ export const jobLogMutants: readonly Mutant[] = [
     killers: ["tests/queue/history/logs_test.ts"],
     filter: "has just failed",
   },
+  {
+    name: "busy-worker-outlives-its-client",
+    file: "lib/queue/client/workers/job_prefetcher.ts",
+    find: "if (this.access.isClosed) return this.endWithClient();",
+    put: "",
+    breaks: "A process whose handler hangs exits up to ten seconds after it has closed its client.",
+    killers: ["tests/queue/history/logs_test.ts"],
+    filter: "closing a client aborts",
+  },
 ];

@@ -241,7 +241,8 @@ export class Client {
   private readonly consumerViews = new WeakMap<Consumer, Client>();
   /** The client that asks another cluster for its origin, while it does. */
   private originReader: Client | null = null;
-  private isClosed = false;
+  /** @internal */
+  isClosed = false;
   private readonly locks: Locks = new Locks(this);
   /** The producer that batches jobs without an id. It is created on first use. */
   private jobProducer: Producer | null = null;

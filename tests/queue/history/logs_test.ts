@@ -266,3 +266,15 @@ Deno.test("the history of a job that has just failed or begun a wait has its las
     }
     await worker.stop();
   }));
+
+Deno.test("closing a client aborts the job of a busy worker long before its next renewal", () =>
+  scenario(async ({ client, wait }) => {
+    const [queue, started] = [client.queue("q"), Promise.withResolvers()];
+    queue.process(({ signal }) => new Promise(() => started.resolve(signal)), { prefetch: 0 });
+    await queue.add(1);
+    const signal = await started.promise;
+    await wait(1_000);
+    client.close();
+    await wait(200);
+    assertStringIncludes(signal.reason.message, "its client was closed");
+  }));

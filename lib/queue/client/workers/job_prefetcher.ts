@@ -703,6 +703,8 @@ export class JobPrefetcher {
    * worker has.
    */
   private check(): void {
+    // A busy worker has no request that would fail, and its timer would keep the process alive.
+    if (this.access.isClosed) return this.endWithClient();
     if (this.leasedJobs.size === 0) {
       this.checkTimer?.cancel();
       this.checkTimer = null;

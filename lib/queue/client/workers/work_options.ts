@@ -54,6 +54,8 @@ export interface WorkAccess extends PartitionRequests {
   readonly tracing?: Tracing | undefined;
   /** @internal */
   readonly logWriter?: LogWriter | undefined;
+  /** @internal */
+  readonly isClosed?: boolean | undefined;
   /** Receives a worker's warnings instead of the standard error. */
   readonly warn?: ((line: string) => void) | undefined;
 }
