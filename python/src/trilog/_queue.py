@@ -197,7 +197,7 @@ class BaseQueue(Generic[Input, Output]):
 
     def _keys(self, limit: int) -> Operation[KeyList]:
         response = yield from self._manage("GET", "keys", fields={"limit": limit})
-        keys: KeyList = convert(KeyList, response, "read the keys")
+        keys: KeyList = convert(KeyList, dict(response), "read the keys")
         return keys
 
     def _describe(self) -> Operation[Fields]:
@@ -206,7 +206,7 @@ class BaseQueue(Generic[Input, Output]):
 
     def _statistics(self) -> Operation[Statistics]:
         response = yield from self._manage("GET", "statistics")
-        statistics: Statistics = convert(Statistics, response, "read the statistics")
+        statistics: Statistics = convert(Statistics, dict(response), "read the statistics")
         return statistics
 
     def _pages(self, route: str, limit: int, fields: Fields) -> Operation[list[Fields]]:
