@@ -5,7 +5,6 @@
 
 import { type Clock, yieldToEventLoop } from "../../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import type { originMethod, ResponseOf } from "../../protocol/mod.ts";
 
 /** For this long, a verdict also applies to further calls that fail. */
 const REUSE_MS = 1_000;
@@ -41,7 +40,7 @@ export interface SuccessionOptions {
   readonly clock: Clock;
   readonly clusterId: () => string | null;
   /** Asks whichever cluster runs at the bootstrap addresses, as a restarted program would. */
-  readonly readOrigin: () => Promise<ResponseOf<typeof originMethod>>;
+  readonly readOrigin: () => Promise<{ clusterId: string; restoredFrom: string | null }>;
   readonly follow: (clusterId: string) => void;
 }
 
