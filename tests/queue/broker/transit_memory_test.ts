@@ -33,7 +33,7 @@ async function startWithBacklogs(configure) {
 }
 
 Deno.test("fetches wait until their client has read the earlier responses", async () => {
-  const { client, broker, peakUntil } = await startWithBacklogs((machine) => {
+  const { cluster, client, broker, peakUntil } = await startWithBacklogs((machine) => {
     machine.maxClientBufferBytes = 4 * MIB;
   });
   const request = { offset: 0, maxBytes: MIB, minBytes: 1, maxWaitMs: 0, isolation: "committed" };
@@ -45,6 +45,10 @@ Deno.test("fetches wait until their client has read the earlier responses", asyn
   }
   const queuedBytes = () =>
     Math.max(...[...broker.process.mux.admitted.keys()].map((one) => one.queuedBytes));
+  await cluster.until("the first response has arrived", () => responses.length > 0);
+  cluster.program.process.pause();
+  await cluster.run(500);
+  cluster.program.process.resume();
   const peakBytes = await peakUntil(() => responses.length === TOPICS.length, queuedBytes);
   assert(responses.every(({ batches }) => batches.length > 0));
   assert(peakBytes < 300 * KIB, String(peakBytes));
