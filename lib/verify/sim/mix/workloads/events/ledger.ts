@@ -28,7 +28,11 @@ export class SubscriptionLedger {
   /** For each event that a handler got, the number of times that it has completed the job. */
   private readonly completions = new Map<Message, number>();
 
-  constructor(private readonly world: MixWorld, readonly plan: SubscriptionPlan) {
+  constructor(
+    private readonly world: MixWorld,
+    readonly plan: SubscriptionPlan,
+    private readonly reserved: ReadonlyMap<Message, string>,
+  ) {
     this.group = `${EVENT}.${plan.name}`;
   }
 
@@ -40,6 +44,11 @@ export class SubscriptionLedger {
     const { world: { judge, operations }, declaredMs, group } = this;
     this.completions.set(event, (this.completions.get(event) ?? 0) + Number(isCompleted));
     operations.add("reads");
+    judge.require(
+      !this.isForAnother(event),
+      "A subscription gets no event that is reserved for another",
+      () => `${group} got ${event.id}, which is for ${this.reserved.get(event)}`,
+    );
     const { outcome, effectUntilMs } = event.call;
     if (this.plan.from === "earliest" || outcome !== "done" || effectUntilMs >= declaredMs) return;
     judge.requireExcuse(
@@ -60,13 +69,17 @@ export class SubscriptionLedger {
         "Without faults, a subscription completes an event once",
         () => `${group} has completed ${event.id} ${count} times`,
       );
-      if (this.hasReceived(event) || !this.isOwed(event)) continue;
+      if (this.hasReceived(event) || this.isForAnother(event) || !this.isOwed(event)) continue;
       judge.requireExcuse(
         messages.excuseForLoss(event) ?? this.excuseForLostState(),
         "A subscription gets every event since its creation",
         () => `${group} never got ${event.id}, which was published at ${event.call.startMs} ms`,
       );
     }
+  }
+
+  private isForAnother(event: Message): boolean {
+    return (this.reserved.get(event) ?? this.group) !== this.group;
   }
 
   /** Only the subscription's own cancellations and deletions count. */

@@ -9,11 +9,12 @@ import { RunningEvents, type Settings } from "./running.ts";
 
 const NAMES = ["welcome", "billing", "audit"];
 const MAX_EVENTS = 25;
+const MAX_RESERVED_EVENTS = 4;
 /** A partition that is full of ids or of requests would rightly refuse events for a long time. */
 const MIN_JOB_IDS = 256;
 const MIN_REQUESTS_BYTES = 16_384;
 /** Each dead job takes a span of its table, and the finished jobs after it take another. */
-const MIN_TABLE_SPANS = 2 * MAX_EVENTS + 10;
+const MIN_TABLE_SPANS = 2 * (MAX_EVENTS + MAX_RESERVED_EVENTS) + 10;
 const CREATORS = {
   library: "is created through the library",
   http: "is created over HTTP",
@@ -56,6 +57,16 @@ const publish = action({
   describe: ({ rejectedBy }) =>
     `a program publishes an event${rejectedBy === null ? "" : `, which ${rejectedBy} rejects`}`,
   run: ({ via, rejectedBy }, running) => running.publish(via, rejectedBy),
+});
+
+const publishForOne = action({
+  role: "client",
+  summary: "a program publishes an event for one subscription, as a rerun does",
+  weight: 0.6,
+  atMost: MAX_RESERVED_EVENTS,
+  draw: (random, _, settings) => drawTarget(random, settings),
+  describe: ({ at }) => `a program publishes an event that only ${NAMES[at]} gets`,
+  run: ({ at, via }, running) => running.publish(via, null, at),
 });
 
 const publishAgain = action({
@@ -130,6 +141,7 @@ export const events: Workload<Settings, RunningEvents> = {
   actions: {
     add_subscription: subscribe,
     publish_event: publish,
+    publish_event_for_one: publishForOne,
     publish_event_again: publishAgain,
     cancel_event: cancel,
     retry_events: retry,

@@ -2,6 +2,7 @@
 
 import type { EventTopic } from "../../../../../queue/client/events/event.ts";
 import { PermanentError } from "../../../../../queue/client/workers/job_errors.ts";
+import { ONLY_GROUP_HEADER } from "../../../../../queue/protocol/only_group.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 import type { WorkloadPlan } from "../../plan.ts";
@@ -31,11 +32,13 @@ export class RunningEvents implements RunningWorkload {
   private readonly subscriptions: SubscriptionLedger[];
   private readonly workers = new Map<SubscriptionLedger, Program>();
   private readonly declaredByPublisher = new Set<SubscriptionLedger>();
+  /** The only group that may get each of some events. */
+  private readonly reserved = new Map<Message, string>();
   private readonly events = new WeakMap<Session, EventTopic>();
 
   constructor(readonly world: MixWorld, private readonly plan: WorkloadPlan<Settings>) {
     this.subscriptions = plan.settings.subscriptions
-      .map((one) => new SubscriptionLedger(world, one));
+      .map((one) => new SubscriptionLedger(world, one, this.reserved));
   }
 
   /** The event has no subscription until an action creates one. */
@@ -96,13 +99,14 @@ export class RunningEvents implements RunningWorkload {
   }
 
   /** `rejectedBy` names the subscription whose handler rejects the event the first time. */
-  async publish(via: Via, rejectedBy: string | null): Promise<Call<Message>> {
+  async publish(via: Via, rejectedBy: string | null, onlyAt?: number): Promise<Call<Message>> {
     const { world, session } = this;
     const declared = via === "library" ? [...this.declaredByPublisher] : [];
     for (const ledger of declared) this.subscriptionOf(session, ledger);
     const needs = [["produce", EVENT]] as const;
     const call = await session.call({ kind: "send", subject: EVENT, via, needs }, async (call) => {
       const event = world.messages.create(EVENT, call, { data: rejectedBy });
+      if (onlyAt !== undefined) this.reserved.set(event, this.subscriptions[onlyAt].group);
       await this.send(session, via, event);
       return event;
     });
@@ -179,11 +183,16 @@ export class RunningEvents implements RunningWorkload {
     return events.at(-1 - number % events.length);
   }
 
-  private send(session: Session, via: Via, { id, body }: Message): Promise<unknown> {
+  private send(session: Session, via: Via, event: Message): Promise<unknown> {
+    const [{ id, body }, group] = [event, this.reserved.get(event)];
+    const extra = group === undefined
+      ? {}
+      : { headers: { [ONLY_GROUP_HEADER]: `${EVENT}/${group}` } };
     if (via === "library") {
-      return this.eventOf(session).publish(JSON.parse(body), { id, uniqueForMs: UNIQUE_FOR_MS });
+      const options = { id, uniqueForMs: UNIQUE_FOR_MS, ...extra };
+      return this.eventOf(session).publish(JSON.parse(body), options);
     }
-    const fields = { text: body, id, unique_for_seconds: UNIQUE_FOR_MS / 1_000 };
+    const fields = { text: body, id, ...extra, unique_for_seconds: UNIQUE_FOR_MS / 1_000 };
     return session.http(`POST /topics/${EVENT}/messages`, fields);
   }
 
