@@ -301,7 +301,7 @@ const jobRequest = async (user: UserSession) => ({
   ...{
     action: "retry" as const,
     jobs: [],
-    page: { texts: [], records: [], results: [], ids: [] },
+    page: { texts: [], records: [], results: [], ids: [], unrecordedUntilMs: null },
     sharePartition: 0,
   },
 });
