@@ -52,6 +52,15 @@ export const jobLogMutants: readonly Mutant[] = [
     filter: "bulk rerun",
   },
   {
+    name: "rerun-ignores-an-undefined-key",
+    file: "lib/queue/client/queues/base_queue.ts",
+    find: "requireDefinedConditions(jobs);",
+    put: "",
+    breaks: "A rerun for a tenant whose variable is unset runs the jobs of all tenants again.",
+    killers: RERUN,
+    filter: "is refused",
+  },
+  {
     name: "rerun-reverses-the-order",
     file: "lib/queue/client/rerun/bulk_rerun.ts",
     find: "one.offset - other.offset",

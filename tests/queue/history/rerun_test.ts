@@ -77,6 +77,9 @@ Deno.test("a job or a group that cannot be run again is refused, and nothing is 
     await refused({ idPrefix: "" }, "the filter is empty");
     await refused({ idPrefix: "", state: "done" }, "the beginning of the id is empty");
     await refused({ text: "", state: "done" }, "the text is empty");
+    for (const name of ["address", "idPrefix", "key", "state", "text", "until"]) {
+      await refused({ since: 0, [name]: undefined }, `the condition ${name} is undefined`);
+    }
     await refused({ stat: "done" }, "stat");
     await failure(queue.rerun({ id: "nothing" }), "no_such_job");
     const report = await queue.rerun({ since: 0 });

@@ -29,7 +29,7 @@ import type {
   JobReference,
   JobRetryOptions,
 } from "../jobs/job_types.ts";
-import { rerunJobs } from "../rerun/bulk_rerun.ts";
+import { requireDefinedConditions, rerunJobs } from "../rerun/bulk_rerun.ts";
 import { isJobReference, rerunJob } from "../rerun/rerun_job.ts";
 import type { RerunOptions, RerunReport } from "../rerun/rerun_types.ts";
 import { publicPageOf, searchJobs } from "../search/job_search.ts";
@@ -188,7 +188,10 @@ export class BaseQueue<
     const [client, name] = [pinnedOf(this.client), this.name];
     try {
       await this.setup.create();
-      if (!isJobReference(jobs)) return await rerunJobs(client, name, jobs, options);
+      if (!isJobReference(jobs)) {
+        requireDefinedConditions(jobs);
+        return await rerunJobs(client, name, jobs, options);
+      }
       const rerun = await rerunJob(client, name, jobs, options);
       return await this.added(client, rerun, rerun.id, rerun.duplicate);
     } catch (thrown) {

@@ -39,6 +39,14 @@ interface Period {
   until: number;
 }
 
+/** A search ignores an undefined condition, so an unset variable would select more jobs. */
+export function requireDefinedConditions(filter: JobSearchFilter): void {
+  const unset = Object.entries(filter).find(([, condition]) => condition === undefined);
+  if (unset === undefined) return;
+  const reason = `the condition ${unset[0]} is undefined. Give it a value, or omit it`;
+  throw new TrilogError("invalid_argument", `Cannot run jobs again: ${reason}`);
+}
+
 /** Rejects with `invalid_argument` for an empty filter, or a group whose jobs cannot be run again. */
 export async function rerunJobs(
   client: RerunAccess,
