@@ -59,4 +59,13 @@ export const operationsMutants: readonly Mutant[] = [
     breaks: "A server starts an empty cluster in the directory of a manager.",
     killers: ["tests/cli/directory_kind_test.ts"],
   },
+  {
+    name: "explain-hides-missing-metrics",
+    file: "lib/monitor/explain/collect_evidence.ts",
+    find: "lacksMetrics: true",
+    put: "lacksMetrics: false",
+    breaks: "A cluster is called healthy without a note that a server's queues were not checked.",
+    killers: ["tests/monitor/explain/explain_test.ts"],
+    filter: "came too late",
+  },
 ];

@@ -19,6 +19,7 @@ import {
   type CallServer,
   readContacts,
   readStatus,
+  SERVER_TIMEOUT_MS,
 } from "../../monitor/explain/collect_evidence.ts";
 import { readStuck } from "../../monitor/explain/stuck.ts";
 import { explainLoss, explainSubject } from "../../monitor/explain/subjects.ts";
@@ -29,6 +30,8 @@ import { withLongestLines } from "./longest_lines.ts";
 
 const PROGRESS_TIMEOUT_MS = 1_000;
 const GROUPS_TIMEOUT_MS = 700;
+/** Most findings rest on metrics, which a busy server returns later than it answers a probe. */
+const METRICS_TIMEOUT_MS = 4_000;
 
 export async function explain(
   { flags, args, ...output }: Invocation<
@@ -41,7 +44,7 @@ export async function explain(
   const [status, stale] = await readStatus(callManager);
   const callServer = serverCaller(caller);
   const [contacts, progress, stuck, { groups }, recentHistory] = await Promise.all([
-    readContacts(status, callServer),
+    readContacts(status, callServer, SERVER_TIMEOUT_MS, METRICS_TIMEOUT_MS),
     readProgress(status, args.subject, callServer),
     stale ? new Map() : readStuck(status, callServer),
     callManager(listGroupsMethod, { consistency: "stale" }, GROUPS_TIMEOUT_MS).catch(() => ({

@@ -183,7 +183,7 @@ export function leaderName({ managers }: ClusterStatus): string {
 }
 
 /** Describes the servers and partitions of a cluster in which they have no problem. */
-export function healthyFinding({ status, ageMs }: Evidence): Finding {
+export function healthyFinding({ status, contacts, ageMs }: Evidence): Finding {
   const { managers, brokers } = status;
   const partitions = status.partitions.filter(isUserPartition);
   const lowReplication = lowReplicationOf(partitions);
@@ -203,11 +203,16 @@ export function healthyFinding({ status, ageMs }: Evidence): Finding {
     : lowReplication !== null && isPartOfServer(managers[0], status)
     ? [REPLICATION_ADVICE[lowReplication.copies], joinServerCommand(status)]
     : [null, null];
+  const unchecked = [...contacts].flatMap(([id, { lacksMetrics }]) => lacksMetrics ? [id] : []);
+  const caveat = unchecked.length === 0
+    ? ""
+    : `, but the queues, disk and memory of ${listed(unchecked)} were not checked, because no ` +
+      "metrics arrived in time";
   return {
     ...codeAndLevel("healthy"),
     subject: "cluster",
     text: `${responding}, and ${topics}`,
-    fact: `${leaderName(status)} leads the managers and is in contact with every server`,
+    fact: `${leaderName(status)} leads the managers and is in contact with every server${caveat}`,
     ageMs,
     advice,
     command,

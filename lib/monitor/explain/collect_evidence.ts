@@ -58,7 +58,7 @@ const NODE_TIMEOUT_MS = 1_000;
  * The time after which a server of a queue cluster counts as unresponsive. It is short enough to
  * report an outage within a second.
  */
-const SERVER_TIMEOUT_MS = 700;
+export const SERVER_TIMEOUT_MS = 700;
 
 /**
  * Returns the status from the leader of the managers, or a stale status from any manager if there
@@ -89,19 +89,20 @@ export async function readContacts(
   { managers, brokers }: Pick<ClusterStatus, "managers" | "brokers">,
   callServer: CallServer,
   deadlineMs: number = SERVER_TIMEOUT_MS,
+  metricsDeadlineMs: number = deadlineMs,
 ): Promise<Map<string, Contact>> {
   // The manager and the broker of one server share their address and their metrics.
   const servers = new Set([...managers, ...brokers].map(({ address }) => address));
   const responses = new Map([...servers].map((address) => [
     address,
-    callServer(address, metricsMethod, { asker: "explain" }, deadlineMs),
+    callServer(address, metricsMethod, { asker: "explain" }, metricsDeadlineMs),
   ]));
   const contact = async ({ id, address }: Server, probe: Promise<unknown>) => {
     // Metrics are expensive with thousands of partitions, so a server that is slow to return them
     // still counts as reachable.
     const metrics = responses.get(address)!.then(
       ({ families }) => reportsIn(id, families),
-      () => ({ freeBytes: null }),
+      () => ({ freeBytes: null, lacksMetrics: true }),
     );
     const failure = await probe.then(() => null, contactFailure);
     const reportedMetrics = failure === null ? await metrics : { freeBytes: null };

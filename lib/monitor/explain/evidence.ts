@@ -24,6 +24,8 @@ export interface Contact {
   readonly ageMs: number;
   /** The free space on the server's data disk, or null if the server did not report it. */
   readonly freeBytes: number | null;
+  /** Whether the server responded, but did not return its metrics. */
+  readonly lacksMetrics?: boolean;
   readonly disk?: DiskUsage;
   readonly memory?: MemoryUsage | undefined;
   readonly hasSlowDisk?: boolean;

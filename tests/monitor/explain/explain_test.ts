@@ -3,7 +3,7 @@
  */
 
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
-import type { ClusterStatus } from "../../../lib/queue/protocol/mod.ts";
+import { type ClusterStatus, metricsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { explainCluster } from "../../../lib/monitor/explain/cluster.ts";
 import { startBrokerCommand } from "../../../lib/monitor/explain/commands.ts";
 import {
@@ -12,7 +12,7 @@ import {
   evidenceOf,
   type Finding,
 } from "../../../lib/monitor/explain/evidence.ts";
-import type { CallServer } from "../../../lib/monitor/explain/collect_evidence.ts";
+import { type CallServer, readContacts } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { readStuck } from "../../../lib/monitor/explain/stuck.ts";
 import { healthOfTopics } from "../../../lib/monitor/explain/topic_health.ts";
 import { explainLoss, explainSubject } from "../../../lib/monitor/explain/subjects.ts";
@@ -51,6 +51,19 @@ Deno.test("a healthy cluster gives a single finding", () => {
   const [empty] = explainCluster(evidence({ partitions: [] }));
   assertStringIncludes(empty.text, "there is no topic yet");
   assertStringIncludes(empty.command!, "topic create");
+});
+
+Deno.test("a healthy finding names the servers whose metrics came too late", async () => {
+  const callServer = (address, method, _request, deadlineMs) =>
+    address === "b2:9101" && method === metricsMethod && deadlineMs < 1_000
+      ? Promise.reject(new Error("too late"))
+      : Promise.resolve({ families: [] });
+  const factAfter = async (metricsDeadlineMs: number) => {
+    const contacts = await readContacts(evidence().status, callServer, 700, metricsDeadlineMs);
+    return explainCluster(evidence({}, { contacts }))[0].fact;
+  };
+  assertStringIncludes(await factAfter(700), "the queues, disk and memory of b2 were not checked");
+  assert((await factAfter(4_000)).endsWith("is in contact with every server"));
 });
 
 Deno.test("a broker that refuses connections is suspect before its heartbeats are missed", () => {
