@@ -41,7 +41,7 @@ def has_three_voters_everywhere(address):
     return len(managers) == 3 and all(len(one["voters"]) == 3 for one in status["partitions"])
 
 
-def test_tls_and_a_login_with_few_permissions(tmp_path, name, command):
+def test_tls_and_a_login_with_few_permissions(tmp_path, name, command, caplog):
     run_trilog("tls", "init", tmp_path / "tls", "127.0.0.1")
     ca, stem = tmp_path / "tls/ca.pem", tmp_path / "tls/127.0.0.1"
     token = private_file(tmp_path / "token", run_trilog("token", "create"))
@@ -94,6 +94,14 @@ def test_tls_and_a_login_with_few_permissions(tmp_path, name, command):
             job.result(0.1)
         trilog.Client(address, tls_ca=ca, token=client_token).queue(web).counts()
         assert next(one for one in statuses if one.state != "unscanned").state == "ready"
+
+        run_trilog("topic", "create", f"{web}-paid", "--until-done", *flags)
+        for permission in ("produce", "inspect"):
+            run_trilog("grant", "shop", permission, f"{web}-paid", *flags)
+        paid = shop.event(f"{web}-paid")
+        paid.subscription("receipt")
+        paid.publish(1)
+        assert f"Subscription {web}-paid.receipt does not exist" in caplog.text
 
         run_trilog("revoke", "shop", "consume", name, *flags)
         assert worker.status() == 1

@@ -17,6 +17,15 @@ export const eventMutants: readonly Mutant[] = [
     filter: "subscription-runs-old-events",
   },
   {
+    name: "missing-subscription-misses-events-silently",
+    file: `${CLIENT}/queues/queue_setup.ts`,
+    find: "return this.warnAboutMissedEvents();",
+    put: "return;",
+    breaks: "A publisher that may not create a declared subscription does not say so.",
+    killers: [EVENTS],
+    filter: "publish warns",
+  },
+  {
     name: "publisher-creates-no-subscription",
     file: `${CLIENT}/events/event.ts`,
     find: "(setup) => setup.create()",

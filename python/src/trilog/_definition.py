@@ -1,6 +1,7 @@
 """What a program has declared about a queue or a subscription, and the creation of its parts."""
 
 import contextlib
+import logging
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -15,6 +16,8 @@ from ._middleware import Middleware
 from ._options import Fields
 from ._requests import Operation, Request, is_outage, path_of
 from ._terms import in_queue_terms
+
+log = logging.getLogger("trilog")
 
 DEFAULT_KEEP_RESULTS = 3_600
 
@@ -153,6 +156,13 @@ class Definition:
                 raise TrilogError("unavailable", message) from error
             if error.code != "not_authorized" and not self.lacks_history_topic(error):
                 raise
+            if self.start == "latest" and (yield from _is_group_missing(self.name)):
+                log.warning(
+                    "Subscription %s does not exist, and this user may not create it. It misses "
+                    "all events until its first worker starts, or a user with the permission "
+                    "calls create",
+                    self.name,
+                )
         self.is_created = True
 
     def create_or_fail(self) -> Operation[None]:
@@ -208,6 +218,15 @@ def topics_of_group(group: str) -> Operation[list[str]]:
             raise
         return []
     return topics
+
+
+def _is_group_missing(group: str) -> Operation[bool]:
+    """Returns False if the user may not see the group, or if the server cannot tell."""
+    try:
+        yield Request("GET", path_of("groups", group))
+    except TrilogError as error:
+        return error.code == "no_such_group"
+    return False
 
 
 def require_no_queue(event: str) -> Operation[None]:

@@ -2,6 +2,7 @@
 
 import { assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { Client } from "../../../lib/queue/client/mod.ts";
+import { forgetWarnings } from "../../../lib/queue/client/warnings.ts";
 import { workMethod } from "../../../lib/queue/protocol/mod.ts";
 import { runJob } from "../../../lib/queue/testing/mod.ts";
 import { SecuredCluster } from "../access/secured_cluster.ts";
@@ -171,6 +172,30 @@ Deno.test("create reports a missing permission for a subscription, and publish i
       .subscription("stock");
     const advice = "Delete paid.stock.history and paid.stock.history.logs with";
     await failure(stock.delete(), "outcome_unknown", advice);
+  }));
+
+Deno.test("publish warns about a missing subscription that it may not create", () =>
+  SecuredCluster.run(async (cluster) => {
+    await cluster.root.client.event("paid").subscription("present").create();
+    const [lines, original] = [[], console.error];
+    forgetWarnings();
+    console.error = (line) => lines.push(line);
+    try {
+      const users = { blind: ["produce paid"], web: ["produce paid", "inspect paid"] };
+      for (const [user, grants] of Object.entries(users)) {
+        const paid = (await cluster.addUser(user, ...grants)).client.event("paid");
+        paid.subscription("present");
+        paid.subscription("early", { from: "earliest" });
+        paid.subscription("receipt");
+        await paid.publish(1);
+        await paid.publish(2);
+      }
+    } finally {
+      console.error = original;
+    }
+    assertEquals(lines.map((line) => /Subscription (\S+) does not exist/.exec(line)?.[1]), [
+      "paid.receipt",
+    ]);
   }));
 
 Deno.test("runJob runs the handler of a subscription with its event's validator", async () => {

@@ -15,6 +15,7 @@ import type { QueueSettings } from "./queue_types.ts";
 import { queueError } from "./queue_errors.ts";
 import { inQueueTerms, type QueueKind } from "../../protocol/queue_terms.ts";
 import type { JobRetryOptions } from "../jobs/job_types.ts";
+import { warnOnce } from "../warnings.ts";
 
 export const DEFAULT_KEEP_RESULTS_MS = 3_600_000;
 /** The timeout allows for the creation of the coordinator partitions in a new cluster. */
@@ -35,11 +36,17 @@ export function missingTopicError(label: string, topic: string, cause: unknown):
 }
 
 /** Returns the topics of a work group, or none if it does not exist or the user may not see it. */
-export function topicsOfGroup(client: QueueAccess, group: string): Promise<string[]> {
+export async function topicsOfGroup(client: QueueAccess, group: string): Promise<string[]> {
+  return await visibleTopicsOf(client, group) ?? [];
+}
+
+/** Like {@link topicsOfGroup}, but returns null if the user may not see the group. */
+function visibleTopicsOf(client: QueueAccess, group: string): Promise<string[] | null> {
   return callCoordinatorOf(client, group, describeWorkMethod, { group }, CONFIGURE_TIMEOUT_MS)
     .then(({ lanes }) => lanes.map(({ topic }) => topic), (thrown) => {
-      const isUnknown = ["no_such_group", "not_authorized"].includes(toTrilogError(thrown).code);
-      if (isUnknown || isCoordinatorTopicMissing(thrown)) return [];
+      const { code } = toTrilogError(thrown);
+      if (code === "not_authorized") return null;
+      if (code === "no_such_group" || isCoordinatorTopicMissing(thrown)) return [];
       throw thrown;
     });
 }
@@ -60,6 +67,8 @@ export class QueueSetup {
   private created: Promise<void> | null = null;
   /** The view of the cluster in which the queue was created. A restored cluster may lack the queue. */
   private createdIn: QueueAccess | null = null;
+  /** Whether the last check found no work group. It is false if the user may not see the group. */
+  private wasGroupMissing = false;
 
   /** Throws `invalid_argument` for invalid settings. */
   constructor(
@@ -169,8 +178,8 @@ export class QueueSetup {
       await this.createOrFail();
     } catch (thrown) {
       const error = toTrilogError(thrown);
-      if (underlyingRefusal(error).code === "not_authorized") return;
-      if (this.lacksHistoryTopic(error)) return;
+      const isRefused = underlyingRefusal(error).code === "not_authorized";
+      if (isRefused || this.lacksHistoryTopic(error)) return this.warnAboutMissedEvents();
       // A subscription that is created later would miss the events until then, and a worker that
       // does not declare a feature would create the group without it.
       const hasFeature = FEATURE_NAMES.some((name) => this.request.limits[name]?.value);
@@ -187,11 +196,21 @@ export class QueueSetup {
    * change that group's settings, and would count and cancel its jobs.
    */
   private async requireOwnGroup(): Promise<void> {
-    const topics = await topicsOfGroup(this.client, this.name);
-    if (topics.includes(this.topic)) return;
-    this.requireNoOtherTopic("use", topics);
+    const topics = await visibleTopicsOf(this.client, this.name);
+    this.wasGroupMissing = topics?.length === 0;
+    if (topics?.includes(this.topic)) return;
+    this.requireNoOtherTopic("use", topics ?? []);
     // An existing subscription is not checked, so that a queue created by mistake stops nothing.
     if (this.source !== null) await requireNoQueue(this.client, this.topic);
+  }
+
+  /** A queue needs no warning, because its first worker also runs the earlier jobs. */
+  private warnAboutMissedEvents(): void {
+    if (!this.wasGroupMissing || this.source?.from !== "latest") return;
+    warnOnce(
+      `Subscription ${this.name} does not exist, and this user may not create it. It misses all ` +
+        "events until its first worker starts, or a user with the permission calls create",
+    );
   }
 
   private lacksHistoryTopic({ code }: TrilogError): boolean {
