@@ -62,6 +62,15 @@ export const eventMutants: readonly Mutant[] = [
     filter: "reaches no other subscription",
   },
   {
+    name: "rerun-moves-its-key",
+    file: `${CLIENT}/rerun/rerun_message.ts`,
+    find: "{ ...encoded, partition: job.partition }",
+    put: "encoded",
+    breaks: "The rerun of a Kafka producer's job runs beside the other jobs of its ordered key.",
+    killers: ["tests/queue/history/rerun_test.ts"],
+    filter: "stays in the partition",
+  },
+  {
     name: "subscriptions-share-ids-of-reruns",
     file: `${CLIENT}/rerun/rerun_message.ts`,
     find: 'if (group === topic) return "";',

@@ -60,6 +60,23 @@ Deno.test("the rerun of a message without a value has none either", () =>
     await worker.stop();
   }));
 
+Deno.test("a rerun with a key stays in the partition that its producer has chosen", () =>
+  scenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { history: true, ordered: true, partitions: 3 });
+    const worker = queue.process(() => {});
+    await worker.ready;
+    const producer = client.producer();
+    for (const partition of [0, 1, 2]) {
+      await producer.send("q", { key: "k", value: "1", partition });
+    }
+    await Promise.all([producer.stop(), wait(2_000)]);
+    assertEquals((await queue.rerun({ state: "done" })).added, 3);
+    for (const partition of [0, 1, 2]) {
+      assertEquals((await queue.rerun(`q/${partition}/0`)).address, `q/${partition}/2`);
+    }
+    await worker.stop();
+  }));
+
 Deno.test("a job or a group that cannot be run again is refused, and nothing is added", () =>
   scenario(async ({ client, wait }) => {
     const queue = client.queue("q", { history: true });

@@ -58,6 +58,8 @@ export interface EncodedJob {
   /** The time at which the job is due, or 0 if it has no delay. */
   readonly dueAtMs: number;
   readonly uniqueForMs: number;
+  /** The partition of a job in a batch, instead of the one that its key selects. */
+  readonly partition?: number;
 }
 
 /** Validates a job and copies its bytes. Throws `invalid_argument` or `message_too_large`. */

@@ -100,9 +100,10 @@ function appendsByPartition(
   seed: number,
 ): Append[][] {
   const plan = new Map<number, Append[]>();
-  for (const [index, { id, message: { key, sizeBytes } }] of jobs.entries()) {
+  for (const [index, { id, partition: given, message: { key, sizeBytes } }] of jobs.entries()) {
     const selector = key ?? (id === undefined ? null : utf8(id));
-    const partition = selector === null ? seed % partitions : partitionOfKey(selector, partitions);
+    const partition = given ??
+      (selector === null ? seed % partitions : partitionOfKey(selector, partitions));
     const appends = plan.get(partition) ?? [];
     plan.set(partition, appends);
     const last = appends.at(-1);
@@ -145,9 +146,9 @@ async function send(
 ): Promise<UniqueDelivery[]> {
   const nowMs = access.clock.wallMs();
   const [first, ...others] = appends.map(({ partition, indexes }): UniqueJob | PlainJobs => {
-    const { id, message, dueAtMs, uniqueForMs } = jobs[indexes[0]];
+    const job = jobs[indexes[0]];
     const identity = identityOf(indexes[0]);
-    if (id !== undefined) return { id, message, dueAtMs, uniqueForMs, identity };
+    if (job.id !== undefined) return { ...job, id: job.id, identity };
     const builder = new BatchBuilder();
     for (const { key, value, headers } of indexes.map((index) => jobs[index].message)) {
       builder.add(key, value, nowMs, headers);

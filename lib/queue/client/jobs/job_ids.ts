@@ -43,7 +43,7 @@ export interface UniqueOptions {
   readonly deadlineMs: number;
 }
 
-export interface UniqueJob extends Omit<UniqueOptions, "partition" | "deadlineMs"> {
+export interface UniqueJob extends Omit<UniqueOptions, "deadlineMs"> {
   readonly message: EncodedMessage;
 }
 
@@ -79,10 +79,10 @@ export async function appendUnique(
   access: JobIdAccess,
   topic: string,
   message: EncodedMessage,
-  { partition, deadlineMs, ...options }: UniqueOptions,
+  { deadlineMs, ...options }: UniqueOptions,
 ): Promise<UniqueDelivery> {
   const jobs = [{ message, ...options }] as const;
-  return (await appendUniquePrefix(access, topic, jobs, { partition, deadlineMs }))[0];
+  return (await appendUniquePrefix(access, topic, jobs, { deadlineMs }))[0];
 }
 
 /**
@@ -94,9 +94,7 @@ export async function appendUniquePrefix(
   access: JobIdAccess,
   topic: string,
   jobs: readonly [UniqueJob, ...(UniqueJob | PlainJobs)[]],
-  { deadlineMs, onUnknownOutcome, ...options }:
-    & Pick<UniqueOptions, "partition">
-    & Pick<RequestOptions, "deadlineMs" | "onUnknownOutcome">,
+  { deadlineMs, onUnknownOutcome }: Pick<RequestOptions, "deadlineMs" | "onUnknownOutcome">,
 ): Promise<UniqueDelivery[]> {
   const [first, ...others] = jobs.map((job) => {
     if ("batch" in job) return { batch: job.batch, idHash: NO_ID, dueAtMs: 0, uniqueForMs: 0 };
@@ -109,7 +107,7 @@ export async function appendUniquePrefix(
     return { batch, idHash: idHashOf(validJobId(id)), dueAtMs, uniqueForMs };
   });
   const selectors = jobs.map((job) =>
-    "batch" in job ? job.partition : options.partition ?? job.message.key?.slice() ?? utf8(job.id)
+    "batch" in job ? job.partition : job.partition ?? job.message.key?.slice() ?? utf8(job.id)
   );
   return await withCurrentTopic(access, topic, async ({ partitions }) => {
     const targets = selectors.map((one) =>

@@ -69,7 +69,9 @@ export function rerunOf(job: SearchedJob, tag: string, nowMs: number): EncodedJo
   const headers = job.headers.filter(({ key }) => !DROPPED_HEADERS.includes(key));
   headers.push(onlyGroupHeader({ topic: job.topic, group: job.queue }));
   const options = { id: rerunIdOf(job, tag), key: job.key, headers };
-  const rerun = encodeJob(job.value ?? EMPTY_BYTES, options, nowMs);
+  const encoded = encodeJob(job.value ?? EMPTY_BYTES, options, nowMs);
+  // A Kafka producer may hash keys differently, and a key in two partitions would lose its order.
+  const rerun = job.key === null ? encoded : { ...encoded, partition: job.partition };
   // A Kafka producer can send a null value, which often means a deletion.
   return job.value === null ? { ...rerun, message: { ...rerun.message, value: null } } : rerun;
 }
