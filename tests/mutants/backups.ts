@@ -23,6 +23,15 @@ export const backupMutants: readonly Mutant[] = [
     filter: "a stalled run",
   },
   {
+    name: "restore-compares-settings-by-identity",
+    file: "lib/cli/backup/restore_resumable.ts",
+    find: "!isDeepStrictEqual(current[name], saved[name])",
+    put: "current[name] !== saved[name]",
+    breaks: "A restore into an empty cluster warns that a queue's history has other settings.",
+    killers: ["tests/cli/backup/omissions_test.ts"],
+    filter: "no setting that is an object",
+  },
+  {
     name: "commit-ignores-backup",
     file: "lib/queue/coordinator/transactions/commit_barrier.ts",
     find: "this.leases.whenResumed(() => this.track(commit))",

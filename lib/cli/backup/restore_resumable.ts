@@ -5,6 +5,7 @@
  * restore committed offsets.
  */
 
+import { isDeepStrictEqual } from "node:util";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { levelTooLowError, RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
 import { listed } from "../../base/listed.ts";
@@ -141,7 +142,7 @@ export class ResumableRestore {
     await mapConcurrently([...this.groupSettings], CONCURRENT_STEPS, async ([group, saved]) => {
       const current = await settingsOfWork(this.client, group) ?? saved;
       const names = (Object.keys(saved) as (keyof typeof saved)[])
-        .filter((name) => current[name] !== saved[name]);
+        .filter((name) => !isDeepStrictEqual(current[name], saved[name]));
       if (names.length === 0) return;
       const effect = saved.keepResultsMs && !current.keepResultsMs
         ? ", so its results are omitted"

@@ -61,6 +61,17 @@ Deno.test("a restore warns of a group that keeps its own settings", async () => 
   ]);
 });
 
+Deno.test("a restore into an empty cluster warns of no setting that is an object", async () => {
+  const source = await World.start(1);
+  const perKey = { concurrency: 2, rate: { limit: 1, periodMs: 1_000 } };
+  await source.settle(source.client.queue("fair", { perKey, history: true }).add(1));
+  await source.settle(source.client.queue("quiet", { debounce: { quietMs: 1_000 } }).add(1));
+  const world = await World.start(2);
+  const { restore, done } = world.startRestore(await source.backUp());
+  await world.settle(done);
+  assertEquals(restore.warnings, []);
+});
+
 Deno.test("one request of a backup by an earlier release is reported with what it omits", () => {
   const perKey = { concurrency: 1, rate: null };
   const machine = {
