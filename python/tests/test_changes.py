@@ -213,6 +213,27 @@ def test_what_only_pydantic_writes_is_refused_if_it_would_change_or_without_pyda
     assert sent_through(Annotated[date, "note"], date(2030, 5, 17))[0] == date(2030, 5, 17)
 
 
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize("refused", [None, "1", [1, "two"]])
+def test_a_step_whose_value_has_another_type_runs_again(is_async, refused):
+    queue, answers = queue_of(), [refused, [1, 2]]
+
+    def ask(step):
+        step.send("answers", len(answers))
+        return answers.pop(0)
+
+    def run(job):
+        return job.step("ask", ask, output=list[int])
+
+    async def run_async(job):
+        return await run(job)
+
+    queue.handler(run_async if is_async else run)
+    ran = run_job(queue, None)
+    assert (ran.result, [one.value for one in ran.messages]) == ([1, 2], [1])
+    assert [error.code for error in ran.errors] == ["invalid_argument"]
+
+
 def test_a_rate_has_no_room_for_an_unknown_field():
     with fails_with("invalid_argument", "not a trilog.Rate"):
         queue_of(rate={"limit": 10, "period": 1, "key": "tenant"})

@@ -104,6 +104,15 @@ def test_the_end_of_the_event_loop_costs_no_job_an_attempt(client, name):
     assert (job.status().attempts, job.status().ended, len(runs)) == (0, False, 1)
 
 
+def test_a_worker_in_a_task_logs_why_it_has_ended(client, name, caplog):
+    client.queue(name, per_key=trilog.PerKey()).counts()
+    queue = client.queue(name, ordered=True)
+    queue.handler(lambda job: None)
+    with pytest.raises(trilog.TrilogError) as raised:
+        asyncio.run(trilog.Worker(queue).run_async())
+    assert f"The worker has ended, and runs no more jobs. {raised.value}" in caplog.messages
+
+
 def test_the_applications_enums_may_be_names_and_durations(client, name):
     names, delays = enum.Enum("Names", {"MAIL": name}, type=str), enum.IntEnum("Delays", {"NO": 0})
     queue = client.queue(names.MAIL, retries=delays.NO, backoff=delays.NO)

@@ -100,6 +100,28 @@ def test_a_job_that_cannot_end_does_not_block_the_test(trilog_run):
         trilog_run(orders, "tea")
 
 
+def test_children_have_the_limits_of_a_server(trilog_run):
+    parent, child = client.queue("parent", steps=True, retries=0), client.queue("child", steps=True)
+    child.handler(lambda job: "x" * 50_000)
+
+    @parent.handler
+    def divide(job):
+        count, size, steps = job.data
+        outcomes = job.children("all", [child.child("x" * size)] * count)
+        for at in range(steps):
+            job.step(str(at), lambda _: "x" * 60_000)
+        return [(one.omitted, len(one.result or "")) for one in outcomes]
+
+    assert trilog_run(parent, [10, 1, 2]).result == [[False, 50_000]] * 8 + [[True, 0]] * 2
+    for data, reason in [
+        ([10, 1, 3], "at most 524,288 bytes"),
+        ([1_001, 1, 0], "children of 'all': the limit is 1,000"),
+        ([100, 4_000, 0], "children of 'all': they have at least 403,600 bytes"),
+    ]:
+        run = trilog_run(parent, data)
+        assert run.state == "dead" and reason in str(run.errors[0])
+
+
 def test_the_runs_of_an_async_handler_share_one_event_loop(trilog_run):
     queue, loops = client.queue("any", steps=True), []
 

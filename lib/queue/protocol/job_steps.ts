@@ -17,6 +17,8 @@ const STEPS = { since: JOB_STEPS_LEVEL, act: "use jobs with steps" } as const;
 /** The limits of one job's record. Cursors and waits count as steps. */
 export const MAX_STEPS: number = DEFAULT_LIMITS.stepsPerJob;
 export const MAX_RECORD_BYTES: number = DEFAULT_LIMITS.stepBytesPerJob;
+/** The endings of children leave this share of a record for the parent's later steps. */
+export const RESERVED_SHARE = 3 / 16;
 export const MAX_STEP_NAME_BYTES = 128;
 /** The number of signal names in one wait, and of signals that a job has not consumed. */
 export const MAX_SIGNALS: number = DEFAULT_LIMITS.signalsPerJob;

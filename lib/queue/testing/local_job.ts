@@ -232,7 +232,13 @@ export class LocalJob {
         ? reportedErrorOf(errors.at(-1)).message.slice(0, CHILD_ERROR_CHARACTERS).toWellFormed()
         : null;
       const address = `${topic}/0/${child.offset}`;
-      outcomes.push({ address, state, result, error, omitted: false });
+      const omitted = !this.record.reserveForChild(child.resultText ?? error ?? "");
+      outcomes.push({
+        address,
+        state,
+        ...(omitted ? { error: null } : { result, error }),
+        omitted,
+      });
     }
     return outcomes.some(({ state }) => state === "suspended") ? null : outcomes;
   }

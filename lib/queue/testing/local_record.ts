@@ -5,11 +5,17 @@ import { optionalJsonText, serializeJson } from "../../base/json_text.ts";
 import { groupedNumber } from "../../base/units.ts";
 import { jsonOf, parsedJson } from "../client/jobs/job_json.ts";
 import type { ValueOptions } from "../client/values/value_options.ts";
-import { MAX_RECORD_BYTES, MAX_STEPS, type StepKind } from "../protocol/job_steps.ts";
+import {
+  MAX_RECORD_BYTES,
+  MAX_STEPS,
+  RESERVED_SHARE,
+  type StepKind,
+} from "../protocol/job_steps.ts";
 
 export class LocalRecord {
   /** The steps that have ended, each with the JSON text of its value. */
   private readonly ended = new Map<string, { kind: StepKind; value: string | null }>();
+  private bytesOfChildren = 0;
 
   constructor(private readonly options: ValueOptions) {}
 
@@ -47,11 +53,24 @@ export class LocalRecord {
     if (!this.ended.has(name) && this.ended.size >= MAX_STEPS) {
       return `a job has at most ${groupedNumber(MAX_STEPS)} steps`;
     }
-    let bytes = utf8Length(value ?? "");
+    if (this.bytesWithout(name) + utf8Length(value ?? "") <= MAX_RECORD_BYTES) return null;
+    return `the steps of a job have at most ${groupedNumber(MAX_RECORD_BYTES)} bytes`;
+  }
+
+  /** Counts the result or the error of a child, or returns false if a server would omit it. */
+  reserveForChild(text: string): boolean {
+    const bytes = utf8Length(text);
+    const room = MAX_RECORD_BYTES * (1 - RESERVED_SHARE) - this.bytesWithout(null);
+    if (bytes > Math.max(0, room)) return false;
+    this.bytesOfChildren += bytes;
+    return true;
+  }
+
+  private bytesWithout(name: string | null): number {
+    let bytes = this.bytesOfChildren;
     for (const [other, step] of this.ended) {
       if (other !== name && step.kind !== "children") bytes += utf8Length(step.value ?? "");
     }
-    if (bytes <= MAX_RECORD_BYTES) return null;
-    return `the steps of a job have at most ${groupedNumber(MAX_RECORD_BYTES)} bytes`;
+    return bytes;
   }
 }

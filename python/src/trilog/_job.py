@@ -97,7 +97,10 @@ class BaseJob(Generic[Input]):
         return is_final_failure(self._attempt, error)
 
     def progress(self, value: object) -> None:
-        """Reports any JSON value of up to 1 KiB. The Jobs page draws `{"percent": 50}` as a bar."""
+        """Reports any JSON value of up to 1 KiB, and raises for other values.
+
+        The Jobs page draws `{"percent": 50}` as a bar.
+        """
         plain = as_json(value, "report progress", _MAX_PROGRESS_BYTES)
         self._attempt.reporter.report_progress(self._attempt, plain)
 
@@ -159,6 +162,7 @@ class Job(BaseJob[Input]):
         """Calls `run` and stores its value, which later attempts get without calling it.
 
         The value has passed through JSON on the first run too. `output` converts it to a type.
+        A value that does not have that type is not stored, and the step raises `invalid_argument`.
         """
         if ended := self._steps.claim_step(name, run):
             value = self._replayed(ended)

@@ -82,6 +82,19 @@ Deno.test("a job that cannot end does not block the test", async () => {
   await failure(runJob(plain, (job) => job.release(), 1), "invalid_argument", "10,000 runs");
 });
 
+Deno.test("the results of children count towards their parent's steps, and are omitted without room", async () => {
+  const run = (steps: number) =>
+    runJob(plain, async (job) => {
+      if (job.parent) return "x".repeat(50_000);
+      const outcomes = await job.children("all", Array.from({ length: 10 }, () => plain.child(1)));
+      for (let at = 0; at < steps; at += 1) await job.step(`step ${at}`, () => "x".repeat(60_000));
+      return outcomes.map(({ isOmitted, result }) => [isOmitted, String(result ?? "").length]);
+    }, 1);
+  const expected = [...Array(8).fill([false, 50_000]), [true, 0], [true, 0]];
+  assertEquals((await run(2)).result, expected);
+  assertMatch((await run(3)).errors[0].message, /524,288 bytes/);
+});
+
 Deno.test("a queue without steps has none in a test either, and each run has its own key", async () => {
   const queue = client.queue("simple", { retries: 0 });
   const { errors } = await runJob(queue, (job) => job.step("a", () => 1), 1);

@@ -18,12 +18,13 @@ from .._attempt import Attempt
 from .._clock import monotonic
 from .._cluster import ClusterRestoredError
 from .._errors import PermanentError, Suspended, TrilogError, invalid
+from .._json import convert
 from .._options import Fields, SendOptions
 from .._records import NewMessage, Step
 from .._requests import Operation, Request, is_outage
 from .messages import MessageList, Scope, Scopes, encoded
 from .names import Ended, Names, step_key
-from .waits import Wait
+from .waits import Wait, require_room_for_children
 
 log = logging.getLogger("trilog")
 
@@ -248,6 +249,7 @@ class Steps:
         """Returns the answer of a wait, or suspends the job."""
         if self._phase != "running" or self._mistake is not None:
             raise Suspended
+        require_room_for_children(wait)
         try:
             return (yield from self._store_wait(wait, fields))
         except TrilogError as error:
@@ -295,8 +297,9 @@ class Steps:
             values = self._attempt.queue.values
             return {} if value is None else {"value": values.stored(value, kind, action)}
         except TrilogError as error:
-            fatal = PermanentError(str(error))
-            self._attempt.end("reject", {"error": str(error)}, fatal)
+            advice = ". Store it elsewhere, and keep a reference to it"
+            fatal = PermanentError(f"{error}{advice if error.code == 'value_too_large' else ''}")
+            self._attempt.end("reject", {"error": str(fatal)}, fatal)
             raise fatal from error
 
     def _store(self, route: str, name: str, fields: Fields) -> Operation[Fields]:
@@ -352,8 +355,12 @@ class RunningStep:
         """Copies the value at once. The response has an earlier value if one was stored before."""
         steps, name = self._steps, self.argument.name
         self._scope.state = "returned"
+        action = f"store the value of step {name!r}"
+        stored = steps._storable(value, action, kind)
+        # A stored value that its type refuses would fail every retry, without a new call.
+        convert(kind, stored.get("value"), action)
         fields = {
-            **steps._storable(value, f"store the value of step {name!r}", kind),
+            **stored,
             "run_seconds": round(monotonic() - self._started_at, 3),
             "messages": steps._traced(self._scope.messages),
         }

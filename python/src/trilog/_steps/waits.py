@@ -7,11 +7,15 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-from .._errors import invalid
+from .._errors import TrilogError, invalid
 from .._json import convert
 from .._options import Duration, Fields, seconds_of
 from .._records import Child, ChildOutcome, Signal
+from .messages import MAX_MESSAGE_BYTES, MAX_MESSAGES
 from .names import is_name
+
+#: A server counts this for each message, besides its content and the names of its queue.
+_CHILD_OVERHEAD_BYTES = 24
 
 
 @dataclass(frozen=True)
@@ -72,6 +76,22 @@ def children(name: str, given: Iterable[Child[Any]], timeout: Duration | None) -
         return {"children": [child._message for child in valid], **_timeout(timeout)}
 
     return Wait(name, "children", fields, valid)
+
+
+def require_room_for_children(wait: Wait) -> None:
+    """The size is a lower bound, because a server also counts the headers."""
+    size = sum(
+        _CHILD_OVERHEAD_BYTES + 2 * len(child._queue.name) + len(child._message["text"].encode())
+        for child in wait.children
+    )
+    if len(wait.children) > MAX_MESSAGES:
+        reason = f"the limit is {MAX_MESSAGES:,} at once. Let each child create a part of them"
+    elif size > MAX_MESSAGE_BYTES:
+        limit = f"they have at least {size:,} bytes, and the limit is {MAX_MESSAGE_BYTES:,} at once"
+        reason = f"{limit}. Store large inputs elsewhere, or let each child create a part of them"
+    else:
+        return
+    raise TrilogError("message_too_large", f"Cannot create the children of {wait.name!r}: {reason}")
 
 
 def signal_of(answer: Fields | None) -> Signal | None:

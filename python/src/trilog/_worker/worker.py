@@ -2,6 +2,7 @@
 
 import asyncio
 import dataclasses
+import logging
 import math
 import os
 import subprocess
@@ -17,6 +18,8 @@ from .host import Host
 from .interpreter import start_interpreter
 from .options import WorkerOptions, default_name, grace_seconds_of
 from .threads import HandlerExecutor, in_thread
+
+log = logging.getLogger("trilog")
 
 # A terminal and systemd signal all processes of a worker, but this one must outlast the handlers.
 _SUPERVISOR_CODE = """import signal
@@ -58,7 +61,24 @@ class Worker:
             self._run(None)
 
     async def run_async(self) -> None:
-        """Like `run`, with `async` handlers in this event loop. Cancelling it stops the worker."""
+        """Like `run`, with `async` handlers in this event loop. Cancelling it stops the worker.
+
+        An error is also logged, because a web server awaits this task only when it shuts down.
+        """
+        try:
+            await self._run_in_this_loop()
+        except TrilogError as error:
+            log.error("The worker has ended, and runs no more jobs. %s", error)
+            raise
+
+    def stop(self, grace: Duration | None = None) -> None:
+        """Begins to stop, and returns at once. Any thread and any signal handler may call it.
+
+        Jobs that are still running after `grace` return to their queue, and lose no attempt.
+        """
+        self._host.stop(self._host.grace_seconds if grace is None else seconds_of("grace", grace))
+
+    async def _run_in_this_loop(self) -> None:
         loop = asyncio.get_running_loop()
         running = asyncio.wrap_future(in_thread("trilog-worker", lambda: self._run(loop)))
         self._loop_guard = loop.create_task(self._keep_loop_during_stop(running))
@@ -68,13 +88,6 @@ class Worker:
             self.stop()
             await asyncio.shield(running)
             raise
-
-    def stop(self, grace: Duration | None = None) -> None:
-        """Begins to stop, and returns at once. Any thread and any signal handler may call it.
-
-        Jobs that are still running after `grace` return to their queue, and lose no attempt.
-        """
-        self._host.stop(self._host.grace_seconds if grace is None else seconds_of("grace", grace))
 
     async def _keep_loop_during_stop(self, running: "asyncio.Future[None]") -> None:
         """`asyncio.run` ends by cancelling all tasks, and waits for them but not for threads."""
@@ -87,7 +100,7 @@ class Worker:
 
     async def _run_in_own_loop(self) -> None:
         asyncio.get_running_loop().set_default_executor(HandlerExecutor())
-        await self.run_async()
+        await self._run_in_this_loop()
 
     def _run(self, loop: asyncio.AbstractEventLoop | None) -> None:
         if self._has_run:

@@ -24,11 +24,12 @@ from .._steps import step_key
 from .._worker.wrappers import Handler
 from ._run_records import JobRun, SentMessage, Wait
 
-#: These four values are those of a server.
+#: These five values are those of a server.
 _DEFAULT_RETRIES = 12
 _CHILD_ERROR_CHARACTERS = 200
 _MAX_STEPS = 1_000
 _MAX_RECORD_BYTES = 512 * 1024
+_MAX_BYTES_WITH_CHILDREN = 416 * 1024
 #: A handler that always releases its job would otherwise block the test for ever.
 _MAX_DELIVERIES = 10_000
 
@@ -189,7 +190,7 @@ class LocalJob:
                     if seconds is None:
                         return False
                     outcome["state"] = "cancelled"
-            self.store(name, "children", outcomes)
+            self._store_outcomes(name, outcomes)
         elif "signals" in wait:
             signals = self._surroundings.signals
             signal = next((one for one in signals if one["name"] in wait["signals"]), None)
@@ -201,6 +202,19 @@ class LocalJob:
         else:
             self.store(name, "sleep", None)
         return True
+
+    def _store_outcomes(self, name: str, outcomes: list[Fields]) -> None:
+        """Like a server, it omits the results and errors for which the job has no room."""
+        self._sizes[name] = 0
+        room = _MAX_BYTES_WITH_CHILDREN - sum(self._sizes.values())
+        for outcome in outcomes:
+            value = outcome.get("result", outcome.get("error"))
+            size = 0 if value is None else _size_of(value)
+            if size and self._sizes[name] + size > room:
+                outcome.update(result=None, error=None, omitted=True)
+            else:
+                self._sizes[name] += size
+        self.store(name, "children", outcomes)
 
     def _run_children(self, delivery: Delivery) -> Generator[Delivery, None, list[Fields]]:
         call_key = step_key(self._job["idempotency_key"], delivery.wait["name"])

@@ -4,7 +4,12 @@
  */
 
 import { CHILD_TIMEOUTS_LEVEL } from "../../../../base/levels.ts";
-import { type ChildEnding, type ChildEntry, type Notice } from "../../../protocol/job_steps.ts";
+import {
+  type ChildEnding,
+  type ChildEntry,
+  type Notice,
+  RESERVED_SHARE,
+} from "../../../protocol/job_steps.ts";
 import type { GroupJob, ParentLink } from "../../../protocol/parent_link.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import type { OutboxMessage } from "../outbox/outbox.ts";
@@ -26,8 +31,6 @@ import {
 } from "./step_context.ts";
 
 export const LOST: ChildEnding = { state: "lost", value: null, error: null, isOmitted: false };
-/** The endings of children leave this share of a record for the parent's later steps. */
-const RESERVED_SHARE = 3 / 16;
 
 /**
  * Replaces a child in its parent's record with what `change` returns, and wakes the parent after its
