@@ -142,6 +142,7 @@ Deno.test("the first call of an idle client succeeds, unless it relies on an off
   assertEquals((await world.settle(mail.counts())).ready, 4);
   await rejectsWith("wrong_cluster", () => world.settle(reader.next()));
   await world.settle(streams.listTopics());
+  await rejectsWith("wrong_cluster", () => world.settle(reader.next()));
   await world.settle(streams.transaction(async () => {}, { consumer }).catch(() => {}));
   await rejectsWith("wrong_cluster", () => world.settle(consumer.next()));
   const again = await world.settle(streams.consumer("readers", ["pears"]).next());
