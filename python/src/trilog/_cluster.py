@@ -24,8 +24,8 @@ class ClusterRestoredError(TrilogError):
 
     def __init__(self, lost: str) -> None:
         reason = (
-            "this client now uses one that was restored from its backup, where an earlier address "
-            "may name another job. Repeat any other call, and register again"
+            "this client now uses a cluster that was restored from a backup, where an earlier "
+            "address may name another job. Repeat any other call, and register again"
         )
         super().__init__("wrong_cluster", f"Cannot continue with the earlier cluster: {reason}")
         self.lost = lost
