@@ -43,6 +43,15 @@ export const jobLogMutants: readonly Mutant[] = [
     filter: "HTTP worker",
   },
   {
+    name: "restored-job-loses-its-lines",
+    file: "lib/queue/client/logs/log_reader.ts",
+    find: "enqueuedAtMs < groupCreatedAtMs",
+    put: "false",
+    breaks: "A job that was unfinished or dead at a backup lacks its log after the restore.",
+    killers: LOGS,
+    filter: "a restored job",
+  },
+  {
     name: "rerun-finds-its-own-jobs",
     file: "lib/queue/client/rerun/bulk_rerun.ts",
     find: "page.jobs.filter((job) => !isRerunWith(this.tag, job))",

@@ -4,7 +4,10 @@ import { TrilogError } from "../../base/errors.ts";
 import { printable, printableJson } from "../../base/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import { targetOf } from "../../queue/client/jobs/job_status_reader.ts";
+import { callCoordinatorOf } from "../../queue/client/connection/coordinators.ts";
 import { readJobLines } from "../../queue/client/logs/log_reader.ts";
+import { SEARCH_TIMEOUT_MS } from "../../queue/client/search/search_sources.ts";
+import { describeWorkMethod } from "../../queue/protocol/mod.ts";
 import { findJob } from "../../queue/client/search/find_job.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
@@ -29,7 +32,14 @@ export function showJobLogs(
     }
     const job = await findJob(client, group, target);
     const address = formatJobAddress(job);
-    const lines = await readJobLines(client, logTopic, { ...job, group });
+    const { createdAtMs: groupCreatedAtMs } = await callCoordinatorOf(
+      client,
+      group,
+      describeWorkMethod,
+      { group },
+      SEARCH_TIMEOUT_MS,
+    );
+    const lines = await readJobLines(client, logTopic, { ...job, group, groupCreatedAtMs });
     if (json) await terminal.print(printableJson({ group, address, lines }));
     else if (lines.length === 0) printError(terminal, `job ${address} has no stored log lines`);
     else {

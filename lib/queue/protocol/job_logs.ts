@@ -40,8 +40,13 @@ export interface LogMessage {
   readonly lines: readonly LogLine[];
 }
 
-export function logKeyOf({ group, topic, partition, offset, raftGroupId }: LoggedJob): string {
-  return `${group} ${topic}/${partition}/${offset} ${raftGroupId}`;
+export function logKeyOf(job: LoggedJob): string {
+  return logKeyPrefixOf(job) + job.raftGroupId;
+}
+
+/** The part of a key that a restore keeps, although it gives the partition another Raft group. */
+export function logKeyPrefixOf({ group, topic, partition, offset }: LoggedJob): string {
+  return `${group} ${topic}/${partition}/${offset} `;
 }
 
 export function sizeOfLine({ text }: LogLine): number {

@@ -3,12 +3,14 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { runJobs } from "../../../lib/cli/work/job_command.ts";
 import { utf8Length } from "../../../lib/base/bytes.ts";
+import { sleep } from "../../../lib/base/clock.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import { parseJobAddress } from "../../../lib/queue/client/jobs/job_address.ts";
 import { readJobLines } from "../../../lib/queue/client/logs/log_reader.ts";
 import { LogWriter, MAX_UNSENT_BYTES } from "../../../lib/queue/client/logs/log_writer.ts";
 import { runJob } from "../../../lib/queue/testing/mod.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
+import { World } from "../../cli/backup/world.ts";
 import { RestWorld, SEND, WORK } from "../http/rest_world.ts";
 import { smallScenario as scenario } from "../results/scenario.ts";
 
@@ -16,7 +18,7 @@ async function linesOf(client, address: string, group = "q") {
   const job = parseJobAddress(address);
   await client.latestMetadata();
   const { raftGroupId } = (await client.topic(job.topic)).partitions[job.partition];
-  const period = { enqueuedAtMs: null, endedAtMs: null };
+  const period = { enqueuedAtMs: null, endedAtMs: null, groupCreatedAtMs: 0 };
   const topic = `${group}.history.logs`;
   return await readJobLines(client, topic, { ...job, group, raftGroupId, ...period });
 }
@@ -278,3 +280,38 @@ Deno.test("closing a client aborts the job of a busy worker long before its next
     await wait(200);
     assertStringIncludes(signal.reason.message, "its client was closed");
   }));
+
+Deno.test("a restored job keeps its lines, and gets none of an earlier job at its address", async () => {
+  const fail = async (world: World, text: string) => {
+    const queue = world.client.queue("q", { history: true, retries: 0 });
+    const worker = queue.process((job) => {
+      job.log(text);
+      job.log("q q/0/0 is only mentioned by", job.address);
+      throw new Error("failed");
+    }, { onError() {} });
+    await world.settle(worker.ready);
+    await world.settle(sleep(world.client.clock, 2_000));
+    await world.settle(worker.stop());
+  };
+  const source = await World.start(1, { managers: 1, brokers: 1 });
+  for (const text of ["deleted", "before"]) {
+    if (text === "before") {
+      await source.settle(source.client.deleteTopic("q"));
+      await source.settle(source.client.jobs("q").delete());
+    }
+    const queue = source.client.queue("q", { history: true, retries: 0 });
+    await source.settle(queue.addMany([{ data: 1 }, { data: 2 }]));
+    await fail(source, text);
+  }
+  const file = await source.backUp();
+  const world = await World.start(2, { managers: 1, brokers: 1 });
+  await world.settle(
+    sleep(world.client.clock, source.client.clock.wallMs() - world.client.clock.wallMs() + 1_000),
+  );
+  await world.settle(world.startRestore(file).done);
+  await world.settle(world.client.queue("q").retry("q/0/0"));
+  await fail(world, "after");
+  const { lines } = await world.settle(world.client.queue("q").job("q/0/0").history());
+  const mention = "q q/0/0 is only mentioned by q/0/0";
+  assertEquals(lines.map(({ text }) => text), ["before", mention, "after", mention]);
+});

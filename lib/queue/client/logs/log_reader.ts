@@ -1,10 +1,11 @@
 /** This module reads the log lines of one job. The brokers search for its key, newest first. */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { displayText, EMPTY_BYTES, utf8 } from "../../../base/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import {
   type LoggedJob,
   logKeyOf,
+  logKeyPrefixOf,
   type LogLine,
   type LogMessage,
   logMessageOf,
@@ -19,6 +20,8 @@ import type { JobLogLine } from "./log_types.ts";
 export interface JobPeriod {
   readonly enqueuedAtMs: number | null;
   readonly endedAtMs: number | null;
+  /** When its group was created. A job that is older may come from a backup. */
+  readonly groupCreatedAtMs: number;
 }
 
 interface LogPartition {
@@ -92,7 +95,10 @@ async function* messagesBetween(
   // The producer's clock may be ahead too.
   const startMs = Math.min(job.enqueuedAtMs ?? 0, job.endedAtMs ?? access.clock.wallMs());
   const sinceMs = Math.max(0, Math.floor(startMs - SLACK_MS));
-  const filter = { ...ANY_JOB, key: utf8(logKeyOf(job)), sinceMs };
+  // A search for a text is slower than one for a key, so only jobs that need it use it.
+  const filter = mayBeRestored(job)
+    ? { ...ANY_JOB, text: logKeyPrefixOf(job), sinceMs }
+    : { ...ANY_JOB, key: utf8(logKeyOf(job)), sinceMs };
   const fields = { filter, history: null, textMatches: [], limit: MAX_FOUND_JOBS };
   for (let to = end; to > from;) {
     const request = { ...fields, ranges: [{ from, to }] };
@@ -103,10 +109,24 @@ async function* messagesBetween(
       request,
       REQUEST_OPTIONS,
     );
-    for (const { value } of found.messages) {
+    for (const { key, value } of found.messages) {
       const message = logMessageOf(value);
-      if (message !== null) yield message;
+      if (message !== null && isOfJob(displayText(key ?? EMPTY_BYTES), message, job)) yield message;
     }
     to = found.next ?? from;
   }
+}
+
+function mayBeRestored({ enqueuedAtMs, groupCreatedAtMs }: JobPeriod): boolean {
+  return enqueuedAtMs !== null && enqueuedAtMs < groupCreatedAtMs;
+}
+
+/** Raft group ids repeat across clusters, so only the time identifies the lines of a restored job. */
+function isOfJob(key: string, { lines }: LogMessage, job: LoggedJob & JobPeriod): boolean {
+  if (!mayBeRestored(job)) return true;
+  const toMs = key === logKeyOf(job)
+    ? Infinity
+    : Math.min(job.endedAtMs ?? Infinity, job.groupCreatedAtMs);
+  return key.startsWith(logKeyPrefixOf(job)) &&
+    lines.some(({ atMs }) => atMs >= job.enqueuedAtMs! && atMs <= toMs);
 }

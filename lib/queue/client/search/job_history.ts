@@ -53,7 +53,7 @@ export async function readJobHistory(
   target: JobTarget,
 ): Promise<StoredHistory> {
   const found = await findJob(client, group, target);
-  const { settings } = await callCoordinatorOf(
+  const { settings, createdAtMs } = await callCoordinatorOf(
     client,
     group,
     describeWorkMethod,
@@ -67,7 +67,7 @@ export async function readJobHistory(
   const isRecent = found.entry === null && job.entry !== null;
   const ageMs = isRecent ? 0 : Math.max(0, client.clock.wallMs() - lastRunEndMs(progress));
   if (logTopic !== null && ageMs < LAST_LINES_MS) await sleep(client.clock, LAST_LINES_MS - ageMs);
-  const lines = logTopic === null ? [] : await linesOf(client, logTopic, job);
+  const lines = logTopic === null ? [] : await linesOf(client, logTopic, job, createdAtMs);
   return { ...progress, lines: lines ?? [], areLinesHidden: lines === null };
 }
 
@@ -118,9 +118,14 @@ async function isOpen(client: SearchAccess, job: SearchedJob): Promise<boolean> 
 }
 
 /** Returns null if the caller may not read the lines. */
-async function linesOf(client: SearchAccess, logTopic: string, job: SearchedJob) {
+async function linesOf(
+  client: SearchAccess,
+  logTopic: string,
+  job: SearchedJob,
+  groupCreatedAtMs: number,
+) {
   try {
-    return await readJobLines(client, logTopic, { ...job, group: job.queue });
+    return await readJobLines(client, logTopic, { ...job, group: job.queue, groupCreatedAtMs });
   } catch (thrown) {
     if (toTrilogError(thrown).code !== "not_authorized") throw thrown;
     return null;
