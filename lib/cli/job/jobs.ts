@@ -5,6 +5,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { counted } from "../../base/units.ts";
 import { visible } from "../../base/visible.ts";
 import type { Client } from "../../queue/client/client.ts";
+import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import type { JobAction } from "../../queue/client/jobs/job_changes.ts";
 import { targetOf } from "../../queue/client/jobs/job_status_reader.ts";
 import { readJobHistory } from "../../queue/client/search/job_history.ts";
@@ -128,6 +129,11 @@ async function printFinishedJob(
     return await printResult(output, historyObject(history), historyLines(history, width));
   }
   const status = await statusOf(client, group, reference);
+  if (status?.state === "unscanned") {
+    const reason = `group ${group} has not read it yet. It waits behind a backlog or an open ` +
+      "transaction";
+    throw new TrilogError("no_such_job", `Cannot show job ${formatJobAddress(status)}: ${reason}`);
+  }
   if (status === null || !RESULT_OUTCOMES.some((outcome) => outcome === status.state)) {
     throw failure;
   }

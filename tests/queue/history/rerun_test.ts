@@ -197,6 +197,13 @@ Deno.test("the commands run jobs again, and print their lines without control ch
       "warning: Left out 1 job still waiting or running: q/0/0.",
       "",
     ]);
+    const transaction = client.transaction(async (open) => {
+      for (const _ of [1, 2]) await open.produce("q", { value: "1".repeat(600_000) });
+      await wait(1_000);
+      await assertRejects(() => run("show q q/0/3"), Error, "a backlog or an open transaction");
+      throw new Error("aborted");
+    });
+    await assertRejects(() => transaction, Error, "aborted");
     await assertRejects(() => run("retry q q/0/1"), Error, "use trilog job rerun");
     for (const line of ["rerun q", "rerun q q/0/1 --state done"]) {
       await assertRejects(() => run(line), Error, "give either");
