@@ -390,6 +390,18 @@ groups:
             An `--until-done` topic has had messages for 60 s, but no group reads it. Start a
             worker, or create the subscriptions of the event.
 
+      - alert: TrilogJobsWaitForATransaction
+        expr: |
+          max by (job, group, topic) (trilog_jobs_open_transaction_seconds) >= 60
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Jobs of queue {{ $labels.group }} wait for a transaction in {{ $labels.topic }}"
+          description: >-
+            A transaction has been open for 60 s, and no later job of its partition can start. If
+            its producer has died, restart it with the same transactional id.
+
       - alert: TrilogJobsFail
         expr: |
           max by (job, group, topic) (trilog_jobs_recent_failures) >= 5

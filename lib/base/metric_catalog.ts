@@ -380,6 +380,10 @@ const JOB_METRICS = {
     ...GROUP_PARTITION,
     "limit",
   ),
+  trilog_jobs_open_transaction_seconds: gauge(
+    "Age of the open transaction for which all later jobs wait. It is reported only while there is one.",
+    ...GROUP_PARTITION,
+  ),
   trilog_jobs_without_group: gauge(
     "Messages of an --until-done topic on which no group has started.",
     ...PARTITION,

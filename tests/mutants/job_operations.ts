@@ -8,6 +8,15 @@ const FINDINGS_TEST = "tests/monitor/explain/jobs_cluster_test.ts";
 
 export const jobOperationMutants: readonly Mutant[] = [
   {
+    name: "open-transaction-is-not-reported",
+    file: "lib/queue/broker/monitoring/broker_metrics.ts",
+    find: "addTransactionGauge(gauges, partition, groupLabels);",
+    put: "",
+    breaks: "A queue runs no jobs for 15 minutes, and no metric or finding shows it.",
+    killers: [FINDINGS_TEST],
+    filter: "an open transaction",
+  },
+  {
     name: "dead-job-counts-as-finished",
     file: "lib/queue/coordinator/service/finished_ranges.ts",
     find: 'jobs.state === "finished"',

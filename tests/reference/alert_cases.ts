@@ -248,6 +248,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     }],
   }),
   TrilogJobsHaveNoGroup: lasting("trilog_jobs_without_group_seconds", 60, 59, 'topic="t"'),
+  TrilogJobsWaitForATransaction: lasting("trilog_jobs_open_transaction_seconds", 60, 59, QUEUE),
   TrilogDeadLettersLag: {
     fires: { trilog_jobs_dead_letter_lag_seconds: always(60) },
     labels: QUEUE,

@@ -17,6 +17,7 @@ import type {
   EvictionReport,
   QueueReport,
   RetentionReport,
+  TransactionReport,
   UnclaimedReport,
 } from "./job_reports.ts";
 import { explainHistory } from "./history_findings.ts";
@@ -71,6 +72,7 @@ export function explainJobs(evidence: Evidence, scope: JobScope = {}): Finding[]
     ),
     ...[...byTopic.values()].flatMap((reports) => withoutGroup(reports, evidence, command)),
     ...[...byQueue.values()].map(([worst]) => nearRetention(worst, evidence, command)),
+    ...longTransactions(evidence, scope).map((report) => behindTransaction(report, evidence)),
     ...ofGroups.map((finding) => groupFinding(finding, evidence)),
   ];
 }
@@ -376,6 +378,32 @@ function withoutGroup(
       "`--until-done off` and a `--retention-time`. If it is a queue, start a worker",
     command: `${command(`work ${topic} --group GROUP`)} -- COMMAND`,
   }];
+}
+
+/** Returns the oldest transaction for each queue in the scope that has waited too long for one. */
+function longTransactions({ jobs }: Evidence, scope: JobScope): TransactionReport[] {
+  const long = (jobs?.transactions ?? []).filter(isIn(scope))
+    .filter(({ openMs }) => openMs >= FINDINGS.jobs_behind_transaction.threshold * 1_000)
+    .sort((left, right) => right.openMs - left.openMs);
+  const byQueue = Map.groupBy(long, ({ group, topic }) => `${group} ${topic}`);
+  return [...byQueue.values()].map(([oldest]) => oldest);
+}
+
+function behindTransaction(
+  { server, group, topic, partition, openMs }: TransactionReport,
+  evidence: Evidence,
+): Finding {
+  return inOwnTerms(group, [topic], {
+    ...codeAndLevel("jobs_behind_transaction"),
+    subject: topic,
+    queue: { group, label: FINDINGS.jobs_behind_transaction.label },
+    text: `Group ${group} gets no new jobs from ${topic}/${partition} until a transaction ends`,
+    fact: `${server} reports that it has been open for ${roundedDuration(openMs)}`,
+    ageMs: ageOf(server, evidence),
+    advice: "If its producer has died, restart it with the same transactional id, or wait for " +
+      "the transaction's timeout",
+    command: null,
+  });
 }
 
 function nearRetention(

@@ -84,6 +84,15 @@ export interface RetentionReport {
   readonly ratio: number;
 }
 
+/** An open transaction in a partition, for which a group's later jobs wait. */
+export interface TransactionReport {
+  readonly server: string;
+  readonly group: string;
+  readonly topic: string;
+  readonly partition: string;
+  readonly openMs: number;
+}
+
 /** A group whose results were deleted early. */
 export interface EvictionReport {
   readonly server: string;
@@ -101,6 +110,7 @@ export interface JobReports {
   readonly queues: readonly QueueReport[];
   readonly unclaimed: readonly UnclaimedReport[];
   readonly retention: readonly RetentionReport[];
+  readonly transactions: readonly TransactionReport[];
   readonly evictions: readonly EvictionReport[];
   /** The groups with steps that have had a problem. */
   readonly steps: readonly StepReport[];
@@ -143,6 +153,13 @@ export function jobReportsIn(server: string, families: readonly MetricFamily[]):
       topic: labelOf(labels, "topic"),
       limit: labelOf(labels, "limit") === "bytes" ? "bytes" : "time",
       ratio,
+    })),
+    transactions: samples("_open_transaction_seconds").map(({ labels, value: seconds }) => ({
+      server,
+      group: labelOf(labels, "group"),
+      topic: labelOf(labels, "topic"),
+      partition: labelOf(labels, "partition"),
+      openMs: seconds * 1_000,
     })),
     evictions: samples("_since_eviction_seconds").map(({ labels, value: seconds }) => {
       const oldestSeconds = valueOf("_oldest_result_seconds", labels);
@@ -203,6 +220,7 @@ export function allJobReports(contacts: Iterable<{ readonly jobs?: JobReports }>
     queues: [...byName.keys()].sort().map((name) => byName.get(name)!),
     unclaimed: reports.flatMap(({ unclaimed }) => unclaimed),
     retention: reports.flatMap(({ retention }) => retention),
+    transactions: reports.flatMap(({ transactions }) => transactions ?? []),
     evictions: reports.flatMap(({ evictions }) => evictions),
     histories: [
       ...new Map(reports.flatMap(({ histories }) => histories ?? []).map((one) => [one.group, one]))

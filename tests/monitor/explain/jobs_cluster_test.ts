@@ -87,6 +87,31 @@ Deno.test("the advice for an event that needs no subscription ends its finding",
   assertEquals(await texts(world), []);
 });
 
+Deno.test("an open transaction that holds up a queue is reported until it ends", async () => {
+  const world = await queue(1);
+  const { client } = world;
+  const jobs = client.queue("jobs");
+  const worker = jobs.process(() => "done");
+  const end = Promise.withResolvers();
+  const committed = client.transaction(async (transaction) => {
+    // A transaction sends only full batches before its commit.
+    const value = JSON.stringify("x".repeat(600_000));
+    for (const _ of [1, 2]) await transaction.produce("jobs", { value });
+    await end.promise;
+  }, { timeoutMs: 600_000 });
+  await world.cluster.run(3_000);
+  const job = await world.settle(jobs.add(2));
+  assertEquals(await texts(world), []);
+  await world.cluster.run(60_000);
+  assertEquals(await texts(world), [
+    "Queue jobs gets no new jobs from jobs/0 until a transaction ends",
+  ]);
+  end.resolve();
+  await world.settle(committed);
+  assertEquals([await world.settle(job.result()), await texts(world)], ["done", []]);
+  await world.settle(worker.stop());
+});
+
 Deno.test("jobs without a group, and then without a worker, are reported until they run", async () => {
   const world = await queue(1);
   await world.produce("jobs", "a", "b", "c");

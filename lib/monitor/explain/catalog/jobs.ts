@@ -89,6 +89,22 @@ export const JOB_FINDINGS = {
         "group reads it. Start a worker, or create the subscriptions of the event.",
     },
   },
+  jobs_behind_transaction: {
+    level: "warning",
+    meaning: `A transaction has been open for ${MAX_WAIT_SECONDS} s in the topic of a queue.`,
+    threshold: MAX_WAIT_SECONDS,
+    label: "open transaction",
+    alert: {
+      name: "TrilogJobsWaitForATransaction",
+      expression: [`max by ${QUEUE} (trilog_jobs_open_transaction_seconds) >= ${MAX_WAIT_SECONDS}`],
+      duration: "1m",
+      severity: "warning",
+      summary: "Jobs of queue {{ $labels.group }} wait for a transaction in {{ $labels.topic }}",
+      description:
+        `A transaction has been open for ${MAX_WAIT_SECONDS} s, and no later job of its ` +
+        "partition can start. If its producer has died, restart it with the same transactional id.",
+    },
+  },
   jobs_failing: {
     level: "warning",
     meaning: `At least ${MIN_FAILURES} attempts failed in the last ${ACTIVITY_MINUTES} minutes, ` +

@@ -14,7 +14,7 @@ import type { OffsetMetrics } from "./offset_metrics.ts";
 import { missingRoomBytes } from "../retention/round_boundaries.ts";
 import type { ServedPartition } from "../served_partition.ts";
 import { batchAt } from "../fetch/fetching.ts";
-import { addRetentionGauges, addUnclaimedGauges } from "./job_gauges.ts";
+import { addRetentionGauges, addTransactionGauge, addUnclaimedGauges } from "./job_gauges.ts";
 
 /**
  * The maximum number of group lag series that one broker reports, because there may be very many
@@ -173,6 +173,7 @@ function partitionFamilies(
       const offset = jobs === 0 ? endOffset : Math.max(oldestOpen, startOffset);
       const ageMs = jobs === 0 ? 0 : ageMsAt(offset);
       addRetentionGauges(gauges, partition, offset, groupLabels);
+      addTransactionGauge(gauges, partition, groupLabels);
       if (ageMs !== null) gauges.add("trilog_work_oldest_seconds", groupLabels, ageMs / 1_000);
     }
   }

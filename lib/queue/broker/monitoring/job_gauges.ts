@@ -1,7 +1,7 @@
 /**
  * This module computes the metrics of jobs that only a partition's leader knows: the number and age
- * of the jobs that no group consumes, and how close open (unfinished) jobs are to the topic's
- * retention limits. The coordinators report all other metrics of jobs (see
+ * of the jobs that no group consumes, the age of an open transaction, and how close open (unfinished)
+ * jobs are to the topic's retention limits. The coordinators report all other metrics of jobs (see
  * `../../coordinator/work_groups/job_metrics.ts`).
  */
 
@@ -28,6 +28,21 @@ export function addUnclaimedGauges(
   const oldestMs = ageMs(machine.startOffset);
   if (oldestMs === null) return;
   gauges.add("trilog_jobs_without_group_seconds", labels, oldestMs / 1_000);
+}
+
+/**
+ * Adds the age of the oldest open transaction. A coordinator reads only up to its first message, so
+ * it counts none of the jobs that wait behind it.
+ */
+export function addTransactionGauge(
+  gauges: MetricCollector,
+  { machine, replica }: ServedPartition,
+  labels: readonly [group: string, topic: string, partition: string],
+): void {
+  const [oldest] = machine.transactions.open;
+  if (oldest === undefined) return;
+  const ageMs = replica.logTimeMs() - replica.time.settledSteps.corrected(oldest.timeMs);
+  gauges.add("trilog_jobs_open_transaction_seconds", labels, Math.max(0, ageMs) / 1_000);
 }
 
 /**
