@@ -74,7 +74,8 @@ Deno.test("a handler under test gets exact integers on every path", async () => 
 
 Deno.test("a part that JSON loses is named once, and a strict queue refuses it", async () => {
   const lost = [NaN, Infinity, undefined, new Map(), new Set(), new Date(NaN), new Uint8Array(1)];
-  for (const part of [...lost, /a/, new Error("a"), Promise.resolve(), () => {}]) {
+  const web = [new Response(), new FormData(), new File([], "a"), new DOMException("a")];
+  for (const part of [...lost, ...web, /a/, new Error("a"), Promise.resolve(), () => {}]) {
     const value = { items: [1, part] };
     const warnings = await warningsOf(() => [writeJson(value, "it"), writeJson(value, "it")]);
     assertEquals(warnings.length, 1);

@@ -12,7 +12,7 @@ export interface JsonLoss {
 const TRACE_OF_LOSS = /null|\{\}|\{"0":/;
 /** The built-in types whose content is not in their properties. */
 const OPAQUE_TYPES =
-  /^(Map|Set|WeakMap|WeakSet|RegExp|Promise|Blob|Headers|URLSearchParams|(Shared)?ArrayBuffer|(Async)?Generator|.* Iterator)$/;
+  /^(Map|Set|WeakMap|WeakSet|RegExp|Promise|Blob|File|FormData|Headers|Request|Response|ReadableStream|DOMException|URLSearchParams|(Shared)?ArrayBuffer|(Async)?Generator|.* Iterator)$/;
 
 /** Returns the first loss in a value that has been serialized as `json`, or null. */
 export function findJsonLoss(value: unknown, json: string): JsonLoss | null {
