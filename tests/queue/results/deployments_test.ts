@@ -1,7 +1,7 @@
 /** These tests run the workers of two releases of an application on one queue. */
 
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
-import { failure, scenario, schema } from "./scenario.ts";
+import { failure, scenario, schema, smallScenario } from "./scenario.ts";
 
 const HOUR_MS = 3_600_000;
 const QUIET = { onError() {} };
@@ -75,4 +75,28 @@ Deno.test("a starting worker is told that the queue of its children is declared 
     const videos = client.queue("videos", { steps: true });
     assertEquals(await warningsFor((job) => job.children("all", [videos.child(1)])), []);
     assertEquals(await warningsFor((job) => job.children("all", [other.child(1)])), []);
+  }));
+
+Deno.test("a job whose command is ended by the signal that stops its worker loses no attempt", () =>
+  smallScenario(async ({ client, wait }) => {
+    const videos = client.queue("videos", { retries: 0 });
+    const convert = async (job) => {
+      await wait(job.data.ms);
+      // The worker handles its own signal only after the first command has ended.
+      if (job.data.signal === "SIGINT") wait(10).then(() => old.stop());
+      throw Object.assign(new Error("Command failed"), { signal: job.data.signal });
+    };
+    const old = videos.process(convert, { ...QUIET, concurrency: 4 });
+    await old.ready;
+    const [interrupted, terminated, crashed, early] = await videos.addMany([
+      { data: { ms: 500, signal: "SIGINT" } },
+      { data: { ms: 1_000, signal: "SIGTERM" } },
+      { data: { ms: 1_000, signal: "SIGSEGV" } },
+      { data: { ms: 0, signal: "SIGTERM" } },
+    ]);
+    await old.finished;
+    const current = videos.process((job) => job.attempt);
+    assertEquals([await interrupted.result(), await terminated.result()], [1, 1]);
+    for (const job of [crashed, early]) await failure(job.result(), "job_failed", "Command failed");
+    await current.stop();
   }));

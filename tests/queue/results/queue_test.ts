@@ -1,11 +1,12 @@
 /** These tests check the queue object: its creation, its validators, and what its worker reports. */
 
+import { AsyncLocalStorage } from "node:async_hooks";
 import { assert, assertEquals, assertMatch, assertNotEquals, assertThrows } from "@std/assert";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { PermanentError, TrilogError } from "../../../lib/queue/client/mod.ts";
 import { beforeRequests } from "../../cli/backup/world.ts";
 import { SecuredCluster } from "../access/secured_cluster.ts";
-import { failure, scenario, schema } from "./scenario.ts";
+import { failure, scenario, schema, smallScenario } from "./scenario.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -316,4 +317,18 @@ Deno.test("a worker that stops during an outage names the jobs whose outcomes it
       /^trilog: Cannot report the outcome of job (\w+)/.exec(line)[1]
     );
     assertEquals(named.sort(), ["group", "loop", "queue"]);
+  }));
+
+Deno.test("the asynchronous context that a handler enters does not reach the next job", () =>
+  smallScenario(async ({ client }) => {
+    const user = new AsyncLocalStorage();
+    const reports = client.queue("reports");
+    const worker = user.run("system", () =>
+      reports.process((job) => {
+        if (job.data !== null) user.enterWith(job.data);
+        return user.getStore();
+      }));
+    assertEquals(await (await reports.add("ann")).result(), "ann");
+    assertEquals(await (await reports.add(null)).result(), "system");
+    await worker.stop();
   }));

@@ -3,7 +3,8 @@
  * of the handler decides the outcome of each job.
  */
 
-import { afterLongDelay, type Clock, type Timer } from "../../../base/clock.ts";
+import { AsyncResource } from "node:async_hooks";
+import { afterLongDelay, type Clock, sleep, type Timer } from "../../../base/clock.ts";
 import { deferred } from "../../../base/deferred.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { kubernetesGraceMs } from "./grace_period.ts";
@@ -74,9 +75,20 @@ const DEFAULT_GRACE_MS = 30_000;
  * worker permanently.
  */
 const TIMEOUT_GRACE_MS = 1_000;
+/** A process may learn that a signal has ended its command before it handles that signal itself. */
+const SIGNAL_DELAY_MS = 100;
 
 function defaultGraceMs(): number {
   return kubernetesGraceMs(environmentVariable) ?? DEFAULT_GRACE_MS;
+}
+
+/**
+ * Ctrl-C and systemd also signal the commands that a handler has started. The errors of
+ * `node:child_process` name the signal that has ended a command.
+ */
+function isInterruptedCommand(error: unknown): boolean {
+  const { signal } = error as { signal?: unknown };
+  return signal === "SIGINT" || signal === "SIGTERM";
 }
 
 /** Throws `invalid_argument` for unknown options, and explains the two most common mistakes. */
@@ -300,12 +312,21 @@ export class JobProcessor {
     if (hasWaited) job.timeout?.restart();
     let reported: Promise<void>;
     try {
-      reported = job.reportMovedOn(await this.handler(job));
+      // A store that a handler sets with `enterWith` would otherwise pass on to the next job.
+      const scope = new AsyncResource("trilog.job");
+      reported = job.reportMovedOn(await scope.runInAsyncScope(() => this.handler(job)));
     } catch (thrown) {
       const error = thrown ?? `The handler threw ${thrown}`;
-      reported = error instanceof PermanentError ? job.reject({ error }) : job.retry({ error });
+      if (error instanceof PermanentError) reported = job.reject({ error });
+      else if (isInterruptedCommand(error) && await this.stopsSoon()) reported = job.release();
+      else reported = job.retry({ error });
     }
     reported.catch(() => {});
+  }
+
+  private async stopsSoon(): Promise<boolean> {
+    if (!this.stopping.signal.aborted) await sleep(this.clock, SIGNAL_DELAY_MS);
+    return this.stopping.signal.aborted;
   }
 
   /** Releases and aborts the jobs whose handlers still run when the `graceMs` of `stop` is over. */
