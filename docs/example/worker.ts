@@ -11,7 +11,7 @@ const workers = [
   mail.process(send, { concurrency: 10 }),
 ];
 for (const signal of ["SIGINT", "SIGTERM"]) {
-  process.once(signal, () => workers.forEach((worker) => worker.stop()));
+  process.on(signal, () => workers.forEach((worker) => worker.stop()));
 }
 await Promise.all(workers.map((worker) => worker.ready));
 console.log("waiting for jobs");
