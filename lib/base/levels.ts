@@ -169,6 +169,9 @@ export const MEMORY_BOUNDS_LEVEL = FIFTH_LEVEL;
 export const PER_KEY_LEVEL = FIFTH_LEVEL;
 /** A new job of a work group may supersede the waiting job with its key. */
 export const DEBOUNCE_LEVEL = FIFTH_LEVEL;
+
+/** A list or a selection of jobs says whether it may lack jobs that have not been scanned. */
+export const INCOMPLETE_LISTS_LEVEL = FIFTH_LEVEL;
 /** A work group may copy its finished jobs to a topic. */
 export const JOB_HISTORY_LEVEL = FIFTH_LEVEL;
 /** Brokers and coordinators search for jobs. */

@@ -99,10 +99,19 @@ export const searchMutants: readonly Mutant[] = [
   {
     name: "list-ignores-late-scan",
     file: "lib/queue/coordinator/service/group_call.ts",
-    find: "if (isBehind) await this.coordinator.catchUp(this.name);",
+    find: " || await coordinator.catchUp(name)",
     put: "",
     breaks: "A list omits the job that was just added if its partition stalls for a second.",
     killers: ["tests/queue/search/search_test.ts"],
     filter: "stalls for over a second",
+  },
+  {
+    name: "filter-omits-unscanned-jobs-silently",
+    file: "lib/queue/coordinator/service/group_call.ts",
+    find: "return !hasCaughtUp ||",
+    put: "return",
+    breaks: "A cancellation by state leaves jobs in an unavailable partition, without a warning.",
+    killers: ["tests/queue/search/search_test.ts"],
+    filter: "warn that",
   },
 ];

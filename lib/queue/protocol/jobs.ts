@@ -7,6 +7,7 @@ import * as t from "../../base/codec.ts";
 import {
   DEBOUNCE_LEVEL,
   EARLY_DELIVERY_LEVEL,
+  INCOMPLETE_LISTS_LEVEL,
   JOB_HISTORY_LEVEL,
   JOB_MANAGEMENT_LEVEL,
   JOB_RESULTS_LEVEL,
@@ -91,11 +92,14 @@ export type JobQuery = {
   readonly [F in keyof typeof queryFields]: t.Decoded<typeof queryFields[F]>;
 };
 
+/** Whether the query may also match jobs that have not been scanned. Only a first page sets it. */
+const isIncomplete = t.since(INCOMPLETE_LISTS_LEVEL, t.flag, false);
+
 /** Returns a page of jobs. A page with long errors may be shorter than `limit`. */
 export const listJobsMethod = readMethod(
   "groups.list_jobs",
   { ...partitionFields, group: t.name, ...queryFields, limit: t.whole },
-  { jobs: t.list(listedJob), hasMore: t.flag },
+  { jobs: t.list(listedJob), hasMore: t.flag, isIncomplete },
   MANAGE,
 );
 
@@ -122,7 +126,7 @@ export type ExpectedJobs = t.Decoded<typeof expectedJobs>;
 export const selectJobsMethod = readMethod(
   "groups.select_jobs",
   { ...partitionFields, group: t.name, ...queryFields },
-  { jobs: t.list(expectedJobs), next: t.nullable(jobPosition) },
+  { jobs: t.list(expectedJobs), next: t.nullable(jobPosition), isIncomplete },
   MANAGE,
 );
 

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
-import { PermanentError } from "../../../lib/queue/client/mod.ts";
+import { PermanentError, TrilogError } from "../../../lib/queue/client/mod.ts";
 import { QueueMessages } from "../../../lib/queue/coordinator/service/queue_messages.ts";
 import { encodeGap } from "../../../lib/queue/protocol/job_history.ts";
 import { alterTopicMethod } from "../../../lib/queue/protocol/mod.ts";
@@ -390,4 +390,34 @@ Deno.test("a list has the job that was just added, although its partition stalls
     } finally {
       QueueMessages.prototype.read = read;
     }
+  }));
+
+Deno.test("a list and a change by filter warn that they lack the jobs of an unavailable partition", () =>
+  smallScenario(async ({ client }) => {
+    const queue = client.queue("q");
+    const warningsOf = async (state) => {
+      const warnings: string[] = [];
+      const onWarning = (text: string) => warnings.push(text.split(". ")[0]);
+      await queue.list({ state, onWarning });
+      for (const freeId of [false, true]) await queue.cancel({ state }, { freeId, onWarning });
+      return warnings;
+    };
+    await queue.add(1);
+    assertEquals(await warningsOf("ready"), []);
+    const { read, offset } = QueueMessages.prototype;
+    const unavailable = () => Promise.reject(new TrilogError("unavailable", "Cannot read"));
+    Object.assign(QueueMessages.prototype, { read: unavailable, offset: unavailable });
+    try {
+      await queue.add(2);
+      assertEquals(
+        await warningsOf("ready"),
+        ["listed", "cancelled", "cancelled"].map((verb) =>
+          `Further jobs may match but were not ${verb}, because the queue has not read all its jobs`
+        ),
+      );
+      assertEquals(await warningsOf("dead"), []);
+    } finally {
+      Object.assign(QueueMessages.prototype, { read, offset });
+    }
+    assertEquals([await warningsOf("ready"), (await queue.counts()).cancelled], [[], 2]);
   }));

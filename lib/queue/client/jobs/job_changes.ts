@@ -80,6 +80,7 @@ export class JobChange {
   private refused = 0;
   private keepsIds = false;
   private mayBeStale = false;
+  private isIncomplete = false;
 
   constructor(
     private readonly access: GroupAccess,
@@ -199,13 +200,18 @@ export class JobChange {
     if (freeId && includeMissingErrors) {
       throw invalid("free the ids of jobs with missing errors", "cancel them by state or topic");
     }
-    if (freeId) await this.cancelAndFreeIds(query, byKey);
+    const onIncomplete = () => this.isIncomplete = true;
+    if (freeId) {
+      const pages = byKey?.listedPages(CONCURRENT_JOBS) ?? listedPages(access, query, onIncomplete);
+      for await (const jobs of pages) await this.cancelPage(query, jobs);
+    }
     for (const withoutErrors of freeId ? [] : passes) {
-      for await (const jobs of selectedPages(access, query, byKey, withoutErrors)) {
+      for await (const jobs of selectedPages(access, query, byKey, withoutErrors, onIncomplete)) {
         requireNoneRefused(query, await this.change(jobs));
       }
     }
     if (byKey) this.warnAboutKey(byKey);
+    if (this.isIncomplete) (onWarning ?? access.warn)(unscannedWarning(VERBS[action]));
     if (includeMissingErrors) return;
     await warnAboutMissingErrors(access, { query, key }, VERBS[action], onWarning);
   }
@@ -221,11 +227,6 @@ export class JobChange {
   }
 
   /** Cancels each job with its own request, because an id is freed only if that has succeeded. */
-  private async cancelAndFreeIds(query: Query, byKey: KeySelection | null): Promise<void> {
-    const pages = byKey?.listedPages(CONCURRENT_JOBS) ?? listedPages(this.access, query);
-    for await (const jobs of pages) await this.cancelPage(query, jobs);
-  }
-
   private async cancelPage(query: Query, page: readonly ListedJob[]): Promise<void> {
     for (let jobs = page; jobs.length > 0;) {
       const details = await readDetails(this.access.client, jobs);
@@ -345,10 +346,18 @@ export async function warnAboutMissingErrors(
   );
 }
 
-async function* listedPages(access: GroupAccess, query: Query) {
+/** `verb` says what has been done with the jobs that were found. */
+export function unscannedWarning(verb: string): string {
+  return `Further jobs may match but were not ${verb}, because the group has not read all its ` +
+    "jobs. It has a large backlog, or a partition is unavailable. Try again later, or see " +
+    "trilog explain";
+}
+
+async function* listedPages(access: GroupAccess, query: Query, onIncomplete: () => void) {
   for (let after: JobPosition | null = null;;) {
     const request: JobQuery & { limit: number } = { ...query, after, limit: CONCURRENT_JOBS };
-    const { jobs } = await access.call(listJobsMethod, request);
+    const { jobs, isIncomplete } = await access.call(listJobsMethod, request);
+    if (isIncomplete) onIncomplete();
     if (jobs.length === 0) return;
     yield jobs;
     after = jobs.at(-1)!;
@@ -360,13 +369,15 @@ async function* selectedPages(
   query: Query,
   byKey: KeySelection | null,
   withoutErrors: boolean,
+  onIncomplete?: () => void,
 ) {
   if (byKey) return yield* byKey.selectedPages(withoutErrors);
   const method = withoutErrors ? selectJobsWithoutErrorsMethod : selectJobsMethod;
   let after: JobPosition | null = null;
   do {
     const request: JobQuery = { ...query, after };
-    const { jobs, next } = await access.call(method, request);
+    const { jobs, next, isIncomplete } = await access.call(method, request);
+    if (isIncomplete) onIncomplete?.();
     yield jobs;
     after = next;
   } while (after !== null);

@@ -35,6 +35,7 @@ import {
   JobChange,
   type JobChangeResult,
   type NamedJob,
+  unscannedWarning,
   warnAboutMissingErrors,
 } from "./job_changes.ts";
 import { readDetails } from "./job_details.ts";
@@ -142,7 +143,10 @@ export class JobGroup {
     const page = byKey
       ? await byKey.list(position, limit)
       : await this.call(listJobsMethod, { ...query, after: position, limit })
-        .then(({ jobs, hasMore }) => ({ jobs, next: hasMore ? jobs.at(-1)! : null }));
+        .then(({ jobs, hasMore, isIncomplete }) => {
+          if (isIncomplete) onWarning?.(unscannedWarning("listed"));
+          return { jobs, next: hasMore ? jobs.at(-1)! : null };
+        });
     const jobs = await readDetails(this.client, page.jobs, this.read);
     for (const warning of byKey?.warnings("listed") ?? []) (onWarning ?? this.access.warn)(warning);
     if (position === null) {

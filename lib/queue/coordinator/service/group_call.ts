@@ -18,7 +18,8 @@ import {
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import type { SharePartition } from "../machine.ts";
 import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
-import { currentSharePartitions, type SearchContext } from "../work_groups/job_search.ts";
+import { MAX_AWAITED_OFFSETS } from "../work_groups/dispatch/job_supply.ts";
+import { currentSharePartitions } from "../work_groups/job_search.ts";
 import type { StatusContext } from "../work_groups/results/job_status.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import type { TransactionOptions } from "./transaction_service.ts";
@@ -26,6 +27,9 @@ import { changesSettings, WorkPermissions } from "./work_permissions.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
 import type { PollSignal } from "../../access/poll_signal.ts";
 import type { Authorize } from "../work_groups/group_changes.ts";
+
+/** The states of a query that can match a job as soon as it has been scanned. */
+const NEW_JOB_STATES: readonly JobQuery["state"][] = [null, "ready", "delayed", "blocked"];
 
 export interface JobServiceOptions extends Pick<TransactionOptions, "access" | "queue" | "handle"> {
   readonly clock: Clock;
@@ -163,17 +167,20 @@ export class GroupCall {
   }
 
   /**
-   * Returns the group. Before the first page of a query that could match new jobs, it waits for the
-   * coordinator to scan the group's partitions for such jobs.
+   * Before the first page of a query that could match new jobs, waits for the coordinator to scan the
+   * group's partitions. Returns true if the query may still lack such jobs, because a partition is
+   * unavailable, its backlog is too long to wait for, or its table is full.
    */
-  async scanned({ state, error, after }: JobQuery): Promise<SearchContext> {
+  async remainsUnscanned({ state, error, after }: JobQuery): Promise<boolean> {
+    const { coordinator, name } = this;
     this.current();
-    const mayMatchNewJobs = error === null && state !== "dead" && state !== "running";
-    const isBehind = mayMatchNewJobs && after === null &&
-      !await this.coordinator.catchUp(this.name);
+    if (error !== null || after !== null || !NEW_JOB_STATES.includes(state)) return false;
     // A second wait outlasts a change of a partition's leader. A third would outlast the request.
-    if (isBehind) await this.coordinator.catchUp(this.name);
-    return this.current();
+    const hasCaughtUp = await coordinator.catchUp(name) || await coordinator.catchUp(name);
+    this.current();
+    // A busy queue always has a few unscanned jobs, which were added after the request.
+    return !hasCaughtUp || coordinator.countsOf(name).partitions
+      .some(({ isFull, counts }) => counts.unscanned > (isFull ? 0 : MAX_AWAITED_OFFSETS));
   }
 }
 

@@ -97,23 +97,32 @@ function serveResults(options: JobServiceOptions): void {
   });
 }
 
-export function serveJobs(options: JobServiceOptions): void {
+function serveQueries(options: JobServiceOptions): void {
   const handle = groupHandler(options);
   const { selectedJobs } = options.limits;
-  serveResults(options);
-  serveKeySearch(options);
   handle(listJobsMethod, async (group, request) => {
     const limit = Math.max(1, Math.min(request.limit, options.limits.listedJobs));
-    return listJobs(await group.scanned(request), request, limit);
+    const isIncomplete = await group.remainsUnscanned(request);
+    return { ...listJobs(group.current(), request, limit), isIncomplete };
+  });
+  handle(selectJobsMethod, async (group, query) => {
+    const isIncomplete = await group.remainsUnscanned(query);
+    return { ...selectJobs(group.current(), query, selectedJobs), isIncomplete };
   });
   handle(
-    selectJobsMethod,
-    async (group, query) => selectJobs(await group.scanned(query), query, selectedJobs),
-  );
-  handle(
     selectJobsWithoutErrorsMethod,
-    (group, query) => selectJobsWithoutErrors(group.current(), query, selectedJobs),
+    (group, query) => ({
+      ...selectJobsWithoutErrors(group.current(), query, selectedJobs),
+      isIncomplete: false,
+    }),
   );
+}
+
+export function serveJobs(options: JobServiceOptions): void {
+  const handle = groupHandler(options);
+  serveQueries(options);
+  serveResults(options);
+  serveKeySearch(options);
   handle(
     getJobMethod,
     async (group, position) => ({ job: await getJob(options, group, position) }),

@@ -72,7 +72,7 @@ const SCAN_WAIT_PARTS = 4;
  * A request that lists or counts jobs does not wait for a scan that is behind by more offsets than
  * this.
  */
-const MAX_AWAITED_OFFSETS = 10_000;
+export const MAX_AWAITED_OFFSETS = 10_000;
 
 export function requestedPartitions(
   group: WorkGroup,
