@@ -44,7 +44,7 @@ export function Overview() {
         <${Sparkline} title="Bytes read/s" name="bytesOut" format=${bytes} />
         <${Sparkline} title="Commit p99" name="commitP99Ms" format=${milliseconds} />
         <${Sparkline} title="Leader changes" name="leaderChanges" format=${formatInteger} />
-        <${Sparkline} title="Consumer lag" name="waitedMs" format=${duration} />
+        <${Sparkline} title="Lag of running consumers" name="waitedMs" format=${duration} />
       </div>
       <p
         class="small soft">Totals of all reachable servers, sampled once per second while this page is open.</p>

@@ -120,8 +120,11 @@ function ServerRow({ id, top, nameHeight, states, untilMs, x, right }) {
 
 const longestLagMs = ({ behind }) => behind && Math.max(0, ...Object.values(behind));
 
-/** Draws one metric as a step chart. Each value covers the time since the previous record. */
-function Plot({ title, format, states, valueOf, top, x, right }) {
+/**
+ * Draws one metric as a step chart. Each value covers the time since the previous record. `zero`
+ * describes an empty chart of a metric whose small values are not recorded.
+ */
+function Plot({ title, zero, format, states, valueOf, top, x, right }) {
   const points = states.filter(({ figures }) => figures !== undefined && valueOf(figures) !== null);
   const maximum = Math.max(...points.map(({ figures }) => valueOf(figures)), 0);
   const bottom = top + CHART_HEIGHT;
@@ -131,8 +134,9 @@ function Plot({ title, format, states, valueOf, top, x, right }) {
     const [left, until] = [x(fromMs), x(state.timeMs)].map((value) => value.toFixed(1));
     return `M${left} ${bottom}V${(bottom - height).toFixed(1)}H${until}V${bottom}Z`;
   });
+  const range = maximum === 0 && zero ? zero : `up to ${format(maximum)}`;
   return html`
-    <text x=${x(0)} y=${top - 6}>${title}, up to ${format(maximum)}</text>
+    <text x=${x(0)} y=${top - 6}>${title}, ${range}</text>
     <path class="figure" d=${bars.join("")} />
     <line class="grid" x1=${x(0)} x2=${right} y1=${bottom} y2=${bottom} />
   `;
@@ -241,7 +245,7 @@ export function Timeline({ states, acts: actions, fromMs, untilMs, chosenMs, cho
           )}
           <${Plot} title="Messages/s" format=${formatCompact} states=${visibleStates}
             valueOf=${({ rate }) => rate} top=${rateTop} ...${scaleProps} />
-          <${Plot} title="Consumer lag" format=${duration} states=${visibleStates}
+          <${Plot} title="Lag of running consumers" zero="below 10 s" format=${duration} states=${visibleStates}
             valueOf=${longestLagMs} top=${lagTop} ...${scaleProps} />
           <${Axis} fromMs=${fromMs} untilMs=${untilMs} y=${bottom + 15} ...${scaleProps} />
           ${chosenMs !== null && html`
