@@ -133,8 +133,8 @@ const retry = defineCommand({
     "topic. Other subscriptions or groups that have the job do not run it again.\n" +
     "A suspended job runs its handler again, and goes on waiting unless a deployment\n" +
     "has removed its wait.\n" +
-    "If you select jobs with --topic or --error and omit --state, only dead jobs are\n" +
-    "retried. If the command is interrupted, run it again.",
+    "A filter without --state selects only dead jobs. If the command is interrupted,\n" +
+    "run it again.",
   examples: [
     "trilog job retry senders mail/0/1234",
     "trilog job retry senders --state dead --error timeout",
