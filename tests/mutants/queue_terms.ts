@@ -14,6 +14,14 @@ export const queueTermMutants: readonly Mutant[] = [
     killers,
   },
   {
+    name: "warnings-name-groups",
+    file: "lib/queue/client/queues/queue_lookup.ts",
+    find: "kind === null ? warnings :",
+    put: "kind !== undefined ? warnings :",
+    breaks: "The warnings of commands and of the HTTP API call a queue a group.",
+    killers,
+  },
+  {
     name: "every-group-is-a-queue",
     file: "lib/queue/protocol/queue_terms.ts",
     find: 'if (topics.every((topic) => topic === group)) return "queue";',

@@ -10,7 +10,7 @@ import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { printError, printResults } from "../../terminal/terminal.ts";
-import { withQueueClient } from "../shared/queue_refusals.ts";
+import { withGroupClient } from "../job/group_client.ts";
 
 export const keysFlags = {
   limit: {
@@ -26,7 +26,7 @@ export const keysFlags = {
 type KeysInvocation = Invocation<FlagValues<typeof keysFlags>, RequiredArgs<"group">>;
 
 export function listKeys({ flags, args: { group }, ...output }: KeysInvocation): Promise<number> {
-  return withQueueClient(flags, group, async (client) => {
+  return withGroupClient(flags, group, async (client) => {
     const { keys, keyCount, isComplete } = await client.jobs(group).keys({ limit: flags.limit });
     const rows = keys.map(({ key, waiting, running }) => [
       key === null ? "(no key)" : printable(key) || "(empty key)",

@@ -6,7 +6,7 @@ import { type QueueFlags, queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { printError, printResult } from "../../terminal/terminal.ts";
 import { backoffOf } from "../shared/backoff_flag.ts";
-import { withQueueClient } from "../shared/queue_refusals.ts";
+import { withGroupClient } from "../job/group_client.ts";
 import { featureFlags, featureOptionsOf, requireNoFeatureConflict } from "./feature_flags.ts";
 import { concurrencyOf, conflict, rateOf } from "./setting_values.ts";
 import { settingsLines } from "./work_view.ts";
@@ -75,7 +75,7 @@ export function setGroup(
 ): Promise<number> {
   const options = optionsOf(flags);
   requireNoFeatureConflict(flags);
-  return withQueueClient(flags, group, async (client) => {
+  return withGroupClient(flags, group, async (client) => {
     const created = await client.jobs(group).register(
       { ...options, ...await featureOptionsOf(flags, client.jobs(group)) },
       { ifMissing: false, defaultKeepResultsMs: 0 },
@@ -94,7 +94,7 @@ export function setGroup(
 /** Returns the implementation of `trilog group pause` or `trilog group resume`. */
 export function changePause(action: "pause" | "resume") {
   return ({ flags, args: { group }, ...output }: Invocation<QueueFlags, RequiredArgs<"group">>) =>
-    withQueueClient(flags, group, async (client) => {
+    withGroupClient(flags, group, async (client) => {
       await client.jobs(group)[action]();
       const object = { group, isPaused: action === "pause" };
       const kind = await lookUpQueueKind(client, group) ?? "work group";

@@ -14,6 +14,7 @@ import {
   type ResetTarget,
 } from "../../queue/client/consumer/group_offsets.ts";
 import { staleRetryWarning } from "../../queue/client/jobs/superseded.ts";
+import { warningsInQueueTerms } from "../../queue/client/queues/queue_lookup.ts";
 import { deleteWork } from "../../queue/client/jobs/work_group_deletion.ts";
 import {
   describeWork,
@@ -42,6 +43,7 @@ import { requirePosition } from "../shared/log_position.ts";
 import { lossText } from "../shared/reading_progress.ts";
 import { newRequestId } from "../shared/managers_client.ts";
 import { withClient } from "../shared/queue_client.ts";
+import { withQueueClient } from "../shared/queue_refusals.ts";
 import { ago } from "../shared/cluster_view.ts";
 import { deadLines, jobCountFields, workLines } from "./work_view.ts";
 
@@ -138,7 +140,7 @@ export function resetOffsets(
   { flags, args: { group }, ...output }: Invocation<ResetOffsetsFlags, RequiredArgs<"group">>,
 ): Promise<number> {
   const to = targetOf(flags);
-  return withClient(flags, async (client) => {
+  return withQueueClient(flags, group, async (client) => {
     const { topic, partition = null } = flags;
     const workGroup = await describeWork(client, group);
     const partitions = workGroup === null
@@ -196,7 +198,8 @@ export function deadJobs(
       ? await client.jobs(group).describe().catch(() => null)
       : null;
     if (described?.settings.debounce) {
-      printError(output.terminal, `warning: ${staleRetryWarning(group)}`);
+      const [warning] = await warningsInQueueTerms(client, group, [staleRetryWarning(group)]);
+      printError(output.terminal, `warning: ${warning}`);
     }
     return 0;
   });

@@ -8,6 +8,7 @@ import type { Client } from "../../queue/client/client.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import type { JobAction } from "../../queue/client/jobs/job_changes.ts";
 import { targetOf } from "../../queue/client/jobs/job_status_reader.ts";
+import { warningsInQueueTerms } from "../../queue/client/queues/queue_lookup.ts";
 import { readJobHistory } from "../../queue/client/search/job_history.ts";
 import { readTimeline } from "../../queue/client/steps/job_signals.ts";
 import type {
@@ -78,7 +79,8 @@ export function listJobs(
   >,
 ): Promise<number> {
   const filter = filterOf(flags);
-  const onWarning = (warning: string) => printError(terminal, `warning: ${warning}`);
+  const received: string[] = [];
+  const onWarning = (warning: string) => received.push(warning);
   return withGroupClient(flags, group, async (client) => {
     const rows = [];
     let { after, limit: remaining } = flags;
@@ -88,6 +90,9 @@ export function listJobs(
       const { jobs, next } = await client.jobs(group).reading(optionalJsonText).list(options);
       if (json) await printLines(terminal, jobs.map((job) => serializeJson(jobObject(job))));
       else rows.push(...jobs.map((job) => jobRow(job, client.clock.wallMs())));
+      for (const warning of await warningsInQueueTerms(client, group, received.splice(0))) {
+        printError(terminal, `warning: ${warning}`);
+      }
       remaining -= jobs.length;
       after = next ?? undefined;
     } while (after !== undefined && remaining > 0);
@@ -207,12 +212,13 @@ function changeJobs(
   }
   const reference = address ?? (id === undefined ? null : { id });
   return withGroupClient(flags, group, async (client) => {
-    const warnings: string[] = [];
+    const received: string[] = [];
     const { count: jobs, freedIds } = await client.jobs(group).change(action, reference ?? filter, {
       ...idOptions,
       includeMissingErrors: flags.includeMissingErrors,
-      onWarning: (warning) => warnings.push(warning),
+      onWarning: (warning) => received.push(warning),
     });
+    const warnings = await warningsInQueueTerms(client, group, received);
     if (jobs + freedIds === 0 && reference !== null) {
       throw await unchangedError(client, action, group, reference);
     }

@@ -14,6 +14,7 @@ import type {
   JobPage,
   JobReference,
 } from "../client/jobs/job_types.ts";
+import { warningsInQueueTerms } from "../client/queues/queue_lookup.ts";
 import { byTopicPartition, noSuchWorkGroup } from "../protocol/mod.ts";
 import { callerClient } from "./caller_client.ts";
 import type { InputOf } from "./declaration.ts";
@@ -24,6 +25,7 @@ import { type HttpResponse, type JsonFields, success } from "./message.ts";
 import { millisecondsOf, optionalMs } from "./schema.ts";
 
 type Input<Name extends keyof typeof GROUP_ROUTES> = InputOf<typeof GROUP_ROUTES[Name]>;
+type WarningFields = (warnings: readonly string[]) => Promise<JsonFields>;
 
 /**
  * A page ends once its JSON has this length. Escapes make a message up to six times as long, and
@@ -53,7 +55,7 @@ export function groupHandlers(queue: Queue): Handlers<typeof GROUP_ROUTES> {
         defaultKeepResultsMs: optionalMs(input.default_keep_results_seconds) ?? 0,
       }, (warning) => warnings.push(warning));
       const description = groupFields(await jobs.describe());
-      return success({ created, ...description, ...warningFields(warnings) });
+      return success({ created, ...description, ...await warningsFor(queue, exchange)(warnings) });
     },
     async "DELETE /groups/{group}"(exchange, { group }) {
       if (!await jobsOf(exchange, group).delete()) throw noSuchWorkGroup(group);
@@ -77,7 +79,7 @@ export function groupHandlers(queue: Queue): Handlers<typeof GROUP_ROUTES> {
       if (id === undefined) {
         const warnings: string[] = [];
         const page = await jobs.list({ ...options, onWarning: (text) => warnings.push(text) });
-        return pageResponse(page, warningFields(warnings));
+        return pageResponse(page, await warningsFor(queue, exchange)(warnings));
       }
       const job = await jobs.get({ id });
       return pageResponse({ jobs: job !== null && matches(job, options) ? [job] : [], next: null });
@@ -90,9 +92,9 @@ export function groupHandlers(queue: Queue): Handlers<typeof GROUP_ROUTES> {
       throw new TrilogError("no_such_job", `Cannot find job ${address}: ${reason}`);
     },
     "POST /groups/{group}/jobs/retry": (exchange, input) =>
-      changeJobs(jobsOf(exchange, input.group), "retry", input),
+      changeJobs(jobsOf(exchange, input.group), "retry", input, warningsFor(queue, exchange)),
     "POST /groups/{group}/jobs/cancel": (exchange, input) =>
-      changeJobs(jobsOf(exchange, input.group), "cancel", input),
+      changeJobs(jobsOf(exchange, input.group), "cancel", input, warningsFor(queue, exchange)),
   };
 }
 
@@ -100,6 +102,7 @@ async function changeJobs(
   jobs: JobGroup,
   action: JobAction,
   input: Input<"POST /groups/{group}/jobs/cancel">,
+  warningFields: WarningFields,
 ): Promise<HttpResponse> {
   const warnings: string[] = [];
   const { count, freedIds } = await jobs.change(action, selectionOf(input), {
@@ -113,11 +116,20 @@ async function changeJobs(
         "To run a finished job again, use rerun",
     );
   }
-  return success({ count, ...freedIds > 0 && { freed_ids: freedIds }, ...warningFields(warnings) });
+  return success({
+    count,
+    ...freedIds > 0 && { freed_ids: freedIds },
+    ...await warningFields(warnings),
+  });
 }
 
-function warningFields(warnings: readonly string[]): JsonFields {
-  return warnings.length === 0 ? {} : { warnings };
+/** Returns the function that words the warnings about the group of a request. */
+function warningsFor(queue: Queue, exchange: Exchange): WarningFields {
+  return async (given) => {
+    const group = exchange.parameters.text("group");
+    const warnings = await warningsInQueueTerms(queue, group, given, exchange.remainingMs());
+    return warnings.length === 0 ? {} : { warnings };
+  };
 }
 
 function optionsOf(input: Input<"PUT /groups/{group}">): JobGroupOptions {

@@ -28,11 +28,15 @@ const NAMED = /(?<!-|trilog |letter )\b((?:queue or )?(?:work )?[Gg]roup|topic) 
 const UNNAMED = /\b((?:the|its|a|an ordered|a debounced) )group\b/;
 const TERMS = new RegExp([USERS_TEXT, NAMED, UNNAMED].map(({ source }) => source).join("|"), "g");
 
-/** Rewords a message about the topic and the group of a queue, or the group of a subscription. */
-export function inQueueTerms(kind: QueueKind, name: string, message: string): string {
+/**
+ * Rewords a message about the topic and the group of a queue, the group of a subscription, or the
+ * topic of an event.
+ */
+export function inQueueTerms(kind: QueueKind | "event", name: string, message: string): string {
   return message.replace(TERMS, (text, noun?: string, named?: string, article?: string) => {
+    if (kind === (noun === "topic" ? "subscription" : "event")) return text;
     if (article !== undefined) return article + kind;
-    if (named !== name || (noun === "topic" && kind !== "queue")) return text;
+    if (named !== name) return text;
     return `${noun === "Group" ? kind[0].toUpperCase() + kind.slice(1) : kind} ${name}`;
   });
 }

@@ -14,6 +14,7 @@ from ._options import AddOptions, Duration, Fields, Settings, fields_of, message
 from ._queue import AsyncManagedQueue, BaseQueue, ManagedQueue, ensure_deleted, own_history_topics
 from ._records import Input, Output
 from ._requests import Operation, Request, request_id
+from ._terms import in_queue_terms
 from ._transport import Transport
 
 #: Where a new subscription begins to read its event's topic.
@@ -96,7 +97,7 @@ class EventDefinition(Definition):
         return f"event {self.name}"
 
     def reworded(self, message: str, verb: str = "use") -> str:
-        return message
+        return in_queue_terms("event", self.name, message, verb)
 
     def create(self) -> Operation[None]:
         yield from super().create()
@@ -180,7 +181,7 @@ class BaseEvent(Generic[Input]):
 
     def _store(self, message: Fields) -> Operation[Fields]:
         path = self._definition.topic_path("messages")
-        return self._definition.send(Request("POST", path, {**message, **request_id()}))
+        return self._definition.send(Request("POST", path, {**message, **request_id()}), "publish")
 
 
 def runnable_queues(given: BaseQueue[Any, Any] | BaseEvent[Any]) -> list[BaseQueue[Any, Any]]:

@@ -17,12 +17,14 @@ _TERMS = re.compile(
 
 
 def in_queue_terms(kind: str, name: str, message: str, verb: str = "use") -> str:
-    """`kind` is `queue` or `subscription`, and `verb` is what the call does to it."""
+    """`kind` is `queue`, `subscription` or `event`, and `verb` is what the call does to it."""
 
     def replace(term: re.Match[str]) -> str:
+        if kind == ("subscription" if term["noun"] == "topic" else "event"):
+            return term[0]
         if term["article"]:
             return f"{term['article']} {kind}"
-        if term["name"] != name or (term["noun"] == "topic" and kind != "queue"):
+        if term["name"] != name:
             return term[0]
         return f"{kind.capitalize() if term['noun'] == 'Group' else kind} {term['name']}"
 

@@ -117,6 +117,21 @@ Deno.test("commands say queue for a queue, and group or topic for a stream", () 
     assertStringIncludes(await run(world, "job list none"), "queue or work group none");
   }));
 
+Deno.test("warnings, and the errors of an event, use the names that the program has declared", () =>
+  smallScenario(async ({ world, client }) => {
+    const queue = client.queue("mail", { debounce: { quietMs: 0 }, retries: 0 });
+    const worker = queue.process(() => Promise.reject(new Error()), { onError: () => {} });
+    for (const line of ["job retry mail --state dead", "group dead mail --revive"]) {
+      await failure((await queue.add(1, { key: line })).result(), "job_failed");
+      assertStringIncludes(await run(world, line), "warning: Queue mail is debounced");
+    }
+    await worker.stop();
+    const paid = client.event("paid");
+    await paid.subscription("receipt").create();
+    await failure(paid.publish("x".repeat(2e6)), "message_too_large", "Cannot publish event paid");
+    assertStringIncludes(await run(world, "group pause paid"), "instead: paid.receipt");
+  }));
+
 Deno.test("commands, other names and the texts of users keep their words", () => {
   const texts = [
     "Run trilog group set set --topic set, or trilog topic set",

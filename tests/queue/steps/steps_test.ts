@@ -155,8 +155,8 @@ Deno.test("mistakes in a handler fail its attempt with an error that names them"
       "begin wait: the first argument must be a name": (job) => job.sleep(100),
       "such as queue.name": (job) => job.send(plain, 1),
       'Cannot encode the value of step "a"': (job) => job.step("a", () => 1n),
-      "retention time of topic q": (job) => job.sleep("a", DAY_MS),
-      "group plain does not have steps": (job) => job.children("a", [plain.child(1)]),
+      "retention time of queue q": (job) => job.sleep("a", DAY_MS),
+      "queue plain does not have steps": (job) => job.children("a", [plain.child(1)]),
       "Cannot send the messages": (job) => job.send("missing", 1),
       "is internal": (job) => job.step("a", () => job.send("trilog.internal.groups", 1)),
     };

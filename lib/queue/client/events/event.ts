@@ -17,6 +17,7 @@ import {
   type RowSending,
   sendInChunks,
 } from "../queues/queue_batches.ts";
+import { queueError } from "../queues/queue_errors.ts";
 import { encodeInput } from "../queues/queue_input.ts";
 import { missingTopicError, requireNoQueue } from "../queues/queue_setup.ts";
 import type { AddOptions, JobToAdd } from "../queues/queue_types.ts";
@@ -98,7 +99,8 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
   async publish(data: Input, options: AddOptions = {}): Promise<Enqueued> {
     const { tracing } = this.client;
     const store = (given: EnqueueOptions) =>
-      repeatedAfterRestore(this.client, () => this.store(data, given));
+      repeatedAfterRestore(this.client, () => this.store(data, given))
+        .catch((thrown) => Promise.reject(queueError("event", this.name, thrown, "publish")));
     return await (tracing?.sendOne(this.name, options, store) ?? store(options));
   }
 

@@ -10,7 +10,7 @@ const PARTITION_SUBJECT = /^Cannot [^:"]* [\w.-]+\/\d+(?=: )/;
 
 /** `verb` is what the call does to the queue, such as `add a job to`. Only the message changes. */
 export function queueError<Thrown>(
-  kind: QueueKind,
+  kind: QueueKind | "event",
   name: string,
   thrown: Thrown,
   verb = "use",

@@ -28,6 +28,18 @@ export function lookUpQueueKind(
     .then(({ lanes }) => queueKindOf(group, lanes.map(({ topic }) => topic)), () => null);
 }
 
+/** Returns warnings about the group `name` in the terms of its queue, if it has one. */
+export async function warningsInQueueTerms(
+  client: Access,
+  name: string,
+  warnings: readonly string[],
+  deadlineMs?: number,
+): Promise<readonly string[]> {
+  if (warnings.every((text) => inQueueTerms("queue", name, text) === text)) return warnings;
+  const kind = await lookUpQueueKind(client, name, deadlineMs);
+  return kind === null ? warnings : warnings.map((text) => inQueueTerms(kind, name, text));
+}
+
 /**
  * Returns the refusal of a request about `name` in the terms of its queue, if it has one. Any other
  * failure is returned at once, because the lookup would fail too.

@@ -26,6 +26,7 @@ import {
   storeStepsMethod,
   WAKE_SIGNAL,
 } from "../../protocol/mod.ts";
+import { inQueueTerms, queueKindOf } from "../../protocol/queue_terms.ts";
 import type { GroupMachine, SharePartition } from "../machine.ts";
 import { problemOfJson } from "../work_groups/results/result_batch.ts";
 import { bytesOfEnding, stepNamed } from "../work_groups/steps/job_record.ts";
@@ -144,8 +145,19 @@ async function checkedStep(
     // The message of a job that was cancelled while it ran may have been deleted already.
     if (error.code === "offset_out_of_range" && !isUnfinished(owner, offset)) return FENCED;
     const code = error.retryable ? "unavailable" : error.code;
-    return refused(code, messageWith(action, error));
+    return refused(code, inTermsOfJobs(owner, given, messageWith(action, error)));
   }
+}
+
+/** Names the queues of a job and its children, because workers pass a refusal on as it is. */
+function inTermsOfJobs(owner: SharePartition, { messages }: StepRequest, refusal: string): string {
+  const topicsByGroup = new Map(messages.map(({ childGroup, topic }) => [childGroup, topic]));
+  let text = refusal;
+  for (const [group, topic] of topicsByGroup.set(owner.group, owner.topic)) {
+    const kind = group === null ? null : queueKindOf(group, [topic]);
+    if (kind !== null) text = inQueueTerms(kind, group!, text);
+  }
+  return text;
 }
 
 /** Returns a request without the fields that its kind does not use. Throws `invalid_argument`. */

@@ -140,7 +140,7 @@ export class DeliveryJudge {
   private coversKey({ call, selection: { key, state }, warnings }: Command): boolean {
     const { ledger } = this;
     const { outcome, startMs, endMs } = call;
-    const hasSkippedRunning = warnings.some((text) => text.includes("the group is ordered"));
+    const hasSkippedRunning = warnings.some((text) => text.endsWith(" is ordered"));
     if (hasSkippedRunning) ledger.world.judge.excuse("running_in_order");
     return key !== undefined && state === undefined && outcome === "done" && !hasSkippedRunning &&
       ledger.world.plan.cluster.limits?.tableSpans === undefined &&
