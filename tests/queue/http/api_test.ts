@@ -71,7 +71,10 @@ Deno.test("the reference lists every route, and each route takes what it says", 
     if (line === "GET /watch") continue;
     const response = await api.ask(line.replaceAll(/\{\w+\}/g, "missing"));
     if (line === "GET /kv/{key}") assertEquals(response.code, "no_such_key");
-    else if (line.includes("{topic}") && needsNone && !needsOne) {
+    // The backup may have lacked the topic, which is an answer to this route's question.
+    else if (line.endsWith("/origin")) {
+      assertEquals([response.http, response.end_offsets], [200, []]);
+    } else if (line.includes("{topic}") && needsNone && !needsOne) {
       assertEquals(response.code, "no_such_topic", line);
     } else if (needsNone && !needsOne) assertEquals(response.http, 200, line);
     else {

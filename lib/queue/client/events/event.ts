@@ -137,7 +137,8 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
     return this.client.tracing?.sendMany(this.name, events, store) ?? store(events);
   }
 
-  private async storeRows(events: readonly JobToAdd<Input>[], rows: RowSending) {
+  /** Throws `AddManyError` if only some of the rows were stored. */
+  private async storeRows(events: readonly JobToAdd<Input>[], rows: RowSending): Promise<unknown> {
     const client = checkingRequests(this.client, rows.requireRecent);
     const encoded = events.map(({ data, ...options }) =>
       encodeJob(jsonOf(data, "the event") ?? "", options, client.clock.wallMs())

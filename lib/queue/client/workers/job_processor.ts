@@ -324,6 +324,7 @@ export class JobProcessor {
     reported.catch(() => {});
   }
 
+  /** A signal for the whole process group can end a command before this process handles it. */
   private async stopsSoon(): Promise<boolean> {
     if (!this.stopping.signal.aborted) await sleep(this.clock, SIGNAL_DELAY_MS);
     return this.stopping.signal.aborted;
