@@ -50,6 +50,22 @@ export const keyLineMutants: readonly Mutant[] = [
     killers: LINES,
   },
   {
+    name: "new-jobs-overtake-backlog-of-key",
+    file: `${CODE}/keys/line.ts`,
+    find: 'wasRead ? "read" : "arrived"',
+    put: '"arrived"',
+    breaks: "After a failover, the backlog of a key waits for the jobs that the scan finds first.",
+    killers: LINES,
+  },
+  {
+    name: "released-job-starves-retries-of-key",
+    file: `${CODE}/keys/line.ts`,
+    find: " || this.queue.dueAtMs(read) < this.queue.dueAtMs(arrived)",
+    put: "",
+    breaks: "After a failover, a job that is released again and again starves its key's retries.",
+    killers: LINES,
+  },
+  {
     name: "retries-ignore-running-jobs-of-their-key",
     file: `${CODE}/dispatch/job_picker.ts`,
     find: "queues = this.withFewestRunning(queues);",

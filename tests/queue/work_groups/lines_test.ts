@@ -273,3 +273,61 @@ Deno.test("the lines follow an entry that is committed after it seemed to have f
   world.apply({ ...EMPTY_WORK, sharePartitions: changes.encode() });
   assertEquals(offsetsOf(await worker.take()), [1]);
 });
+
+const REBUILDS = {
+  "a failover": (world: FairWorld) => world.newLeader(),
+  "a failed entry": async (world: FairWorld) => {
+    world.fault = () => "lost";
+    await new TestWorker(world, "lost").take().catch(() => {});
+    world.fault = () => "none";
+  },
+  "switching the setting on": async (world: FairWorld) => {
+    world.setPerKey(null);
+    await world.counts();
+    world.setPerKey({});
+  },
+};
+
+/** Delays the reads of keys, so that the scan finds new jobs first. */
+function delayKeyReads(world: FairWorld): void {
+  const { messages } = world.leader["options"];
+  const readRanges = messages.readRanges.bind(messages);
+  messages.readRanges = async (...request) => {
+    await new Promise<void>((resolve) => world.clock.after(50, resolve));
+    return readRanges(...request);
+  };
+}
+
+for (const [name, rebuild] of Object.entries(REBUILDS)) {
+  Deno.test(`after ${name}, the backlog of a key precedes its new jobs`, async () => {
+    for (const lineBytes of [undefined, 4_000]) {
+      const world = new FairWorld();
+      world.limits.lineBytes = lineBytes;
+      world.add("a", 20);
+      const worker = await started(world);
+      await rebuild(world);
+      delayKeyReads(world);
+      world.add("a", 20);
+      await world.counts();
+      await world.keys();
+      assertEquals(offsetsOf(await worker.run(50)), [...Array(40).keys()]);
+    }
+  });
+}
+
+Deno.test("after a failover, a job that is released again and again lets older retries pass", async () => {
+  const world = new FairWorld({}, 1, { backoffMs: 1 });
+  world.add("a", 4);
+  const worker = await started(world);
+  await worker.report(await worker.take(4), "retry");
+  await world.run(2_000);
+  world.newLeader();
+  await world.keys();
+  const offsets = [];
+  for (let at = 0; at < 5; at += 1) {
+    const jobs = await worker.take();
+    offsets.push(...offsetsOf(jobs));
+    await worker.report(jobs, "release");
+  }
+  assertEquals(offsets, [0, 1, 2, 3, 0]);
+});

@@ -33,7 +33,7 @@ export class DueJobs {
 
   /** `order` says whether the jobs with the earliest due times or the lowest offsets come first. */
   constructor(
-    private readonly table: WorkTable,
+    protected readonly table: WorkTable,
     readonly classes: number,
     readonly order: "time" | "offset",
   ) {}

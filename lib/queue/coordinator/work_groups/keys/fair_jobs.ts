@@ -53,6 +53,11 @@ export class FairJobs extends DueJobs implements LineQueue {
     return top === undefined || top.key.isLimited ? null : top;
   }
 
+  /** A job that the current round admits is not in the table yet, and counts as the latest. */
+  dueAtMs(offset: number): number {
+    return this.table.at(offset)?.dueAtMs ?? Infinity;
+  }
+
   /** Jobs at their limits do not count, because idle workers then wait for the scan to find others. */
   override size(): number {
     return this.nextLine === null ? 0 : this.jobCount;

@@ -21,7 +21,7 @@ export interface GroupKeysOptions {
 
 // These are estimates of the memory that V8 takes.
 const KEY_BYTES = 250;
-const LINE_BYTES = 200;
+const LINE_BYTES = 240;
 const RATE_BYTES = 300;
 const RATE_SLOT_BYTES = 90;
 /** The keys without jobs may take this part of the memory, and the shared counters as much again. */

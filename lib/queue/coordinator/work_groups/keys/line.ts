@@ -12,6 +12,7 @@ export interface LineQueue {
   readonly number: number;
   readonly lines: Record<"add" | "delete" | "update", (line: Line) => void>;
   jobCount: number;
+  dueAtMs(offset: number): number;
 }
 
 /** The jobs and the limits of one key, across all partitions of its group. */
@@ -57,6 +58,15 @@ export interface JobOutsideLine {
 /** Where a job whose key is known stands. */
 export type Place = Line | JobOutsideLine;
 
+/**
+ * The offsets from `at` on, in the order in which they were added. A job that leaves the middle of
+ * a line keeps its entry, so only those count whose place is that line.
+ */
+interface Entries {
+  readonly offsets: number[];
+  at: number;
+}
+
 /** A line is not compacted until it has this many entries of removed jobs. */
 const MIN_STALE_ENTRIES = 16;
 
@@ -71,11 +81,11 @@ export class Line {
   /** Whether jobs of this line have found no room in it, so that later ones must not overtake them. */
   hasOverflow = false;
   /**
-   * The offsets from `at` on, in the order of their arrival. A job that leaves the middle of the
-   * line keeps its entry, so only those count whose place is this line.
+   * The jobs whose keys were known when they became due, and those whose keys had to be read. A read
+   * may end after newer jobs have arrived, so the two lists are merged as they are served.
    */
-  private offsets: number[] = [];
-  private at = 0;
+  private arrived: Entries | null = null;
+  private read: Entries | null = null;
 
   /** The line with the lower `turn` is served first, and then that with the lower `sequence`. */
   constructor(
@@ -88,40 +98,65 @@ export class Line {
 
   /** The offset of the next job. The line must not be empty. */
   get first(): number {
-    this.at = this.entryFrom(this.at);
-    return this.offsets[this.at];
+    const arrived = this.firstOf(this.arrived);
+    const read = this.firstOf(this.read);
+    return this.isReadFirst(read, arrived) ? read! : arrived!;
   }
 
-  add(offset: number): void {
+  add(offset: number, wasRead: boolean): void {
+    const list = wasRead ? "read" : "arrived";
     // The first `push` would reserve room for 17 offsets, and many lines never get a second one.
-    if (this.offsets.length === 0) this.offsets = [offset];
-    else this.offsets.push(offset);
+    if (this[list] === null) this[list] = { offsets: [offset], at: 0 };
+    else this[list].offsets.push(offset);
     this.size += 1;
   }
 
   /** Must be called when a job has lost its place in this line. */
   recordRemoval(offset: number): void {
+    const { arrived, read } = this;
     this.size -= 1;
-    if (this.offsets[this.at] === offset) this.at += 1;
-    if (this.offsets.length < 2 * this.size + MIN_STALE_ENTRIES) return;
-    const kept = this.offsets.slice(this.at).filter((one) => this.places.get(one) === this);
-    // A job that has left the line and returned to it has two entries.
-    this.offsets = kept.length === this.size ? kept : [...new Set(kept)];
-    this.at = 0;
+    if (arrived?.offsets[arrived.at] === offset) arrived.at += 1;
+    if (read?.offsets[read.at] === offset) read.at += 1;
+    const entryCount = (arrived?.offsets.length ?? 0) + (read?.offsets.length ?? 0);
+    if (entryCount >= 2 * this.size + MIN_STALE_ENTRIES) this.compact();
   }
 
   /** Yields the offsets of the jobs in their order. An offset may occur twice. */
   *jobs(): Generator<number, void, void> {
-    const { offsets } = this;
-    for (let at = this.entryFrom(this.at); at < offsets.length; at = this.entryFrom(at + 1)) {
-      yield offsets[at];
+    const arrived = this.arrived && { ...this.arrived };
+    const read = this.read && { ...this.read };
+    for (;;) {
+      const next = this.isReadFirst(this.firstOf(read), this.firstOf(arrived)) ? read : arrived;
+      if (next === null || next.at === next.offsets.length) return;
+      yield next.offsets[next.at++];
     }
   }
 
-  private entryFrom(at: number): number {
-    const { offsets, places } = this;
-    while (at < offsets.length && places.get(offsets[at]) !== this) at += 1;
-    return at;
+  /** Offsets alone would let a job that returns again and again starve the jobs that were read. */
+  private isReadFirst(read: number | undefined, arrived: number | undefined): boolean {
+    if (read === undefined || arrived === undefined) return read !== undefined;
+    return read < arrived || this.queue.dueAtMs(read) < this.queue.dueAtMs(arrived);
+  }
+
+  /** Passes the entries of removed jobs, and returns the offset of the next job of a list. */
+  private firstOf(list: Entries | null): number | undefined {
+    if (list === null) return undefined;
+    const { offsets } = list;
+    while (list.at < offsets.length && this.places.get(offsets[list.at]) !== this) list.at += 1;
+    return offsets.at(list.at);
+  }
+
+  private compact(): void {
+    let [arrived, read] = [this.arrived, this.read].map((list) =>
+      list?.offsets.slice(list.at).filter((one) => this.places.get(one) === this) ?? []
+    );
+    // A job that has left the line and returned to it has two entries.
+    if (arrived.length + read.length > this.size) {
+      const unique = new Set(arrived);
+      [arrived, read] = [[...unique], [...new Set(read).difference(unique)]];
+    }
+    this.arrived = arrived.length === 0 ? null : { offsets: arrived, at: 0 };
+    this.read = read.length === 0 ? null : { offsets: read, at: 0 };
   }
 }
 

@@ -259,7 +259,8 @@ export class PartitionLines implements LineOwner, ReadLines {
       }
     }
     const line = existing ?? this.lineOf(keys.keyOf(name), queue);
-    this.put(offset, line);
+    // The scan offers only jobs that lie beyond all those that can be read.
+    this.put(offset, line, offset < this.offeredFrom);
     const isLongest = line.size > (queue.overflowLine?.size ?? 0);
     if (kind === "overflow" && isLongest) queue.overflowLine = line;
   }
@@ -275,13 +276,13 @@ export class PartitionLines implements LineOwner, ReadLines {
   }
 
   /** Moves a job to another place, or removes it. */
-  private put(offset: number, place: Place | undefined): void {
+  private put(offset: number, place: Place | undefined, wasRead = false): void {
     const { places, keys } = this;
     const [former, formerPages] = [places.get(offset), places.pageCount];
     if (place === undefined) places.delete(offset);
     else places.set(offset, place);
     keys.bytes += (places.pageCount - formerPages) * PAGE_BYTES;
-    if (place?.state === "due") place.add(offset);
+    if (place?.state === "due") place.add(offset, wasRead);
     if (former?.state === "due") former.recordRemoval(offset);
     if (former?.state === "due" && former.size === 0) this.removeLine(former);
     if (place !== undefined) this.count(place, 1);
