@@ -59,7 +59,7 @@ const keys = defineCommand({
   name: "keys",
   summary: "list the keys of a queue or work group with their waiting and running jobs",
   details: "The keys with the most waiting jobs come first. Delayed, suspended and dead jobs\n" +
-    "do not count.",
+    "do not count, except for those in the quiet time of a debounced queue.",
   examples: ["trilog group keys senders", "trilog group keys senders --limit 10 --json"],
   positionals: groupName,
   flags: keysFlags,

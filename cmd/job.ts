@@ -149,8 +149,8 @@ const rerun = defineCommand({
   summary: "add new jobs with the inputs of finished or dead ones",
   details: "A new job has the id ID~rerun-TAG, and no delay, expiry or parent. With a filter,\n" +
     "the oldest job comes first, and warnings name the jobs that were left out, such as\n" +
-    "those without a stored input. The command refuses a debounced queue, and a topic\n" +
-    "that several work groups read.",
+    "those without a stored input. The command refuses a debounced queue. No other\n" +
+    "subscription or work group runs the new jobs.",
   examples: [
     "trilog job rerun hooks hooks/0/1234",
     "trilog job rerun hooks --state done --text timeout --since 24h --tag fix-1",

@@ -15,6 +15,9 @@ import type { JobRun, RunJobOptions } from "./run_types.ts";
  * Runs a job of a queue or a subscription in this process, and resolves with what it has done. The
  * client is not used. No time passes: retries and sleeps end at once, and so does a timeout if none of the
  * wait's signals is given. As on a server, the handler starts again after each wait.
+ *
+ * A failing handler does not make the call reject. Only a mistake in the test does, such as an
+ * invalid input or a child without a handler.
  */
 export async function runJob<Input, Output, Data, Result>(
   queue: BaseQueue<Input, Output, Data, Result>,

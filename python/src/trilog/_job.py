@@ -176,7 +176,8 @@ class Job(BaseJob[Input]):
     def save(self, name: str, value: object, *, messages: Iterable[NewMessage] = ()) -> None:
         """Stores a cursor, which is a JSON value that the job can overwrite.
 
-        `messages` are sent exactly once, if this value is stored. They need feature level 5.
+        `messages` are sent exactly once, if this value is stored. They need feature level 5. Of
+        concurrent saves, the one that was called last counts.
         """
         operation = self._steps.save(name, value, messages)
         with self._order.running() as begin_write:

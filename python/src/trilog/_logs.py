@@ -47,7 +47,7 @@ class JobLogHandler(logging.Handler):
         self.setFormatter(logging.Formatter("%(levelname)s %(name)s: %(message)s"))
 
     def handle(self, record: logging.LogRecord) -> bool:
-        """Each attempt has its own lock, so jobs need not wait for that of the handler."""
+        """Filters and emits a record. It takes no common lock, because each attempt has its own."""
         attempt = running_attempt.get()
         if attempt is None or not attempt.log.is_stored or not (passed := self.filter(record)):
             return False

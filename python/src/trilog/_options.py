@@ -75,7 +75,8 @@ class Settings(TypedDict, total=False):
     #: The delay before the first retry, which doubles with each further one. The default is 1
     #: second.
     backoff: Duration
-    #: The maximum delay between retries. The default is 10 minutes.
+    #: The maximum delay between retries. The default is 10 minutes. Setting only a longer `backoff`
+    #: raises it to match.
     longest_backoff: Duration
     #: The time after which a running attempt fails. With 0, the default, there is no limit.
     timeout: Duration

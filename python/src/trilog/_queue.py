@@ -162,7 +162,9 @@ class BaseQueue(Generic[Input, Output]):
     def on_error(self, function: Hook, /) -> Hook:
         """Declares the function that a worker calls with the error and the job of a failed attempt.
 
-        It may be `async`. If the input was invalid, `job.data` is None.
+        It may be `async`. If the input was invalid, `job.data` is None. The attempt has ended, so
+        the function cannot store steps. The calls of a queue run in order, and do not replace the
+        log of failed attempts.
         """
         return self._declare_hook("on_error", function)
 
@@ -284,7 +286,11 @@ class AddableQueue(BaseQueue[Input, Output]):
     """What both forms of a queue have, and a subscription lacks."""
 
     def child(self, data: Input, **options: Unpack[SendOptions]) -> Child[Output]:
-        """Describes a job of this queue for `job.children`. This queue needs `steps=True` too."""
+        """Describes a job of this queue for `job.children`. This queue needs `steps=True` too.
+
+        A starting worker warns if that is missing, provided that its handler's own code names the
+        queue.
+        """
         text = self._definition.encode(data, f"create a child in queue {self.name} with this input")
         message = {"topic": self.name, **message_of(text, options, SendOptions)}
         return Child(self._definition, message)

@@ -50,7 +50,7 @@ class FailedAttempt:
     time: datetime
     #: The message of its error.
     message: str
-    #: The traceback, or None.
+    #: The traceback, or None. Of a long one, only the end is stored, up to 2 KiB with the message.
     stack: str | None
     #: The name and the host of the worker, or an empty text.
     worker: str = ""

@@ -204,7 +204,8 @@ export class JobGroup {
   /**
    * Makes dead, delayed or suspended jobs ready now, and returns their number. A dead job gets all its
    * retries again. A suspended job goes on waiting, unless a deployment has removed its wait. A
-   * filter without a state selects only dead jobs.
+   * filter without a state selects only dead jobs. A retried job keeps its errors, and one that is
+   * past its expiry expires instead of running.
    */
   async retry(jobs: JobReference | JobFilter, options: JobRetryOptions = {}): Promise<number> {
     return (await this.change("retry", jobs, options)).count;

@@ -184,7 +184,7 @@ export interface JobGroupSettings {
   readonly retries: number;
   /** The delay before the first retry, which doubles with each further one. */
   readonly backoffMs: number;
-  /** The maximum delay between retries. */
+  /** The maximum delay between retries. Setting only a longer `backoffMs` raises it to match. */
   readonly longestBackoffMs: number;
   /** How long a worker keeps its jobs without contacting the coordinator. */
   readonly leaseMs: number;

@@ -90,7 +90,10 @@ export class BaseQueue<
     return this.options;
   }
 
-  /** Returns the handle of the job with an address, or of the newest job with an id. */
+  /**
+   * Returns the handle of the job with an address, or of the newest job with an id. The handle does
+   * not create a missing queue.
+   */
   job(job: JobReference): JobHandle<Result> {
     // A wait must not bring back a deleted queue, or a subscription, whose deletion spares the topic.
     const createGroup = async () => {

@@ -70,6 +70,8 @@ export class Queue<
   /**
    * Adds a job, and resolves when it is durable. Rejects with `invalid_argument` if the input is
    * invalid, with `disk_full` if no space became free, and otherwise as `client.enqueue` does.
+   * Concurrent calls are sent in batches, except for jobs with an id. If the order of two jobs
+   * matters, give them the same key, and await the first call before you make the second.
    */
   async add(data: Input, options: AddOptions = {}): Promise<AddedJob<Result>> {
     // A call in BullMQ's form could otherwise store the name as the input, and lose the real input.
@@ -165,7 +167,11 @@ export class Queue<
     return added as AddedJob<Result>[];
   }
 
-  /** Describes a job of this queue for `job.children`. This queue must have `steps: true` too. */
+  /**
+   * Describes a job of this queue for `job.children`. This queue must have `steps: true` too. A
+   * starting worker warns if that is missing, provided that it recognises the queue by the name of
+   * a variable in its handler's own code.
+   */
   child(data: Input, options: SendOptions = {}): ChildJob<Result> {
     const { name: queue, setup, options: { output } } = this;
     const encode = () => this.encode(data, `create a child in queue ${queue} with this input`);

@@ -122,6 +122,10 @@ export class QueueJob<Data = unknown> {
    * Runs `run` and stores its value, which is any JSON value of up to 64 KiB. Later attempts get that
    * value without running the function. The value has passed through JSON on the first run too. This
    * and the following methods need a queue with `steps: true`, and a name that is unique in the job.
+   *
+   * The first value to be stored counts, and a worker that has lost its job can store nothing more.
+   * To go on once the retries are used up, catch the error inside `run` if `isLastAttempt` is true,
+   * and return a value.
    */
   step<Value>(
     name: string,
@@ -167,6 +171,7 @@ export class QueueJob<Data = unknown> {
   /**
    * Creates up to 1,000 jobs exactly once, waits until all have ended, and returns how each of them did.
    * A child that fails does not fail its parent. Cancelling the parent cancels its children.
+   * With an empty list, the call returns at once.
    */
   async children<const Children extends readonly ChildJob[]>(
     name: string,

@@ -24,12 +24,16 @@ export interface QueueOptions<
   Data = Stored<Input>,
   Result = Stored<Output>,
 > extends QueueSettings, ValueOptions {
-  /** Checks the input, as it is after a conversion to JSON, in `add` and again in the worker. */
+  /**
+   * Checks the input, as it is after a conversion to JSON, in `add`, `addMany` and `schedules.set`,
+   * and again in the worker.
+   */
   readonly input?: StandardSchema<Input, Data> | undefined;
   /**
    * For this long after a job was due, a worker whose validator refuses the input releases the job,
    * so that a worker of another release can run it. That costs no attempt. Afterwards the job becomes
-   * dead. Choose more than a rolling deployment takes. Defaults to 0.
+   * dead. Choose more than a rolling deployment takes. Defaults to 0. A worker warns about such
+   * releases at most once a minute.
    */
   readonly invalidInputGraceMs?: number | undefined;
   /** Checks the handler's value, as it is after a conversion to JSON, in the worker and in `result`. */
