@@ -37,6 +37,7 @@ type Round = () => Promise<readonly number[]>;
 
 interface Load {
   readonly rows: readonly string[];
+  readonly warmUps?: number;
   start(harness: Harness, library: typeof Client): Promise<Round>;
 }
 
@@ -71,6 +72,7 @@ const LOADS: Record<string, Load> = {
   },
   steady: {
     rows: ["1,000 messages a second: us of processor time", "median delay, us"],
+    warmUps: 8,
     async start(harness) {
       const nodes = await trilog(harness.binary).start(harness);
       const client = new SteadyClient({ partitions: 1, producers: 1, rate: 1_000 });
@@ -99,7 +101,8 @@ async function buildIn(folder: string): Promise<Build> {
 }
 
 /** Returns the figures of each build by round. The builds take turns, in alternating order. */
-async function measure(builds: readonly Build[], { start }: Load, rounds: number) {
+async function measure(builds: readonly Build[], load: Load, rounds: number) {
+  const { start, warmUps = WARM_UPS } = load;
   const harnesses = builds.map(({ program }) => new Harness(program));
   try {
     const started: Round[] = [];
@@ -108,10 +111,10 @@ async function measure(builds: readonly Build[], { start }: Load, rounds: number
     }
     const figures = builds.map((): (readonly number[])[] => []);
     const order = [...builds.keys()];
-    for (let round = 0; round < WARM_UPS + rounds; round += 1) {
+    for (let round = 0; round < warmUps + rounds; round += 1) {
       for (const at of order.reverse()) figures[at].push(await started[at]());
     }
-    return figures.map((all) => all.slice(WARM_UPS));
+    return figures.map((all) => all.slice(warmUps));
   } finally {
     await Promise.all(harnesses.map((harness) => harness.dispose()));
   }
