@@ -16,6 +16,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { join } from "@std/path";
 import { toTrilogError } from "../../lib/base/errors.ts";
 import { Client, type Queue } from "../../lib/queue/client/mod.ts";
+import { summaryOf } from "../../lib/queue/protocol/job_history.ts";
 import {
   eventually,
   freeAddress,
@@ -185,6 +186,27 @@ function printProgress(harness: Harness, server: SmallServer, load: SteadyLoad):
   harness.defer(() => clearInterval(timer));
 }
 
+/** Reads the histories. An entry may have been appended twice, so only distinct jobs count. */
+async function historiesOf(client: Client, queues: readonly TextQueue[]) {
+  const sums = { jobs: 0, copies: 0, gaps: 0 };
+  for (const { name } of queues) {
+    const endOffset = await client.offset(`${name}.history`, 0, "latest");
+    const reader = client.reader(`${name}.history`, 0, { from: 0 });
+    const offsets = new Set<number>();
+    for (let count = 0; count < endOffset;) {
+      const { records } = await reader.next();
+      count += records.length;
+      for (const summary of records.map(summaryOf)) {
+        if (summary === null) sums.gaps += 1;
+        else if (offsets.has(summary.offset)) sums.copies += 1;
+        else offsets.add(summary.offset);
+      }
+    }
+    sums.jobs += offsets.size;
+  }
+  return sums;
+}
+
 /** Returns the sums over all queues. */
 function totals(client: Client, queues: readonly TextQueue[]) {
   return eventually("the counts", async () => {
@@ -251,12 +273,16 @@ async function measure(harness: Harness, minutes: number, rate: number): Promise
     return results > 0 && entries >= completed;
   }, PATIENCE_MS).catch(({ message }) => problems.push(message));
   await endPhase("a restart after kill -9, and the load");
+  const { completed } = await totals(client, queues);
+  const { jobs, copies, gaps } = await historiesOf(client, queues);
+  console.log(`The histories hold ${jobs} jobs, ${copies} copies of entries and ${gaps} gaps.`);
+  if (jobs < completed) problems.push(`the histories lack ${completed - jobs} jobs`);
   const titles = [
     "peak MiB",
     "waiting jobs",
     "completed",
     "stored results",
-    "entries of histories",
+    "messages in histories",
   ];
   await report(null, ["", ...titles], rows);
   if (load.failures.includes("disk_full")) problems.push("it refused jobs");
