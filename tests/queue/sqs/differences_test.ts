@@ -12,6 +12,7 @@ import { BASE_URL, jsonRequest, signed, urlOf } from "./requests.ts";
 import { type Endpoint, sqsTest } from "./sqs_world.ts";
 
 const PAGE = join(import.meta.dirname!, "../../../docs/sqs.md");
+const LOCALSTACK_RESULTS = join(import.meta.dirname!, "../../clients/localstack/README.md");
 
 /** Each check begins with the empty queue `mail`. */
 const QueueUrl = urlOf("mail");
@@ -174,7 +175,7 @@ for (const { action, sentence } of checked) {
   });
 }
 
-Deno.test("sqs: the guide has the reason for each of LocalStack's tests that fails", () => {
+Deno.test("sqs: the results have the reason for each of LocalStack's tests that fails", () => {
   const expected = Object.keys(REASONS).sort().map((test) => [`\`${test}\``, REASONS[test].reason]);
-  assertEquals(readReadmeTable("localstack", PAGE), expected);
+  assertEquals(readReadmeTable("localstack", LOCALSTACK_RESULTS), expected);
 });
