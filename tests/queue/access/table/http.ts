@@ -155,9 +155,12 @@ const jobRows: readonly Row[] = [
   row(PRODUCE, "POST /groups/{group}/job/signal", async (user) => {
     return { group: await objects.workGroup(user), id: "welcome", name: "go" };
   }, { note: "the topic of the job; also `consume` for the signal `trilog-wake`" }),
-  row(INSPECT, "POST /groups/{group}/rerun", async (user) => {
+  row(CONSUME, "POST /groups/{group}/rerun", async (user) => {
     return { group: await objects.workGroup(user), id_prefix: "nothing" };
-  }, { note: "`consume` to find jobs, also for their history, and `produce` to add them" }),
+  }, {
+    note: "also for the history, and `produce` to add the jobs",
+    denial: "consume permission for orders",
+  }),
   stepRow("step", {}, "`produce` for the topics of its messages"),
   stepRow("save", {}),
   row(INSPECT, "POST /topics/{topic}/groups/{group}/log", async (user) => {
