@@ -155,12 +155,13 @@ const jobRows: readonly Row[] = [
   row(PRODUCE, "POST /groups/{group}/job/signal", async (user) => {
     return { group: await objects.workGroup(user), id: "welcome", name: "go" };
   }, { note: "the topic of the job; also `consume` for the signal `trilog-wake`" }),
-  row(CONSUME, "POST /groups/{group}/rerun", async (user) => {
-    return { group: await objects.workGroup(user), id_prefix: "nothing" };
-  }, {
-    note: "also for the history, and `produce` to add the jobs",
+  {
+    ...row(CONSUME, "POST /groups/{group}/rerun", async (user) => {
+      return { group: await objects.workGroup(user), id_prefix: "nothing" };
+    }, { note: "also for the history, and `produce` to add the jobs" }),
+    // A user without any grant is refused earlier, when the route inspects the group.
     denial: "consume permission for orders",
-  }),
+  },
   stepRow("step", {}, "`produce` for the topics of its messages"),
   stepRow("save", {}),
   row(INSPECT, "POST /topics/{topic}/groups/{group}/log", async (user) => {
