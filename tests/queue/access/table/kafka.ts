@@ -99,7 +99,7 @@ const clusterRows: readonly Row[] = [
       validateOnly: false,
     },
     [kafkaError.invalidRequest],
-    { note: "nobody can set a quota" },
+    { note: "no user can set a quota" },
   ),
   row(CONSUME, "ListConfigResources", {}, [none], {
     shows: ({ configResources }) => configResources.some((one) => one.resourceName === name),
