@@ -12,7 +12,7 @@ import { existsSync } from "@std/fs";
 import { basename, resolve, toFileUrl } from "@std/path";
 import { Client } from "../../lib/queue/client/mod.ts";
 import { binary, Harness } from "../../tests/e2e/harness.ts";
-import { formatInteger, median, report } from "./figures.ts";
+import { formatInteger, median, refuse, report } from "./figures.ts";
 import { trilogJobs } from "./job_queues.ts";
 import { SteadyClient } from "./peers/steady_client.ts";
 import { trilog } from "./peers/trilog.ts";
@@ -86,11 +86,6 @@ const LOADS: Record<string, Load> = {
 
 function jobsPerSecond(elapsedMs: number): number {
   return JOBS / elapsedMs * 1_000;
-}
-
-function refuse(reason: string): never {
-  console.error(`Cannot measure: ${reason}`);
-  Deno.exit(2);
 }
 
 async function buildIn(folder: string): Promise<Build> {

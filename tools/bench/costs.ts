@@ -11,7 +11,7 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { resolve } from "@std/path";
 import { binary, eventually, Harness, sleep } from "../../tests/e2e/harness.ts";
-import { measureInterleaved, median, report } from "./figures.ts";
+import { measureInterleaved, median, refuse, report } from "./figures.ts";
 import { startServers } from "./job_queues.ts";
 import { KafkaClients } from "./peers/kafka_clients.ts";
 import type { Nodes } from "./peers/peer.ts";
@@ -144,11 +144,6 @@ async function measureSchedules(
     rowOf(`${JOBS} schedules tick, and their jobs run: ms`, 1_000, measured(ticks)),
     rowOf(`${JOBS} delayed jobs become due and run: ms`, 1_000, measured(delayed)),
   ];
-}
-
-function refuse(reason: string): never {
-  console.error(`Cannot measure: ${reason}`);
-  Deno.exit(2);
 }
 
 const flags = parseArgs(Deno.args, {

@@ -45,6 +45,12 @@ export async function measureInterleaved<Subject, Value>(
   return values;
 }
 
+/** Ends a benchmark whose arguments are wrong. */
+export function refuse(reason: string): never {
+  console.error(`Cannot measure: ${reason}`);
+  Deno.exit(2);
+}
+
 export function formatInteger(value: number): string {
   return Math.round(value).toLocaleString("en");
 }

@@ -21,6 +21,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { existsSync } from "@std/fs";
 import { resolve } from "@std/path";
 import { binary, withHarness } from "../../../tests/e2e/harness.ts";
+import { refuse } from "../figures.ts";
 import type { Result } from "./comparison.ts";
 import { etcd } from "./etcd.ts";
 import { floor } from "./floor.ts";
@@ -36,11 +37,6 @@ import { PARTS } from "./rows.ts";
 import { Failures, Systems } from "./systems.ts";
 import { trilog } from "./trilog.ts";
 import { trilogKv } from "./trilog_store.ts";
-
-function refuse(state: string): never {
-  console.error(`Cannot measure: ${state}`);
-  Deno.exit(2);
-}
 
 function readOptions() {
   const all = PARTS.map(({ name }) => name);
