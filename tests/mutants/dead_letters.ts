@@ -101,8 +101,8 @@ export const deadLetterMutants: readonly Mutant[] = [
   {
     name: "failed-fifo-letter-goes-last",
     file: "lib/queue/coordinator/work_groups/failures/letter_backlog.ts",
-    find: "keepsOrder ? 0 : resumeOffsets.first",
-    put: "resumeOffsets.first",
+    find: "keepsOrder ? null : ",
+    put: "",
     breaks: "A short outage of a FIFO dead-letter queue reorders the letters of a message group.",
     killers: ["tests/queue/sqs/dead_letters_test.ts"],
     filter: "keep their order if one fails",

@@ -260,7 +260,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "removed-jobs-stay-in-keys",
     file: "lib/queue/coordinator/work_groups/dispatch/job_supply.ts",
-    find: "if (keys.partitionCount > all.length) this.discardRemovedLines(keys);",
+    find: "if (keys.partitionCount > all.length) this.discardRemovedPartitions();",
     put: "",
     breaks: "After the deletion of a topic or a reset, the list of keys shows the former jobs.",
   },

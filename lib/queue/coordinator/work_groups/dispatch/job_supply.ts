@@ -17,7 +17,6 @@ import type { SharePartition, WorkGroup } from "../../machine.ts";
 import type { JobChanges } from "../table/changes.ts";
 import { checkLines } from "../invariants/lines.ts";
 import { FairGroups, isFair } from "../keys/fair_groups.ts";
-import type { GroupKeys } from "../keys/group_keys.ts";
 import type { CountedKeys } from "../keys/key_list.ts";
 import type { PartitionLines } from "../keys/partition_lines.ts";
 import { latestQuietEndMs } from "../quiet_times.ts";
@@ -293,21 +292,19 @@ export class JobSupply implements JobSource {
   private advanceLines(group: WorkGroup, nowMs: number): PartitionLines[] {
     const all = [...group.sharePartitions.values()].map((one) => this.jobsOf(group, one).lines!);
     const keys = this.fairGroups.of(group)!;
-    if (keys.partitionCount > all.length) this.discardRemovedLines(keys);
+    // The deletion of a topic or a reset removes whole tables, which report no touched ranges. Their
+    // jobs would otherwise count in the list, the limits and the turns of keys until the next review.
+    if (keys.partitionCount > all.length) this.discardRemovedPartitions();
     for (const lines of all) lines.advance(nowMs);
     keys.prepare(group.settings.perKey!);
     return all;
   }
 
-  /**
-   * The deletion of a topic or a reset removes whole tables, which report no touched ranges. Their
-   * jobs would otherwise count in the list, the limits and the turns of keys until the next review.
-   */
-  private discardRemovedLines(keys: GroupKeys): void {
+  private discardRemovedPartitions(): void {
     for (const [number, partition] of this.partitions) {
-      if (partition.lines?.keys !== keys || this.isCurrent(partition)) continue;
+      if (this.isCurrent(partition)) continue;
       this.partitions.delete(number);
-      partition.lines.discard();
+      partition.lines?.discard();
     }
   }
 
@@ -391,11 +388,7 @@ export class JobSupply implements JobSource {
     if (machine.revision === this.reviewedRevision && this.watched.size === 0) return;
     this.reviewedRevision = machine.revision;
     this.reviewedMs = clock.monotonicMs();
-    for (const [number, partition] of this.partitions) {
-      if (this.isCurrent(partition)) continue;
-      this.partitions.delete(number);
-      partition.lines?.discard();
-    }
+    this.discardRemovedPartitions();
     for (const name of this.rotations.keys()) {
       if (machine.group(name) === undefined) this.rotations.delete(name);
     }

@@ -54,7 +54,8 @@ export class LetterBacklog {
     const isRetryDue = nowMs >= this.lastRefusal.retryAtMs;
     if (isRetryDue || table.count("dead") !== this.checkedCount) this.forgetChangedJobs();
     if (table.count("dead") > refused.size) {
-      return this.firstUnrefused(keepsOrder ? 0 : resumeOffsets.first) ?? this.firstUnrefused(0);
+      const resumed = keepsOrder ? null : this.firstUnrefused(resumeOffsets.first);
+      return resumed ?? this.firstUnrefused(0);
     }
     if (!isRetryDue) return null;
     return table.find({ classes: DEAD }, resumeOffsets.again) ?? table.find({ classes: DEAD });
