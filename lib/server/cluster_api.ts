@@ -142,9 +142,8 @@ export class ClusterApi {
    * repeat a request that is refused in the meantime, but a script that uses curl does not.
    */
   private mustAwaitUsers(request: HttpRequest): boolean {
-    const { path, headers: { authorization = "" } } = request;
     return !this.options.access.ready && this.mayWait(request, USERS_WAIT_MS) &&
-      !/^\/health\b/.test(path) && !/^\s*bearer /i.test(authorization);
+      (isSqsRequest(request) ? this.sqs : this.api).lacksUsers(request);
   }
 
   private mayWait({ signal }: HttpRequest, sinceStartMs: number): boolean {

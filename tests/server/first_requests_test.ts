@@ -8,6 +8,8 @@ import { serversOptions } from "./virtual_servers.ts";
 
 const READS = [
   ["GET /topics", "", {}],
+  // A cluster without a token ignores this header, so it needs to know its users here too.
+  ["GET /topics", "", { authorization: "Bearer unused" }],
   ["POST /", "{}", { "x-amz-target": "AmazonSQS.ListQueues" }],
 ] as const;
 const CREATIONS = [

@@ -6,7 +6,7 @@
 
 import { createHash } from "node:crypto";
 import { charactersOf, equalBytes, textOf } from "../../base/bytes.ts";
-import type { TrilogError } from "../../base/errors.ts";
+import { toTrilogError, type TrilogError } from "../../base/errors.ts";
 import type { LoginAttempts } from "../../consensus/net/login_attempts.ts";
 import { isPassword } from "../../consensus/net/scram.ts";
 import type { Access, Permission, Principal } from "../access/access.ts";
@@ -110,6 +110,19 @@ export class Admission {
 
 export function usersNotLoadedError(): TrilogError {
   return requestError("unavailable", "this server has not received the list of users yet");
+}
+
+/**
+ * Returns whether `authenticate` fails only because the users have not been loaded yet. It is
+ * called only in that state, in which it checks no password and so counts no login attempt.
+ */
+export function lacksUsers({ ready }: Access, authenticate: () => unknown): boolean {
+  try {
+    if (!ready) authenticate();
+    return false;
+  } catch (thrown) {
+    return toTrilogError(thrown).code === "unavailable";
+  }
 }
 
 /** Decodes credentials as UTF-8, or as Latin-1, which some clients send (RFC 7617, appendix B). */

@@ -13,7 +13,7 @@ import { AuthenticatedLogin } from "../../consensus/net/credentials.ts";
 import { withDelayedRefusal } from "../../consensus/net/login_attempts.ts";
 import type { Principal } from "../access/access.ts";
 import { delegated, type ManagerRequests } from "../access/delegation.ts";
-import type { Admission } from "./admission.ts";
+import { type Admission, lacksUsers } from "./admission.ts";
 import { checkChange, checkHost } from "./browsers.ts";
 import { namesOtherCluster, OtherClusterRefusals, withCluster } from "./cluster_header.ts";
 import { keptAlive } from "./event_stream.ts";
@@ -91,12 +91,26 @@ export class HttpRouter {
     const { clock } = this.options;
     const startMs = clock.monotonicMs();
     const methods = this.methodsAt(request.path);
-    const page = isStartPageRequest(request) ? this.options.pages?.[0] : undefined;
-    const route = page ?? routeFor(request.method, methods);
+    const route = this.routeOf(request, methods);
     const response = await this.response(request, methods, route);
     const name = route === undefined ? "other" : `${route.method} ${route.path}`;
     this.counts.count(name, response.status, clock.monotonicMs() - startMs);
     return response;
+  }
+
+  /** Returns whether a request would be refused because the users have not been loaded yet. */
+  lacksUsers(request: HttpRequest): boolean {
+    const authenticate = () =>
+      this.routeOf(request, this.methodsAt(request.path))?.open || this.authenticate(request);
+    return lacksUsers(this.options.admission.access, authenticate);
+  }
+
+  private routeOf(
+    request: HttpRequest,
+    methods: ReadonlyMap<string, Route> | undefined,
+  ): Route | undefined {
+    const page = isStartPageRequest(request) ? this.options.pages?.[0] : undefined;
+    return page ?? routeFor(request.method, methods);
   }
 
   private methodsAt(path: string): ReadonlyMap<string, Route> | undefined {
@@ -162,16 +176,19 @@ export class HttpRouter {
     }
   }
 
+  private async principalOf(request: HttpRequest): Promise<Principal> {
+    if (!request.headers.authorization) return this.authenticate(request);
+    return await withDelayedRefusal(this.options.clock, () => this.authenticate(request));
+  }
+
   /**
    * Returns the principal from the request's credentials, or from its session cookie if it has
    * none.
    */
-  private async principalOf({ from, headers }: HttpRequest): Promise<Principal> {
+  private authenticate({ from, headers }: HttpRequest): Principal {
     const { authorization = "", cookie = "" } = headers;
-    const { admission, clock } = this.options;
-    const authenticate = () => admission.principalOf(authorization, from);
-    if (authorization === "") return this.sessions.principalOf(cookie) ?? authenticate();
-    return await withDelayedRefusal(clock, authenticate);
+    const signedIn = authorization === "" ? this.sessions.principalOf(cookie) : null;
+    return signedIn ?? this.options.admission.principalOf(authorization, from);
   }
 
   /** Runs a route's handler. Rejects with `outcome_unknown` if it takes too long. */

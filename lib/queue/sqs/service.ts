@@ -12,6 +12,7 @@ import { AuthenticatedLogin } from "../../consensus/net/credentials.ts";
 import { delegated, type ManagerRequests } from "../access/delegation.ts";
 import type { Client } from "../client/client.ts";
 import type { TopicDirectory } from "../client/connection/topic_directory.ts";
+import { lacksUsers } from "../http/admission.ts";
 import { checkChange, checkHost } from "../http/browsers.ts";
 import {
   type BodyRules,
@@ -71,6 +72,12 @@ export class SqsService {
       maxBytes: limits.sqsBodyBytes,
       refuse: (error) => dialectOf(head).failure(toSqsError(error), this.newRequestId()),
     };
+  }
+
+  /** Returns whether a request would be refused because the users have not been loaded yet. */
+  lacksUsers(request: HttpRequest): boolean {
+    const authenticate = () => this.authentication.principalOf(request, signatureOf(request));
+    return lacksUsers(this.options.access, authenticate);
   }
 
   /** Answers a request. It never rejects. */
