@@ -38,7 +38,7 @@ Deno.test("both Python distributions have the version of the project", () => {
 });
 
 Deno.test("the Python package passes ruff and mypy", { ignore }, async () => {
-  const folders = [".", "../tools/bench/python", "../tools/reference", "../docs/example"];
+  const folders = [".", "../tools", "../docs/example", "../tests"];
   await runTool(["ruff", "check", "--config", "pyproject.toml", ...folders]);
   await runTool(["ruff", "format", "--check", "--config", "pyproject.toml", ...folders]);
   await runTool(["mypy"]);

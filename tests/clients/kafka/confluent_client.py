@@ -14,28 +14,36 @@ def settings(connection):
     common = {"bootstrap.servers": connection["servers"]}
     login = connection["login"]
     if login is not None:
-        common.update({
-            "security.protocol": "SASL_SSL",
-            "ssl.ca.location": login["ca"],
-            "sasl.mechanisms": "PLAIN",
-            "sasl.username": login["user"],
-            "sasl.password": login["password"],
-        })
+        common.update(
+            {
+                "security.protocol": "SASL_SSL",
+                "ssl.ca.location": login["ca"],
+                "sasl.mechanisms": "PLAIN",
+                "sasl.username": login["user"],
+                "sasl.password": login["password"],
+            }
+        )
     return common
 
 
 def produce(connection, topic, codec, first, count, pause_ms):
     """Sends `line N` under key `N % 100`, idempotently; pauses after every hundred."""
     failed = []
-    producer = Producer({
-        **settings(connection),
-        "compression.type": codec,
-        "enable.idempotence": True,
-        "queue.buffering.max.messages": 1000000,
-    })
+    producer = Producer(
+        {
+            **settings(connection),
+            "compression.type": codec,
+            "enable.idempotence": True,
+            "queue.buffering.max.messages": 1000000,
+        }
+    )
     for number in range(int(first), int(first) + int(count)):
-        producer.produce(topic, key=str(number % 100), value="line %d" % number,
-                         on_delivery=lambda error, _: failed.append(error) if error else None)
+        producer.produce(
+            topic,
+            key=str(number % 100),
+            value=f"line {number}",
+            on_delivery=lambda error, _: failed.append(error) if error else None,
+        )
         if number % 100 == 99:
             producer.poll(int(pause_ms) / 1000)
     left = producer.flush(60)
@@ -44,11 +52,11 @@ def produce(connection, topic, codec, first, count, pause_ms):
 
 def since(connection, topic, time_ms):
     """Prints the values of all messages from a given time onwards."""
-    consumer = Consumer({**settings(connection), "group.id": "since",
-                         "enable.auto.commit": False})
+    consumer = Consumer({**settings(connection), "group.id": "since", "enable.auto.commit": False})
     numbers = consumer.list_topics(topic, 30).topics[topic].partitions
     places = consumer.offsets_for_times(
-        [TopicPartition(topic, number, int(time_ms)) for number in numbers], 30)
+        [TopicPartition(topic, number, int(time_ms)) for number in numbers], 30
+    )
     left = 0
     for place in places:
         end = consumer.get_watermark_offsets(place, 30)[1]
@@ -64,8 +72,10 @@ def since(connection, topic, time_ms):
 
 def crowd(connection, topic, count):
     """Starts many members on a topic, stops one, and prints how long each rebalance took."""
-    members = [Consumer({**settings(connection), "group.id": "crowd",
-                         "auto.offset.reset": "earliest"}) for _ in range(int(count))]
+    members = [
+        Consumer({**settings(connection), "group.id": "crowd", "auto.offset.reset": "earliest"})
+        for _ in range(int(count))
+    ]
     partitions = len(members[0].list_topics(topic, 30).topics[topic].partitions)
     took = []
 
@@ -75,7 +85,7 @@ def crowd(connection, topic, count):
             for member in members:
                 member.poll(0)
             shares = [place.partition for member in members for place in member.assignment()]
-        took.append("%d members: %.1f s" % (len(members), time.monotonic() - begin))
+        took.append(f"{len(members)} members: {time.monotonic() - begin:.1f} s")
 
     begin = time.monotonic()
     for member in members:
@@ -101,7 +111,7 @@ def administer(connection, topic):
         resource = ConfigResource("topic", topic)
         config = done(admin.describe_configs([resource]))[0]
         partitions = len(admin.list_topics(topic, 30).topics[topic].partitions)
-        seen.append("%d partitions, %s ms" % (partitions, config["retention.ms"].value))
+        seen.append(f"{partitions} partitions, {config['retention.ms'].value} ms")
 
     done(admin.create_topics([NewTopic(topic, 3, 3, config={"retention.ms": "60000"})]))
     look()
@@ -114,10 +124,20 @@ def administer(connection, topic):
 
 
 def move(connection):
-    """Moves each message of `from` to `to` exactly once; aborts every fourth transaction at first."""
-    consumer = Consumer({**settings(connection), "group.id": "movers", "auto.offset.reset": "earliest",
-                         "isolation.level": "read_committed", "enable.auto.commit": False,
-                         "session.timeout.ms": 6000})
+    """Moves each message of `from` to `to` exactly once.
+
+    It aborts every fourth transaction at first.
+    """
+    consumer = Consumer(
+        {
+            **settings(connection),
+            "group.id": "movers",
+            "auto.offset.reset": "earliest",
+            "isolation.level": "read_committed",
+            "enable.auto.commit": False,
+            "session.timeout.ms": 6000,
+        }
+    )
     producer = Producer({**settings(connection), "transactional.id": "mover"})
     producer.init_transactions()
     consumer.subscribe(["from"])
@@ -161,17 +181,17 @@ def commit(connection, topic, producers):
             producer.init_transactions(60)
             while not ended.is_set():
                 number += 1
-                value = "%s-%d" % (name, number)
+                value = f"{name}-{number}"
                 producer.begin_transaction()
                 producer.produce(topic, value=value, key=value)
                 producer.commit_transaction()
                 sys.stdout.write(value + "\n")
                 sys.stdout.flush()
         except KafkaException as thrown:
-            sys.stdout.write("failed: %s\n" % thrown)
+            sys.stdout.write(f"failed: {thrown}\n")
 
     for at in range(int(producers)):
-        threading.Thread(target=run, args=("p%d" % at,)).start()
+        threading.Thread(target=run, args=(f"p{at}",)).start()
     sys.stdin.read()
     ended.set()
 

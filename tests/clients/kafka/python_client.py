@@ -17,22 +17,33 @@ def codecs(_):
 def settings(connection):
     """Converts the test's description of a connection into this client's settings."""
     # By default, the client fails if its first response takes two seconds.
-    common = {"bootstrap_servers": connection["servers"].split(","),
-              "api_version_auto_timeout_ms": 60000}
+    common = {
+        "bootstrap_servers": connection["servers"].split(","),
+        "api_version_auto_timeout_ms": 60000,
+    }
     login = connection["login"]
     if login is not None:
-        common.update(security_protocol="SASL_SSL", ssl_cafile=login["ca"],
-                      sasl_mechanism="PLAIN", sasl_plain_username=login["user"],
-                      sasl_plain_password=login["password"])
+        common.update(
+            security_protocol="SASL_SSL",
+            ssl_cafile=login["ca"],
+            sasl_mechanism="PLAIN",
+            sasl_plain_username=login["user"],
+            sasl_plain_password=login["password"],
+        )
     return common
 
 
 def produce(connection, topic, compression, first, count, pause_ms):
     """Sends `line N` under key `N % 100`. This client is not idempotent."""
-    producer = KafkaProducer(**settings(connection), acks="all",
-                             compression_type=None if compression == "none" else compression,
-                             linger_ms=5, batch_size=65536, retries=100,
-                             max_in_flight_requests_per_connection=1)
+    producer = KafkaProducer(
+        **settings(connection),
+        acks="all",
+        compression_type=None if compression == "none" else compression,
+        linger_ms=5,
+        batch_size=65536,
+        retries=100,
+        max_in_flight_requests_per_connection=1,
+    )
     sent = []
     for number in range(int(first), int(first) + int(count)):
         sent.append(producer.send(topic, key=b"%d" % (number % 100), value=b"line %d" % number))
@@ -70,12 +81,13 @@ def administer(connection, topic):
         resources = admin.describe_configs([resource])[0].resources
         configs = {config[0]: config[1] for config in resources[0][4]}
         partitions = len(admin.describe_topics([topic])[0]["partitions"])
-        seen.append("%d partitions, %s ms" % (partitions, configs["retention.ms"]))
+        seen.append(f"{partitions} partitions, {configs['retention.ms']} ms")
 
     admin.create_topics([NewTopic(topic, 3, 3, topic_configs={"retention.ms": "60000"})])
     look()
-    admin.alter_configs([ConfigResource(ConfigResourceType.TOPIC, topic,
-                                        {"retention.ms": "120000"})])
+    admin.alter_configs(
+        [ConfigResource(ConfigResourceType.TOPIC, topic, {"retention.ms": "120000"})]
+    )
     admin.create_partitions({topic: NewPartitions(5)})
     look()
     admin.delete_topics([topic])
@@ -90,7 +102,7 @@ def remove_group(connection, group):
     offsets = sum(place.offset for place in admin.list_consumer_group_offsets(group).values())
     admin.delete_consumer_groups([group])
     left = [name for name, _ in admin.list_consumer_groups()]
-    print("%s at %d, %s" % (state, offsets, "still there" if group in left else "deleted"))
+    print(f"{state} at {offsets}, {'still there' if group in left else 'deleted'}")
 
 
 globals()[sys.argv[1]](json.loads(sys.argv[2]), *sys.argv[3:])

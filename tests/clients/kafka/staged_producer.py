@@ -1,5 +1,5 @@
-"""Sends each line of its input to the topic events with librdkafka's idempotent producer, and prints
-its outcome. Run it as `staged_producer.py SERVERS`."""
+"""Sends each line of its input to the topic events with librdkafka's idempotent producer, and
+prints its outcome. Run it as `staged_producer.py SERVERS`."""
 
 import sys
 import threading

@@ -11,7 +11,6 @@ from localstack_snapshot.snapshots.transformer import (
     RegexTransformer,
     ResponseMetaDataTransformer,
 )
-
 from sqs_fixtures import ACCOUNT, REGION
 
 UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.I)
@@ -52,7 +51,9 @@ def common_placeholders():
         RegexTransformer("arn:aws:", "arn:<partition>:"),
         ResponseMetaDataTransformer(),
         placeholder("uuid", lambda key, value: key.lower()[-2:] == "id" and UUID.match(str(value))),
-        placeholder("timestamp", lambda key, _: "timestamp" in key.lower(), replace_reference=False),
+        placeholder(
+            "timestamp", lambda key, _: "timestamp" in key.lower(), replace_reference=False
+        ),
     ]
 
 

@@ -12,7 +12,6 @@ import requests
 from botocore.auth import SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
 from botocore.exceptions import ClientError
-
 from stand_ins import poll_condition, short_uid
 
 ENDPOINT = os.environ["AWS_ENDPOINT_URL_SQS"]

@@ -10,9 +10,8 @@ import signal
 import socket
 
 import pytest
-from _pytest.runner import runtestprotocol
-
 import stand_ins
+from _pytest.runner import runtestprotocol
 
 if [name for _, name in socket.if_nameindex()] != ["lo"]:
     raise SystemExit("Cannot run the tests: there is a network other than loopback")
@@ -57,9 +56,9 @@ def pytest_runtestloop(session):
     cases = {}
     for index, test in enumerate(tests):
         cases.setdefault(test.function, []).append(index)
-    with multiprocessing.get_context("fork").Pool(PROCESSES) as pool:
-        with open(os.environ["OUTCOMES"], "w") as file:
-            for outcomes in pool.imap_unordered(outcomes_of, cases.values()):
-                for outcome in outcomes:
-                    print(json.dumps(outcome), file=file, flush=True)
+    context = multiprocessing.get_context("fork")
+    with context.Pool(PROCESSES) as pool, open(os.environ["OUTCOMES"], "w") as file:
+        for outcomes in pool.imap_unordered(outcomes_of, cases.values()):
+            for outcome in outcomes:
+                print(json.dumps(outcome), file=file, flush=True)
     return True

@@ -50,14 +50,14 @@ def is_between(value, low, high):
 
 
 def is_lenient_form(value):
-    return (
-        value is None or isinstance(value, str) and re.fullmatch(r"true|false|[0-9.eE+-]*", value)
+    return value is None or (
+        isinstance(value, str) and re.fullmatch(r"true|false|[0-9.eE+-]*", value)
     )
 
 
 @schemathesis.hook
 def filter_failure(context, failure, case, response):
-    """Returns False for the differences between the server and its description that are intended."""
+    """Returns False for the intended differences between the server and its description."""
     if type(failure).__name__ == "RejectedPositiveData":
         intended = (STATE_DEPENDENT, UNDECLARED_SYNTAX, DESCRIBED_LIMIT)
         return not any(pattern.search(response.text) for pattern in intended)

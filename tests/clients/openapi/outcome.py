@@ -9,7 +9,10 @@ from trilog_client.models import CancelJobsRequest
 client = AuthenticatedClient(os.environ["TRILOG_URL"], token=os.environ["TRILOG_TOKEN"])
 
 counts = get_group.sync("senders", client=client).counts
-print(f"group: {counts.completed} completed, {counts.failed_attempts} failed attempts, {counts.dead} dead")
+print(
+    f"group: {counts.completed} completed, {counts.failed_attempts} failed attempts,"
+    f" {counts.dead} dead"
+)
 assert (counts.completed, counts.failed_attempts, counts.dead) == (100, 3, 1)
 
 [job] = list_jobs.sync("senders", client=client).jobs

@@ -26,17 +26,19 @@ def report(group, topic, partition, offset, value):
 def run_confluent_kafka(address, group, isolation):
     from confluent_kafka import Consumer
 
-    consumer = Consumer({
-        "bootstrap.servers": address,
-        "group.id": group,
-        "isolation.level": isolation,
-        "auto.offset.reset": "earliest",
-        "auto.commit.interval.ms": COMMIT_INTERVAL_MS,
-        "fetch.wait.max.ms": FETCH_WAIT_MS,
-        "heartbeat.interval.ms": HEARTBEAT_INTERVAL_MS,
-        "session.timeout.ms": SESSION_TIMEOUT_MS,
-        "socket.timeout.ms": REQUEST_TIMEOUT_MS,
-    })
+    consumer = Consumer(
+        {
+            "bootstrap.servers": address,
+            "group.id": group,
+            "isolation.level": isolation,
+            "auto.offset.reset": "earliest",
+            "auto.commit.interval.ms": COMMIT_INTERVAL_MS,
+            "fetch.wait.max.ms": FETCH_WAIT_MS,
+            "heartbeat.interval.ms": HEARTBEAT_INTERVAL_MS,
+            "session.timeout.ms": SESSION_TIMEOUT_MS,
+            "socket.timeout.ms": REQUEST_TIMEOUT_MS,
+        }
+    )
     consumer.subscribe(TOPICS)
     while True:
         message = consumer.poll(1)

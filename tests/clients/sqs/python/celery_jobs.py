@@ -10,9 +10,15 @@ from urllib.parse import quote
 
 from celery import Celery
 
-key, secret = (quote(os.environ[name], safe="") for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"))
+key, secret = (
+    quote(os.environ[name], safe="") for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
+)
 app = Celery("shop", broker=f"sqs://{key}:{secret}@{os.environ['SQS_ADDRESS']}")
-app.conf.broker_transport_options = {"region": "us-east-1", "is_secure": False, "visibility_timeout": 8}
+app.conf.broker_transport_options = {
+    "region": "us-east-1",
+    "is_secure": False,
+    "visibility_timeout": 8,
+}
 app.conf.task_default_queue = "jobs"
 app.conf.task_acks_late = True
 

@@ -1,4 +1,4 @@
-"""failover.py BOOTSTRAP TOPIC: sends one message at a time through librdkafka, and kills the leader.
+"""failover.py BOOTSTRAP TOPIC: sends single messages through librdkafka, and kills the leader.
 
 Each line of standard input has the brokers' process ids by their ports, as JSON, and asks for one
 kill (-9). The answer is a line with the port of the victim and the longest time without a
@@ -14,7 +14,12 @@ import time
 from confluent_kafka import Producer
 
 bootstrap, topic = sys.argv[1:]
-settings = {"bootstrap.servers": bootstrap, "linger.ms": 0, "enable.idempotence": True, "log_level": 0}
+settings = {
+    "bootstrap.servers": bootstrap,
+    "linger.ms": 0,
+    "enable.idempotence": True,
+    "log_level": 0,
+}
 
 
 def send(producer: Producer) -> float:
