@@ -146,9 +146,10 @@ export class ClusterApi {
       (isSqsRequest(request) ? this.sqs : this.api).lacksUsers(request);
   }
 
-  private mayWait({ signal }: HttpRequest, sinceStartMs: number): boolean {
+  private mayWait({ signal, isServerStopping }: HttpRequest, sinceStartMs: number): boolean {
     const { calendar } = this.options.process;
-    return !signal.aborted && calendar.monotonicMs() - this.startedAtMs < sinceStartMs;
+    return !signal.aborted && !isServerStopping?.() &&
+      calendar.monotonicMs() - this.startedAtMs < sinceStartMs;
   }
 }
 
