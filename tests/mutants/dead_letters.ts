@@ -107,4 +107,22 @@ export const deadLetterMutants: readonly Mutant[] = [
     killers: ["tests/queue/sqs/dead_letters_test.ts"],
     filter: "keep their order if one fails",
   },
+  {
+    name: "fifo-letter-overtakes-during-copy",
+    file: "lib/queue/coordinator/work_groups/failures/dead_letters.ts",
+    find: "if (orderedOffsets?.has(record.offset) === false) continue;",
+    put: "",
+    breaks: "A message group that dies while other letters are being copied is reordered.",
+    killers: ["tests/queue/sqs/dead_letters_test.ts"],
+    filter: "while another letter is slow",
+  },
+  {
+    name: "failed-letter-waits-behind-backlog",
+    file: "lib/queue/coordinator/work_groups/failures/dead_letters.ts",
+    find: "backlog.recordFailedLetter(job, target.partition);",
+    put: "",
+    breaks: "A letter whose response was lost is stored twice if a long backlog follows it.",
+    killers: ["tests/queue/sqs/dead_letters_test.ts"],
+    filter: "despite a long backlog",
+  },
 ];

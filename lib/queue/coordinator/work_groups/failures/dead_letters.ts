@@ -3,7 +3,8 @@
  * then enters the state `copied`, in which users can still list and retry it for a limited time.
  * Below that level, the job is finished once it has been copied. After a crash, the copy is sent
  * again to the same partition under the same producer identity, and that partition detects the
- * duplicate. A job that cannot be copied stays dead and does not block other jobs.
+ * duplicate for a few minutes. A job that cannot be copied stays dead and does not block other
+ * jobs.
  */
 
 import { cachedByVersion } from "../../../../base/cached.ts";
@@ -225,6 +226,8 @@ export class DeadLetters {
     const isWanted = () =>
       !isOver() && !this.stoppedGroups.has(group) && machine.hasSharePartition(number) &&
       machine.group(group)?.settings.deadLetters === topic;
+    // A job that dies during the copy may follow one of its message group that the copy has passed.
+    const orderedOffsets = this.isFifoQueue(sharePartition) ? backlog.deadOffsets(from) : null;
     const fetched = await messages.read(sharePartition, from);
     const firstRetained = fetched.records[0]?.offset ?? endOf(fetched);
     // Retention or compaction has deleted the messages of the first jobs, so those jobs are
@@ -243,11 +246,13 @@ export class DeadLetters {
         if (!isWanted()) break;
         const job = table.at(record.offset);
         if (job?.state !== "dead" || table.deadLetterPartitions === 0) continue;
+        if (orderedOffsets?.has(record.offset) === false) continue;
         if (!isRetry && backlog.isRefused(job)) continue;
         // The group may since have switched to a dead-letter topic with fewer partitions.
         const target = partitions[this.partitionFor(sharePartition, record) % partitions.length];
-        if (await this.send(target, sharePartition, job, record)) copied.push(job);
-        else if (isRetry) break;
+        const isSent = await this.send(target, sharePartition, job, record);
+        if (isSent) copied.push(job);
+        if (isSent ? backlog.returnToFailedLetter(job, target.partition) : isRetry) break;
       }
     } finally {
       if (copied.length > 0) {
@@ -292,7 +297,10 @@ export class DeadLetters {
       }
     } catch (thrown) {
       const error = toTrilogError(thrown);
-      if (!isRefusal(error)) throw thrown;
+      if (!isRefusal(error)) {
+        backlog.recordFailedLetter(job, target.partition);
+        throw thrown;
+      }
       backlog.recordRefusal(job, record, error, clock.monotonicMs());
       this.warn(sharePartition, error);
       return false;

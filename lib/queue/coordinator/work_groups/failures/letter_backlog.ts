@@ -16,6 +16,8 @@ import type { WorkTable } from "../table/work_table.ts";
 export const RETRY_DELAY_MS = 5_000;
 /** Copying counts as stalled after this time without progress, which is longer than a failover. */
 const STALLED_MS = 2_000;
+/** The number of jobs that one copy may send if their order matters. */
+const MAX_ORDERED_JOBS = 1_000;
 const DEAD = classesOf("dead");
 
 /** Returns whether an error is about one letter, so that other letters may still be accepted. */
@@ -38,6 +40,8 @@ export class LetterBacklog {
   private isRefusalCurrent = false;
   /** The offsets after the last jobs that were attempted for the first time, and again. */
   private readonly resumeOffsets = { first: 0, again: 0 };
+  /** For each partition of the dead-letter topic, the offset of the first job that it has failed. */
+  private readonly firstFailedOffsets = new Map<number, number>();
   /** The number of dead jobs when `refused` was last compared with the table. */
   private checkedCount = 0;
 
@@ -59,6 +63,17 @@ export class LetterBacklog {
     }
     if (!isRetryDue) return null;
     return table.find({ classes: DEAD }, resumeOffsets.again) ?? table.find({ classes: DEAD });
+  }
+
+  /** Returns the offsets of the first jobs from `start` on that are dead now. */
+  deadOffsets(start: number): Set<number> {
+    const offsets = new Set<number>();
+    for (const { from, to } of this.table.listIn(["dead"], start)) {
+      for (let offset = from; offset < to; offset += 1) {
+        if (offsets.add(offset).size === MAX_ORDERED_JOBS) return offsets;
+      }
+    }
+    return offsets;
   }
 
   isRefused({ from, diedAtMs }: JobRange): boolean {
@@ -103,6 +118,23 @@ export class LetterBacklog {
       tooLargeBytes: error.code === "message_too_large" ? contentBytes([record]) : Infinity,
       retryAtMs: nowMs + RETRY_DELAY_MS,
     };
+  }
+
+  recordFailedLetter({ from }: JobRange, partition: number): void {
+    const { firstFailedOffsets } = this;
+    firstFailedOffsets.set(partition, Math.min(from, firstFailedOffsets.get(partition) ?? from));
+  }
+
+  /**
+   * Must be called when a partition has accepted a job's letter. If it has failed an earlier one,
+   * the next copy starts there, and the result is true. The partition may have stored that letter,
+   * and detects its duplicate only for a few minutes, which a backlog can outlast.
+   */
+  returnToFailedLetter({ from }: JobRange, partition: number): boolean {
+    const failedOffset = this.firstFailedOffsets.get(partition) ?? Infinity;
+    if (failedOffset <= from) this.firstFailedOffsets.delete(partition);
+    if (failedOffset < from) this.resumeOffsets.first = failedOffset;
+    return failedOffset < from;
   }
 
   recordFailure(error: TrilogError, nowMs: number): void {
