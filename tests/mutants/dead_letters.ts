@@ -29,8 +29,8 @@ export const deadLetterMutants: readonly Mutant[] = [
   {
     name: "refused-letter-pauses-others",
     file: `${FAILURES}/dead_letters.ts`,
-    find: "if (!isRefusal(error)) throw thrown;",
-    put: "throw thrown;",
+    find: "if (!isRefusal(error)) {",
+    put: "if (true) {",
     breaks: "Each letter that is too large delays the later ones by five seconds.",
     killers: GROUPS,
     filter: "refused letters",
@@ -122,7 +122,7 @@ export const deadLetterMutants: readonly Mutant[] = [
     find: "backlog.recordFailedLetter(job, target.partition);",
     put: "",
     breaks: "A letter whose response was lost is stored twice if a long backlog follows it.",
-    killers: ["tests/queue/sqs/dead_letters_test.ts"],
+    killers: ["tests/queue/sqs/letter_backlog_slow_test.ts"],
     filter: "despite a long backlog",
   },
 ];
