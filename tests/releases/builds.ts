@@ -32,7 +32,7 @@ export const LEVEL_3_RELEASE = "20b7281e";
 export const LEVEL_4_RELEASE = "149a7e12";
 
 /** Release 0.6.0, whose servers support the feature levels up to 5. */
-export const LEVEL_5_RELEASE = "bceefcb5";
+export const LEVEL_5_RELEASE = "055dd03b";
 
 /** All releases, oldest first. Each has a folder with its name in this directory. */
 export const RELEASES = [
