@@ -180,8 +180,11 @@ export const JOB_SEARCH_LEVEL = FIFTH_LEVEL;
 /** A coordinator finds the jobs that have a key. */
 export const KEY_FILTER_LEVEL = FIFTH_LEVEL;
 
+/** The sixth level is not released, so its state machines may still change. */
+export const SIXTH_LEVEL = 6;
+
 /** The highest feature level that this build supports. */
-export const HIGHEST_LEVEL = 5;
+export const HIGHEST_LEVEL = 6;
 
 /** An object with a feature level. A missing level means the first level. */
 export interface HasFeatureLevel {
