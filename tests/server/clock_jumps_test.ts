@@ -1,7 +1,8 @@
 /** These tests check that a forward jump of all clocks ages nothing that was written after it. */
 
+import { assertEquals } from "@std/assert";
 import { HIGHEST_LEVEL, TIME_STEPS_LEVEL } from "../../lib/base/levels.ts";
-import { HOUR_MS, type JumpPlan, runJump } from "./clock_jumps.ts";
+import { HOUR_MS, type JumpPlan, runJump, startServers } from "./clock_jumps.ts";
 
 const SLEEP = { level: HIGHEST_LEVEL, jumpMs: 8 * HOUR_MS, correctedAfterMs: null };
 const MISTAKE = { level: HIGHEST_LEVEL, jumpMs: 400 * 24 * HOUR_MS, correctedAfterMs: 20_000 };
@@ -28,4 +29,27 @@ const PLANS: Record<string, JumpPlan> = {
 
 for (const [name, plan] of Object.entries(PLANS)) {
   Deno.test(`clock jumps: all data lasts for its lifetime when ${name}`, () => runJump(1, plan));
+}
+
+for (const servers of [1, 3]) {
+  Deno.test(`clock jumps: a sleep ends like a delay, however soon ${servers} servers sleep`, async () => {
+    const cluster = await startServers(1, servers, HIGHEST_LEVEL);
+    const queue = cluster.program.client.queue("q", { steps: true });
+    queue.process((job) => job.data === "sleep" ? job.sleep("nap", HOUR_MS) : null);
+    const add = () =>
+      cluster.settle(Promise.all([queue.add("sleep"), queue.add("", { delayMs: HOUR_MS })]));
+    const statesOf = (jobs) =>
+      cluster.settle(Promise.all(jobs.map(async (job) => (await job.status()).state)));
+    const before = [];
+    for (const pauseMs of [10_000, 4_000, 500]) {
+      before.push(...await add());
+      await cluster.run(pauseMs);
+    }
+    for (const machine of cluster.deployment.machines) machine.jumpClock(9 * HOUR_MS);
+    cluster.program.clock.jumpWall(9 * HOUR_MS);
+    const after = await add();
+    await cluster.run(70_000);
+    assertEquals(await statesOf(before), before.map(() => "done"));
+    assertEquals(await statesOf(after), ["suspended", "delayed"]);
+  });
 }

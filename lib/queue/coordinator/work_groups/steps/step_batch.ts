@@ -36,7 +36,10 @@ const stepWrite = t.record({
   signals: t.list(t.text),
   messages: t.list(sentMessage),
   origin: t.nullable(childOrigin),
-  /** Whether `untilMs` comes from a date, which a time step must not postpone. */
+  /**
+   * Whether `untilMs` is a date, which a time step must not postpone. A duration gives a date too,
+   * unless it began while the log was behind a jump of the clocks.
+   */
   endsAtDate: t.since(BACKDATED_STATE_LEVEL, t.flag, false),
   sendsWithSave: t.since(SAVE_MESSAGES_LEVEL, t.flag, false),
 }, {

@@ -166,7 +166,7 @@ export class StepTracker {
       if (wake !== null && !wakes) round.marks?.reach("wake_without_room");
       // A write that seems to be fenced is made too, because only its entry proves the leadership.
       for (const one of wakes ? [wake, { ...request, forMs: 0 }] : [request]) {
-        round.changes.steps.add("writes", writeOf(one, origin, round, this.options.level()));
+        round.changes.steps.add("writes", writeOf(one, origin, round, this.options));
       }
       return () => this.responseTo(request);
     });
@@ -331,12 +331,13 @@ function writeOf(
   request: StepRequest,
   origin: ChildOrigin | null,
   round: Round,
-  level: number,
+  { level, time }: StepTrackerOptions,
 ): StepWrite {
   const { sharePartition, offset, delivery, kind, name, value, runMs, signals, messages } = request;
   const write = { sharePartition, offset, delivery, kind, name, value, runMs, signals, messages };
   const untilMs = deadlineOf(request, round);
-  const endsAtDate = level >= BACKDATED_STATE_LEVEL && untilMs !== null && request.forMs === null;
+  const isDate = request.forMs === null || time.clusterSteps.lagMs === 0;
+  const endsAtDate = level() >= BACKDATED_STATE_LEVEL && untilMs !== null && isDate;
   const { sequence, sendsWithSave } = request;
   return { ...write, sequence, untilMs, origin, endsAtDate, sendsWithSave };
 }
