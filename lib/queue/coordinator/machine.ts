@@ -85,7 +85,7 @@ export function longestLeaseMs({ settings, formerLeaseMs }: WorkGroup): number {
 export class GroupMachine implements StateMachine {
   private groups = new Map<string, WorkGroup>();
   private sharePartitions = new Map<number, SharePartition>();
-  private nextSharePartitionNumber = 1;
+  nextSharePartitionNumber = 1;
   storedOffsets = new OffsetStore();
   members = new MembershipState();
   transactions: TransactionTable;

@@ -580,7 +580,8 @@ export class WorkGroupCoordinator {
 
   /** Switches to the supply of feature level 3 once the log has that level. */
   private followLevel(): void {
-    if (this.supply === this.thirdLevelSupply || this.options.level() < JOB_SCAN_LEVEL) return;
+    if (this.supply === this.thirdLevelSupply) return;
+    if (this.options.level() < JOB_SCAN_LEVEL) return this.thirdLevelSupply.noteSecondLevel();
     this.thirdLevelSupply.noteRise();
     this.secondLevelSupply.clear();
     this.supply = this.thirdLevelSupply;

@@ -113,21 +113,29 @@ export class JobSupply implements JobSource {
   /** The revisions of the state machine at the last check and at the last review. */
   private checkedRevision = -1;
   private reviewedRevision = -1;
-  private readonly beganAtSecondLevel: boolean;
+  /** The share partitions with lower numbers have existed at feature level 2 during this term. */
+  private firstLaterNumber = 0;
   /** For each share partition, the end of its table when this term left feature level 2. */
   private readonly secondLevelEnds = new WeakMap<SharePartition, number>();
 
   constructor(private readonly options: JobSourceOptions) {
     this.progress = new ChangeNotifier(options.clock);
     this.fairGroups = new FairGroups({ ...options, onAvailable: options.schedule });
-    this.beganAtSecondLevel = options.level() < JOB_SCAN_LEVEL;
+    if (options.level() < JOB_SCAN_LEVEL) this.noteSecondLevel();
+  }
+
+  /** Must be called before each round at feature level 2, because the round may release jobs. */
+  noteSecondLevel(): void {
+    this.firstLaterNumber = this.options.machine.nextSharePartitionNumber;
   }
 
   /** Must be called before the first round. It records which jobs stem from feature level 2. */
   noteRise(): void {
-    if (!this.beganAtSecondLevel) return;
     for (const { sharePartitions } of this.options.machine.list()) {
-      for (const one of sharePartitions.values()) this.secondLevelEnds.set(one, one.table.next);
+      for (const one of sharePartitions.values()) {
+        // A restore may have added tables since the level rose, whose due times come from a scan.
+        if (one.number < this.firstLaterNumber) this.secondLevelEnds.set(one, one.table.next);
+      }
     }
   }
 
