@@ -149,11 +149,10 @@ function diskReportOf(disk: Disk, node: Node): DiskReport {
 }
 
 /** Serves the probes of `queue/broker/links/manager_probes.ts`. */
-function serveLinkChecks({ process: { rpc, peers, fitness } }: Node): void {
+function serveLinkChecks({ process: { rpc, fitness } }: Node): void {
   serve(rpc, checkLinksMethod, ({ broken }) => {
     for (const manager of broken) fitness!.recordLinkEnd(manager);
-    const working = peers.linkStates().filter(({ isWorking }) => isWorking);
-    return { reached: working.map(({ peer }) => peer) };
+    return { reached: fitness!.responsivePeers() };
   }, "peers");
 }
 

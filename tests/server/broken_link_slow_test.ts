@@ -138,6 +138,26 @@ Deno.test("a server that is down, paused or restarted is not taken for a broken 
   await runWithoutPenalty(10_000);
 });
 
+for (const [layout, name] of [["three", "s1"], ["separate", "b1"], ["separate", "m1"]]) {
+  Deno.test(`no link counts as broken while ${name} is short of processor time`, async () => {
+    const world = await HalfBrokenWorld.start(11, LAYOUTS[layout]);
+    const { cluster, cluster: { deployment } } = world;
+    await cluster.settle(world.client.createTopic("t", { partitions: 3 }));
+    const { process } = world.machine(name);
+    for (let round = 0; round < 20; round += 1) {
+      // A new connection needs several turns, which together exceed the timeout of a dial.
+      if (round === 3) deployment.streams.reset(name, layout === "three" ? "s2" : "m2");
+      process.pause();
+      await cluster.run(1_900);
+      process.resume();
+      await cluster.run(0.05);
+      for (const { server } of [...deployment.managers, ...deployment.brokers]) {
+        assertEquals(server.fitness.metricFamilies()[0].samples, []);
+      }
+    }
+  });
+}
+
 /** Makes a server behave like one of release 0.5.0, which neither sends nor reads penalties. */
 function downgrade({ server, node }) {
   for (const process of [server, node.process]) {

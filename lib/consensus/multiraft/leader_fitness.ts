@@ -5,6 +5,7 @@
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";
+import type { EventLoopDelay } from "../../base/event_loop_delay.ts";
 import type { Logger } from "../../base/logger.ts";
 import { labelledMetric, metric } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
@@ -16,7 +17,7 @@ import {
   WHOLE_PROCESS,
 } from "../net/disk_report.ts";
 import type { FitnessReport } from "../net/fitness_report.ts";
-import { type LinkState, PROBE_INTERVAL_MS, type TcpPeers } from "../net/peers.ts";
+import { PROBE_INTERVAL_MS, type TcpPeers } from "../net/peers.ts";
 import { quorumValue } from "../raft/quorum.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import type { SyncTimes } from "../storage/timed_disk.ts";
@@ -44,6 +45,7 @@ const HEALTHY: FitnessReport = {
   reached: [],
   linkEnds: [],
   hasSlowSyncs: false,
+  isLate: false,
 };
 
 /** What the role of a process contributes. */
@@ -64,6 +66,7 @@ export interface LeaderFitnessOptions extends FitnessHooks {
   readonly replicas: () => Iterable<Replica>;
   readonly diskReport: () => DiskReport;
   readonly syncTimes: SyncTimes | undefined;
+  readonly loopDelay: Pick<EventLoopDelay, "isLate">;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -87,7 +90,7 @@ export class LeaderFitness {
   private timer: Timer | null = null;
 
   constructor(private readonly options: LeaderFitnessOptions) {
-    this.links = new BrokenLinks(options.logger, options.nameOf);
+    this.links = new BrokenLinks(options.logger, options.nameOf, options.loopDelay);
     this.disk = options.syncTimes === undefined ? null : new SlowDisk(options.syncTimes);
   }
 
@@ -106,6 +109,18 @@ export class LeaderFitness {
   /** Records that a process which is not a peer, such as a broker, cannot reach this manager. */
   recordLinkEnd(manager: ReplicaId): void {
     this.recordedEnds.set(manager, this.options.clock.monotonicMs() + REPORTED_LINK_MS);
+  }
+
+  /**
+   * Returns the peers that any process with a sound link should reach. A late peer may miss the
+   * timeouts of one process and meet those of another, so it is listed only for a known fault.
+   */
+  responsivePeers(): ReplicaId[] {
+    return this.options.peers.linkStates()
+      .filter(({ peer, isWorking, report }) =>
+        isWorking && (!report?.isLate || this.isLinkEnd(peer))
+      )
+      .map(({ peer }) => peer);
   }
 
   /** Returns whether a peer would keep a leadership, instead of giving it away again. */
@@ -165,7 +180,7 @@ export class LeaderFitness {
     const previous = this.latest.penalty;
     const penalty = Math.max(this.nextPenalty(), this.sibling?.latest.penalty ?? 0);
     const hasSlowSyncs = this.parts.some(({ disk }) => disk?.fault.isSuspected);
-    this.latest = { ...links, penalty, hasSlowSyncs };
+    this.latest = { ...links, penalty, hasSlowSyncs, isLate: this.options.loopDelay.isLate };
     if (penalty !== previous) peers.pingAll();
     if (penalty > 0 && previous === 0) {
       logger.warn("giving leaderships to healthier servers, if there are any", {
@@ -182,9 +197,7 @@ export class LeaderFitness {
     const links = peers.linkStates();
     const reported = (field: "missing" | "reached" | "linkEnds") =>
       new Set(links.flatMap(({ isWorking, report }) => isWorking && report ? report[field] : []));
-    const peersWith = (test: (link: LinkState) => boolean) =>
-      links.filter(test).map(({ peer }) => peer);
-    const missing = peersWith(({ isWorking }) => !isWorking);
+    const missing = links.filter(({ isWorking }) => !isWorking).map(({ peer }) => peer);
     this.links.observe(links, new Set([...reported("reached"), ...runningAmong?.(missing) ?? []]));
     this.endsKnownToPeers = reported("linkEnds");
     for (const [end, untilMs] of this.recordedEnds) {
@@ -195,7 +208,7 @@ export class LeaderFitness {
     const unrepaired = this.links.peers.filter((peer) => missing.includes(peer));
     return {
       missing,
-      reached: peersWith(({ peer, isWorking }) => isWorking && missedByOthers.has(peer)),
+      reached: this.responsivePeers().filter((peer) => missedByOthers.has(peer)),
       linkEnds: [...unrepaired, ...this.recordedEnds.keys()],
     };
   }

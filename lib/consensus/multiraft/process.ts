@@ -8,6 +8,7 @@
 import type { StoredKey } from "../net/keys.ts";
 import { type Clock, sleep, type Timer, withWallTime } from "../../base/clock.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { EventLoopDelay } from "../../base/event_loop_delay.ts";
 import { HIGHEST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
@@ -153,6 +154,8 @@ export class ServerProcess {
   readonly settledClock: Clock;
   readonly mux: Mux;
   readonly host: Host;
+  /** A process and its neighbour share one event loop. */
+  readonly loopDelay: EventLoopDelay;
   /** It is null for the nodes of a bank or a separate key-value store. */
   readonly fitness: LeaderFitness | null;
   readonly counters: NetCounters = newCounters();
@@ -185,6 +188,7 @@ export class ServerProcess {
     const keys = clusterKeys(options.token);
     const policy = this.policy(random.below(START_NONCES), keys);
     const { counters } = this;
+    this.loopDelay = options.neighbour?.loopDelay ?? new EventLoopDelay(clock.monotonicMs());
     this.rpc = new RpcServer({ clock, logger });
     this.caller = new RpcClient({ policy, clock, random, counters, sockets });
     const time = this.time = new ClusterTime(
@@ -236,6 +240,7 @@ export class ServerProcess {
     const { clock, logger, syncTimes, diskReport, neighbour } = this.options;
     const fitness = new LeaderFitness({
       ...hooks,
+      loopDelay: this.loopDelay,
       peers: this.peers,
       replicas: () => this.host.replicas(),
       diskReport: diskReport ?? (() => NO_DISK_REPORT),
@@ -257,6 +262,7 @@ export class ServerProcess {
       logger,
       time: this.time,
       transport: this.peers,
+      loopDelay: this.loopDelay,
       heartbeatMs: options.heartbeatMs,
       electionTimeoutMs: options.electionTimeoutMs,
       onFatal: (error) => options.onFatal(this.withAdvice(error)),

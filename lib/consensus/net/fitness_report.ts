@@ -18,21 +18,25 @@ export interface FitnessReport {
   readonly linkEnds: readonly ReplicaId[];
   /** Whether the disk has been slow recently, even if not for long enough to get a penalty. */
   readonly hasSlowSyncs: boolean;
+  /** Whether the event loop has been late recently. Releases up to 0.6.0 do not report it. */
+  readonly isLate: boolean;
 }
 
 export function encodeFitnessReport(report: FitnessReport): Packable {
-  return [report.penalty, report.missing, report.reached, report.linkEnds, report.hasSlowSyncs];
+  const { penalty, missing, reached, linkEnds, hasSlowSyncs, isLate } = report;
+  return [penalty, missing, reached, linkEnds, hasSlowSyncs, isLate];
 }
 
 /** Throws `malformed`. Further fields are ignored, so that a later release can add some. */
 export function decodeFitnessReport(packed: Packable | undefined): FitnessReport | null {
   if (packed === undefined) return null;
-  const [penalty, missing, reached, linkEnds, hasSlowSyncs] = asFrame(packed);
+  const [penalty, missing, reached, linkEnds, hasSlowSyncs, isLate] = asFrame(packed);
   return {
     penalty: asCount(penalty),
     missing: asFrame(missing).map(asText),
     reached: asFrame(reached).map(asText),
     linkEnds: asFrame(linkEnds).map(asText),
     hasSlowSyncs: hasSlowSyncs === true,
+    isLate: isLate === true,
   };
 }

@@ -234,7 +234,7 @@ export class Broker {
     this.senderEviction = new SenderEviction(logger);
     this.logStarts = new LogStarts(caller, logger);
     this.witnesses = new LinkWitnesses(peers, caller, this.assignments);
-    this.managerProbes = new ManagerProbes(caller, clock, logger);
+    this.managerProbes = new ManagerProbes(caller, clock, logger, this.process.loopDelay);
     this.process.fitness!.otherLinks = this.managerProbes.links;
   }
 

@@ -6,6 +6,7 @@
 
 import type { Clock, Timer } from "../../../base/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
+import type { EventLoopDelay } from "../../../base/event_loop_delay.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { every } from "../../../base/periodic.ts";
 import { BrokenLinks } from "../../../consensus/multiraft/broken_links.ts";
@@ -22,10 +23,16 @@ export class ManagerProbes {
   managers: readonly ManagerMetadata[] = [];
   private timer: Timer | null = null;
 
-  constructor(private readonly caller: Caller, private readonly clock: Clock, logger: Logger) {
+  constructor(
+    private readonly caller: Caller,
+    private readonly clock: Clock,
+    logger: Logger,
+    loopDelay: EventLoopDelay,
+  ) {
     this.links = new BrokenLinks(
       logger,
       (peer) => this.managers.find(({ replicaId }) => replicaId === peer)?.id ?? peer,
+      loopDelay,
     );
   }
 
