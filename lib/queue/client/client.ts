@@ -20,12 +20,15 @@ import type { Caller, RpcClient } from "../../consensus/net/rpc_client.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import { TlsSockets } from "../../consensus/net/tls.ts";
 import type { PartitionPin, PartitionRequest, RequestOptions } from "./connection/access.ts";
+import { AppendWindows } from "./connection/append_window.ts";
+import { ATTEMPT_TIMEOUT_MS } from "./connection/congestion.ts";
 import { BrokerProbes } from "./connection/broker_probes.ts";
 import { Consumer } from "./consumer/consumer.ts";
 import type { ConsumerOptions } from "./consumer/consumer_options.ts";
 import { EventTopic } from "./events/event.ts";
 import type { EventOptions } from "./events/event_types.ts";
-import { enqueueJob } from "./jobs/enqueue.ts";
+import { JobBacklog } from "./jobs/job_backlog.ts";
+import { JobSender } from "./jobs/job_sender.ts";
 import type { Enqueued, EnqueueOptions } from "./jobs/enqueue_options.ts";
 import { GroupRequests } from "./consumer/group_requests.ts";
 import { JobGroup, listJobGroups } from "./jobs/job_group.ts";
@@ -177,8 +180,6 @@ const CLIENT_OPTIONS: FieldNames<ClientOptions> = {
 
 /** The timeout of an interactive request, in milliseconds. */
 export const REQUEST_TIMEOUT_MS = 5_000;
-/** The timeout of one attempt at a broker, in addition to the request's long-poll time. */
-const ATTEMPT_TIMEOUT_MS = 3_000;
 
 /** A connection to a cluster. It creates queues, producers, consumers, workers and readers. */
 export class Client {
@@ -244,8 +245,10 @@ export class Client {
   /** @internal */
   isClosed = false;
   private readonly locks: Locks = new Locks(this);
-  /** The producer that batches jobs without an id. It is created on first use. */
-  private jobProducer: Producer | null = null;
+  /** @internal */
+  backlog!: JobBacklog;
+  private appendWindows!: AppendWindows;
+  private jobSender!: JobSender;
 
   private constructor(options: ClientOptions, clusterId: string | null = null) {
     if (typeof options !== "object" || options === null) {
@@ -292,7 +295,9 @@ export class Client {
     this.groups = new GroupRequests(clock, this);
     this.logWriter = new LogWriter(this, options.warn ?? printWarning);
     this.transactions = new Transactions(this);
-    this.jobProducer = null;
+    this.backlog = new JobBacklog(clock);
+    this.appendWindows = new AppendWindows(clock, random);
+    this.jobSender = new JobSender(this, this.appendWindows);
   }
 
   /**
@@ -489,9 +494,7 @@ export class Client {
    * @internal
    */
   storeJob(topic: string, value: unknown, options: EnqueueOptions): Promise<Enqueued> {
-    const { pinned } = this;
-    const producer = pinned.jobProducer ??= pinned.producer({ lingerMs: 0 });
-    return enqueueJob(pinned, topic, value, options, { producer });
+    return this.jobSender.send(topic, value, options);
   }
 
   /** Returns the schedules of a topic, which add jobs at the times of cron expressions. */
@@ -671,14 +674,29 @@ export class Client {
    *
    * @internal
    */
-  async partitionRequest<Request extends PartitionRequest, Result>(
+  partitionRequest<Request extends PartitionRequest, Result>(
     topic: string,
     partition: number,
     method: Method<Request, Result>,
     request: Omit<Request, keyof PartitionRequest>,
-    { deadlineMs, signal, pin, group, onUnknownOutcome }: RequestOptions,
+    options: RequestOptions,
   ): Promise<Result> {
     const { pinned } = this;
+    const send = (given: RequestOptions) =>
+      this.retriedRequest(pinned, topic, partition, method, request, given);
+    if (options.append === undefined || options.attempts !== undefined) return send(options);
+    return this.appendWindows.of(topic, partition).send(options.append, options, send);
+  }
+
+  /** Repeats a request at the partition's leader, for as long as the client stays with `pinned`. */
+  private async retriedRequest<Request extends PartitionRequest, Result>(
+    pinned: Client,
+    topic: string,
+    partition: number,
+    method: Method<Request, Result>,
+    request: Omit<Request, keyof PartitionRequest>,
+    { deadlineMs, signal, pin, group, onUnknownOutcome, attempts }: RequestOptions,
+  ): Promise<Result> {
     let isLost = false;
     if (group !== undefined) {
       // A routing error is ignored here, because the attempts below will report it.
@@ -700,13 +718,15 @@ export class Client {
       this.requireSameCluster(pinned);
       route = await this.routeWithin(remainingMs, topic, partition, pin);
       this.requireSameCluster(pinned);
-      const attemptMs = Math.min(retry.remainingMs, longPollMs(request) + ATTEMPT_TIMEOUT_MS);
+      const timeoutMs = attempts?.start() ?? longPollMs(request) + ATTEMPT_TIMEOUT_MS;
+      const attemptMs = Math.min(retry.remainingMs, timeoutMs);
       const response = await this.askLeader(route, method, request, attemptMs)
         .catch((thrown) => {
           const isUpgrading = topic === COORDINATOR_TOPIC &&
             (method.later?.since ?? 0) <= COORDINATOR_LEVEL;
           throw isUpgrading ? coordinatorError(toTrilogError(thrown)) : thrown;
         });
+      attempts?.succeeded();
       // Set the pin only after a response, because a cached route may belong to a topic that was
       // deleted long ago.
       if (pin !== undefined) pin.raftGroupId ??= route.raftGroupId;
@@ -715,7 +735,9 @@ export class Client {
       if (error.outcomeUnknown) onUnknownOutcome?.();
       const noRouteDelayMs = error.retryable ? ROUTE_RETRY_DELAY_MS : null;
       const delayMs = route === null ? noRouteDelayMs : this.noteFailure(route, error);
-      return delayMs !== null && signal?.aborted ? Infinity : delayMs;
+      const backoffMs = attempts?.failed(error) ?? 0;
+      if (delayMs === null) return null;
+      return signal?.aborted ? Infinity : Math.max(delayMs, backoffMs);
     });
     if (result.kind === "answered") return result.response;
     throw failureOf(result, method, isLost || retry.mayHaveHappened);

@@ -9,7 +9,7 @@ import { FakePartition, numbered, prepared, produceAll } from "./producer_world.
 
 /** Returns a producer that has sent one message and that the partition has since forgotten. */
 async function forgottenProducer(partition: FakePartition): Promise<Producer> {
-  const { producer } = await prepared({ deliveryMs: 60_000 }, partition);
+  const { producer } = await prepared({ deliveryMs: 240_000 }, partition);
   producer.enqueue("t", { value: utf8("first") }, () => {});
   await partition.settle(producer.flush());
   partition.aheadMs += limits.producerMemoryMs + 60_000;

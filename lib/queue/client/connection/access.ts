@@ -8,6 +8,7 @@ import type { TrilogError } from "../../../base/errors.ts";
 import type { Random } from "../../../base/prng.ts";
 import type { TopicMetadata } from "../../protocol/metadata.ts";
 import type { Method } from "../../protocol/method.ts";
+import type { Deadline } from "./deadline.ts";
 import type { Managers } from "./managers.ts";
 import type { Route } from "./routing.ts";
 
@@ -53,6 +54,22 @@ export interface PartitionAccess {
   noteFailure(route: Route, error: TrilogError): number | null;
 }
 
+/** What an append occupies in the window of its partition. */
+export interface AppendSize {
+  /** The number of log entries. */
+  readonly entries: number;
+  readonly bytes: number;
+}
+
+/** Paces the attempts of one request. */
+export interface AttemptPolicy {
+  /** Is called directly before an attempt. Returns its timeout, or throws to end the request. */
+  start(): number;
+  succeeded(): void;
+  /** Returns the least delay before the next attempt. It also gets the failures to find a route. */
+  failed(error: TrilogError): number;
+}
+
 /** Options that control how a request to a partition is routed and retried. */
 export interface RequestOptions {
   readonly deadlineMs: number;
@@ -67,6 +84,12 @@ export interface RequestOptions {
   readonly group?: string | undefined;
   /** Is called after each attempt whose outcome is unknown, even if a later one is answered. */
   readonly onUnknownOutcome?: (() => void) | undefined;
+  /** If set, the request waits for room in the partition's window of appends. */
+  readonly append?: AppendSize | undefined;
+  /** The deadline that the caller of an `append` has set. Its time replaces `deadlineMs`. */
+  readonly deadline?: Deadline | undefined;
+  /** Is set for a request that already has its slot in that window. */
+  readonly attempts?: AttemptPolicy | undefined;
 }
 
 /** The part of the client that readers and consumers use. */

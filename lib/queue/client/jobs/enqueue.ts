@@ -1,26 +1,17 @@
-/** This module validates and sends one job, for the library and for the HTTP API. */
+/** This module validates a job, for the library and for the HTTP API. */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { partitionOfKey } from "../../batch/murmur2.ts";
 import { PRIORITIES, retentionConflict, validDelayMs } from "../../protocol/mod.ts";
 import type { PartitionRequests } from "../connection/access.ts";
-import type { Enqueued, EnqueueOptions } from "./enqueue_options.ts";
-import { formatJobAddress } from "./job_address.ts";
-import {
-  appendUnique,
-  DEFAULT_UNIQUE_FOR_MS,
-  identityOf,
-  type JobIdAccess,
-  recentTopicOf,
-} from "./job_ids.ts";
+import type { EnqueueOptions } from "./enqueue_options.ts";
+import type { JobBacklog } from "./job_backlog.ts";
+import { DEFAULT_UNIQUE_FOR_MS, type JobIdAccess, recentTopicOf } from "./job_ids.ts";
 import { headerList, jobValue, validJobId, withJobHeaders } from "./job_message.ts";
-import { sendOneMessage } from "../producer/one_message.ts";
 import { choiceOption, requireKnownOptions } from "../options.ts";
 import { copyMessage, type EncodedMessage, encodeMessage } from "../producer/outgoing.ts";
-import type { Producer } from "../producer/producer.ts";
 
-/** The default time for which the client retries sending a job. A producer has the same default. */
-const DELIVERY_MS = 30_000;
+/** The default time for which the client retries the jobs that no producer sends. */
+export const DELIVERY_MS = 30_000;
 
 export const OPTION_NAMES: readonly (keyof EnqueueOptions)[] = [
   "id",
@@ -36,18 +27,7 @@ export interface EnqueueAccess extends JobIdAccess, Pick<PartitionRequests, "rew
   newRequestId(): string;
   /** Refreshes the metadata of the topics in use. */
   latestMetadata?(): Promise<void>;
-}
-
-/** How a job is sent. */
-export interface EnqueueTransport {
-  readonly deadlineMs?: number;
-  /**
-   * A number below 2^52 that is the same in every repetition of the caller's request. A repetition
-   * within a minute gets the original result. By default, every call is a new request.
-   */
-  readonly identity?: number | undefined;
-  /** The producer that batches jobs without an id. Without it, each job is its own request. */
-  readonly producer?: Pick<Producer, "send">;
+  readonly backlog?: JobBacklog;
 }
 
 /** A validated job. */
@@ -87,37 +67,6 @@ export function encodeJob(value: unknown, options: EnqueueOptions, nowMs: number
     dueAtMs: delayMs > 0 ? nowMs + delayMs : 0,
     uniqueForMs: duration("uniqueForMs") ?? DEFAULT_UNIQUE_FOR_MS,
   };
-}
-
-/** Sends one job and resolves when it is durable. See `Client.enqueue`. */
-export async function enqueueJob(
-  access: EnqueueAccess,
-  topic: string,
-  value: unknown,
-  options: EnqueueOptions = {},
-  { deadlineMs = DELIVERY_MS, producer, ...transport }: EnqueueTransport = {},
-): Promise<Enqueued> {
-  const { message, id, delayMs, ...lifetime } = encodeJob(value, options, access.clock.wallMs());
-  const metadata = await topicForDelay(access, topic, delayMs);
-  const { key, headers } = message;
-  if (id === undefined && producer !== undefined) {
-    const delivered = await producer.send(topic, { key, value: message.value, headers });
-    return {
-      address: formatJobAddress({ topic, ...delivered, offset: delivered.offset! }),
-      duplicate: false,
-    };
-  }
-  const identity = transport.identity ?? identityOf(access.newRequestId());
-  if (id !== undefined) {
-    const unique = { id, ...lifetime, identity, deadlineMs };
-    const { duplicate, ...delivered } = await appendUnique(access, topic, message, unique);
-    return { address: formatJobAddress({ topic, ...delivered }), duplicate };
-  }
-  // The identity selects the partition, so that a repeated request reaches the same one.
-  const { length } = metadata.partitions;
-  const partition = key === null ? identity % length : partitionOfKey(key, length);
-  const { offset } = await sendOneMessage(access, topic, partition, message, identity, deadlineMs);
-  return { address: formatJobAddress({ topic, partition, offset: offset! }), duplicate: false };
 }
 
 /**

@@ -165,6 +165,7 @@ async function send(
   const request = { batch, acks: "quorum" } as const;
   const response = await access.partitionRequest(topic, partition, produceMethod, request, {
     deadlineMs,
+    append: { entries: 1, bytes: batch.length },
   });
   return [{ partition, offset: response.baseOffset!, duplicate: false }];
 }

@@ -94,7 +94,7 @@ export async function appendUniquePrefix(
   access: JobIdAccess,
   topic: string,
   jobs: readonly [UniqueJob, ...(UniqueJob | PlainJobs)[]],
-  { deadlineMs, onUnknownOutcome }: Pick<RequestOptions, "deadlineMs" | "onUnknownOutcome">,
+  options: Omit<RequestOptions, "pin" | "append">,
 ): Promise<UniqueDelivery[]> {
   const [first, ...others] = jobs.map((job) => {
     if ("batch" in job) return { batch: job.batch, idHash: NO_ID, dueAtMs: 0, uniqueForMs: 0 };
@@ -118,12 +118,17 @@ export async function appendUniquePrefix(
     const end = targets.findIndex((target) => target !== partition);
     const request = { ...first, following: end < 0 ? others : others.slice(0, end - 1) };
     const pin = { raftGroupId: partitions[partition].raftGroupId };
+    const bytes = request.following.reduce(
+      (sum, next) => sum + next.batch.length,
+      first.batch.length,
+    );
+    const append = { entries: 1 + request.following.length, bytes };
     const { following, ...result } = await access.partitionRequest(
       topic,
       partition,
       appendUniqueMethod,
       request,
-      { deadlineMs, pin, onUnknownOutcome },
+      { ...options, pin, append },
     );
     return [result, ...following].map((one) => ({ partition, ...one }));
   });

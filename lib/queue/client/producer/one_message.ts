@@ -59,7 +59,7 @@ export async function sendOneMessage(
 ): Promise<Delivered> {
   const batch = singleMessageBatch(message, client.clock.wallMs(), identity);
   const request = { batch, acks: "quorum" as const };
-  const requestOptions = { deadlineMs, pin };
+  const requestOptions = { deadlineMs, pin, append: { entries: 1, bytes: batch.length } };
   const response = await client.partitionRequest(
     topic,
     partition,

@@ -9,9 +9,12 @@
  * oldest pending batch as out of order. If no earlier attempt can have stored that batch, all
  * pending batches are resent under a new producer id. Otherwise the batch fails with
  * `outcome_unknown`.
+ *
+ * A message whose caller has given up is removed from its batch, unless that may have been stored.
  */
 
 import { assert } from "../../../base/assert.ts";
+import { Backoff } from "../../../base/backoff.ts";
 import type { Timer } from "../../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { errorReason } from "../../../base/failures.ts";
@@ -20,8 +23,16 @@ import { oncePerTurn } from "../../../base/periodic.ts";
 import type { Random } from "../../../base/prng.ts";
 import { retriesExhaustedError, unwrapDiskFull } from "../../../base/retry.ts";
 import { renumberBatch } from "../../batch/batch_header.ts";
+import { recordsOf } from "../../batch/batch_reader.ts";
 import { BatchBuilder } from "../../batch/batch_writer.ts";
 import type { PartitionAccess } from "../connection/access.ts";
+import {
+  Congestion,
+  CONGESTION_BACKOFF,
+  MAX_WINDOW_BYTES,
+  reserveMsOf,
+} from "../connection/congestion.ts";
+import type { PendingAppend } from "../connection/pending_append.ts";
 import type { EncodedMessage } from "./outgoing.ts";
 import type { Pacing } from "./pacing.ts";
 import type { Delivered, DeliveryCallback, ProducerOptions } from "./producer_options.ts";
@@ -38,12 +49,17 @@ interface AccumulatorEvents {
   batchReady(): void;
 }
 
+/** The callback of a message, with `pending` if the message has a deadline of its own. */
+export type Recipient = DeliveryCallback & { pending?: PendingAppend };
+
 interface Batch {
   /** The position of this batch among all batches of the accumulator. */
   readonly ordinal: number;
-  readonly bytes: Uint8Array;
+  bytes: Uint8Array;
   /** One callback per message. */
-  readonly callbacks: readonly DeliveryCallback[];
+  callbacks: readonly Recipient[];
+  /** The messages that have their own deadlines. */
+  appends: readonly PendingAppend[];
   readonly bufferedBytes: number;
   /** Whether the batch holds a large message. No other batch is in flight together with it. */
   readonly isLarge: boolean;
@@ -58,11 +74,9 @@ interface Batch {
    * in order.
    */
   response: ProduceResponse | null;
-  /**
-   * The sequence number to write into the batch before it is sent, or null if it already has the
-   * right one.
-   */
-  newSequence: number | null;
+  baseSequence: number;
+  /** Whether `bytes` still has an earlier producer id or sequence number. */
+  needsRenumbering: boolean;
 }
 
 /** A caller that waits until all batches up to a given one have completed. */
@@ -72,11 +86,6 @@ interface Flush {
   readonly resolve: () => void;
 }
 
-/**
- * The timeout of one attempt. It limits the wait for a leader that died without closing its
- * connections.
- */
-const ATTEMPT_TIMEOUT_MS = 3_000;
 /** A large batch may have to wait at the broker for the large batches of other producers. */
 const LARGE_ATTEMPT_TIMEOUT_MS = 20_000;
 /**
@@ -118,7 +127,8 @@ export class PartitionAccumulator {
   private producerId: number;
   private nextSequence = 0;
   private builder: BatchBuilder | null = null;
-  private callbacks: DeliveryCallback[] = [];
+  private callbacks: Recipient[] = [];
+  private appends: PendingAppend[] = [];
   private openedAtMs = 0;
   /** Whether the open batch is past its linger time, and waits only for an earlier batch to end. */
   private isBlocked = false;
@@ -139,13 +149,18 @@ export class PartitionAccumulator {
   private sentCount = 0;
   /** The number of attempts in flight. */
   private inFlight = 0;
+  private inFlightBytes = 0;
+  private readonly congestion = new Congestion(MAX_WINDOW_BYTES);
+  private readonly backoff: Backoff;
+  /** Whether the next retry follows a timeout or `overloaded`. */
+  private isCongested = false;
   /**
    * After a failure, the delay between the end of all attempts in flight and the retry. It is null
    * otherwise.
    */
   private retryDelayMs: number | null = null;
   /** The error of the last attempt, or null if it succeeded. */
-  private lastError: TrilogError | null = null;
+  lastError: TrilogError | null = null;
   /** Whether a batch was abandoned, which leaves a gap in the sequence numbers. */
   private hasSequenceGap = false;
   /**
@@ -176,6 +191,7 @@ export class PartitionAccumulator {
     private readonly pacing: Pacing,
   ) {
     this.producerId = newProducerId(client.random);
+    this.backoff = new Backoff(client.random, CONGESTION_BACKOFF);
     this.sendAfterTurn = oncePerTurn(client.clock, () => this.sendIfReady());
   }
 
@@ -185,7 +201,7 @@ export class PartitionAccumulator {
    */
   add(
     message: EncodedMessage,
-    delivered: DeliveryCallback,
+    delivered: Recipient,
     acceptedAtMs: number | null = null,
   ): void {
     // Only a blocked batch stays open long enough to justify reading the clock for each message.
@@ -202,6 +218,10 @@ export class PartitionAccumulator {
     builder.add(message.key, message.value, timestampMs, message.headers);
     this.builder = builder;
     this.callbacks.push(delivered);
+    if (delivered.pending !== undefined) {
+      delivered.pending.sender = this;
+      this.appends.push(delivered.pending);
+    }
     this.events.buffered(builder.sizeBytes - before);
     if (builder.sizeBytes >= this.fullBytes) this.sendBatch();
     else if (this.callbacks.length === 1 || this.isBlocked) this.sendAfterTurn();
@@ -281,31 +301,42 @@ export class PartitionAccumulator {
     assert(builder !== null, "there is a batch to close");
     const bufferedBytes = builder.sizeBytes;
     this.nextBufferBytes = builder.isLarge ? undefined : Math.ceil(bufferedBytes * BUFFER_HEADROOM);
-    const { producerId, nextSequence: baseSequence, settings: { compression } } = this;
-    const bytes = builder.finish(
-      this.usesSequenceNumbers
-        ? { compression, producerId, producerEpoch: 0, baseSequence }
-        : { compression },
-    );
+    const baseSequence = this.nextSequence;
+    const bytes = this.finish(builder, baseSequence);
     this.nextSequence = (this.nextSequence + builder.count) % SEQUENCE_MODULUS;
     this.queue.push({
       ordinal: ++this.lastOrdinal,
       bytes,
       callbacks: this.callbacks,
+      appends: this.appends,
       bufferedBytes,
       isLarge: builder.isLarge,
-      deadlineMs: this.acceptedAtMs + this.settings.deliveryMs,
+      deadlineMs: this.appends.reduce(
+        (latest, { deadline: { endMs } }) => endMs < Infinity ? Math.max(latest, endMs) : latest,
+        this.acceptedAtMs + this.settings.deliveryMs,
+      ),
       firstSentMs: null,
       mayBeStored: false,
       response: null,
-      newSequence: null,
+      baseSequence,
+      needsRenumbering: false,
     });
     this.builder = null;
     this.isBlocked = false;
     this.callbacks = [];
+    this.appends = [];
     this.lingerTimer?.cancel();
     this.pacing.cancelWait(this.sendBatch);
     this.events.batchReady();
+  }
+
+  private finish(builder: BatchBuilder, baseSequence: number): Uint8Array {
+    const { producerId, settings: { compression } } = this;
+    return builder.finish(
+      this.usesSequenceNumbers
+        ? { compression, producerId, producerEpoch: 0, baseSequence }
+        : { compression },
+    );
   }
 
   private sendMore(): void {
@@ -317,6 +348,14 @@ export class PartitionAccumulator {
       if (batch.ordinal >= this.queue[0].ordinal + limits.producerInflight) return;
       // A broker needs many turns to validate a large batch, so a later one could overtake it.
       if (this.sentCount > 0 && (batch.isLarge || this.queue[0].isLarge)) return;
+      if (this.inFlightBytes >= this.congestion.windowBytes) return;
+      if (batch.firstSentMs === null && this.dropIfLate(batch)) continue;
+      if (batch.response === null && !batch.mayBeStored && batch.appends.some(hasEnded)) {
+        // A new producer id has to wait until the earlier batches are acknowledged.
+        if (batch.firstSentMs !== null && this.sentCount > 0) return;
+        this.withdrawFrom(batch);
+        continue;
+      }
       this.sentCount += 1;
       if (batch.response !== null) continue;
       this.renumber(batch);
@@ -326,27 +365,86 @@ export class PartitionAccumulator {
   }
 
   /**
+   * Fails the messages of an unsent batch that have too little time left, and returns whether the batch
+   * is gone. In a lasting backlog, every batch would otherwise be sent just before its deadline.
+   */
+  private dropIfLate(batch: Batch): boolean {
+    const hasBacklog = this.queue.length > limits.producerInflight;
+    for (const append of batch.appends) {
+      if (append.deadline.isOver || (hasBacklog && append.deadline.isNear)) append.giveUp();
+    }
+    if (!hasBacklog) return false;
+    const remainingMs = batch.deadlineMs - this.client.clock.monotonicMs();
+    if (remainingMs >= reserveMsOf(this.settings.deliveryMs)) return false;
+    const error = retriesExhaustedError(this.timeoutError(), false);
+    this.remove(batch);
+    this.numberFrom(batch.baseSequence, this.queue.slice(this.sentCount));
+    for (const callback of batch.callbacks) this.report(callback, error, null);
+    return true;
+  }
+
+  /** Removes the ended messages from the next batch to send, which is certainly not stored. */
+  private withdrawFrom(batch: Batch): void {
+    const isKept = batch.callbacks.map(({ pending }) => !pending?.hasEnded);
+    batch.callbacks = batch.callbacks.filter((_, at) => isKept[at]);
+    batch.appends = batch.appends.filter((append) => !append.hasEnded);
+    if (batch.callbacks.length === 0) this.remove(batch);
+    else {
+      const builder = new BatchBuilder();
+      for (const [at, record] of [...recordsOf(batch.bytes)].entries()) {
+        if (isKept[at]) builder.add(record.key, record.value, record.timestampMs, record.headers);
+      }
+      batch.bytes = this.finish(builder, batch.baseSequence);
+    }
+    if (batch.firstSentMs === null) {
+      return this.numberFrom(batch.baseSequence, this.queue.slice(this.sentCount));
+    }
+    // A later batch may still be on its way, so its sequence numbers cannot be reused.
+    this.markNotStored();
+    this.switchProducerId();
+  }
+
+  private numberFrom(sequence: number, batches: readonly Batch[]): void {
+    this.nextSequence = sequence;
+    for (const batch of batches) {
+      batch.baseSequence = this.nextSequence;
+      batch.needsRenumbering = this.usesSequenceNumbers;
+      this.nextSequence = (this.nextSequence + batch.callbacks.length) % SEQUENCE_MODULUS;
+    }
+  }
+
+  /**
    * Renumbers a batch just before it is sent. Doing so earlier would recompute the checksums of all
    * queued batches for every new producer id.
    */
   private renumber(batch: Batch): void {
-    if (batch.newSequence === null) return;
-    renumberBatch(batch.bytes, this.producerId, batch.newSequence);
-    batch.newSequence = null;
+    if (!batch.needsRenumbering) return;
+    renumberBatch(batch.bytes, this.producerId, batch.baseSequence);
+    batch.needsRenumbering = false;
   }
 
   private async attempt(batch: Batch): Promise<void> {
     let failure: TrilogError | null = null;
     const pacedBatch = this.pacing.started();
-    batch.firstSentMs ??= this.client.clock.monotonicMs();
+    const { congestion, client: { clock } } = this;
+    const startMs = clock.monotonicMs();
+    const bytes = this.inFlightBytes += batch.bytes.length;
+    batch.firstSentMs ??= startMs;
+    for (const append of batch.appends) append.attemptStarted(startMs);
     try {
       batch.response = await this.sendProduce(batch);
       this.lastError = null;
+      congestion.recordLatency(clock.monotonicMs() - startMs, bytes);
+      this.backoff.reset();
       this.completeAcknowledged();
     } catch (thrown) {
       failure = this.lastError = toTrilogError(thrown);
       batch.mayBeStored ||= failure.outcomeUnknown;
+      for (const append of batch.appends) append.attemptEnded(failure);
+      const tookMs = clock.monotonicMs() - startMs;
+      if (congestion.recordFailure(failure, tookMs, bytes)) this.isCongested = true;
     }
+    this.inFlightBytes -= batch.bytes.length;
     this.inFlight -= 1;
     if (failure !== null) this.handleFailure(batch, failure);
     this.pacing.ended(pacedBatch);
@@ -364,7 +462,7 @@ export class PartitionAccumulator {
     try {
       const attemptMs = Math.min(
         remainingMs,
-        batch.isLarge ? LARGE_ATTEMPT_TIMEOUT_MS : ATTEMPT_TIMEOUT_MS,
+        batch.isLarge ? LARGE_ATTEMPT_TIMEOUT_MS : this.congestion.attemptMs,
       );
       return await this.client.askLeader(route, produceMethod, request, attemptMs);
     } catch (thrown) {
@@ -382,12 +480,16 @@ export class PartitionAccumulator {
   private timeLeftMs(batch: Batch): number {
     const remainingMs = lastRetryMs(batch) - this.client.clock.monotonicMs();
     if (remainingMs > 0) return remainingMs;
+    throw this.timeoutError();
+  }
+
+  private timeoutError(): TrilogError {
     const reason = this.lastError === null
       ? "the message timed out while earlier messages were being sent"
       : errorReason(this.lastError);
     const text = `Cannot send to ${this.topic}/${this.partition}: ${reason}`;
     const cause = this.lastError === null ? undefined : unwrapDiskFull(this.lastError);
-    throw new TrilogError("unavailable", text, cause?.code === "disk_full" ? { cause } : {});
+    return new TrilogError("unavailable", text, cause?.code === "disk_full" ? { cause } : {});
   }
 
   private async findRoute(): Promise<Route> {
@@ -467,7 +569,12 @@ export class PartitionAccumulator {
   }
 
   private recover(): void {
+    if (this.isCongested) this.delayRetry(this.backoff.next());
+    this.isCongested = false;
     this.client.clock.after(this.retryDelayMs ?? 0, () => {
+      // Abandoning a batch that may be stored abandons all such batches, so none may have a caller.
+      const uncertain = this.queue.filter(({ mayBeStored }) => mayBeStored);
+      this.hasSequenceGap ||= uncertain.length > 0 && uncertain.every(hasNoCaller);
       if (this.isProducerForgotten) this.markNotStored();
       if (this.hasSequenceGap || this.isProducerForgotten) this.switchProducerId();
       this.sentCount = 0;
@@ -478,8 +585,8 @@ export class PartitionAccumulator {
 
   /**
    * Marks all unacknowledged batches as certainly not stored. The oldest batch was refused as out
-   * of order and was never stored. The other batches have later sequence numbers, so the partition
-   * cannot have accepted them and never will.
+   * of order or is withdrawn, and was never stored. The other batches have later sequence numbers, so
+   * the partition cannot have accepted them and never will.
    */
   private markNotStored(): void {
     for (const batch of this.queue) if (batch.response === null) batch.mayBeStored = false;
@@ -501,11 +608,7 @@ export class PartitionAccumulator {
     this.isProducerForgotten = false;
     this.producerId = newProducerId(this.client.random);
     this.raftGroupId = null;
-    this.nextSequence = 0;
-    for (const batch of this.queue.filter(({ response }) => response === null)) {
-      if (this.usesSequenceNumbers) batch.newSequence = this.nextSequence;
-      this.nextSequence = (this.nextSequence + batch.callbacks.length) % SEQUENCE_MODULUS;
-    }
+    this.numberFrom(0, this.queue.filter(({ response }) => response === null));
   }
 
   private remove(batch: Batch): void {
@@ -541,6 +644,14 @@ export class PartitionAccumulator {
     this.sendMore();
     this.sendIfReady();
   }
+}
+
+function hasEnded(append: PendingAppend): boolean {
+  return append.hasEnded;
+}
+
+function hasNoCaller({ callbacks }: Batch): boolean {
+  return callbacks.every(({ pending }) => pending?.hasEnded);
 }
 
 /**

@@ -8,6 +8,8 @@ import { deferred } from "../../../base/deferred.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { retriesExhaustedError, Retry } from "../../../base/retry.ts";
 import type { PartitionAccess } from "../connection/access.ts";
+import type { Deadline } from "../connection/deadline.ts";
+import { PendingAppend } from "../connection/pending_append.ts";
 import { repeatedAfterRestore } from "../connection/succession.ts";
 import {
   copyMessage,
@@ -17,7 +19,7 @@ import {
 } from "./outgoing.ts";
 import { Partitioner } from "./partitioner.ts";
 import { Pacing } from "./pacing.ts";
-import { PartitionAccumulator } from "./partition_accumulator.ts";
+import { PartitionAccumulator, type Recipient } from "./partition_accumulator.ts";
 import {
   type Delivered,
   type DeliveryCallback,
@@ -97,16 +99,30 @@ export class Producer {
    */
   async send(topic: string, message: OutgoingMessage): Promise<Delivered> {
     this.refuseWhenStopping();
-    const encoded = encodeMessage(message);
-    const { partition } = message;
+    return await this.sendEncoded(topic, encodeMessage(message), { partition: message.partition });
+  }
+
+  /**
+   * Like {@link send}. At its deadline, the message is withdrawn unless it may have been stored.
+   *
+   * @internal
+   */
+  sendEncoded(
+    topic: string,
+    encoded: EncodedMessage,
+    { partition, deadline }: { partition?: number | undefined; deadline?: Deadline | undefined },
+  ): Promise<Delivered> {
     const { promise, resolve, reject } = deferred<Delivered>();
-    const delivered: DeliveryCallback = (error, position) => {
+    const pending = deadline && new PendingAppend(deadline, reject);
+    const delivered: Recipient = (error, position) => {
+      pending?.end();
       if (position !== null) resolve(position);
       else reject(error);
     };
+    if (pending !== undefined) delivered.pending = pending;
     if (this.hasMetadata(topic, partition)) this.add(topic, partition, encoded, delivered);
     else this.addAfterLookup(topic, partition, encoded, delivered);
-    return await promise;
+    return promise;
   }
 
   /**

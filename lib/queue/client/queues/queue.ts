@@ -70,8 +70,8 @@ export class Queue<
   /**
    * Adds a job, and resolves when it is durable. Rejects with `invalid_argument` if the input is
    * invalid, with `disk_full` if no space became free, and otherwise as `client.enqueue` does.
-   * Concurrent calls are sent in batches, except for jobs with an id. If the order of two jobs
-   * matters, give them the same key, and await the first call before you make the second.
+   * Concurrent calls are sent in batches. If the order of two jobs matters, give them the same key,
+   * and await the first call before you make the second.
    */
   async add(data: Input, options: AddOptions = {}): Promise<AddedJob<Result>> {
     // A call in BullMQ's form could otherwise store the name as the input, and lose the real input.

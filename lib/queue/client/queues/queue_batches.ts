@@ -2,13 +2,12 @@
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { unwrapDiskFull } from "../../../base/retry.ts";
-import type { EncodedJob, EnqueueAccess } from "../jobs/enqueue.ts";
-import { enqueueBatch } from "../jobs/enqueue_batch.ts";
+import { DELIVERY_MS, type EncodedJob, type EnqueueAccess } from "../jobs/enqueue.ts";
+import { type BatchTransport, enqueueBatch } from "../jobs/enqueue_batch.ts";
 import type { AddedJob } from "../jobs/job_handle.ts";
 import { identityOf, recentTopicOf, type UniqueDelivery } from "../jobs/job_ids.ts";
 
 const CHUNK_JOBS = 1_000;
-const DELIVERY_MS = 30_000;
 
 /**
  * The error of `addMany` if only some jobs were stored. Its code is `outcome_unknown` if any other job
@@ -75,7 +74,7 @@ export async function sendInChunks(
         identityOf(requestIds[start + index] ?? `${requestId}/${index}`),
       deadlineMs: DELIVERY_MS,
     };
-    const outcomes = await enqueueBatch(
+    const outcomes = await sendChunk(
       client,
       topic,
       jobs.slice(start, start + CHUNK_JOBS),
@@ -88,4 +87,15 @@ export async function sendInChunks(
     }
   }
   return { deliveries, error };
+}
+
+async function sendChunk(
+  client: EnqueueAccess,
+  topic: string,
+  jobs: readonly EncodedJob[],
+  transport: BatchTransport,
+): Promise<(UniqueDelivery | TrilogError)[]> {
+  const bytes = jobs.reduce((sum, { message }) => sum + message.sizeBytes, 0);
+  const release = client.backlog?.reserve(topic, bytes);
+  return await enqueueBatch(client, topic, jobs, transport).finally(release);
 }

@@ -1,0 +1,49 @@
+/**
+ * PURE. This module adapts the appends for one partition to a slow server or a thin link. An attempt
+ * that times out still occupies both, so repeating it at a fixed interval would keep them full.
+ */
+
+import type { BackoffRange } from "../../../base/backoff.ts";
+import type { TrilogError } from "../../../base/errors.ts";
+
+/** It limits the wait for a leader that died without closing its connections. */
+export const ATTEMPT_TIMEOUT_MS = 3_000;
+const MAX_ATTEMPT_TIMEOUT_MS = 12_000;
+/** The delays after a timeout or `overloaded`. */
+export const CONGESTION_BACKOFF: BackoffRange = { firstMs: 50, longestMs: 1_000 };
+
+const MIN_WINDOW_BYTES = 128 * 1024;
+export const MAX_WINDOW_BYTES = 8 * 1024 * 1024;
+/** The window grows below the first latency, and shrinks above the second. */
+const FAST_MS = 500;
+const SLOW_MS = 1_500;
+
+/** Returns the time that an append from a backlog must have left to be sent at all. */
+export function reserveMsOf(timeoutMs: number): number {
+  return Math.min(timeoutMs / 2, ATTEMPT_TIMEOUT_MS);
+}
+
+export class Congestion {
+  /** The timeout of the next attempt. */
+  attemptMs = ATTEMPT_TIMEOUT_MS;
+
+  /** No further request starts while `windowBytes` are in flight. */
+  constructor(public windowBytes: number) {}
+
+  /** `bytes` were in flight when the attempt began, including its own. */
+  recordLatency(tookMs: number, bytes: number): void {
+    this.attemptMs = Math.min(MAX_ATTEMPT_TIMEOUT_MS, Math.max(ATTEMPT_TIMEOUT_MS, 2 * tookMs));
+    if (tookMs < FAST_MS) {
+      this.windowBytes = Math.min(MAX_WINDOW_BYTES, Math.max(this.windowBytes, 2 * bytes));
+    } else if (tookMs > SLOW_MS) {
+      this.windowBytes = Math.max(MIN_WINDOW_BYTES, Math.min(this.windowBytes, bytes / 2));
+    }
+  }
+
+  /** Returns whether the retry must back off. A change of leader ends an attempt before its timeout. */
+  recordFailure({ code }: TrilogError, tookMs: number, bytes: number): boolean {
+    const isTimeout = code === "deadline_exceeded" && tookMs > ATTEMPT_TIMEOUT_MS - FAST_MS;
+    if (isTimeout) this.recordLatency(tookMs, bytes);
+    return isTimeout || code === "overloaded";
+  }
+}

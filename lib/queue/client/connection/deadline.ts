@@ -1,0 +1,112 @@
+/** This module defines when a call gives up, which is at a time or when its signal aborts. */
+
+import { type Clock, sleep } from "../../../base/clock.ts";
+import { isCausedByClosedClient, TrilogError } from "../../../base/errors.ts";
+import { retriesExhaustedError } from "../../../base/retry.ts";
+import { reserveMsOf } from "./congestion.ts";
+
+const SETUP_RETRY_MS = 100;
+export const NO_ANSWER = "the cluster has not answered";
+
+/** Each signal has one listener, because Node.js warns about more than ten. */
+const abortCallbacks = new WeakMap<AbortSignal, Set<() => void>>();
+
+export class Deadline {
+  /** The monotonic time at which the call gives up. */
+  readonly endMs: number;
+
+  /**
+   * `timeoutMs` may be `Infinity`. A deadline that `isDefault` lets an attempt in flight finish,
+   * because its outcome is worth more than a punctual error.
+   */
+  constructor(
+    readonly clock: Clock,
+    private readonly timeoutMs: number,
+    readonly signal?: AbortSignal,
+    readonly isDefault = false,
+  ) {
+    this.endMs = clock.monotonicMs() + timeoutMs;
+  }
+
+  /** Returns the caller's deadline if that has a time, and otherwise a default with its signal. */
+  static orDefault(given: Deadline | undefined, clock: Clock, defaultMs: number): Deadline {
+    if (given !== undefined && given.endMs < Infinity) return given;
+    return new Deadline(clock, defaultMs, given?.signal, true);
+  }
+
+  get remainingMs(): number {
+    return this.endMs - this.clock.monotonicMs();
+  }
+
+  get isOver(): boolean {
+    return this.signal?.aborted === true || this.remainingMs <= 0;
+  }
+
+  /** Whether a busy server would probably not answer a request in the remaining time. */
+  get isNear(): boolean {
+    return this.remainingMs < reserveMsOf(this.timeoutMs);
+  }
+
+  /** Calls `end` when the time is up and when the signal aborts, until the result is called. */
+  watch(end: () => void): () => void {
+    const { clock, signal } = this;
+    const timer = this.endMs < Infinity ? clock.after(Math.max(0, this.remainingMs), end) : null;
+    const callbacks = signal && callbacksOf(signal).add(end);
+    return () => {
+      timer?.cancel();
+      callbacks?.delete(end);
+    };
+  }
+
+  /** Returns the error of a call that gives up. `obstacle` is the last failure in its way. */
+  error(obstacle: TrilogError, mayBeStored: boolean): TrilogError {
+    if (!this.signal?.aborted) return retriesExhaustedError(obstacle, mayBeStored);
+    const message = "Cannot complete request: its signal was aborted";
+    const aborted = new TrilogError("cancelled", message, { cause: this.signal.reason });
+    return mayBeStored ? retriesExhaustedError(aborted, true) : aborted;
+  }
+
+  /** Waits for work that stores no job, and may therefore continue after the call has given up. */
+  race<T>(work: () => Promise<T>, reason: () => string): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const end = () => reject(this.error(obstacleOf(reason()), false));
+      if (this.isOver) return end();
+      work().then(resolve, reject).finally(this.watch(end));
+    });
+  }
+}
+
+/** Returns the cause of a timeout for which no failed attempt is to blame. */
+export function obstacleOf(reason: string): TrilogError {
+  return new TrilogError("unavailable", `Cannot complete request: ${reason}`);
+}
+
+/**
+ * Runs an idempotent step that precedes the sending of jobs. Concurrent calls share such steps, so a
+ * step keeps its own timeout, and is abandoned or repeated to match the deadline.
+ */
+export function setUpWithin<T>(
+  deadline: Deadline | undefined,
+  client: { readonly clock: Clock; readonly silence?: string | null },
+  step: () => Promise<T>,
+): Promise<T> {
+  if (deadline === undefined) return step();
+  const repeat = (): Promise<T> =>
+    step().catch(async (thrown) => {
+      const isOutage = thrown instanceof TrilogError && thrown.code === "unavailable" &&
+        !isCausedByClosedClient(thrown);
+      if (!isOutage || deadline.endMs === Infinity || deadline.isOver) throw thrown;
+      await sleep(client.clock, SETUP_RETRY_MS);
+      return await repeat();
+    });
+  return deadline.race(repeat, () => client.silence ?? NO_ANSWER);
+}
+
+function callbacksOf(signal: AbortSignal): Set<() => void> {
+  const known = abortCallbacks.get(signal);
+  if (known !== undefined) return known;
+  const callbacks = new Set<() => void>();
+  abortCallbacks.set(signal, callbacks);
+  signal.addEventListener("abort", () => callbacks.forEach((end) => end()), { once: true });
+  return callbacks;
+}
