@@ -43,7 +43,10 @@ const set = defineCommand({
   name: "set",
   summary: "create a work group, or change the settings of a queue or work group",
   details: "Settings that are not given keep their values. The limits apply to all workers\n" +
-    "of the group together.",
+    "of the group together.\n" +
+    "\n" +
+    "With --reset-omitted, the other settings return to their defaults, except for a\n" +
+    "pause, steps, history, outcomes, dead letters, --keep-results and --keep-dead.",
   examples: [
     "trilog group set senders --topic mail --timeout 5m --rate 100/1s --concurrency 20",
     "trilog group set senders --rate unlimited --dead-letters dead --keep-dead 7d",

@@ -82,3 +82,22 @@ def test_children_that_have_not_ended_at_the_timeout_are_cancelled(client, name,
     assert parents.add(None).result(PATIENCE) == "cancelled"
     idle.handler(lambda job: job.wait_for("never"))
     assert run_job(parents, None).result == "cancelled"
+
+
+def test_a_rollback_restores_the_settings_of_a_complete_declaration(client, name, work, caplog):
+    def deploy(**settings):
+        queue = client.queue(name, **settings)
+        queue.handler(lambda job: job.data)
+        assert run_job(queue, 1).result == 1
+        worker = work(queue)
+        assert worker.ready.wait(PATIENCE)
+        worker.stop()
+
+    deploy(per_key=trilog.PerKey(concurrency=3), timeout=5)
+    deploy(per_key=trilog.PerKey())
+    eventually(lambda: "its program omits: timeout 5s. Declare" in caplog.text)
+    with pytest.raises(trilog.TrilogError, match=f"run trilog group set {name} --no-fair$"):
+        client.queue(name).configure(ordered=True)
+    deploy(ordered=True, reset_omitted=True)
+    eventually(lambda: "has reset an omitted setting: fair turns for each key" in caplog.text)
+    assert "has reset an omitted setting: timeout 5s" in caplog.text

@@ -47,7 +47,7 @@ export const featureFlags = {
   clearHistory: { type: "boolean", help: "stop adding to the history; its topics remain" },
 } as const;
 
-type Flags = FlagValues<typeof featureFlags>;
+type Flags = FlagValues<typeof featureFlags> & { readonly resetOmitted?: boolean };
 type Current = Pick<JobGroupSettings, keyof JobFeatureOptions>;
 
 /** For each flag that removes a setting, the flags that change it. */
@@ -72,9 +72,10 @@ export function requireNoFeatureConflict(flags: Flags): void {
 export async function featureOptionsOf(flags: Flags, group: JobGroup): Promise<JobFeatureOptions> {
   const needsGroup = REMOVING_FLAGS.some((removing) => changingFlag(flags, removing));
   const current = needsGroup ? await currentSettings(group) : {};
+  const kept = flags.resetOmitted ? {} : current;
   return {
-    perKey: perKeyOf(flags, current),
-    debounce: debounceOf(flags, current),
+    perKey: perKeyOf(flags, kept),
+    debounce: debounceOf(flags, kept),
     history: historyOf(flags, current),
   };
 }
@@ -126,13 +127,12 @@ function historyOf(flags: Flags, { history }: Current): JobFeatureOptions["histo
   }
   if (flags.keepHistory === 0) throw unusable("--keep-history 0", "it must be longer than 0");
   const { historyInputs } = flags;
-  const ofSameTopic = topic === history?.topic ? history : undefined;
   return {
     topic,
-    logTopic: ofSameTopic?.logTopic,
+    logTopic: topic === history?.topic ? history.logTopic : undefined,
     inputs: historyInputs === undefined ? history?.inputs : historyInputs === "keep",
-    keepMs: flags.keepHistory ?? ofSameTopic?.keepMs,
-    keepBytes: flags.historySize ?? ofSameTopic?.keepBytes,
+    keepMs: flags.keepHistory,
+    keepBytes: flags.historySize,
   };
 }
 

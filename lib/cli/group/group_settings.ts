@@ -65,6 +65,7 @@ export const setFlags = {
   earlyDelivery: { type: "boolean", help: "start first attempts before their delivery is stored" },
   noEarlyDelivery: { type: "boolean", help: "start every attempt after its delivery is stored" },
   ...featureFlags,
+  resetOmitted: { type: "boolean", help: "reset the settings that are not given and hold no data" },
   ...queueFlags,
 } as const;
 
@@ -76,7 +77,7 @@ export function setGroup(
   const options = optionsOf(flags);
   requireNoFeatureConflict(flags);
   return withGroupClient(flags, group, async (client) => {
-    const created = await client.jobs(group).register(
+    const { created, omitted } = await client.jobs(group).register(
       { ...options, ...await featureOptionsOf(flags, client.jobs(group)) },
       { ifMissing: false, defaultKeepResultsMs: 0 },
       (warning) => printError(output.terminal, `warning: ${warning}`),
@@ -85,8 +86,20 @@ export function setGroup(
     const source = topics.length === 0 ? "has no topics yet" : `consumes ${topics.join(", ")}`;
     const title = `${created ? "created" : "changed"} ${groupLabel(group, topics, "work group")}` +
       (queueKindOf(group, topics) === "queue" ? "" : `, which ${source}`);
-    const object = { group, created, topics, settings, isPaused };
-    await printResult(output, object, [title, ...settingsLines(group, topics, settings)]);
+    const reset = flags.resetOmitted ? omitted : [];
+    const object = {
+      group,
+      created,
+      topics,
+      settings,
+      isPaused,
+      ...flags.resetOmitted && { reset },
+    };
+    await printResult(output, object, [
+      title,
+      ...reset.map((text) => `reset: ${text}`),
+      ...settingsLines(group, topics, settings),
+    ]);
     return 0;
   });
 }
@@ -118,6 +131,7 @@ function optionsOf(flags: SetFlags): JobGroupOptions {
   return {
     topics: flags.topic,
     from: flags.from,
+    resetOmitted: flags.resetOmitted,
     retries: flags.retries,
     backoffMs,
     longestBackoffMs,

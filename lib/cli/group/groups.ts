@@ -25,6 +25,7 @@ import {
   saveWork,
   workGroups,
 } from "../../queue/client/jobs/work_groups.ts";
+import { withTopicRetention } from "../../queue/client/jobs/group_configuration.ts";
 import { displayGroupName, storedGroupName } from "../../queue/protocol/group_names.ts";
 import {
   deleteGroupMethod,
@@ -81,8 +82,9 @@ export function describeGroup(
     // The job counts are requested first, because that request makes the coordinator scan new
     // messages. The description that is requested next then includes those messages.
     const counts = await jobCountsOf(client, args.group);
-    const workGroup = await describeWork(client, args.group);
-    if (workGroup !== null) {
+    const stored = await describeWork(client, args.group);
+    if (stored !== null) {
+      const workGroup = { ...stored, settings: await withTopicRetention(client, stored.settings) };
       const oldest = await oldestAtMs(client, workGroup);
       const ageMs = oldest === null ? null : Math.max(0, systemClock.wallMs() - oldest);
       const letters = workGroup.settings.deadLetters === null

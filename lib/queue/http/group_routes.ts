@@ -50,12 +50,17 @@ export function groupHandlers(queue: Queue): Handlers<typeof GROUP_ROUTES> {
     async "PUT /groups/{group}"(exchange, input) {
       const jobs = jobsOf(exchange, input.group);
       const warnings: string[] = [];
-      const created = await jobs.register(optionsOf(input), {
+      const { created, omitted } = await jobs.register(optionsOf(input), {
         ifMissing: input.if_missing ?? false,
         defaultKeepResultsMs: optionalMs(input.default_keep_results_seconds) ?? 0,
       }, (warning) => warnings.push(warning));
       const description = groupFields(await jobs.describe());
-      return success({ created, ...description, ...await warningsFor(queue, exchange)(warnings) });
+      return success({
+        created,
+        ...description,
+        ...omitted.length > 0 && { omitted_settings: omitted },
+        ...await warningsFor(queue, exchange)(warnings),
+      });
     },
     async "DELETE /groups/{group}"(exchange, { group }) {
       if (!await jobsOf(exchange, group).delete()) throw noSuchWorkGroup(group);
@@ -137,6 +142,7 @@ function optionsOf(input: Input<"PUT /groups/{group}">): JobGroupOptions {
   return {
     topics,
     from: input.start,
+    resetOmitted: input.reset_omitted,
     retries,
     ordered,
     concurrency,

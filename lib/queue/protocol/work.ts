@@ -82,6 +82,14 @@ export const createCoordinatorTopicMethod = withConclusive(
   ),
 );
 
+/** With these defaults of a new group, twelve retries take about 40 minutes. */
+export const ATTEMPT_DEFAULTS = {
+  retries: 12,
+  backoffMs: 1_000,
+  longestBackoffMs: 600_000,
+  leaseMs: 30_000,
+};
+
 /** Stored settings omit this default, so it must never change. */
 export const DEFAULT_KEEP_DEAD_MS = 7 * 24 * 3_600_000;
 

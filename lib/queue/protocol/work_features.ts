@@ -36,8 +36,8 @@ export const historySetting = t.record({
   /** Whether entries contain the inputs of their jobs. */
   inputs: t.flag,
   /**
-   * The retention that a library was told to give each of the two topics, or null. Only the topics'
-   * own settings decide what is deleted.
+   * A history's retention is that of its topics. Earlier releases store a copy here, which may have
+   * been refused or replaced, so a stored value must be neither applied nor reported.
    */
   keepMs: t.nullable(t.whole),
   keepBytes: t.nullable(t.whole),
@@ -48,4 +48,8 @@ export type HistorySetting = t.Decoded<typeof historySetting>;
 export function topicsOfHistory(history: HistorySetting | null | undefined): string[] {
   if (!history) return [];
   return history.logTopic === null ? [history.topic] : [history.topic, history.logTopic];
+}
+
+export function withoutRetention(history: HistorySetting | null): HistorySetting | null {
+  return history && { ...history, keepMs: null, keepBytes: null };
 }

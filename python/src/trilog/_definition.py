@@ -216,7 +216,23 @@ class Definition:
         fields = {**self.settings, **creation, "topics": [self.topic]}
         if self.start:
             fields["start"] = self.start
+        # Servers before 0.7.0 refuse the parameter, so it is sent only if it has an effect.
+        if if_missing or fields.get("reset_omitted") is False:
+            fields.pop("reset_omitted", None)
         return Request("PUT", self.group_path(), fields)
+
+    def configuration_notices(self, subject: str, response: Fields) -> list[str]:
+        """Returns the lines to log once `subject`, such as a worker, has applied the settings."""
+        lines = list(response.get("warnings", []))
+        omitted, who = response.get("omitted_settings", []), f"The {subject} of {self.label}"
+        if self.settings.get("reset_omitted"):
+            lines += [f"{who} has reset an omitted setting: {text}" for text in omitted]
+        elif omitted:
+            lines.append(
+                f"{who} runs with settings that its program omits: {', '.join(omitted)}. "
+                "Declare them, or let the option reset_omitted reset them"
+            )
+        return lines
 
 
 def topics_of_group(group: str) -> Operation[list[str]]:

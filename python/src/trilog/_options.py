@@ -68,7 +68,7 @@ class History:
 
 
 class Settings(TypedDict, total=False):
-    """The settings of a queue. One that is not named keeps its value."""
+    """The settings of a queue. By default, one that is not named keeps its value."""
 
     #: The number of times that a failed job is retried. The default is 12.
     retries: int
@@ -104,6 +104,10 @@ class Settings(TypedDict, total=False):
     debounce: Debounce | None
     #: Keeps finished jobs for searching. True uses the defaults, and False or None keeps no more.
     history: History | bool | None
+    #: If True, omitted settings return to their defaults, so that a rollback of the program
+    #: restores its settings. A pause stays, and so do the settings that hold data: `steps`,
+    #: `history`, `outcomes`, `dead_letters`, `keep_results` and `keep_dead`.
+    reset_omitted: bool
 
 
 class SendOptions(TypedDict, total=False):

@@ -6,8 +6,14 @@ import { featureOptionsOf } from "../../../lib/cli/group/feature_flags.ts";
 import { settingsLines } from "../../../lib/cli/group/work_view.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import { callCoordinatorOf } from "../../../lib/queue/client/connection/coordinators.ts";
+import { settingsRequestOf } from "../../../lib/queue/client/jobs/job_group_options.ts";
 import { TrilogError } from "../../../lib/queue/client/mod.ts";
-import { addUserMethod } from "../../../lib/queue/protocol/mod.ts";
+import {
+  addUserMethod,
+  configureWorkMethod,
+  describeWorkMethod,
+} from "../../../lib/queue/protocol/mod.ts";
 import { PASSWORD, World } from "../../cli/backup/world.ts";
 import { RestWorld } from "../http/rest_world.ts";
 
@@ -40,7 +46,7 @@ async function startWorker(world: World, options: object): Promise<void> {
 Deno.test("a release that does not declare a setting keeps it, and null removes it", async () => {
   const world = await World.start(1);
   await startWorker(world, { perKey: PER_KEY, history: true });
-  const history = { ...HISTORY, keepMs: null, keepBytes: null };
+  const history = { ...HISTORY, keepMs: 7 * DAY_MS, keepBytes: 2 ** 30 };
   await startWorker(world, { retries: 3 });
   assertEquals(await featuresOf(world), { perKey: PER_KEY, history });
   const mail = world.client.queue("mail", { perKey: null, history: false });
@@ -140,6 +146,30 @@ Deno.test("a history gets its topics and their retention, and is deleted with it
   assertEquals(await topicsOf(world), [["shared", 7, 2 ** 30]]);
 });
 
+Deno.test("a retention that an earlier release has stored is neither reported nor applied", async () => {
+  const world = await World.start(1, { managers: 1, brokers: 1 });
+  await startWorker(world, { history: { keepMs: 90 * DAY_MS } });
+  const group = world.client.jobs("mail");
+  const call = (method, fields) =>
+    world.settle(
+      callCoordinatorOf(world.client, "mail", method, { group: "mail", ...fields }, 5_000),
+    );
+  const refused = settingsRequestOf("mail", { history: { keepMs: 1_000 } });
+  await call(configureWorkMethod, { ...refused, ifMissing: false, defaultKeepResultsMs: 0 });
+  assertEquals((await call(describeWorkMethod, {})).settings.history.keepMs, null);
+  assertEquals((await featuresOf(world)).history.keepMs, 90 * DAY_MS);
+
+  await world.settle(world.client.alterTopic(HISTORY.topic, { retentionMs: 30 * DAY_MS }));
+  const options = await world.settle(featureOptionsOf({ historySize: 2 ** 31 } as never, group));
+  await world.settle(group.configure(options));
+  await world.settle(group.configure((await world.settle(group.describe())).settings));
+  assertEquals((await topicsOf(world)).slice(1), [[HISTORY.topic, 30, 2 ** 31], [
+    HISTORY.logTopic,
+    90,
+    2 ** 31,
+  ]]);
+});
+
 Deno.test("servers of feature level 4 refuse the settings, but accept their removal", async () => {
   const world = await World.start(1, {}, FOURTH_LEVEL);
   for (const options of [{ perKey: PER_KEY }, { debounce: { quietMs: 1 } }, { history: true }]) {
@@ -183,7 +213,7 @@ Deno.test("a flag of trilog group set changes only its part of a setting", async
   await set({ keyRate: "10/1s", history: "old", historyInputs: "omit" });
   assertEquals(await set({ keyConcurrency: "2", keepHistory: DAY_MS }), [
     "for each key: fair turns, concurrency 2, rate 10/1s",
-    "history: topic old, log lines in old.logs, without inputs, kept for 1d",
+    "history: topic old, log lines in old.logs, without inputs, kept for 1d, up to 1GiB",
   ]);
   await set({ noFair: true, clearHistory: true, debounce: 5_000 });
   assertEquals(await set({ debounce: 60_000 }), ["debounce: quiet time 1m, longest wait 10m"]);
@@ -198,7 +228,12 @@ Deno.test("the HTTP API sets, describes and removes the settings", () =>
       assertEquals((await world.ok("PUT /groups/senders", settings)).settings, settings);
       return [settings.per_key, settings.debounce, settings.history];
     };
-    const history = { topic: "senders.history", log_topic: null, inputs: true, keep_bytes: null };
+    const history = {
+      topic: "senders.history",
+      log_topic: null,
+      inputs: true,
+      keep_bytes: 2 ** 30,
+    };
     const given = {
       per_key: { rate: { limit: 3 } },
       history: { log_topic: null, keep_seconds: 60 },

@@ -14,8 +14,10 @@ const DEFAULT_RESULTS_SECONDS = 3_600;
 export function KeepHistoryDialog({ group, keepResultsSeconds, perform, close }) {
   const needsResults = keepResultsSeconds < MIN_RESULTS_SECONDS;
   const save = async ({ keep, inputs }) => {
+    // The topics of an earlier history may remain, and a default must not shorten their retention.
+    const seconds = keep.trim() === "" ? null : parseSeconds(keep, "retention time");
     const { warnings = [] } = await callApi(groupPath(group), {
-      history: { keep_seconds: parseSeconds(keep, "retention time"), inputs: Boolean(inputs) },
+      history: { keep_seconds: seconds, inputs: Boolean(inputs) },
       ...needsResults && { keep_results_seconds: DEFAULT_RESULTS_SECONDS },
     }, "PUT");
     return [`${group} keeps a history of the jobs that finish from now on`, ...warnings]
@@ -35,7 +37,7 @@ export function KeepHistoryDialog({ group, keepResultsSeconds, perform, close })
       <div class="controls-grid">
         <p class="whole">${text.filter(Boolean).join(" ")}</p>
         <${Field} label="Keep each job for" hint="(at most 1 GiB in all)">
-          <input name="keep" required autocomplete="off" defaultValue="7d" /><//>
+          <input name="keep" autocomplete="off" placeholder="7d, or as before" /><//>
         <label class="whole"><input type="checkbox" name="inputs"
           defaultChecked /> Keep the inputs, without which a job cannot be run again</label>
       </div>

@@ -64,8 +64,8 @@ export interface HistorySettings {
   readonly logTopic: string | null;
   /** Whether the inputs of jobs are kept. */
   readonly inputs: boolean;
-  /** The retention time that the setting gave its topics, or null if it named none. */
+  /** The retention time of its topics. It is null if they have none, differ or cannot be read. */
   readonly keepMs: number | null;
-  /** The retention size that the setting gave its topics, or null if it named none. */
+  /** The retention size of its topics. It is null if they have none, differ or cannot be read. */
   readonly keepBytes: number | null;
 }

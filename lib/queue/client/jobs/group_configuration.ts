@@ -8,8 +8,11 @@ import {
   type ConfigureRequest,
   configureWorkMethod,
   type HistorySetting,
+  metadataMethod,
   topicsOfHistory,
+  type WorkSettings,
 } from "../../protocol/mod.ts";
+import { withoutRetention } from "../../protocol/work_features.ts";
 import type { PartitionRequest } from "../connection/access.ts";
 import {
   callCoordinatorPartition,
@@ -33,6 +36,7 @@ export interface ConfigurationOptions {
 
 const DEFAULT_HISTORY_MS = 7 * 24 * 3_600_000;
 const DEFAULT_HISTORY_BYTES = 2 ** 30;
+const RETENTION_TIMEOUT_MS = 2_000;
 
 /**
  * Sends a group's settings. The topics of a history are created only once the coordinator has
@@ -44,7 +48,12 @@ export async function sendConfiguration(
   request: Configuration,
   { deadlineMs, onWarning = client.warn ?? printWarning }: ConfigurationOptions,
 ): Promise<void> {
-  const { group, topics, limits } = request;
+  const { group, topics } = request;
+  const history = request.limits.history?.value;
+  const limits = {
+    ...request.limits,
+    ...history && { history: { value: withoutRetention(history) } },
+  };
   const call = (limits: Configuration["limits"]) =>
     callCoordinatorPartition(
       client,
@@ -60,7 +69,6 @@ export async function sendConfiguration(
       if (!removesFeature || !isUnsupportedVersion(thrown)) throw thrown;
       return call(limitsForFourthLevel(limits));
     });
-  const history = limits.history?.value;
   if (!history) return void await send();
   const admin = new TopicAdmin(client);
   await send().catch(async (thrown) => {
@@ -70,6 +78,28 @@ export async function sendConfiguration(
     await send();
   });
   if (!request.ifMissing) await applyRetention(admin, history, onWarning);
+}
+
+/**
+ * Returns the settings with the retention that the topics of their history have. A limit is null
+ * unless both topics have it, so that sending the settings back changes neither topic.
+ */
+export async function withTopicRetention(
+  { managers }: Pick<TopicAdminAccess, "managers">,
+  settings: WorkSettings,
+): Promise<WorkSettings> {
+  const { history } = settings;
+  if (!history) return settings;
+  const request = { topics: topicsOfHistory(history), consistency: "linearizable" } as const;
+  // A queue works without the managers, so it must be described without them too.
+  const { topics } = await managers.request(metadataMethod, request, RETENTION_TIMEOUT_MS)
+    .catch(() => ({ topics: [] }));
+  const common = (name: "retentionMs" | "retentionBytes") => {
+    const [first, ...others] = new Set(topics.map((topic) => topic.settings[name]));
+    return first > 0 && others.length === 0 ? first : null;
+  };
+  const retention = { keepMs: common("retentionMs"), keepBytes: common("retentionBytes") };
+  return { ...settings, history: { ...history, ...retention } };
 }
 
 /**

@@ -1,6 +1,6 @@
 /** This module lets applications inspect, retry and cancel the jobs of a group, and configure it. */
 
-import { TrilogError } from "../../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { isUnsupportedVersion } from "../../../base/levels.ts";
 import {
   COORDINATOR_PARTITIONS,
@@ -19,6 +19,7 @@ import {
   type Method,
   noSuchWorkGroup,
   pauseWorkMethod,
+  type WorkSettings,
 } from "../../protocol/mod.ts";
 import type { PartitionRequest } from "../connection/access.ts";
 import {
@@ -28,7 +29,11 @@ import {
 } from "../connection/coordinators.ts";
 import { printWarning } from "../system_stderr.ts";
 import { pinnedOf } from "../connection/succession.ts";
-import { type ConfigurationAccess, sendConfiguration } from "./group_configuration.ts";
+import {
+  type ConfigurationAccess,
+  sendConfiguration,
+  withTopicRetention,
+} from "./group_configuration.ts";
 import { formatJobAddress, parseJobAddress, parseJobReference } from "./job_address.ts";
 import {
   type GroupAccess,
@@ -69,6 +74,7 @@ import type {
 import { publicPageOf, searchJobs } from "../search/job_search.ts";
 import type { JobSearchOptions, JobSearchPage } from "../search/search_types.ts";
 import { KeySelection, UNSCANNED_REASON } from "./key_selection.ts";
+import { omittedSettings, withResets } from "./omitted_settings.ts";
 import { deleteWork } from "./work_group_deletion.ts";
 import { integerOption, nameOption } from "../options.ts";
 
@@ -111,7 +117,7 @@ export class JobGroup {
     return {
       group: this.group,
       topics: topicsOf(lanes),
-      settings: publicSettingsOf(settings),
+      settings: publicSettingsOf(await withTopicRetention(this.client, settings)),
       isPaused: settings.concurrency === 0,
       counts,
       workers,
@@ -259,8 +265,8 @@ export class JobGroup {
    * in that case. Several calls that create a group at the same time may all return true. The
    * missing topics of a history are created.
    */
-  configure(options: JobGroupOptions): Promise<boolean> {
-    return this.register(options, { ifMissing: false, defaultKeepResultsMs: 0 });
+  async configure(options: JobGroupOptions): Promise<boolean> {
+    return (await this.register(options, { ifMissing: false, defaultKeepResultsMs: 0 })).created;
   }
 
   /** @internal */
@@ -268,10 +274,16 @@ export class JobGroup {
     options: JobGroupOptions,
     creation: { readonly ifMissing: boolean; readonly defaultKeepResultsMs: number },
     onWarning?: (warning: string) => void,
-  ): Promise<boolean> {
+  ): Promise<{ readonly created: boolean; readonly omitted: string[] }> {
     const { client, group } = this;
-    const request = { group, ...settingsRequestOf(group, options), ...creation };
-    const existed = await this.exists();
+    // Invalid options are refused without waiting for the cluster.
+    settingsRequestOf(group, options);
+    const { exists, settings } = await this.lookUp();
+    const request = {
+      group,
+      ...settingsRequestOf(group, withResets(options, settings)),
+      ...creation,
+    };
     const send = (limits: typeof request.limits) =>
       sendConfiguration(client, { ...request, limits }, {
         deadlineMs: REQUEST_TIMEOUT_MS,
@@ -281,7 +293,7 @@ export class JobGroup {
       if (!isUnsupportedVersion(thrown)) throw thrown;
       return send(limitsForEarlierServers(request.limits));
     });
-    return !existed;
+    return { created: !exists, omitted: omittedSettings(options, settings) };
   }
 
   /** Stops the delivery of jobs. Running jobs continue, and new jobs can still be enqueued. */
@@ -306,13 +318,17 @@ export class JobGroup {
   /** Asks the coordinator whether the group has been created. */
   /** @internal */
   async exists(): Promise<boolean> {
+    return (await this.lookUp()).exists;
+  }
+
+  private async lookUp(): Promise<{ exists: boolean; settings: WorkSettings | null }> {
     try {
-      await this.call(describeWorkMethod, {});
-      return true;
+      return { exists: true, settings: (await this.call(describeWorkMethod, {})).settings };
     } catch (thrown) {
+      const { code } = toTrilogError(thrown);
       // The change that follows is refused too, and its error names the permission that it needs.
-      if (thrown instanceof TrilogError && thrown.code === "not_authorized") return true;
-      if (thrown instanceof TrilogError && thrown.code === "no_such_group") return false;
+      if (code === "not_authorized") return { exists: true, settings: null };
+      if (code === "no_such_group") return { exists: false, settings: null };
       throw thrown;
     }
   }

@@ -14,7 +14,7 @@ export const SETTING_NAMES: readonly string[] = [
   ...["topics", "retries", "backoffMs", "longestBackoffMs", "leaseMs", "deadLetters", "ordered"],
   ...["timeoutMs", "rate", "concurrency", "keepDeadMs", "keepResultsMs", "steps", "outcomes"],
   "from",
-  ...["earlyDelivery", ...FEATURE_NAMES],
+  ...["earlyDelivery", ...FEATURE_NAMES, "resetOmitted"],
 ];
 /** No stored error is longer than this, so a longer text could match nothing. */
 const MAX_ERROR_CHARACTERS = 2_048;
@@ -27,11 +27,11 @@ export function settingsRequestOf(
   requireKnownNames(options, SETTING_NAMES);
   const { topics = [], deadLetters, ordered = null, rate, concurrency, steps = null, outcomes } =
     options;
-  const { earlyDelivery = null } = options;
+  const { earlyDelivery = null, resetOmitted = null } = options;
   const integer = (name: string, value: number | undefined, min = 0) =>
     value === undefined ? null : integerOption(name, value, min);
   if (!Array.isArray(topics)) throw invalid("topics", "it is not a list of names");
-  for (const [name, value] of Object.entries({ ordered, steps, earlyDelivery })) {
+  for (const [name, value] of Object.entries({ ordered, steps, earlyDelivery, resetOmitted })) {
     if (value !== null && typeof value !== "boolean") {
       throw invalid(name, "it is neither true nor false");
     }

@@ -229,7 +229,7 @@ export interface JobFeatureOptions {
   readonly history?: HistoryOptions | boolean | null | undefined;
 }
 
-/** The settings to change, and the topics to add. Omitted settings keep their values. */
+/** The settings to change, and the topics to add. By default, omitted settings keep their values. */
 export type JobGroupOptions =
   & {
     readonly [Name in keyof Omit<JobGroupSettings, keyof JobFeatureOptions>]?:
@@ -238,6 +238,12 @@ export type JobGroupOptions =
   }
   & JobFeatureOptions
   & {
+    /**
+     * If true, omitted settings return to their defaults, so that a rollback of the program restores
+     * its settings. A pause stays, and so do the settings that hold data: `steps`, `history`,
+     * `outcomes`, `deadLetters`, `keepResultsMs` and `keepDeadMs`.
+     */
+    readonly resetOmitted?: boolean | undefined;
     readonly topics?: readonly string[] | undefined;
     /** Where the group starts in a topic that it does not have yet. A new group has `earliest`. */
     readonly from?: "earliest" | "latest" | undefined;

@@ -3,7 +3,7 @@
 import { sleep } from "../../../base/clock.ts";
 import { isCausedByClosedClient, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { isUnsupportedVersion } from "../../../base/levels.ts";
-import { describeWorkMethod } from "../../protocol/mod.ts";
+import { describeWorkMethod, type WorkSettings } from "../../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import { callCoordinatorOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
 import { ClusterRestoredError, pinnedOf } from "../connection/succession.ts";
@@ -11,6 +11,7 @@ import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
 import { FEATURE_NAMES } from "../jobs/feature_options.ts";
 import { sendConfiguration } from "../jobs/group_configuration.ts";
 import { limitsForEarlierServers, settingsRequestOf } from "../jobs/job_group_options.ts";
+import { omissionLines, omittedSettings, withResets } from "../jobs/omitted_settings.ts";
 import type { QueueSettings } from "./queue_types.ts";
 import { queueError } from "./queue_errors.ts";
 import { inQueueTerms, type QueueKind } from "../../protocol/queue_terms.ts";
@@ -37,18 +38,29 @@ export function missingTopicError(label: string, topic: string, cause: unknown):
 
 /** Returns the topics of a work group, or none if it does not exist or the user may not see it. */
 export async function topicsOfGroup(client: QueueAccess, group: string): Promise<string[]> {
-  return await visibleTopicsOf(client, group) ?? [];
+  return (await visibleGroup(client, group))?.topics ?? [];
 }
 
-/** Like {@link topicsOfGroup}, but returns null if the user may not see the group. */
-function visibleTopicsOf(client: QueueAccess, group: string): Promise<string[] | null> {
+/** Returns null if the user may not see the group. A missing group has no topics and no settings. */
+function visibleGroup(
+  client: QueueAccess,
+  group: string,
+): Promise<{ topics: string[]; settings: WorkSettings | null } | null> {
   return callCoordinatorOf(client, group, describeWorkMethod, { group }, CONFIGURE_TIMEOUT_MS)
-    .then(({ lanes }) => lanes.map(({ topic }) => topic), (thrown) => {
-      const { code } = toTrilogError(thrown);
-      if (code === "not_authorized") return null;
-      if (code === "no_such_group" || isCoordinatorTopicMissing(thrown)) return [];
-      throw thrown;
-    });
+    .then(
+      ({ lanes, settings }) => ({ topics: lanes.map(({ topic }) => topic), settings }),
+      (thrown) => {
+        const { code } = toTrilogError(thrown);
+        if (code === "not_authorized") return null;
+        if (code === "no_such_group" || isCoordinatorTopicMissing(thrown)) {
+          return {
+            topics: [],
+            settings: null,
+          };
+        }
+        throw thrown;
+      },
+    );
 }
 
 /** Refuses an event with the name of a queue, whose deletion would delete the events too. */
@@ -81,11 +93,7 @@ export class QueueSetup {
     this.topic = source?.event ?? name;
     this.kind = source === null ? "queue" : "subscription";
     this.label = `${this.kind} ${name}`;
-    this.request = settingsRequestOf(name, {
-      ...settings,
-      topics: [this.topic],
-      from: source?.from,
-    });
+    this.request = this.requestOf(settings);
   }
 
   /** Returns an error that names this queue. `verb` is what the call does to it. */
@@ -123,7 +131,7 @@ export class QueueSetup {
     await this.requireOwnGroup();
     await this.createTopic();
     await this.createOutputTopics();
-    await this.configure(true);
+    await this.configure(this.request, true);
   }
 
   /** Throws `invalid_argument` if one of the work group's topics is not its own. */
@@ -147,11 +155,15 @@ export class QueueSetup {
    * aborted.
    */
   async prepareWorker(signal: AbortSignal, print: (line: string) => void): Promise<void> {
+    const { label, settings } = this;
     const printed = new Set<string>();
+    let omitted: string[] = [];
     while (!signal.aborted) {
       let hasTopics = false;
       try {
-        await this.requireOwnGroup();
+        const current = await this.requireOwnGroup();
+        // A request whose response was lost may have reset the settings already.
+        if (omitted.length === 0) omitted = omittedSettings(settings, current);
         await this.createTopic().catch((thrown) => {
           if (toTrilogError(thrown).code !== "not_authorized") throw thrown;
           const { message } = missingTopicError(this.label, this.topic, thrown);
@@ -159,7 +171,11 @@ export class QueueSetup {
         });
         await this.createOutputTopics();
         hasTopics = true;
-        return await this.configure(false);
+        await this.configure(this.requestOf(withResets(settings, current)), false);
+        for (const line of omissionLines(label, omitted, settings.resetOmitted ?? false)) {
+          print(line);
+        }
+        return;
       } catch (thrown) {
         const error = toTrilogError(thrown);
         if (isCausedByClosedClient(error)) return;
@@ -200,15 +216,16 @@ export class QueueSetup {
 
   /**
    * Refuses to take over a group that another application runs on other topics. The queue would
-   * change that group's settings, and would count and cancel its jobs.
+   * change that group's settings, and would count and cancel its jobs. Returns the group's settings.
    */
-  private async requireOwnGroup(): Promise<void> {
-    const topics = await visibleTopicsOf(this.client, this.name);
+  private async requireOwnGroup(): Promise<WorkSettings | null> {
+    const { topics, settings = null } = await visibleGroup(this.client, this.name) ?? {};
     this.wasGroupMissing = topics?.length === 0;
-    if (topics?.includes(this.topic)) return;
+    if (topics?.includes(this.topic)) return settings;
     this.requireNoOtherTopic("use", topics ?? []);
     // An existing subscription is not checked, so that a queue created by mistake stops nothing.
     if (this.source !== null) await requireNoQueue(this.client, this.topic);
+    return settings;
   }
 
   /** A queue needs no warning, because its first worker also runs the earlier jobs. */
@@ -235,8 +252,13 @@ export class QueueSetup {
     }
   }
 
-  private async configure(ifMissing: boolean): Promise<void> {
-    const { client, name, request } = this;
+  private requestOf(settings: QueueSettings): QueueSetup["request"] {
+    const { name, topic, source } = this;
+    return settingsRequestOf(name, { ...settings, topics: [topic], from: source?.from });
+  }
+
+  private async configure(request: QueueSetup["request"], ifMissing: boolean): Promise<void> {
+    const { client, name } = this;
     try {
       return await this.send({
         ...request,

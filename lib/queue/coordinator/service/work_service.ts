@@ -24,6 +24,7 @@ import type {
   traceJobMethod,
   WorkDescription,
 } from "../../protocol/mod.ts";
+import { withoutRetention } from "../../protocol/work_features.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import { hasSteps } from "../work_groups/steps/step_context.ts";
 import { abbreviatedWorkerId } from "../work_groups/worker_ids.ts";
@@ -55,7 +56,7 @@ export function describeWorkGroup(
     lastHeardMs: Math.round(nowMs - lastContactMs),
   }));
   return {
-    settings,
+    settings: { ...settings, history: withoutRetention(settings.history) },
     createdAtMs,
     lanes: [...sharePartitions.values()].map((sharePartition) =>
       describeSharePartition(sharePartition, logTimeMs)

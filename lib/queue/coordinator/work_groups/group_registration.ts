@@ -15,6 +15,7 @@ import { type CoordinatorLeadership, isTopicDeletedError } from "../leadership.t
 import type { WorkGroup } from "../machine.ts";
 import { featureConflict } from "./limits/feature_settings.ts";
 import { configuredSettings, withPause } from "./limits/group_settings.ts";
+import { applyOrAdvise } from "./limits/settings_remedy.ts";
 import { areSame, DEFAULT_WORK_SETTINGS, mayChangeSettings, mergeSettings } from "./work_rules.ts";
 
 export interface GroupRegistrationOptions extends CoordinatorLeadership {
@@ -228,7 +229,11 @@ export class GroupRegistration {
       throw new TrilogError("invalid_argument", message);
     }
     const allTopics = [...topics, ...machine.sharePartitionsOf(name).map(({ topic }) => topic)];
-    const settings = configuredSettings(current ?? DEFAULT_WORK_SETTINGS, request, allTopics);
+    const settings = applyOrAdvise(
+      name,
+      current ?? DEFAULT_WORK_SETTINGS,
+      (stored) => configuredSettings(stored, request, allTopics),
+    );
     if (!settings.steps && machine.hasRecords(name)) throw stepsInUseError(name);
     return settings;
   }
@@ -248,12 +253,16 @@ export class GroupRegistration {
       );
     }
     if (current !== undefined && areSame(current, requested)) return null;
-    const conflict = featureConflict(name, requested, topics);
-    if (conflict !== null) throw refusalError(name, conflict);
+    const settings = applyOrAdvise(name, current ?? DEFAULT_WORK_SETTINGS, (stored) => {
+      const merged = mergeSettings(stored, request.settings);
+      const conflict = featureConflict(name, merged, topics);
+      if (conflict !== null) throw refusalError(name, conflict);
+      return merged;
+    });
     if (current === undefined && this.options.machine.members.groups.has(name)) {
       throw refusalError(name, "it is a consumer group. Choose another name");
     }
-    return requested;
+    return settings;
   }
 
   /** Clears the cache for a deleted group, so that a new group with its name starts afresh. */

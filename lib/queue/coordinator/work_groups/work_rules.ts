@@ -3,18 +3,15 @@
 import { TrilogError } from "../../../base/errors.ts";
 import { MAX_JOB_TIME_MS } from "../../protocol/delays.ts";
 import {
+  ATTEMPT_DEFAULTS,
   DEFAULT_KEEP_DEAD_MS,
   type SettingsUpdate,
   type WorkRequest,
   type WorkSettings,
 } from "../../protocol/work.ts";
 
-/** The default settings of a group. With them, twelve retries take 37 minutes. */
 export const DEFAULT_WORK_SETTINGS: WorkSettings = {
-  retries: 12,
-  backoffMs: 1_000,
-  longestBackoffMs: 600_000,
-  leaseMs: 30_000,
+  ...ATTEMPT_DEFAULTS,
   deadLetters: null,
   ordered: false,
   begins: null,

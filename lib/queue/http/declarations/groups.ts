@@ -83,11 +83,11 @@ const history = object("History", {
   inputs: optional(flag, "Whether the inputs of jobs are kept. The default is true."),
   keep_seconds: optional(
     nullable(seconds(1)),
-    "The retention time to give both topics. A new topic has 7 days by default.",
+    "The retention time of both topics, or null if they have no common one. A new topic has 7 days.",
   ),
   keep_bytes: optional(
     nullable(integer(1)),
-    "The retention size to give both topics. A new topic has 1 GiB by default.",
+    "The retention size of both topics, or null if they have no common one. A new topic has 1 GiB.",
   ),
 });
 
@@ -256,6 +256,11 @@ export const GROUP_ROUTES = {
       topics: optional(list(topicName, limits.memberTopics, 0), "The topics to add to the group."),
       start,
       ...allOptional(settings),
+      reset_omitted: optional(
+        flag,
+        "If true, omitted settings return to their defaults. A pause stays, and so do `steps`, " +
+          "`history`, `outcomes`, `dead_letters`, `keep_results_seconds` and `keep_dead_seconds`.",
+      ),
       if_missing: optional(flag, "If true, the settings of an existing group do not change."),
       default_keep_results_seconds: optional(
         delay,
@@ -265,6 +270,10 @@ export const GROUP_ROUTES = {
     answers: {
       created: required(flag, "Whether the group did not exist before this request."),
       ...groupDetails,
+      omitted_settings: optional(
+        list(text),
+        "Describes each setting that `reset_omitted` has reset, or would have. It is absent if empty.",
+      ),
       warnings,
     },
   },

@@ -21,8 +21,8 @@ async def prepare(leases: Leases) -> None:
             await transport.run(queue.create_topics())
             has_topics = True
             response = await transport.send(queue.configuration(if_missing=False))
-            for warning in response.get("warnings", []):
-                leases.warn(warning)
+            for line in queue.configuration_notices("worker", response):
+                leases.warn(line)
             return
         except ClusterRestoredError:
             continue

@@ -56,7 +56,7 @@ export function featureConflict(
     return "a debounced group runs the jobs of a key in order, so it cannot also have fairness " +
       "or limits for each key. Remove one of the two settings";
   }
-  return perKeyConflict(settings) ?? debounceConflict(group, settings) ??
+  return perKeyConflict(settings) ?? debounceConflict(settings) ??
     (history ? historyConflict(settings, topics) : null);
 }
 
@@ -85,11 +85,10 @@ function perKeyConflict({ perKey, ordered }: WorkSettings): string | null {
     ", because the counters start again after a failover";
 }
 
-function debounceConflict(group: string, { debounce, ordered }: WorkSettings): string | null {
+function debounceConflict({ debounce, ordered }: WorkSettings): string | null {
   if (!debounce) return null;
   if (!ordered) {
-    return "a debounced group is ordered. Leave the order on, or remove the debouncing with " +
-      `trilog group set ${group} --no-debounce`;
+    return "a debounced group is ordered. Leave the order on, or remove the debouncing";
   }
   if (debounce.longestMs >= debounce.quietMs) return null;
   const quiet = formatDuration(debounce.quietMs);

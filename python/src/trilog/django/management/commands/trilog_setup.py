@@ -28,8 +28,10 @@ class Command(BaseCommand):
             for queue in chosen_queues(flags["queue"], flags["targets"]):
                 # A backend's own timeout is too short for the first elections of a new cluster.
                 transport = Transport(replace(queue._definition.connection, timeout=MAX_TIMEOUT))
-                existed = transport.run(_set_up(queue._definition))
+                existed, notices = transport.run(_set_up(queue._definition))
                 transport.close()
+                for line in notices:
+                    self.stderr.write(line)
                 if flags["verbosity"] > 0:
                     label = queue._definition.label
                     self.stdout.write(f"{'Updated' if existed else 'Created'} {label}")
@@ -37,8 +39,8 @@ class Command(BaseCommand):
             raise CommandError(f"{error} ({error.code})") from error
 
 
-def _set_up(queue: Definition) -> Operation[bool]:
+def _set_up(queue: Definition) -> Operation[tuple[bool, list[str]]]:
     existed = yield from queue.has_own_group()
     yield from queue.create_topics()
-    yield queue.configuration(if_missing=False)
-    return existed
+    response = yield queue.configuration(if_missing=False)
+    return existed, queue.configuration_notices("setup", response)
