@@ -332,7 +332,7 @@ export const limits = {
    * After a server has sent no heartbeat for this long, another identity may take over its name.
    */
   takeoverMs: 60_000,
-  /** A server gives up its leaderships while all its syncs take longer than this. */
+  /** A server gives up its leaderships while it spends much time in syncs longer than this. */
   slowSyncMs: 250,
   /**
    * All servers must support a higher feature level for this long before the cluster switches to

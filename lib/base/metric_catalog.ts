@@ -75,7 +75,9 @@ const SERVER_METRICS = {
       "negative if the clock is behind, and 0 within a second.",
   ),
   trilog_disk_sync_seconds: histogram("Duration of one file sync."),
-  trilog_disk_slow: gauge("1 while every sync of the server's disk is very slow, otherwise 0."),
+  trilog_disk_slow: gauge(
+    "1 while the server's disk spends much of its time in slow syncs, otherwise 0.",
+  ),
   trilog_link_broken: gauge(
     "Always 1. The server has no working link to this peer, although the peer is running.",
     "peer",

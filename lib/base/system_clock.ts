@@ -60,8 +60,8 @@ export const turnClock: Clock = {
 };
 
 /**
- * The number of `afterMicrotasks` calls that may cause each other within one event. A leader needs
- * three: it sends its entries, syncs them, and handles the result of the sync.
+ * The number of `afterMicrotasks` calls that may cause each other within one event. Further calls
+ * wait for the event loop, so that they cannot starve input.
  */
 const MAX_CHAIN_LENGTH = 3;
 /** The number of times that waiting calls have run since the current event began. */

@@ -91,7 +91,7 @@ Deno.test("a build that acknowledges without a sync is caught by a power loss", 
   try {
     const control = controlBuild(directory, {
       file: "lib/consensus/storage/segment_log.ts",
-      find: "    this.orPoison(() => active.segment.file.syncNow());",
+      find: "    await active.segment.file.sync();",
       put: "    return;",
     });
     await withHarness(async (harness) => {

@@ -25,7 +25,7 @@ export const eventLoopMutants: readonly Mutant[] = [
     name: "leftover-work-skips-the-event-loop",
     file: "lib/consensus/multiraft/host.ts",
     find: "    if (this.turnScheduled) this.options.clock.nextTurn(this.onTurn);\n",
-    put: "    if (this.turnScheduled) this.afterMicrotasks(this.onTurn);\n",
+    put: "    if (this.turnScheduled) this.options.clock.afterMicrotasks!(this.onTurn);\n",
     breaks: "A long turn delays heartbeats by several time slices.",
     killers: ["tests/consensus/multiraft/turns_test.ts"],
   },

@@ -127,15 +127,6 @@ export const leaderFitnessMutants: readonly Mutant[] = [
     filter: "very slow",
   },
   {
-    name: "slow-disk-keeps-blocking-syncs",
-    file: "lib/consensus/multiraft/sync_pacer.ts",
-    find: " || this.hasStalled",
-    put: "",
-    breaks:
-      "A server with a very slow disk blocks in each sync, and responds to nothing meanwhile.",
-    killers: ["tests/consensus/multiraft/sync_pacer_test.ts"],
-  },
-  {
     name: "slow-majority-moves-leaderships",
     file: FITNESS,
     find: "Number(isFast(id))",

@@ -196,11 +196,10 @@ export const replicaMutants: readonly Mutant[] = [
   {
     name: "one-sync-acknowledges-all-groups",
     file: "lib/consensus/multiraft/host.ts",
-    find: "else for (const replica of waiting) this.syncPacer.track(replica.syncInBackground());",
-    put: "else {\n" + "      for (const [at, replica] of waiting.entries()) {\n" +
-      "        if (at === 0) this.syncPacer.track(replica.syncInBackground());\n" +
-      '        else replica["finishSync"](replica["writes"].startSync());\n' + "      }\n" +
-      "    }",
+    find: "for (const replica of this.unsynced) if (replica.wantsSync) void replica.sync();",
+    put: "[...this.unsynced].filter((one) => one.wantsSync).forEach((replica, at) => {\n" +
+      "      if (at === 0) void replica.sync();\n" +
+      '      else replica["finishSync"](replica["writes"].startSync());\n' + "    });",
     breaks: "The sync of one group acknowledges the unsynced writes of other groups.",
     killers: [HOST],
     seeds: [{ system: "atm", first: 1, count: 200 }, { system: "kv", first: 1, count: 200 }],

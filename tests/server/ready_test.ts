@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { Histogram } from "../../lib/base/metrics.ts";
+import { SyncTimes } from "../../lib/consensus/storage/timed_disk.ts";
 import { randomIdentity } from "../../lib/base/system_random.ts";
 import { tcpSockets } from "../../lib/consensus/net/tcp.ts";
 import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
@@ -17,7 +17,7 @@ const HTTP = { isShared: true, tls: null, hostNames: [], operations: false, maxC
 Deno.test("a server is ready once its broker is registered, and then serves its first request", async () => {
   const root = temporaryDirectory();
   const [manager, broker] = ["manager", "broker"]
-    .map((part) => ({ disk: new DenoDisk(join(root, part)), syncTimes: new Histogram() }));
+    .map((part) => ({ disk: new DenoDisk(join(root, part)), syncTimes: new SyncTimes() }));
   // The only manager needs no connection for its quorum; the broker needs one to register.
   const dials = Promise.withResolvers<void>();
   const connect = (address: string) =>

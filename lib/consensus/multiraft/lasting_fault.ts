@@ -14,16 +14,6 @@ export class LastingFault {
   private score = 0;
   private successesInARow = 0;
 
-  /** Whether the last observation was a failure. */
-  get isFailing(): boolean {
-    return this.score > 0 && this.successesInARow === 0;
-  }
-
-  /** Whether recent failures still count, even if they are too few for a lasting fault. */
-  get isSuspected(): boolean {
-    return this.score > 0;
-  }
-
   observe(hasFailed: boolean): void {
     this.successesInARow = hasFailed ? 0 : this.successesInARow + 1;
     this.score = Math.max(0, this.score + (hasFailed ? 1 : -SUCCESS_WEIGHT));

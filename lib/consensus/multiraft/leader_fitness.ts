@@ -67,6 +67,8 @@ export interface LeaderFitnessOptions extends FitnessHooks {
   readonly diskReport: () => DiskReport;
   readonly syncTimes: SyncTimes | undefined;
   readonly loopDelay: Pick<EventLoopDelay, "isLate">;
+  /** See `Host.pausedMs`. */
+  readonly pausedMs: () => number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -126,6 +128,9 @@ export class LeaderFitness {
   /** Returns whether a peer would keep a leadership, instead of giving it away again. */
   mayTransferTo(peer: ReplicaId): boolean {
     if (this.options.peers.diskOf(peer).memory?.usedUp.includes(WHOLE_PROCESS)) return false;
+    const { hasSlowSyncs, penalty } = this.options.peers.linkState(peer)?.report ?? HEALTHY;
+    // Between two slow disks, the election would stop the group's writes for seconds.
+    if (hasSlowSyncs && (!this.latest.hasSlowSyncs || penalty >= PENALTY.slowDisk)) return false;
     return !this.options.peers.diskOf(peer).isFull && this.penaltyOf(peer) <= this.latest.penalty;
   }
 
@@ -163,10 +168,6 @@ export class LeaderFitness {
   }
 
   /** A penalty outlasts its fault by ten seconds, during which a transfer would gain nothing. */
-  private get isDiskStillSlow(): boolean {
-    return this.disk !== null && this.disk.isSlow && this.disk.fault.isFailing;
-  }
-
   private get isLinkStillBroken(): boolean {
     return this.links.peers.some((peer) => this.latest.missing.includes(peer)) ||
       this.isLinkEnd(this.options.peers.self);
@@ -175,11 +176,11 @@ export class LeaderFitness {
   private check(): void {
     const { peers, logger } = this.options;
     const links = this.checkLinks();
-    this.disk?.check();
+    this.disk?.check(this.options.clock.monotonicMs(), this.options.pausedMs());
     this.space = this.options.diskReport();
     const previous = this.latest.penalty;
     const penalty = Math.max(this.nextPenalty(), this.sibling?.latest.penalty ?? 0);
-    const hasSlowSyncs = this.parts.some(({ disk }) => disk?.fault.isSuspected);
+    const hasSlowSyncs = this.parts.some(({ disk }) => disk?.isSuspected);
     this.latest = { ...links, penalty, hasSlowSyncs, isLate: this.options.loopDelay.isLate };
     if (penalty !== previous) peers.pingAll();
     if (penalty > 0 && previous === 0) {
@@ -273,7 +274,7 @@ export class LeaderFitness {
       quorumValue(membership, roomOf) >= this.space.roomBytes + SIGNIFICANT_ROOM_BYTES;
     // The same holds for speed: any leader has to wait for the disks of a majority.
     const isFast = (id: ReplicaId) => isLinked(id) && !peers.linkState(id)?.report?.hasSlowSyncs;
-    const isInSlowMinority = this.parts.some(({ isDiskStillSlow }) => isDiskStillSlow) &&
+    const isInSlowMinority = this.parts.some(({ disk }) => disk?.isStillSlow) &&
       quorumValue(membership, (id) => Number(isFast(id))) === 1;
     const hasBrokenLink = this.parts.some(({ isLinkStillBroken }) => isLinkStillBroken);
     if (!isInFullMinority && !isInSlowMinority && !hasBrokenLink) return false;

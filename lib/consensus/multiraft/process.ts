@@ -245,6 +245,7 @@ export class ServerProcess {
       replicas: () => this.host.replicas(),
       diskReport: diskReport ?? (() => NO_DISK_REPORT),
       syncTimes,
+      pausedMs: () => this.host.pausedMs,
       clock,
       logger,
     });

@@ -1,44 +1,47 @@
-/** This module decides from the durations of its syncs whether a disk is too slow for a leader. */
+/**
+ * This module decides whether a disk is too slow for a leader. The measure is its share of time in
+ * slow syncs, because a disk that stalls now and then has many fast syncs in between.
+ */
 
-import { limits } from "../../base/limits.ts";
-import { LATENCY_BOUNDS_SECONDS } from "../../base/metrics.ts";
+import { PROBE_INTERVAL_MS } from "../net/peers.ts";
 import type { SyncTimes } from "../storage/timed_disk.ts";
-import { LastingFault } from "./lasting_fault.ts";
 
-const FIRST_SLOW_BUCKET = LATENCY_BOUNDS_SECONDS.findIndex((bound) =>
-  bound * 1_000 > limits.slowSyncMs
-);
-/** A server that leads nothing may have nothing to sync, and must be able to recover anyway. */
-const MAX_IDLE_CHECKS = 10;
+const WINDOW_MS = 30_000;
+/** The shares of the window at which a disk is suspected, stays slow, and becomes slow. */
+const SHARE = { suspected: 0.03, staysSlow: 0.1, becomesSlow: 0.2 } as const;
+/** A fault has probably ended after this many checks without a slow sync. */
+const RECENT_CHECKS = 10;
+/** One long pause of the process during a blocking sync must not condemn the disk. */
+const MAX_MS_PER_CHECK = 2 * PROBE_INTERVAL_MS;
 
 export class SlowDisk {
-  readonly fault = new LastingFault();
-  private last = { fast: 0, slow: 0, isRunning: false };
-  private idleChecks = 0;
+  isSlow = false;
+  /** Whether the disk has been slow for long enough to have cost a leader its leadership. */
+  isSuspected = false;
+  /** The time in slow syncs before each check of the window, oldest first. */
+  private readonly window: number[] = [];
+  private last = { slowMs: 0, blockedMs: 0, pausedMs: 0 };
 
   constructor(private readonly syncTimes: SyncTimes) {}
 
-  get isSlow(): boolean {
-    return this.fault.isActive;
+  /** The verdict outlasts its fault, and a transfer would gain nothing during that time. */
+  get isStillSlow(): boolean {
+    return this.isSlow && this.window.slice(-RECENT_CHECKS).some((slowMs) => slowMs > 0);
   }
 
-  /** One fast sync clears the disk for this check, because a busy disk has slow syncs too. */
-  check(): void {
-    const { counts, running } = this.syncTimes;
-    const { last } = this;
-    const now = this.last = {
-      fast: sum(counts.slice(0, FIRST_SLOW_BUCKET)),
-      slow: sum(counts.slice(FIRST_SLOW_BUCKET)),
-      isRunning: running > 0,
-    };
-    const wasFast = now.fast > last.fast;
-    const wasSlow = now.slow > last.slow || (now.isRunning && last.isRunning);
-    this.idleChecks = wasFast || wasSlow ? 0 : this.idleChecks + 1;
-    if (this.idleChecks === 0) this.fault.observe(!wasFast);
-    else if (this.idleChecks > MAX_IDLE_CHECKS) this.fault.observe(false);
+  /**
+   * `pausedMs` is the total time for which the event loop has been late. A background sync only
+   * seems slow during that time, because its result waits unread.
+   */
+  check(nowMs: number, pausedMs: number): void {
+    const { last, syncTimes, syncTimes: { blockedMs }, window } = this;
+    const slowMs = syncTimes.countSlowTime(nowMs);
+    this.last = { slowMs, blockedMs, pausedMs };
+    const backgroundMs = Math.max(0, slowMs - last.slowMs - (pausedMs - last.pausedMs));
+    window.push(Math.min(backgroundMs + (blockedMs - last.blockedMs), MAX_MS_PER_CHECK));
+    if (window.length > WINDOW_MS / PROBE_INTERVAL_MS) window.shift();
+    const share = window.reduce((sum, ms) => sum + ms) / WINDOW_MS;
+    this.isSuspected = share >= SHARE.suspected;
+    this.isSlow = share >= (this.isSlow ? SHARE.staysSlow : SHARE.becomesSlow);
   }
-}
-
-function sum(counts: readonly number[]): number {
-  return counts.reduce((total, count) => total + count, 0);
 }

@@ -65,9 +65,14 @@ export class StarvationMonitor {
     return nowMs - this.lastTickMs > this.plannedDelayMs + this.intervalMs;
   }
 
+  /** Returns the length of a pause that has just ended, and that no tick has recorded yet. */
+  overdueMs(nowMs: number): number {
+    return this.isLate(nowMs) ? nowMs - this.lastTickMs - this.plannedDelayMs : 0;
+  }
+
   /** Records a tick. Returns the adjustment to apply to timeouts, or undefined if there is none. */
   tick(nowMs: number): Starvation | undefined {
-    const pausedMs = this.isLate(nowMs) ? nowMs - this.lastTickMs - this.plannedDelayMs : 0;
+    const pausedMs = this.overdueMs(nowMs);
     const decayedMs = this.timeoutExtensionMs - (nowMs - this.lastTickMs) * EXTENSION_DECAY;
     this.timeoutExtensionMs = Math.min(Math.max(0, decayedMs) + pausedMs, this.maxExtensionMs);
     this.lastTickMs = nowMs;

@@ -72,6 +72,9 @@ export function advanceCommit(core: Core, leadership: Leadership): void {
   if (index <= log.commit || log.termAt(index) !== core.term) return;
   const before = log.commit;
   log.commitTo(index);
+  if (index > core.durability.index) {
+    leadership.followerCommitMs = core.nowMs - (core.durability.submittedMsOf(index) ?? core.nowMs);
+  }
   for (let at = before + 1; at <= index; at += 1) {
     leadership.uncommittedBytes -= cachedBytes(core, at);
   }

@@ -72,6 +72,8 @@ export class Leadership {
   quorumCheckStartMs: number;
   /** The size of the cached entries that are not yet committed. */
   uncommittedBytes = 0;
+  /** The time that the followers needed for the last entry that they committed without the leader. */
+  followerCommitMs = 0;
   transfer: Transfer | null = null;
   /**
    * The time by which any lease of an earlier leader has expired. This leader commits nothing
@@ -147,6 +149,8 @@ export class Core {
 
   /** The votes in the current campaign, keyed by voter so that none counts twice. */
   readonly votes: Map<ReplicaId, boolean> = new Map();
+  /** The time until which the voters of the current campaign may be syncing their votes. */
+  votesDueMs = 0;
   /**
    * Whether the current campaign is part of a leadership transfer, which means that the old leader
    * requested it (thesis 3.10).

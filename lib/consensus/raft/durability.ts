@@ -12,6 +12,7 @@ interface Unsynced {
   last: Index;
   readonly term: Term;
   readonly vote: ReplicaId | null;
+  readonly submittedMs: number;
 }
 
 export class Durability {
@@ -19,6 +20,8 @@ export class Durability {
   index: Index;
   term: Term;
   vote: ReplicaId | null;
+  /** The time at which the newest term and vote were submitted, or null if they are durable. */
+  voteSubmittedMs: number | null = null;
   private readonly unsynced: Unsynced[] = [];
   private lastSequence = 0;
   /** The time at which the disk last completed a sync, or received work after being idle. */
@@ -38,7 +41,8 @@ export class Durability {
   /** Records that a Ready with this content was submitted to the disk. */
   submit(sequence: number, last: Index, term: Term, vote: ReplicaId | null, nowMs: number): void {
     if (this.unsynced.length === 0) this.progressMs = nowMs;
-    const next = { sequence, last, term, vote };
+    const next = { sequence, last, term, vote, submittedMs: nowMs };
+    if (!hasSameVote(this.unsynced.at(-1) ?? this, next)) this.voteSubmittedMs = nowMs;
     // While the disk is full, responses wait for a sync and produce Readys that write nothing. Only
     // the last Ready of such a series needs to be remembered.
     if (isSame(this.unsynced.at(-1), next) && isSame(this.unsynced.at(-2), next)) {
@@ -60,6 +64,14 @@ export class Durability {
     this.term = done.term;
     this.vote = done.vote;
     this.progressMs = nowMs;
+    if (hasSameVote(this.unsynced.at(-1) ?? done, done)) this.voteSubmittedMs = null;
+  }
+
+  /** Returns the time at which an entry that is not durable yet was submitted, or null. */
+  submittedMsOf(index: Index): number | null {
+    let at = this.unsynced.length;
+    while (at > 0 && this.unsynced[at - 1].last >= index) at -= 1;
+    return this.unsynced[at]?.submittedMs ?? null;
   }
 
   /**
@@ -82,5 +94,9 @@ export class Durability {
 
 /** Whether the two Readys leave the same state on disk. */
 function isSame(left: Unsynced | undefined, right: Unsynced): boolean {
-  return left?.last === right.last && left.term === right.term && left.vote === right.vote;
+  return left?.last === right.last && hasSameVote(left, right);
+}
+
+function hasSameVote(left: Pick<Unsynced, "term" | "vote">, right: Unsynced): boolean {
+  return left.term === right.term && left.vote === right.vote;
 }

@@ -21,6 +21,7 @@ import { becomeLeader, hasActiveQuorum } from "./leader.ts";
 import { leaseEndMs, remainingLeaseMs } from "./lease.ts";
 import { quorumVote } from "./quorum.ts";
 import { notifyIfRemoved } from "./removal.ts";
+import { syncAllowanceMs, voteSyncDeadlineMs } from "./slow_syncs.ts";
 import type { Message, ReplicaId, VoteRequest, VoteResponse } from "./types.ts";
 
 /** After a hint, the campaign starts at a random time within this many milliseconds. */
@@ -48,7 +49,13 @@ export function electionDueMs(core: Core): number {
   const timeoutExtensionMs = core.leader === null || core.hasFailureHint
     ? 0
     : core.timeoutExtensionMs;
-  return core.electionDeadlineMs + timeoutExtensionMs;
+  // A new campaign would discard the votes that are still being synced.
+  const votesDueMs = core.role === "candidate" && wasRefused(core) ? core.votesDueMs : -Infinity;
+  return Math.max(
+    core.electionDeadlineMs + timeoutExtensionMs,
+    votesDueMs,
+    voteSyncDeadlineMs(core),
+  );
 }
 
 /**
@@ -151,6 +158,14 @@ function retrySoon(core: Core): void {
   core.electionDeadlineMs = Math.min(core.electionDeadlineMs, core.nowMs + delay);
 }
 
+/** Gives the current election time to finish after the term and vote took `syncMs` to sync. */
+export function allowForVoteSync(core: Core, syncMs: number): void {
+  if (core.leader !== null || syncMs <= core.options.heartbeatMs) return;
+  core.resetElectionTimer();
+  // The random part of the timer keeps two candidates from retrying at the same moment.
+  core.votesDueMs = core.electionDeadlineMs + syncAllowanceMs(core, syncMs);
+}
+
 /** Counts the node's own vote after a sync, if the durable vote belongs to the current campaign. */
 export function ownVoteSynced(core: Core): void {
   if (core.role !== "candidate" || core.votes.has(core.id)) return;
@@ -184,7 +199,8 @@ export function onVoteRequest(core: Core, request: VoteRequest): void {
   notifyIfRemoved(core, request.from);
   const refused = !request.transfer && isSticky(core);
   if (request.preVote) {
-    const granted = !refused && request.term > core.term && core.log.isUpToDate(request.last);
+    const isFree = !refused && core.nowMs >= voteSyncDeadlineMs(core);
+    const granted = isFree && request.term > core.term && core.log.isUpToDate(request.last);
     core.send(voteResponse(core, request, granted));
     if (!refused && !core.log.isUpToDate(request.last)) campaignInPlaceOf(core, request.from);
     return;

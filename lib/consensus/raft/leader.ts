@@ -13,6 +13,7 @@ import { enterMembership, isJoint, validateTarget } from "./membership.ts";
 import { quorumValue } from "./quorum.ts";
 import { needsRound } from "./reads.ts";
 import { continueTransfer, replicate, sendDeferred } from "./replication.ts";
+import { syncAllowanceMs } from "./slow_syncs.ts";
 import { EntryKind, type Input, type MembershipTarget, type ReplicaId } from "./types.ts";
 
 /**
@@ -101,11 +102,13 @@ function checkQuorumDeadlineMs(core: Core, leadership: Leadership): number {
  * Returns the time at which the leader's disk counts as stalled. A disk counts as stalled only
  * while the followers commit entries without it. If they cannot commit either, for example because
  * every disk is full, another leader would do no better, and this leader can at least serve reads.
+ * Nor would it do better if the followers' disks are about as slow.
  */
-function stallDeadlineMs(core: Core): number {
+function stallDeadlineMs(core: Core, { followerCommitMs }: Leadership): number {
   const since = core.durability.stalledSinceMs;
   const othersAreAhead = core.log.commit > core.durability.index;
-  return since === null || !othersAreAhead ? Infinity : since + core.options.diskStallMs;
+  if (since === null || !othersAreAhead) return Infinity;
+  return since + core.options.diskStallMs + syncAllowanceMs(core, followerCommitMs);
 }
 
 /**
@@ -115,7 +118,7 @@ function stallDeadlineMs(core: Core): number {
 export function checkLeadership(core: Core, leadership: Leadership): boolean {
   const remainsLeader = hasActiveQuorum(core, leadership) &&
     core.nowMs < renewDeadlineMs(core, leadership) &&
-    core.nowMs < stallDeadlineMs(core);
+    core.nowMs < stallDeadlineMs(core, leadership);
   if (!remainsLeader) core.becomeFollower(core.term, null);
   return remainsLeader;
 }
@@ -162,7 +165,7 @@ export function leaderDeadlineMs(core: Core, leadership: Leadership): number {
     leadership.heartbeatDueMs,
     checkQuorumDeadlineMs(core, leadership),
     renewDeadlineMs(core, leadership),
-    stallDeadlineMs(core),
+    stallDeadlineMs(core, leadership),
     transfer?.deadlineMs ?? Infinity,
     core.log.commit < noop && leaseWaitUntilMs > core.nowMs ? leaseWaitUntilMs : Infinity,
   );

@@ -12,6 +12,7 @@ import type { Random } from "../../base/prng.ts";
 import { advanceCommit } from "./commit.ts";
 import { Core, emptyOutput } from "./core.ts";
 import {
+  allowForVoteSync,
   isCampaignDue,
   leaderUnreachable,
   onTimeoutNow,
@@ -430,7 +431,11 @@ function respondToStaleLeader(
 }
 
 function onSynced(core: Core, sequence: number): void {
+  const { voteSubmittedMs } = core.durability;
   core.durability.complete(sequence, core.nowMs);
+  if (voteSubmittedMs !== null && core.durability.voteSubmittedMs === null) {
+    allowForVoteSync(core, core.nowMs - voteSubmittedMs);
+  }
   ownVoteSynced(core);
   if (core.leadership !== null) advanceCommit(core, core.leadership);
   if (core.leadership !== null) continueTransfer(core, core.leadership);

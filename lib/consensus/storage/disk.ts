@@ -56,7 +56,7 @@ export interface DiskFile {
   truncate(size: number): void;
   /** Resolves when all writes made before the call are durable. A failure is `disk_failed`. */
   sync(): Promise<void>;
-  /** Syncs synchronously, which is faster if the process has nothing else to do. */
+  /** Blocks the process until all writes are durable, so it suits only rare operations. */
   syncNow(): void;
   close(): void;
 }

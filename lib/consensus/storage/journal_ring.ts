@@ -153,7 +153,7 @@ export class JournalRing {
       // The caller syncs its batch first.
       await new Promise<void>((resolve) => this.clock.nextTurn(resolve));
       if (this.isClosed) return;
-      const entry = this.files[at] ??= this.open(at);
+      const entry = this.files[at] ?? await this.openInBackground(at);
       while (entry !== null && entry.size < targetBytes && !this.isClosed && this.extend(entry)) {
         await entry.file.sync();
       }
@@ -211,7 +211,21 @@ export class JournalRing {
     return this.ensureCapacity(size);
   }
 
-  private open(at: number): RingFile | null {
+  /** Opens the second file. Opening the first has made the journal's directory durable. */
+  private async openInBackground(at: number): Promise<RingFile | null> {
+    const entry = this.open(at, "unsynced");
+    if (entry === null) return null;
+    try {
+      await entry.file.sync();
+      if (!this.isClosed) await this.disk.syncDirectories([JOURNAL_DIRECTORY]);
+      if (!this.isClosed) this.files[at] = entry;
+    } finally {
+      if (this.files[at] === null) entry.file.close();
+    }
+    return this.files[at];
+  }
+
+  private open(at: number, mode: "synced" | "unsynced" = "synced"): RingFile | null {
     const path = journalFile(at + 1);
     const seed = journalSeed(this.owner, at + 1);
     let file: DiskFile | null = null;
@@ -222,10 +236,12 @@ export class JournalRing {
       this.disk.makeDirectory(JOURNAL_DIRECTORY);
       file = this.disk.open(path, exists ? "write" : "create");
       file.writeAt(0, preamble(Magic.journal));
-      file.syncNow();
-      // This is needed even for an existing file, whose creator may have died before syncing the
-      // directory.
-      syncDirectoryChain(this.disk, JOURNAL_DIRECTORY);
+      if (mode === "synced") {
+        file.syncNow();
+        // This is needed even for an existing file, whose creator may have died before syncing the
+        // directory.
+        syncDirectoryChain(this.disk, JOURNAL_DIRECTORY);
+      }
       if (file.size() > this.fileBytes) file.truncate(this.fileBytes);
       return { file, seed, size: Math.max(file.size(), PAGE_BYTES) };
     } catch (thrown) {

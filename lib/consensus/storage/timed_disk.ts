@@ -1,14 +1,49 @@
 /** This module wraps a disk and records the duration of its syncs as a metric. */
 
 import type { Clock } from "../../base/clock.ts";
+import { limits } from "../../base/limits.ts";
 import { Histogram } from "../../base/metrics.ts";
 import type { Disk, DiskFile } from "./disk.ts";
 import { DiskLayer, FileLayer } from "./disk_layer.ts";
 
-/** The durations of the syncs that have ended. */
+interface RunningSync {
+  readonly startMs: number;
+}
+
+/** The durations of the syncs that have ended, and the time that the disk has spent in slow ones. */
 export class SyncTimes extends Histogram {
-  /** The number of syncs in progress. A sync that hangs appears nowhere else. */
-  running = 0;
+  /** The total time for which slow syncs have blocked the process. */
+  blockedMs = 0;
+  /** The syncs in progress, oldest first. */
+  private readonly running = new Set<RunningSync>();
+  private slowMs = 0;
+  private countedUntilMs = -Infinity;
+
+  begin(startMs: number): RunningSync {
+    const sync = { startMs };
+    this.running.add(sync);
+    return sync;
+  }
+
+  end(sync: RunningSync, nowMs: number, mode: "background" | "blocking"): void {
+    const durationMs = nowMs - sync.startMs;
+    if (durationMs > limits.slowSyncMs) {
+      this.countSlowTime(nowMs);
+      if (mode === "blocking") this.blockedMs += durationMs;
+    }
+    this.running.delete(sync);
+    this.observeMs(durationMs);
+  }
+
+  /** Returns the total time during which a slow sync was running, including one that still hangs. */
+  countSlowTime(nowMs: number): number {
+    const [oldest] = this.running;
+    if (oldest !== undefined && nowMs - oldest.startMs > limits.slowSyncMs) {
+      this.slowMs += nowMs - Math.max(oldest.startMs, this.countedUntilMs);
+      this.countedUntilMs = nowMs;
+    }
+    return this.slowMs;
+  }
 }
 
 export class TimedDisk extends DiskLayer {
@@ -35,19 +70,20 @@ class TimedFile extends FileLayer {
   }
 
   override async sync(): Promise<void> {
-    const startMs = this.clock.monotonicMs();
-    this.syncTimes.running += 1;
+    const sync = this.syncTimes.begin(this.clock.monotonicMs());
     try {
       await super.sync();
     } finally {
-      this.syncTimes.running -= 1;
+      this.syncTimes.end(sync, this.clock.monotonicMs(), "background");
     }
-    this.syncTimes.observeMs(this.clock.monotonicMs() - startMs);
   }
 
   override syncNow(): void {
-    const startMs = this.clock.monotonicMs();
-    super.syncNow();
-    this.syncTimes.observeMs(this.clock.monotonicMs() - startMs);
+    const sync = this.syncTimes.begin(this.clock.monotonicMs());
+    try {
+      super.syncNow();
+    } finally {
+      this.syncTimes.end(sync, this.clock.monotonicMs(), "blocking");
+    }
   }
 }

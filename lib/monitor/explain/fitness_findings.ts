@@ -66,7 +66,7 @@ export function explainSlowDisks({ contacts }: Evidence): Finding[] {
   return slow.map(([id, { ageMs }]) => ({
     ...codeAndLevel("disk_slow"),
     subject: id,
-    text: `The disk of ${id} is slow: every sync takes more than ${limits.slowSyncMs} ms` +
+    text: `The disk of ${id} is slow: its syncs often take more than ${limits.slowSyncMs} ms` +
       consequence,
     fact: `${id} reported this in its metrics`,
     ageMs,

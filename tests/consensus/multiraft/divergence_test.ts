@@ -199,7 +199,7 @@ Deno.test("responses sent before a dispute stand, and the remaining requests are
   const held = propose(cluster, leader);
   const refused = assertRejects(() => held, TrilogError);
   await stopped(cluster, leader);
-  cluster.replica(leader).close();
+  leader.host.stop();
   await refused;
 });
 

@@ -261,7 +261,7 @@ Deno.test("the memory use of a follower whose disk stays full does not grow", as
   await cluster.untilCaughtUp();
 });
 
-Deno.test("a blocking sync falls back to the background if its file is in use and no descriptor is free", async () => {
+Deno.test("no write waits for a blocking sync", async () => {
   const cluster = new TestCluster(1);
   const [node] = cluster.nodes;
   const shortage = refuseSyncs(node.disk);
@@ -269,7 +269,7 @@ Deno.test("a blocking sync falls back to the background if its file is in use an
   await cluster.elected();
   shortage.isOn = true;
   for (const value of ["a", "b", "c"]) await cluster.put(node, value);
-  assert(shortage.refused > 0, "it was tried");
+  assertEquals(shortage.refused, 0);
 });
 
 Deno.test("a host reports a failed disk once, and every group can still be closed", async () => {

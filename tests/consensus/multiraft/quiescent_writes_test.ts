@@ -191,9 +191,6 @@ Deno.test("a trim that a write causes is confirmed and completed on every replic
     // The leader's own sync is the last input of the write.
     const { store } = cluster.replica(leader);
     const sync = store.sync.bind(store);
-    before(store, "syncNow", () => {
-      throw new TrilogError("disk_full", "no descriptor");
-    });
     store.sync = () => sleep(leader.clock, 30).then(sync);
     const trimming = size === 3 ? [leader] : cluster.nodes;
     const trims = trimming.map((node) => {

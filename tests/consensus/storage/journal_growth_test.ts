@@ -58,13 +58,21 @@ Deno.test("a file takes no batches while it grows, and the other one is extended
   let syncs = 0;
   onOpened(disk, "journal/2", (file) => {
     const sync = file.sync.bind(file);
-    file.sync = () => (syncs += 1) < 3 ? sync() : slow.promise.then(sync);
+    file.sync = () => (syncs += 1) < 4 ? sync() : slow.promise.then(sync);
   });
   await write(30);
-  assertEquals([sizes(), syncs], [[2, 3], 3]);
+  assertEquals([sizes(), syncs], [[2, 3], 4]);
   slow.resolve();
   await write(30);
   assertEquals(lastIndexesAfterPowerLoss(), [60, 60]);
+});
+
+Deno.test("the second file is created without a blocking sync", async () => {
+  const { disk, write, sizes } = running();
+  let blockingSyncs = 0;
+  onOpened(disk, "journal/2", (file) => before(file, "syncNow", () => blockingSyncs += 1));
+  await write(24);
+  assertEquals([sizes(), blockingSyncs], [[1, 4], 0]);
 });
 
 Deno.test("the journal grows to at most an eighth of a small disk", async () => {
@@ -101,7 +109,7 @@ Deno.test("a closed journal stops growing", async () => {
   await write(4);
   onOpened(disk, "journal/2", (file) => {
     file.close = () => {};
-    before(file, "sync", () => journaled.close());
+    before(file, "sync", () => file.size() >= STEP_BYTES && journaled.close());
   });
   await write(12).catch(() => {});
   await clock.run(100);

@@ -76,14 +76,16 @@ export const RESOURCE_FINDINGS = {
   },
   disk_slow: {
     level: "suspect",
-    meaning: `For several seconds, every sync of a disk has taken over ${limits.slowSyncMs} ms.`,
+    meaning:
+      `A disk has spent a fifth of 30 seconds in syncs that took over ${limits.slowSyncMs} ms.`,
     alert: {
       name: "TrilogDiskIsSlow",
       expression: ["max by (job, server) (trilog_disk_slow) == 1"],
       duration: "5m",
       severity: "warning",
       summary: "The disk of {{ $labels.server }} is slow",
-      description: `Every sync of a server's disk takes over ${limits.slowSyncMs} ms, so other ` +
+      description:
+        `The syncs of a server's disk often take over ${limits.slowSyncMs} ms, so other ` +
         "servers do its work as a leader. Check the disk, its throughput limit, and what else " +
         "writes to it.",
     },
