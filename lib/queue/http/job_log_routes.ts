@@ -5,10 +5,11 @@
 
 import { batched } from "../../base/batched.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { TurnBudget } from "../../base/turn_budget.ts";
 import { principalName } from "../access/access.ts";
 import { callCoordinatorOf } from "../client/connection/coordinators.ts";
 import { parseJobAddress } from "../client/jobs/job_address.ts";
-import { appendLogMessages } from "../client/logs/log_append.ts";
+import { appendLogMessages, type KeyedLogMessage } from "../client/logs/log_append.ts";
 import { LogLimit } from "../client/logs/log_limit.ts";
 import {
   linesOfText,
@@ -26,7 +27,17 @@ import { success } from "./message.ts";
 
 type GivenLine = string | { readonly text: string; readonly time_ms?: number };
 
+/**
+ * A request may hold a million lines. These are the sizes, by {@link sizeOfLine}, of the lines that
+ * one request handles without a pause, that all handle in one turn of the event loop, and that one
+ * collects before it appends them.
+ */
+const STEP_BYTES = 64 * 1024;
+const TURN_BYTES = 256 * 1024;
+const APPEND_BYTES = 512 * 1024;
+
 export function jobLogHandlers(queue: Queue): Handlers<typeof JOB_LOG_ROUTES> {
+  const budget = new TurnBudget(queue.clock, TURN_BYTES);
   return {
     async "POST /topics/{topic}/groups/{group}/log"(exchange, input) {
       const { topic, group, address, attempt, lines, request_id } = input;
@@ -47,35 +58,54 @@ export function jobLogHandlers(queue: Queue): Handlers<typeof JOB_LOG_ROUTES> {
         ? queue.newRequestId()
         : new RequestHash(principalName(exchange.principal), request_id, JSON.stringify(items)).id;
       const nowMs = Math.floor(queue.clock.wallMs());
-      const messages = items.flatMap((item, index) => {
+      const keys = items.map((item) => {
         const job = parseJobAddress(item.address);
         const raftGroupId = job.topic === topic && partitions[job.partition]?.raftGroupId;
         if (!raftGroupId) {
           const message = `Cannot log lines of job ${item.address}: it is not in topic ${topic}`;
           throw new TrilogError("invalid_argument", message);
         }
-        const key = logKeyOf({ ...job, group, raftGroupId });
-        const kept = keptLines(item.lines, item.attempt, nowMs);
-        return [...batched(kept, sizeOfLine, LOG_MESSAGE_BYTES)]
-          .map((lines, part) => ({ key, id: `${id}.${index}.${part}`, lines }));
+        return logKeyOf({ ...job, group, raftGroupId });
       });
-      await appendLogMessages(client, logTopic, messages, exchange.remainingMs());
+      const messages: KeyedLogMessage[] = [];
+      let bytes = 0;
+      for (const [index, item] of items.entries()) {
+        const kept = await keptLines(item.lines, item.attempt, nowMs, budget);
+        [...batched(kept, sizeOfLine, LOG_MESSAGE_BYTES)].forEach((lines, part) =>
+          messages.push({ key: keys[index], id: `${id}.${index}.${part}`, lines })
+        );
+        for (const line of kept) bytes += sizeOfLine(line);
+        if (bytes < APPEND_BYTES && index < items.length - 1) continue;
+        await appendLogMessages(client, logTopic, messages.splice(0), exchange.remainingMs());
+        bytes = 0;
+      }
       return success({ stored: true });
     },
   };
 }
 
-function keptLines(
+async function keptLines(
   given: string | readonly GivenLine[],
   attempt: number,
   nowMs: number,
-): LogLine[] {
+  budget: TurnBudget,
+): Promise<LogLine[]> {
   const kept: LogLine[] = [];
   const limit = new LogLimit((line) => kept.push(line), false);
+  let bytes = 0;
+  await budget.waitForCapacity();
   for (const line of typeof given === "string" ? [given] : given) {
     const { text: whole, time_ms: atMs = nowMs } = typeof line === "string" ? { text: line } : line;
-    for (const text of linesOfText(whole)) limit.add({ atMs, attempt, text });
+    for (const text of linesOfText(whole)) {
+      const next = { atMs, attempt, text };
+      limit.add(next);
+      if ((bytes += sizeOfLine(next)) < STEP_BYTES) continue;
+      budget.charge(bytes);
+      bytes = 0;
+      await budget.waitForCapacity();
+    }
   }
+  budget.charge(bytes);
   limit.end();
   return kept;
 }

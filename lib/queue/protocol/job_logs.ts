@@ -16,6 +16,8 @@ export const LOG_TAIL_BYTES = 16 * 1024;
 export const LOG_MESSAGE_BYTES = 32 * 1024;
 /** What a line counts in addition to its text, so that empty lines are limited too. */
 const LINE_OVERHEAD_BYTES = 16;
+/** V8 copies a slice of a string that is shorter than this. */
+const MIN_SHARED_SLICE_LENGTH = 13;
 /** The latest time that RFC 3339 can express. */
 const MAX_TIME_MS = Date.UTC(9999, 11, 31);
 
@@ -66,6 +68,7 @@ export function* linesOfText(text: string): Generator<string> {
 
 /** The result is a copy, because V8 keeps the whole of a string alive for a slice of it. */
 function fittingLine(line: string): string {
+  if (line.length < MIN_SHARED_SLICE_LENGTH) return line.toWellFormed();
   const bytes = utf8(line.slice(0, MAX_LINE_BYTES + 1));
   if (bytes.length <= MAX_LINE_BYTES) return displayText(bytes);
   let end = MAX_LINE_BYTES - utf8Length("…");

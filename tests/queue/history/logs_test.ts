@@ -6,6 +6,7 @@ import { utf8Length } from "../../../lib/base/bytes.ts";
 import { sleep } from "../../../lib/base/clock.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import { parseJobAddress } from "../../../lib/queue/client/jobs/job_address.ts";
+import { LogLimit } from "../../../lib/queue/client/logs/log_limit.ts";
 import { readJobLines } from "../../../lib/queue/client/logs/log_reader.ts";
 import { LogWriter, MAX_UNSENT_BYTES } from "../../../lib/queue/client/logs/log_writer.ts";
 import { runJob } from "../../../lib/queue/testing/mod.ts";
@@ -270,6 +271,32 @@ Deno.test("an HTTP worker stores lines once, also after the outcome of its job",
     assertEquals([texts.length, utf8Length(texts[3])], [4, 2_048]);
     for (const wrong of [{ address: "other/0/0", attempt, lines }, { address, lines }]) {
       assertEquals((await log(wrong)).http, 400);
+    }
+  }));
+
+Deno.test("a request with many tiny lines lets the event loop turn, and keeps both ends of each log", () =>
+  RestWorld.run({ brokers: 1 }, async (world) => {
+    const { client } = world.cluster.program;
+    await world.ok("PUT /groups/senders", { topics: ["mail"], keep_results_seconds: 600 });
+    await keepHistory(client, "senders");
+    const linesByTime = new Map<number, number>();
+    const { add } = LogLimit.prototype;
+    using _ = { [Symbol.dispose]: () => LogLimit.prototype.add = add };
+    LogLimit.prototype.add = function (line) {
+      linesByTime.set(world.cluster.nowMs, (linesByTime.get(world.cluster.nowMs) ?? 0) + 1);
+      add.call(this, line);
+    };
+    const texts = [".\n".repeat(60_000), ...Array(15).fill("\n".repeat(3_000))];
+    const jobs = texts.map((text, at) => ({
+      address: `mail/0/${at}`,
+      attempt: 1,
+      lines: ["first", text, "last"],
+    }));
+    await world.ok(`POST ${WORK}/log`, { jobs });
+    assert(Math.max(...linesByTime.values()) < 25_000);
+    for (const [offset, count] of [[0, 3_855], [15, 3_002]]) {
+      const lines = await linesOf(client, `mail/0/${offset}`, "senders");
+      assertEquals([lines[0].text, lines.at(-1).text, lines.length], ["first", "last", count]);
     }
   }));
 
