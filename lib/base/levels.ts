@@ -182,6 +182,8 @@ export const KEY_FILTER_LEVEL = FIFTH_LEVEL;
 
 /** The sixth level is not released, so its state machines may still change. */
 export const SIXTH_LEVEL = 6;
+/** Entries name the requests that get jobs, and record how long jobs have been without a worker. */
+export const LOST_DELIVERIES_LEVEL = SIXTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 6;

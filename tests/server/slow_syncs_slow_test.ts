@@ -80,7 +80,8 @@ for (const [stallMs, periodMs] of sweepCases(STALLS, (_, at) => at === 0)) {
         world.machine("s1").disk.setSlow(Math.max(0, remainingMs));
       }
     })();
-    await cluster.run(20_000);
+    // The first stalls cost the server its leaderships, and the responses that it owes.
+    assert((await watch(20_000)).longestWaitMs < 5_000);
     const { newTerms, longestWaitMs } = await watch(30_000);
     assertEquals([newTerms, world.ledBy("s1")], [0, 0]);
     assert(longestWaitMs < 1_000, `a job has waited for ${longestWaitMs} ms`);

@@ -13,6 +13,7 @@ import {
   JOB_ERRORS_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
+  LOST_DELIVERIES_LEVEL,
   MEMORY_BOUNDS_LEVEL,
   SQS_LEVEL,
   TRANSACTION_TICKETS_LEVEL,
@@ -28,8 +29,10 @@ import { decision, ended, producer } from "../protocol/transactions.ts";
 import { resetPartition, savedSharePartition, workSettings } from "../protocol/work.ts";
 import { servedReceive } from "./sqs_queues/recent_receives.ts";
 import { entryFailures } from "./work_groups/failures/failure_batch.ts";
+import { storedOrphans } from "./work_groups/failures/stored_orphans.ts";
 import { storedGap } from "./work_groups/history/history_cursor.ts";
 import { closedTopic } from "./work_groups/outbox/withheld_pages.ts";
+import { servedRequest } from "./work_groups/requests/served_requests.ts";
 import { restoredResults } from "./work_groups/results/result_backups.ts";
 import { entryResults } from "./work_groups/results/result_batch.ts";
 import { entrySteps } from "./work_groups/steps/step_batch.ts";
@@ -85,6 +88,9 @@ const commandTypes = {
     results: t.since(JOB_RESULTS_LEVEL, t.nullable(entryResults), null),
     steps: t.since(JOB_STEPS_LEVEL, t.nullable(entrySteps), null),
     bounds: t.since(MEMORY_BOUNDS_LEVEL, t.nullable(entryBounds), null),
+    served: t.since(LOST_DELIVERIES_LEVEL, t.nullable(t.list(servedRequest)), null),
+    /** A list replaces the stored one. */
+    orphans: t.since(LOST_DELIVERIES_LEVEL, t.nullable(storedOrphans), null),
   }),
   /** Restores the errors of jobs from a backup. It requires feature level 3. */
   restore_failures: defineCommand(110, { sharePartition: t.whole, page: failurePage }),

@@ -18,6 +18,7 @@ import {
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
   levelOf,
+  LOST_DELIVERIES_LEVEL,
   OFFSET_ORDER_LEVEL,
   RESCANNED_CHILDREN_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
@@ -31,6 +32,8 @@ import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state
 import type { Change } from "./work_groups/table/changes.ts";
 import { FailureLog } from "./work_groups/failures/failure_log.ts";
 import { recordFailures, restoreFailures } from "./work_groups/failures/failure_records.ts";
+import { type StoredOrphans, storedOrphans } from "./work_groups/failures/stored_orphans.ts";
+import { ServedRequests } from "./work_groups/requests/served_requests.ts";
 import { DetailsBuffer, type DetailsPool } from "./work_groups/history/details_buffer.ts";
 import { needsMessage } from "./work_groups/history/history_entries.ts";
 import { workSettings } from "../protocol/work.ts";
@@ -96,6 +99,8 @@ export class GroupMachine implements StateMachine {
   records = new RecordTable();
   outbox: CoordinatorOutbox;
   moves = new MoveTable();
+  orphans: StoredOrphans = [];
+  readonly servedRequests = new ServedRequests((number) => this.sharePartitions.get(number));
   readonly recentReceives = new RecentReceives();
   readonly details: DetailsBuffer;
   /**
@@ -246,6 +251,7 @@ export class GroupMachine implements StateMachine {
       schedules: this.schedules.store(),
       failures: this.failures.store(),
       moves: this.moves.store(),
+      orphans: this.orphans.length > 0 ? this.orphans : null,
     };
     return snapshotParts(pack([SNAPSHOT_VERSION, storedState.encode(state)]), this);
   }
@@ -293,6 +299,7 @@ export class GroupMachine implements StateMachine {
     this.schedules = ScheduleTable.restore(stored.schedules, this.limits);
     this.failures = FailureLog.restore(stored.failures, this.limits);
     this.moves = MoveTable.restore(stored.moves);
+    this.orphans = stored.orphans ?? [];
     this.onMembersChanged();
     this.groups = new Map();
     this.sharePartitions = new Map();
@@ -326,7 +333,7 @@ export class GroupMachine implements StateMachine {
     for (const { number, table } of this.sharePartitions.values()) {
       sum = (sum + mixOf(number, ...table.checkedValues())) >>> 0;
     }
-    sum = (sum + this.records.checksum() + this.outbox.checksum()) >>> 0;
+    sum = (sum + this.records.checksum() + this.outbox.checksum() + this.orphans.length) >>> 0;
     return this.schedules.mixInto((sum + this.moves.checksum() + this.results.checksum()) >>> 0);
   }
 
@@ -484,7 +491,7 @@ export class GroupMachine implements StateMachine {
   }
 
   private applyWork(command: CommandOf<"work">, context: ApplyContext): void {
-    const { failures, receives, bounds } = command;
+    const { failures, receives, bounds, served, orphans } = command;
     if (failures !== null) {
       recordFailures(this.failures, this.sharePartitions, failures, context.timeMs);
     }
@@ -492,6 +499,8 @@ export class GroupMachine implements StateMachine {
     this.evictResults(context.timeMs, bounds?.resultsBytes);
     if (bounds !== null) this.failures.trim(bounds.failuresBytes);
     if (receives !== null) this.recentReceives.record(receives, this.sharePartitions);
+    if (served !== null) this.servedRequests.record(served, context.index);
+    if (orphans !== null) this.orphans = orphans;
   }
 
   private restoreResults({ group, page }: CommandOf<"restore_results">, timeMs: number): void {
@@ -722,5 +731,6 @@ const state = t.record({
   schedules: t.since(SCHEDULES_LEVEL, t.packed, null),
   failures: t.since(JOB_ERRORS_LEVEL, t.packed, null),
   moves: t.since(SQS_LEVEL, t.packed, null),
+  orphans: t.since(LOST_DELIVERIES_LEVEL, t.nullable(storedOrphans), null),
 });
 const storedState = t.extended(state, { fields: 4, added: [null] });

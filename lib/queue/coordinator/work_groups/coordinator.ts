@@ -10,7 +10,12 @@
  */
 
 import { toTrilogError } from "../../../base/errors.ts";
-import { JOB_ERRORS_LEVEL, JOB_MANAGEMENT_LEVEL, JOB_SCAN_LEVEL } from "../../../base/levels.ts";
+import {
+  JOB_ERRORS_LEVEL,
+  JOB_MANAGEMENT_LEVEL,
+  JOB_SCAN_LEVEL,
+  LOST_DELIVERIES_LEVEL,
+} from "../../../base/levels.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
 import {
@@ -519,7 +524,7 @@ export class WorkGroupCoordinator {
       this.reports.collectOutcomes(pending, changes);
       this.reports.releaseUndelivered(pending, changes);
     }
-    this.leaseExpiry.collect(changes);
+    this.leaseExpiry.collect(changes, () => [...requests, ...waitingRequests]);
     this.timeouts.collect(changes);
     waitingRequests.push(...requests.filter(({ request }) => request.maxJobs > 0));
     // A queued change may cancel a job that the same round delivers.
@@ -568,6 +573,8 @@ export class WorkGroupCoordinator {
       results: changes.results.encode(),
       steps: changes.steps.encode(),
       bounds: null,
+      served: this.options.level() >= LOST_DELIVERIES_LEVEL ? changes.served.encode() : null,
+      orphans: changes.orphans,
     };
   }
 

@@ -13,6 +13,7 @@ import type { Delivery, WorkJob, WorkRequest, WorkResponse } from "../../../prot
 import type { SharePartition } from "../../machine.ts";
 import { IDENTIFIED_PREFIX, type Receiver } from "../../../protocol/mod.ts";
 import { assert } from "../../../../base/assert.ts";
+import { workerKeyOf } from "../worker_ids.ts";
 
 export interface LeasedJob extends Delivery {
   readonly worker: Worker;
@@ -88,12 +89,8 @@ export class Worker {
   }
 }
 
-/**
- * Clients choose the ids, and permissions are checked for one group, so an id must not reach the
- * worker of another group.
- */
-export function workerKeyOf(group: string, id: string): string {
-  return `${group} ${id}`;
+export function deliveryKeyOf({ sharePartition, offset, delivery }: Delivery): string {
+  return `${sharePartition}/${offset}/${delivery}`;
 }
 
 /** A job whose delivery id, attempt number and steps are filled in when its entry is committed. */

@@ -2,7 +2,7 @@
  * This module finds jobs whose leases have expired and makes them available to other workers. That
  * includes orphans, which are leased jobs that are not assigned to any worker that this leader
  * knows. Leases are kept only in memory, so every leased job gets a new lease when the leader
- * changes.
+ * changes. `orphan_waits.ts` keeps that from repeating for ever.
  *
  * `unreported.ts` decides whether such a job loses an attempt.
  *
@@ -16,6 +16,8 @@ import type { JobChanges } from "../table/changes.ts";
 import type { CoordinatorCommand } from "../../commands.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import { longestLeaseMs, type WorkGroup } from "../../machine.ts";
+import type { PendingRequest } from "../requests/request_queues.ts";
+import { OrphanWaits } from "./orphan_waits.ts";
 import { endUnreported, type UnreportedEnd } from "./unreported.ts";
 import type { Worker, Workers } from "../dispatch/workers.ts";
 
@@ -43,6 +45,7 @@ export class LeaseExpiry {
    * entry stands for the start of this leadership.
    */
   private readonly orphans = new Map<string, number | null>();
+  private readonly waits: OrphanWaits;
   private startedMs: number;
   private lastCheckMs: number;
   private hasExpired = false;
@@ -57,6 +60,14 @@ export class LeaseExpiry {
 
   constructor(private readonly options: LeaseExpiryOptions) {
     this.startedMs = this.lastCheckMs = options.clock.monotonicMs();
+    this.waits = new OrphanWaits({
+      ...options,
+      orphans: () =>
+        options.machine.list().values().filter((group) => this.orphansSinceMs(group) < Infinity)
+          .flatMap((group) => this.orphansOf(group)),
+      requeue: (group, orphan, changes) =>
+        this.requeue(group, orphan, { cause: "orphan" }, changes),
+    });
   }
 
   /**
@@ -67,6 +78,7 @@ export class LeaseExpiry {
     const nowMs = this.options.clock.monotonicMs();
     for (const { name } of this.options.machine.list()) this.orphans.set(name, nowMs);
     this.revisionWithoutOrphans = null;
+    this.waits.recordFailedProposal();
   }
 
   /** Call it when a group has been deleted. */
@@ -80,11 +92,12 @@ export class LeaseExpiry {
     this.lastCheckMs = this.options.clock.monotonicMs();
   }
 
-  /** Returns whether any lease has expired, in which case {@link collect} must be called. */
+  /** Returns whether {@link collect} has anything to add. */
   check(): boolean {
     const nowMs = this.compensateForStall();
     this.lowerFormerLeases(nowMs);
-    return this.hasExpired ||= this.hasExpiredWorker(nowMs) || this.mayHaveExpiredOrphans(nowMs);
+    this.hasExpired ||= this.hasExpiredWorker(nowMs) || this.mayHaveExpiredOrphans(nowMs);
+    return this.waits.check(nowMs) || this.hasExpired;
   }
 
   private hasExpiredWorker(nowMs: number): boolean {
@@ -127,7 +140,12 @@ export class LeaseExpiry {
   }
 
   /** Adds the changes that return jobs with expired leases to the queue. */
-  collect(changes: JobChanges): void {
+  collect(changes: JobChanges, openRequests: () => readonly PendingRequest[]): void {
+    this.collectExpired(changes);
+    this.waits.collect(changes, openRequests);
+  }
+
+  private collectExpired(changes: JobChanges): void {
     if (!this.hasExpired) return;
     this.hasExpired = false;
     const { machine, workers, logger } = this.options;
@@ -191,12 +209,12 @@ export class LeaseExpiry {
 
   private *orphansOf(
     group: WorkGroup,
-  ): Generator<{ sharePartition: number; offset: number }, void, void> {
+  ): Generator<Delivery, void, void> {
     for (const { number: sharePartition, table } of group.sharePartitions.values()) {
-      for (const { from, to } of table.listIn(["leased"])) {
+      for (const { from, to, deliveryId: delivery } of table.listIn(["leased"])) {
         for (let offset = from; offset < to; offset += 1) {
           if (!this.options.workers.isLeased({ sharePartition, offset })) {
-            yield { sharePartition, offset };
+            yield { sharePartition, offset, delivery };
           }
         }
       }

@@ -22,7 +22,8 @@ export class JobAssignment {
       const { matchKey, worker, request, jobs } = pending;
       if (worker.hasSuperseded(request)) dismiss(pending);
       if (exhaustedMatchKeys.has(matchKey) || pending.isCancelled() || worker.hasLeft) continue;
-      if (pending.isDismissed) continue;
+      // A retry that has the jobs of its lost response gets no others.
+      if (pending.isDismissed || jobs.length > 0) continue;
       pending.earlyId = earlyId > 0 && this.options.early.accepts(request) ? earlyId : 0;
       const isJobWithheld = this.assignJobs(pending, round);
       if (jobs.length === 0 && !isJobWithheld) exhaustedMatchKeys.add(matchKey);
@@ -48,6 +49,7 @@ export class JobAssignment {
     if (stepAllowance === 1 && pending.jobs.length > 0) {
       this.options.steps.limits.recordDelivery(group, round);
     }
+    round.changes.served.add(pending.request, pending.jobs);
     this.options.results.addDeliveries(name, pending.jobs, round);
     return isJobWithheld;
   }

@@ -4,12 +4,18 @@ import type { Delivery, WorkRequest, WorkResponse } from "../../../protocol/work
 import { countFittingResults } from "../failures/failure_batch.ts";
 import { type Authorize, BY_SERVER } from "../group_changes.ts";
 import type { GroupRegistration } from "../group_registration.ts";
-import { Worker, workerKeyOf } from "../dispatch/workers.ts";
+import { Worker } from "../dispatch/workers.ts";
+import { workerKeyOf } from "../worker_ids.ts";
 import { type RecentRequests } from "../recent_activity.ts";
+import {
+  type LostResponseOptions,
+  readDeliveredJobs,
+  unclaimedDeliveries,
+} from "./lost_responses.ts";
 import { LONG_WAIT_MS } from "./request_queues.ts";
 import type { Responses, ResponsesOptions } from "./responses.ts";
 
-export interface RequestIntakeOptions extends ResponsesOptions {
+export interface RequestIntakeOptions extends ResponsesOptions, LostResponseOptions {
   readonly responses: Responses;
   readonly registration: GroupRegistration;
   readonly recentRequests: RecentRequests;
@@ -109,6 +115,10 @@ export class RequestIntake {
     this.options.steps.requireSupport(request);
     const unrecorded = this.options.early.unrecorded(request);
     if (unrecorded.length > 0) await this.adopt(worker, unrecorded);
+    const isLatestPoll = request.maxJobs > 0 &&
+      request.sequence >= (worker.lastResponse?.sequence ?? 0);
+    const lost = isLatestPoll ? unclaimedDeliveries(this.options, worker, request, "same") : [];
+    const jobs = lost.length > 0 ? await readDeliveredJobs(this.options, lost) : [];
     if (request.maxJobs > 0 && this.options.early.accepts(request)) {
       void this.options.early.keepConfirmed();
     }
@@ -125,7 +135,7 @@ export class RequestIntake {
         worker,
         deadlineMs,
         isCancelled,
-        jobs: [],
+        jobs,
         bytes: 0,
         resolve,
         reject,

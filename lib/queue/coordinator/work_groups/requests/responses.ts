@@ -31,8 +31,9 @@ export class Responses {
 
   /** Responds to the requests whose jobs may all be sent before the round's entry is committed. */
   respondEarly(earlyId: number): void {
-    const isEarly = ({ jobs }: PendingRequest) =>
-      jobs.length > 0 && jobs.every(({ delivery }) => delivery === earlyId);
+    const isEarly = ({ jobs, earlyId: allowedId }: PendingRequest) =>
+      allowedId === earlyId && jobs.length > 0 &&
+      jobs.every(({ delivery }) => delivery === earlyId);
     if (!this.options.queues.waitingRequests.some(isEarly)) return;
     this.options.early.recordSent(earlyId);
     const nowMs = this.options.clock.monotonicMs();

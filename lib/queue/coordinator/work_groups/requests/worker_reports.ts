@@ -1,14 +1,16 @@
 /** This module turns what workers report about their jobs into the changes of a round. */
 
 import { SUSPECT_JOBS_LEVEL } from "../../../../base/levels.ts";
-import type { Delivery } from "../../../protocol/work.ts";
+import { deliveryKeyOf, type Workers } from "../dispatch/workers.ts";
 import { JobChanges } from "../table/changes.ts";
 import { changeForOutcome, resolveAbandoned } from "../failures/retries.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import { type ResultTracker } from "../results/result_tracker.ts";
+import { unclaimedDeliveries } from "./lost_responses.ts";
 import type { PendingRequest } from "./request_queues.ts";
 
 export interface WorkerReportsOptions extends CoordinatorLeadership {
+  readonly workers: Workers;
   readonly results: ResultTracker;
   /** Returns the feature level of the coordinator partition. */
   readonly level: () => number;
@@ -56,18 +58,21 @@ export class WorkerReports {
   }
 
   /**
-   * Releases the jobs of a response that never reached the worker. These jobs are assigned to the
+   * Releases the jobs of a response that never reached the worker. These jobs were delivered to the
    * worker, but are missing from the list of running jobs in its request.
    */
   releaseUndelivered({ request, worker }: PendingRequest, changes: JobChanges): void {
     const { leased, results, sequence } = request;
     if (leased === null || sequence === 0) return;
-    const keyOf = (job: Delivery) => `${job.sharePartition}/${job.offset}/${job.delivery}`;
-    const reported = new Set([...leased, ...results].map(keyOf));
-    for (const job of worker.jobs) {
-      // An earlier coordinator may have delivered a job in response to any request up to the latest.
-      const isEarlier = job.sequence > 0 ? job.sequence < sequence : !worker.hasSuperseded(request);
-      if (!isEarlier || reported.has(keyOf(job))) continue;
+    const reported = new Set([...leased, ...results].map(deliveryKeyOf));
+    // An earlier coordinator may have delivered a job in response to any request up to the latest.
+    const assigned = [...worker.jobs].filter((job) =>
+      job.sequence > 0 ? job.sequence < sequence : !worker.hasSuperseded(request)
+    );
+    for (
+      const job of [...assigned, ...unclaimedDeliveries(this.options, worker, request, "earlier")]
+    ) {
+      if (reported.has(deliveryKeyOf(job))) continue;
       this.options.marks?.reach("undelivered_job_released");
       const { sharePartition, offset, delivery } = job;
       changes.add(sharePartition, "release", offset, offset + 1, { delivery });
@@ -75,6 +80,6 @@ export class WorkerReports {
   }
 }
 
-export function mentionsJobs({ request: { leased, results } }: PendingRequest): boolean {
-  return results.length + (leased?.length ?? 0) > 0;
+export function mentionsJobs({ request: { leased, results }, jobs }: PendingRequest): boolean {
+  return results.length + (leased?.length ?? 0) + jobs.length > 0;
 }

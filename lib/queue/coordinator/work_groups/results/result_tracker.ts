@@ -45,6 +45,8 @@ export const EMPTY_WORK: CoordinatorCommand = {
   results: null,
   steps: null,
   bounds: null,
+  served: null,
+  orphans: null,
 };
 
 type DeliveredJob = Pick<WorkJob, "sharePartition" | "offset" | "timestampMs" | "headers">;

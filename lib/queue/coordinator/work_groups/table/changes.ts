@@ -16,6 +16,8 @@ import type { LogMs } from "../../../../base/time_kinds.ts";
 import { VarintReader, writeVarlong } from "../../../batch/varint.ts";
 import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
 import { FailureBatch } from "../failures/failure_batch.ts";
+import type { StoredOrphans } from "../failures/stored_orphans.ts";
+import { ServedBatch } from "../requests/served_requests.ts";
 import { ResultBatch } from "../results/result_batch.ts";
 import { StepBatch } from "../steps/step_batch.ts";
 
@@ -132,11 +134,14 @@ export class JobChanges {
   /** The ids of the jobs that these changes admit, and the values of those that they complete. */
   readonly results = new ResultBatch();
   readonly steps = new StepBatch();
+  readonly served = new ServedBatch();
+  /** The new list of stored orphans, or null if it stays the same. */
+  orphans: StoredOrphans | null = null;
   /** The number of changes after merging. */
   size = 0;
 
   get isEmpty(): boolean {
-    return this.sharePartitions.size === 0 && this.steps.isEmpty;
+    return this.sharePartitions.size === 0 && this.steps.isEmpty && this.orphans === null;
   }
 
   add(
