@@ -145,7 +145,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.server }} is slow"
           description: >-
-            Every sync of a server's disk takes over 250 ms, so other servers do its work as a
+            The syncs of a server's disk often take over 250 ms, so other servers do its work as a
             leader. Check the disk, its throughput limit, and what else writes to it.
 
       - alert: TrilogMemoryIsNearlyFull

@@ -30,7 +30,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "worker-id-spans-groups",
-    file: "lib/queue/coordinator/work_groups/dispatch/workers.ts",
+    file: "lib/queue/coordinator/work_groups/worker_ids.ts",
     find: "return `${group} ${id}`;",
     put: "return id;",
     breaks: "A user releases the running jobs of another user's group, which then run twice.",

@@ -83,9 +83,9 @@ export const restMutants: readonly Mutant[] = [
   },
   {
     name: "earlier-delivery-hides-a-lost-one",
-    file: "lib/queue/coordinator/work_groups/requests/worker_reports.ts",
-    find: "${job.offset}/${job.delivery}`",
-    put: "${job.offset}`",
+    file: "lib/queue/coordinator/work_groups/dispatch/workers.ts",
+    find: "${offset}/${delivery}`",
+    put: "${offset}`",
     breaks: "A job of a lost response stays leased if the worker still lists its earlier delivery.",
     killers: [IDENTIFIED],
   },
