@@ -48,7 +48,7 @@ const search = defineCommand({
     "after its output if a queue was unavailable.",
   examples: [
     "trilog job search --id-prefix order-42",
-    "trilog job search hooks --text timeout --since 24h --json",
+    "trilog job search hooks --text timeout --ended-since 24h --json",
   ],
   positionals: {
     group: {
@@ -153,7 +153,7 @@ const rerun = defineCommand({
     "subscription or work group runs the new jobs.",
   examples: [
     "trilog job rerun hooks hooks/0/1234",
-    "trilog job rerun hooks --state done --text timeout --since 24h --tag fix-1",
+    "trilog job rerun hooks --state done --text timeout --ended-since 24h --tag fix-1",
   ],
   positionals: { group, address },
   flags: rerunFlags,

@@ -185,6 +185,11 @@ export const SIXTH_LEVEL = 6;
 /** Entries name the requests that get jobs, and record how long jobs have been without a worker. */
 export const LOST_DELIVERIES_LEVEL = SIXTH_LEVEL;
 
+/** A parent may wait for its dead children until they are retried or removed. */
+export const REPAIRABLE_CHILDREN_LEVEL = SIXTH_LEVEL;
+/** A search selects jobs by the time of their finish or death. */
+export const END_TIMES_LEVEL = SIXTH_LEVEL;
+
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 6;
 

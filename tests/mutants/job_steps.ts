@@ -81,8 +81,8 @@ export const jobStepMutants: readonly Mutant[] = [
   {
     name: "death-does-not-reach-the-parent",
     file: `${GROUPS}/steps/endings.ts`,
-    find: "if (!link) continue;",
-    put: "if (!link || !isDone) continue;",
+    find: "if (!link ||",
+    put: "if (!link || !isDone ||",
     breaks: "A parent learns only of the children that are done.",
     ...MODEL,
   },

@@ -74,7 +74,7 @@ export const searchMutants: readonly Mutant[] = [
   {
     name: "search-ignores-jobs-before-history",
     file: "lib/queue/client/search/search_sources.ts",
-    find: "unrecorded !== null && unrecorded.untilMs >= (sinceMs ?? 0)",
+    find: "unrecorded !== null && unrecorded.untilMs >= earliestFinishMs(filter)",
     put: "false",
     breaks: "Switching a history on hides the jobs that have finished before, without an omission.",
     killers: [SEARCH],

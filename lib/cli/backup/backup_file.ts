@@ -47,6 +47,7 @@ import {
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
   LARGE_BATCHES_LEVEL,
+  REPAIRABLE_CHILDREN_LEVEL,
   RESTORE_ORIGINS_LEVEL,
   SCHEDULES_LEVEL,
   STORE_LEVEL,
@@ -58,6 +59,7 @@ import { scheduleDefinition } from "../../queue/protocol/schedules.ts";
 import { resultPage } from "../../queue/protocol/job_results.ts";
 import { failurePage } from "../../queue/protocol/jobs.ts";
 import { raisedLimitOf } from "../../queue/protocol/message_limit.ts";
+import { isRepairable } from "../../queue/protocol/parent_link.ts";
 import { hasChildTimeout } from "../../queue/protocol/job_steps.ts";
 import { stepsPage } from "../../queue/protocol/step_backups.ts";
 import { topicOptions } from "../../queue/protocol/topic_options.ts";
@@ -143,6 +145,9 @@ export function levelFor(part: Part): number {
     return part.page.unrecordedUntilMs ? JOB_HISTORY_LEVEL : JOB_RESULTS_LEVEL;
   }
   if (part.kind === "work_steps") {
+    if (part.page.records.some(({ steps }) => steps.some(isRepairable))) {
+      return REPAIRABLE_CHILDREN_LEVEL;
+    }
     const hasTimeout = part.page.records.some(({ steps }) => steps.some(hasChildTimeout));
     return hasTimeout ? CHILD_TIMEOUTS_LEVEL : JOB_STEPS_LEVEL;
   }

@@ -30,6 +30,16 @@ export const conditionFlags = {
   },
   since: { type: "string", placeholder: "TIME", help: "only jobs since a time, or a duration ago" },
   until: { type: "string", placeholder: "TIME", help: "only jobs until a time, or a duration ago" },
+  endedSince: {
+    type: "string",
+    placeholder: "TIME",
+    help: "only jobs that finished or died since a time, or a duration ago",
+  },
+  endedUntil: {
+    type: "string",
+    placeholder: "TIME",
+    help: "only jobs that finished or died until a time, or a duration ago",
+  },
 } as const;
 
 export const searchFlags = {
@@ -58,8 +68,7 @@ const NAMED_GROUPS = 3;
 
 export function filterOf(flags: FlagValues<typeof conditionFlags>, nowMs: number): JobSearchFilter {
   const { address, idPrefix, key, state, text } = flags;
-  const timeOf = (name: "since" | "until") => {
-    const given = flags[name];
+  const timeOf = (name: string, given: string | undefined) => {
     if (given === undefined) return undefined;
     const [time, agoMs] = [readTime(given), parseDuration(given)];
     if ("timeMs" in time) return time.timeMs;
@@ -67,7 +76,17 @@ export function filterOf(flags: FlagValues<typeof conditionFlags>, nowMs: number
     const reason = `${time.fault}. A duration such as 24h is accepted too`;
     throw new TrilogError("usage", `Cannot use --${name}: ${reason}`);
   };
-  return { address, idPrefix, key, state, text, since: timeOf("since"), until: timeOf("until") };
+  return {
+    address,
+    idPrefix,
+    key,
+    state,
+    text,
+    since: timeOf("since", flags.since),
+    until: timeOf("until", flags.until),
+    endedSince: timeOf("ended-since", flags.endedSince),
+    endedUntil: timeOf("ended-until", flags.endedUntil),
+  };
 }
 
 export function findJobs(

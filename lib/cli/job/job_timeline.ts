@@ -6,7 +6,7 @@ import { printable } from "../../base/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import { publicTimelineOf } from "../../queue/client/steps/job_signals.ts";
 import type { JobDetails } from "../../queue/client/jobs/job_types.ts";
-import type { ChildEntry, WireTimeline } from "../../queue/protocol/mod.ts";
+import type { ShownChild, WireTimeline } from "../../queue/protocol/mod.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { timestampText } from "../consume/message_printer.ts";
 import { cell } from "./job_view.ts";
@@ -121,14 +121,14 @@ function outcomeOf(step: Step, isSuspended: boolean): string {
   return kind === "sleep" ? `sleeps${until}` : `waits for ${signals!.join(" or ")}${until}`;
 }
 
-function stateOf({ isSent, ending }: ChildEntry): string {
+function stateOf({ isSent, ending }: ShownChild): string {
   return (isSent && ending?.state) || "open";
 }
 
 /** If the list is cut short, the children that are not done come first. */
-function childLines(children: readonly ChildEntry[], maxWidth: number): string[] {
+function childLines(children: readonly ShownChild[], maxWidth: number): string[] {
   const rest = children.length - MAX_LISTED_CHILDREN;
-  const isDone = (child: ChildEntry) => Number(stateOf(child) === "done");
+  const isDone = (child: ShownChild) => Number(stateOf(child) === "done");
   const listed = children.toSorted((left, right) => rest > 0 ? isDone(left) - isDone(right) : 0);
   const rows = listed.slice(0, MAX_LISTED_CHILDREN).map((child) => {
     const { group, topic, partition, offset, isSent, ending } = child;
@@ -141,6 +141,9 @@ function childLines(children: readonly ChildEntry[], maxWidth: number): string[]
   return [
     ...tableLines(["GROUP", "JOB", "STATE", "RESULT"], rows, maxWidth),
     ...rest > 0 ? [`and ${counted(rest, "more job")}, which --json lists`] : [],
+    ...children.some(({ awaitsRetry }) => awaitsRetry)
+      ? ["this job waits for its dead children; continue it with trilog job retry GROUP JOB"]
+      : [],
   ];
 }
 

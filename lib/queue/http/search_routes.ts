@@ -47,12 +47,13 @@ export function searchFilterOf(
   { parameters }: Exchange,
   { address, id_prefix: idPrefix, key, state, text, ...times }: ValuesOf<typeof searchConditions>,
 ): JobSearchFilter {
-  const [since, until] = (["since", "until"] as const).map((name) => {
+  const names = ["since", "until", "ended_since", "ended_until"] as const;
+  const [since, until, endedSince, endedUntil] = names.map((name) => {
     const ageMs = parseDuration(times[name] ?? "");
     // The declaration accepts what `Date.parse` does, which guesses at ambiguous dates.
     return ageMs === null ? parameters.optionalTime(name) ?? undefined : clock.wallMs() - ageMs;
   });
-  return { address, idPrefix, key, state, text, since, until };
+  return { address, idPrefix, key, state, text, since, until, endedSince, endedUntil };
 }
 
 export function foundJobFields(job: SearchedJob): ValueOf<typeof foundJob> {

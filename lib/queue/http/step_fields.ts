@@ -2,7 +2,7 @@
 
 import { encodeJob } from "../client/jobs/enqueue.ts";
 import { formatJobAddress } from "../client/jobs/job_address.ts";
-import type { ChildEntry, GroupJob, SentMessage, WireTimeline } from "../protocol/mod.ts";
+import type { GroupJob, SentMessage, ShownChild, WireTimeline } from "../protocol/mod.ts";
 import type { newChild } from "./declarations/job_messages.ts";
 import type { timeline } from "./declarations/steps.ts";
 import { embedded, optionalTime, timeOf } from "./job_fields.ts";
@@ -29,10 +29,18 @@ export function parentFields(parent: GroupJob): { group: string; address: string
   return { group: parent.group, address: formatJobAddress(parent) };
 }
 
-function childFields({ group, topic, partition, offset, isSent, ending }: ChildEntry) {
+function childFields({ group, topic, partition, offset, isSent, ending, awaitsRetry }: ShownChild) {
   const { state = null, value = null, error = null, isOmitted = false } = isSent && ending || {};
   const address = isSent && offset !== null ? `${topic}/${partition}/${offset}` : null;
-  return { group, address, state, result: embedded(value), error, omitted: isOmitted };
+  return {
+    group,
+    address,
+    state,
+    result: embedded(value),
+    error,
+    omitted: isOmitted,
+    ...awaitsRetry && { awaits_retry: true },
+  };
 }
 
 export function timelineFields(

@@ -39,6 +39,7 @@ const NO_FIELDS = {
   signals: [],
   messages: [],
   sendsWithSave: false,
+  repairable: false,
 };
 
 export function stepHandlers(queue: Queue): Handlers<typeof STEP_ROUTES> {
@@ -66,6 +67,7 @@ export function stepHandlers(queue: Queue): Handlers<typeof STEP_ROUTES> {
         forMs: optionalMs(input.seconds) ?? null,
         untilMs: input.until_ms ?? null,
         signals: signals ?? [],
+        repairable: input.repairable ?? false,
         messages: children?.map((one) => sentMessageOf(one, queue.clock.wallMs(), true)) ?? [],
       });
       return success({ suspended: status === "suspended", value: embedded(value) });

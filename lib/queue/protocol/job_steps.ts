@@ -5,7 +5,12 @@
 
 import { utf8Length } from "../../base/bytes.ts";
 import * as t from "../../base/codec.ts";
-import { CHILD_TIMEOUTS_LEVEL, JOB_STEPS_LEVEL, SAVE_MESSAGES_LEVEL } from "../../base/levels.ts";
+import {
+  CHILD_TIMEOUTS_LEVEL,
+  JOB_STEPS_LEVEL,
+  REPAIRABLE_CHILDREN_LEVEL,
+  SAVE_MESSAGES_LEVEL,
+} from "../../base/levels.ts";
 import { sentMessage } from "./job_messages.ts";
 import { pinnedAddress, RESULT_OUTCOMES } from "./job_results.ts";
 import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "./method.ts";
@@ -62,6 +67,8 @@ const stepRequestFields = t.record({
   messages: t.list(sentMessage),
   /** Marks a save that has messages, which an older server would store without them. */
   sendsWithSave: t.since(SAVE_MESSAGES_LEVEL, t.flag, false),
+  /** Whether the parent goes on waiting for a child that is dead. */
+  repairable: t.since(REPAIRABLE_CHILDREN_LEVEL, t.flag, false),
 });
 export type StepRequest = t.Decoded<typeof stepRequestFields>;
 
@@ -143,8 +150,7 @@ export const childEnding = t.record({
 });
 export type ChildEnding = t.Decoded<typeof childEnding>;
 
-/** A child as its parent knows it. */
-export const childEntry = t.record({
+const childFields = {
   group: t.name,
   topic: t.name,
   /** The partition and the offset are null until the outbox has chosen and written them. */
@@ -153,8 +159,18 @@ export const childEntry = t.record({
   /** Whether the offset is confirmed. A child can end before its append is acknowledged. */
   isSent: t.flag,
   ending: t.nullable(childEnding),
-});
+} as const;
+
+/** A child as its parent knows it. */
+export const childEntry = t.record(childFields);
 export type ChildEntry = t.Decoded<typeof childEntry>;
+
+/** A child in a timeline. With `awaitsRetry`, its `ending` is a death that the parent has not stored. */
+export type ShownChild = ChildEntry & { readonly awaitsRetry?: boolean };
+const shownChild = t.record<ShownChild>({
+  ...childFields,
+  awaitsRetry: t.since(REPAIRABLE_CHILDREN_LEVEL, t.flag, false),
+});
 
 export const stepFields = {
   name: t.text,
@@ -189,7 +205,7 @@ export const jobTimelineMethod = readMethod("groups.job_timeline", {
 }, {
   parent: t.nullable(groupJob),
   signals: t.list(storedSignal),
-  steps: t.list(t.record(stepFields)),
+  steps: t.list(t.record({ ...stepFields, children: t.nullable(t.list(shownChild)) })),
   /** The `from` of the next page, or null on the last page. */
   next: t.nullable(t.whole),
 }, STEPS);
@@ -228,6 +244,21 @@ export const deliverNoticesMethod = method(
   { ...partitionFields, notices: t.list(notice) },
   {},
   STEPS,
+);
+
+const childState = t.record({
+  state: t.word("open", "dead", "finished"),
+  /** The start of the last error of a dead child. */
+  error: t.nullable(t.text),
+});
+export type ChildState = t.Decoded<typeof childState>;
+
+/** Returns the present state of each child. Only servers may call it. */
+export const childStatesMethod = readMethod(
+  "groups.child_states",
+  { ...partitionFields, children: t.list(t.record({ link: parentLink, child: groupJob })) },
+  { states: t.list(childState) },
+  { since: REPAIRABLE_CHILDREN_LEVEL, act: "read the states of children" },
 );
 
 /**

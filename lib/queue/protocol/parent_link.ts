@@ -12,6 +12,8 @@ export const PARENT_HEADER = "trilog-parent";
 const MAX_HEADER_BYTES = 2_048;
 /** The token of a header that links to no parent. The tokens of children are random. */
 const KEY_ONLY_TOKEN = "key-only";
+/** The token carries this option, because released workers ignore a header with a further field. */
+const REPAIRABLE_PREFIX = "repairable:";
 
 /** A job of a work group. It uses names, because a restore gives topics new numbers. */
 export const groupJob = t.record({
@@ -30,6 +32,15 @@ export const parentLink = t.record({
   index: t.whole,
 });
 export type ParentLink = t.Decoded<typeof parentLink>;
+
+export function childTokenOf(randomId: string, isRepairable: boolean): string {
+  return isRepairable ? REPAIRABLE_PREFIX + randomId : randomId;
+}
+
+/** Returns whether a link or a step belongs to a call for which the death of a child is no ending. */
+export function isRepairable({ token }: { readonly token: string | null }): boolean {
+  return token?.startsWith(REPAIRABLE_PREFIX) ?? false;
+}
 
 export const childHeader = t.record({
   link: parentLink,

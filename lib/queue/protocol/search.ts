@@ -5,7 +5,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { JOB_SEARCH_LEVEL } from "../../base/levels.ts";
+import { END_TIMES_LEVEL, JOB_SEARCH_LEVEL } from "../../base/levels.ts";
 import { historyGap } from "./job_history.ts";
 import { contentFields } from "./job_messages.ts";
 import { STATUS_STATES } from "./job_results.ts";
@@ -39,8 +39,14 @@ export const searchFilter = t.record({
   /** Both bounds are inclusive. */
   sinceMs: t.nullable(t.whole),
   untilMs: t.nullable(t.whole),
+  /** Inclusive bounds on the time of a job's finish or death. No other job meets them. */
+  endedSinceMs: t.since(END_TIMES_LEVEL, t.nullable(t.whole), null),
+  endedUntilMs: t.since(END_TIMES_LEVEL, t.nullable(t.whole), null),
 });
 export type SearchFilter = t.Decoded<typeof searchFilter>;
+
+export const ANY_END = { endedSinceMs: null, endedUntilMs: null } as const;
+export const ANY_TIME = { sinceMs: null, untilMs: null, ...ANY_END } as const;
 
 export const ANY_JOB: SearchFilter = {
   address: null,
@@ -48,8 +54,7 @@ export const ANY_JOB: SearchFilter = {
   key: null,
   state: null,
   text: null,
-  sinceMs: null,
-  untilMs: null,
+  ...ANY_TIME,
 };
 
 const offsetRanges = t.list(t.record({ from: t.whole, to: t.whole }));

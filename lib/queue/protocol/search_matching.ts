@@ -29,17 +29,33 @@ function unescaped(json: string): string {
 }
 
 /** Throws `invalid_argument` if a filter exceeds a limit or can match nothing. */
-export function requireValidFilter({ idPrefix, text, sinceMs, untilMs }: SearchFilter): void {
+export function requireValidFilter(filter: SearchFilter): void {
+  const { idPrefix, text, sinceMs, untilMs, endedSinceMs, endedUntilMs } = filter;
   const reason = utf8Length(text ?? "") > MAX_SEARCH_TEXT_BYTES
     ? `the text may have at most ${MAX_SEARCH_TEXT_BYTES} bytes`
     : utf8Length(idPrefix ?? "") > MAX_ID_BYTES
     ? `the beginning of an id may have at most ${MAX_ID_BYTES} bytes`
     : (sinceMs ?? 0) > (untilMs ?? Infinity)
     ? "since is later than until"
+    : (endedSinceMs ?? 0) > (endedUntilMs ?? Infinity)
+    ? "the earliest end is later than the latest"
     : null;
   if (reason !== null) {
     throw new TrilogError("invalid_argument", `Cannot search for jobs: ${reason}`);
   }
+}
+
+/** Returns the date before which no result and no entry of a history can match. */
+export function earliestFinishMs({ sinceMs, endedSinceMs }: SearchFilter): number {
+  return Math.max(sinceMs ?? 0, endedSinceMs ?? 0);
+}
+
+/** Returns whether jobs that have finished in a period could match. */
+export function mayMatchIn(
+  filter: SearchFilter,
+  { fromMs, toMs }: { readonly fromMs: number; readonly toMs: number },
+): boolean {
+  return toMs >= earliestFinishMs(filter) && fromMs <= (filter.untilMs ?? Infinity);
 }
 
 /** Tests the parts of a job against a filter. A test passes if the filter has no such condition. */
@@ -72,6 +88,25 @@ export class JobMatcher {
   hasTime(timeMs: number): boolean {
     const { sinceMs, untilMs } = this.filter;
     return timeMs >= (sinceMs ?? 0) && timeMs <= (untilMs ?? Infinity);
+  }
+
+  get needsEnd(): boolean {
+    return (this.filter.endedSinceMs ?? this.filter.endedUntilMs) !== null;
+  }
+
+  hasEnd(endedAtMs: number | null): boolean {
+    const { endedSinceMs, endedUntilMs } = this.filter;
+    if (endedAtMs === null) return !this.needsEnd;
+    return endedAtMs >= (endedSinceMs ?? 0) && endedAtMs <= (endedUntilMs ?? Infinity);
+  }
+
+  /** A dead job gets its result when it leaves the list of dead jobs, so its last error dates it. */
+  hasEndOfResult(
+    { state, endedAtMs }: { readonly state: StatusState; readonly endedAtMs: number | null },
+    errorsOf: () => readonly FailedAttempt[] | undefined,
+  ): boolean {
+    const diedAtMs = this.needsEnd && state === "dead" ? errorsOf()?.at(-1)?.atMs : undefined;
+    return this.hasEnd(diedAtMs ?? endedAtMs);
   }
 
   /** A text matches as it is stored, and also after its JSON escapes have been decoded. */

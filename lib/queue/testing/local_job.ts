@@ -205,10 +205,10 @@ export class LocalJob {
     return true;
   }
 
-  /** Returns the outcomes of the children, or null if one stays suspended without a timeout. */
+  /** Returns the outcomes of the children, or null if one does not end and there is no timeout. */
   private async runChildren(
     job: Job,
-    { name, messages, forMs }: StepCall,
+    { name, messages, forMs, repairable }: StepCall,
   ): Promise<object[] | null> {
     const parent = { group: job.topic, topic: job.topic, partition: 0, offset: this.offset };
     const token = stepKeyOf(job.idempotencyKey, name);
@@ -227,8 +227,9 @@ export class LocalJob {
       this.history.children.push({ queue: topic, data, ...run });
       const { errors } = run;
       const result = optionalJsonText(child.resultText) ?? undefined;
-      const state = run.state === "suspended" && forMs !== null ? "cancelled" : run.state;
-      const error = state === "dead"
+      const isOpen = run.state === "suspended" || (run.state === "dead" && repairable);
+      const state = !isOpen ? run.state : forMs === null ? "suspended" : "cancelled";
+      const error = run.state === "dead"
         ? reportedErrorOf(errors.at(-1)).message.slice(0, CHILD_ERROR_CHARACTERS).toWellFormed()
         : null;
       const address = `${topic}/0/${child.offset}`;

@@ -35,7 +35,10 @@ export interface SentJobMessage {
 
 /** What a job has done without a server. */
 export interface JobRun<Result = unknown> {
-  /** A job stays `suspended` if it or a child waits, without a timeout, for a signal that is missing. */
+  /**
+   * A job stays `suspended` if it or a child waits, without a timeout, for a signal that is missing or
+   * for a repairable child that is dead.
+   */
   readonly state: "done" | "dead" | "suspended";
   /** The result of a job that is done. */
   readonly result: Result | undefined;

@@ -203,13 +203,19 @@ class Job(BaseJob[Input]):
         return waits.signal_of(self._wait(waits.wait_for(name, signals, timeout)))
 
     def children(
-        self, name: str, children: Iterable[Child[T]], *, timeout: Duration | None = None
+        self,
+        name: str,
+        children: Iterable[Child[T]],
+        *,
+        timeout: Duration | None = None,
+        repairable: bool = False,
     ) -> list[ChildOutcome[T]]:
         """Creates up to 1,000 jobs exactly once, and waits until all of them have ended.
 
-        Those that have not ended after `timeout` are cancelled.
+        Those that have not ended after `timeout` are cancelled. With `repairable`, which needs
+        feature level 6, a dead child has not ended, so that retrying it continues this job.
         """
-        wait = waits.children(name, children, timeout)
+        wait = waits.children(name, children, timeout, repairable)
         return waits.outcomes_of(wait, self._wait(wait))
 
     def _wait(self, wait: waits.Wait) -> Any:
@@ -302,10 +308,15 @@ class AsyncJob(BaseJob[Input]):
         return waits.signal_of(await self._wait(waits.wait_for(name, signals, timeout)))
 
     async def children(
-        self, name: str, children: Iterable[Child[T]], *, timeout: Duration | None = None
+        self,
+        name: str,
+        children: Iterable[Child[T]],
+        *,
+        timeout: Duration | None = None,
+        repairable: bool = False,
     ) -> list[ChildOutcome[T]]:
         """See `Job.children`."""
-        wait = waits.children(name, children, timeout)
+        wait = waits.children(name, children, timeout, repairable)
         return waits.outcomes_of(wait, await self._wait(wait))
 
     async def _wait(self, wait: waits.Wait) -> Any:

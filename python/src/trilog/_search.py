@@ -46,6 +46,10 @@ class SearchFilter(TypedDict, total=False):
     since: datetime | timedelta | None
     #: The latest `time` of a job.
     until: datetime | timedelta | None
+    #: The earliest time at which a job finished or died. Servers before 0.7.0 refuse it.
+    ended_since: datetime | timedelta | None
+    #: The latest time at which a job finished or died.
+    ended_until: datetime | timedelta | None
 
 
 @dataclass(frozen=True)
@@ -128,7 +132,7 @@ class SearchPage:
 
 def filter_fields(where: Mapping[str, Any]) -> Fields:
     fields = fields_of(where, SearchFilter)
-    for name in fields.keys() & {"since", "until"}:
+    for name in fields.keys() & {"since", "until", "ended_since", "ended_until"}:
         time = fields[name]
         if isinstance(time, timedelta):
             time = datetime.now(timezone.utc) - time

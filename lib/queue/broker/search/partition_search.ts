@@ -19,7 +19,7 @@ import {
   type SearchRequest,
   type SearchResponse,
 } from "../../protocol/search.ts";
-import { requireValidFilter } from "../../protocol/search_matching.ts";
+import { earliestFinishMs, requireValidFilter } from "../../protocol/search_matching.ts";
 import type { SearchTurns } from "../../replica/search_turns.ts";
 import { needsReadBarrier } from "../fetch/fetching.ts";
 import type { ServedPartition } from "../served_partition.ts";
@@ -81,7 +81,8 @@ class PartitionSearch {
     private readonly clock: Clock,
   ) {
     const { machine } = partition;
-    const { filter: { sinceMs, untilMs }, history } = request;
+    const { filter, filter: { untilMs }, history } = request;
+    const sinceMs = history === null ? filter.sinceMs : earliestFinishMs(filter);
     this.reader = new BackwardReader(partition);
     this.screen = new BatchScreen(request.filter, history !== null);
     this.test = recordTestOf(request);

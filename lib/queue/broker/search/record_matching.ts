@@ -12,7 +12,7 @@ import {
 } from "../../protocol/job_history.ts";
 import { ID_HEADER } from "../../protocol/job_ids.ts";
 import type { FoundMessage, SearchRequest } from "../../protocol/search.ts";
-import { JobMatcher } from "../../protocol/search_matching.ts";
+import { JobMatcher, mayMatchIn } from "../../protocol/search_matching.ts";
 
 /** The size of the framing of a message or a header in a response. */
 const FRAMING_BYTES = 16;
@@ -41,13 +41,12 @@ function entryTest(
   matcher: JobMatcher,
   { group, before }: NonNullable<SearchRequest["history"]>,
 ): RecordTest {
-  const { sinceMs, untilMs, idPrefix, key } = matcher.filter;
+  const { idPrefix, key } = matcher.filter;
   return (record) => {
     const summary = summaryOf(record);
     if (summary === null) {
       const gap = gapOf(record);
-      return gap?.group === group && gap.toMs >= (sinceMs ?? 0) &&
-        gap.fromMs <= (untilMs ?? Infinity);
+      return gap?.group === group && mayMatchIn(matcher.filter, gap);
     }
     const { id, count, input, sequence, endedAtLogMs } = summary;
     if (before !== null && sequence >= before.sequence && endedAtLogMs >= before.logMs) {
@@ -59,6 +58,7 @@ function entryTest(
       matcher.hasAddress(summary, summary.count) && matcher.hasState(summary.state) &&
       (lacksId || matcher.hasId(id)) && (lacksKey || matcher.hasKey(record.key));
     if (!isCandidate) return false;
+    if (!matcher.hasEndOfResult(summary, () => detailsOf(record)?.errors)) return false;
     if (lacksId || lacksKey) return null;
     if ([id, record.key, record.value].some((part) => matcher.hasText(part))) return true;
     const details = detailsOf(record);

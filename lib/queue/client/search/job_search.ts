@@ -9,6 +9,7 @@ import { inputOf, parsedJson } from "../jobs/job_json.ts";
 import { supersededFields } from "../jobs/superseded.ts";
 import { NEWEST } from "../../protocol/search.ts";
 import type { ValueOptions } from "../values/value_options.ts";
+import { noteLaterDeaths } from "./later_deaths.ts";
 import { decodeCursor, encodeCursor, type Source } from "./search_cursor.ts";
 import { searchQueryOf } from "./search_options.ts";
 import {
@@ -52,7 +53,7 @@ export async function searchJobs(
   const scope: SearchScope = { client, group, filter, omissions: [] };
   const sources = after === null ? await firstSources(scope) : decodeCursor(group, filter, after);
   const merge = new SourceMerge(scope, sources, limit);
-  await merge.run();
+  await Promise.all([merge.run(), after === null && noteLaterDeaths(scope, sources)]);
   const { jobs, remaining } = merge;
   const omissions = [...new Map(scope.omissions.map((one) => [one.message, one])).values()];
   if (remaining.length === 0) return { jobs, omissions, searchedBackToMs: null, next: null };

@@ -63,6 +63,12 @@ export function laterHistory(group: string, toMs: number): JobSearchOmission {
   return { ...omission(group, "no_history", message), toMs };
 }
 
+export function laterDeaths(group: string, sinceMs: number): JobSearchOmission {
+  const message = `Jobs of ${group} that were added before ${date(sinceMs)} and died later were ` +
+    "skipped. To find them, use endedSince, ended_since or --ended-since instead of since.";
+  return { ...omission(group, "gap", message), toMs: sinceMs };
+}
+
 export function hiddenJobs(group: string): JobSearchOmission {
   const message = `Queue ${group} was not searched, because that needs the consume permission.`;
   return omission(group, "not_authorized", message);

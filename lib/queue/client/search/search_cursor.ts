@@ -9,7 +9,12 @@ import { crc32c } from "../../../base/crc32c.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { pack, unpack } from "../../../base/msgpack.ts";
 import { compress, decompress } from "../../batch/compression.ts";
-import { resultPosition, type SearchFilter, searchFilter } from "../../protocol/search.ts";
+import {
+  ANY_TIME,
+  resultPosition,
+  type SearchFilter,
+  searchFilter,
+} from "../../protocol/search.ts";
 
 /** The size of a cursor after decompression, which allows for tens of thousands of partitions. */
 const MAX_CURSOR_BYTES = 4 * 1024 * 1024;
@@ -48,7 +53,7 @@ const cursor = t.record({ checksum: t.whole, sources: t.list(source) });
 
 /** The bounds in time are left out, because callers compute them from the current time for each page. */
 function checksumOf(group: string | null, filter: SearchFilter): number {
-  return crc32c(pack([group, searchFilter.encode({ ...filter, sinceMs: null, untilMs: null })]));
+  return crc32c(pack([group, searchFilter.encode({ ...filter, ...ANY_TIME })]));
 }
 
 export function encodeCursor(

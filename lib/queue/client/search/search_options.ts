@@ -14,7 +14,17 @@ import { parseJobAddress } from "../jobs/job_address.ts";
 import { choiceOption, integerOption, requireKnownOptions } from "../options.ts";
 import type { JobSearchOptions } from "./search_types.ts";
 
-export const FILTER_NAMES = ["address", "idPrefix", "key", "state", "text", "since", "until"];
+export const FILTER_NAMES = [
+  "address",
+  "idPrefix",
+  "key",
+  "state",
+  "text",
+  "since",
+  "until",
+  "endedSince",
+  "endedUntil",
+];
 
 export interface SearchQuery {
   readonly filter: SearchFilter;
@@ -25,7 +35,7 @@ export interface SearchQuery {
 /** Throws `invalid_argument`. An empty text or beginning of an id is no condition. */
 export function searchQueryOf(options: JobSearchOptions): SearchQuery {
   requireKnownOptions(options, [...FILTER_NAMES, "after", "limit"]);
-  const { address, idPrefix, key, state, text, since, until } = options;
+  const { address, idPrefix, key, state, text, since, until, endedSince, endedUntil } = options;
   const { after = null, limit = DEFAULT_FOUND_JOBS } = options;
   if (integerOption("limit", limit, 1) > MAX_FOUND_JOBS) {
     throw invalid("limit", `a page holds at most ${MAX_FOUND_JOBS} jobs, not ${limit}`);
@@ -38,6 +48,10 @@ export function searchQueryOf(options: JobSearchOptions): SearchQuery {
     text: textOption("text", text) || null,
     sinceMs: since === undefined ? null : Math.ceil(timeOption("since", since)),
     untilMs: until === undefined ? null : Math.floor(timeOption("until", until)),
+    endedSinceMs: endedSince === undefined ? null : Math.ceil(timeOption("endedSince", endedSince)),
+    endedUntilMs: endedUntil === undefined
+      ? null
+      : Math.floor(timeOption("endedUntil", endedUntil)),
   };
   requireValidFilter(filter);
   return { filter, after, limit };

@@ -9,6 +9,7 @@ import {
   type SearchedGroup,
   type SearchFilter,
 } from "../../protocol/search.ts";
+import { earliestFinishMs, mayMatchIn } from "../../protocol/search_matching.ts";
 import type { TopicMetadata } from "../../protocol/metadata.ts";
 import type { PartitionRequests } from "../connection/access.ts";
 import { coordinatorPartitionOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
@@ -95,7 +96,7 @@ async function searchedGroups(scope: SearchScope): Promise<readonly SearchedGrou
 }
 
 async function sourcesOf(scope: SearchScope, searched: SearchedGroup): Promise<Source[]> {
-  const { filter: { state, address, sinceMs, untilMs }, omissions } = scope;
+  const { filter, filter: { state, address }, omissions } = scope;
   const { group, historyTopic, isHistoryHidden, uncopied, gap, nextSequence, evictedResults } =
     searched;
   if (!searched.isReadable) {
@@ -122,7 +123,7 @@ async function sourcesOf(scope: SearchScope, searched: SearchedGroup): Promise<S
   if (state !== null && !isOutcome) return sources;
   const hasHistory = historyTopic !== null || isHistoryHidden;
   if (isHistoryHidden) omissions.push(hiddenHistory(group));
-  if (gap !== null && gap.toMs >= (sinceMs ?? 0) && gap.fromMs <= (untilMs ?? Infinity)) {
+  if (gap !== null && mayMatchIn(filter, gap)) {
     omissions.push(gapOmission(gap));
   }
   if (nextSequence === null) { if (state !== "dead") omissions.push(noHistory(group, null)); }
@@ -135,7 +136,7 @@ async function sourcesOf(scope: SearchScope, searched: SearchedGroup): Promise<S
   }
   if (historyTopic === null) return sources;
   const { unrecorded } = searched;
-  if (unrecorded !== null && unrecorded.untilMs >= (sinceMs ?? 0)) {
+  if (unrecorded !== null && unrecorded.untilMs >= earliestFinishMs(filter)) {
     const { from, to, untilMs: newestMs } = unrecorded;
     omissions.push(laterHistory(group, newestMs));
     if (from < to) sources.push({ ...base, before: to, newestMs, results: { from, hasHistory } });

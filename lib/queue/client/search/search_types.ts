@@ -26,6 +26,10 @@ export interface JobSearchFilter {
   readonly since?: Date | number | undefined;
   /** The latest {@link FoundJob.timeMs}, as a date or in milliseconds since the Unix epoch. */
   readonly until?: Date | number | undefined;
+  /** The earliest time at which the job finished or died. Servers before 0.7.0 refuse it. */
+  readonly endedSince?: Date | number | undefined;
+  /** The latest time at which the job finished or died. Servers before 0.7.0 refuse it. */
+  readonly endedUntil?: Date | number | undefined;
 }
 
 /** The options for one page of a search. */
@@ -95,7 +99,8 @@ export interface FoundJob<Input = unknown, Result = unknown> {
 
 /**
  * Why a search may have missed jobs.
- * - `gap` means that the history has no entries for a period.
+ * - `gap` means that the history has no entries for a period, or that `since` has skipped jobs which
+ *   were added before it and have died after it.
  * - `removed` means that entries, results or messages are deleted, or that entries lack inputs.
  * - `no_history` means that older jobs have finished while the queue had no history.
  * - `not_authorized` means that the caller may not read the queue's jobs or its history.

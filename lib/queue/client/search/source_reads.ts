@@ -15,6 +15,7 @@ import {
   searchUnfinishedMethod,
   type WireFoundJob,
 } from "../../protocol/search.ts";
+import { earliestFinishMs } from "../../protocol/search_matching.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 import {
   gapOmission,
@@ -92,7 +93,7 @@ async function readGroup(scope: SearchScope, source: Source, limit: number): Pro
 function forgottenResults({ filter }: SearchScope, source: Source, response: FoundJobs) {
   const { next, resultsSinceMs } = response;
   const isComplete = filter.state === "dead" ||
-    (resultsSinceMs ?? Infinity) <= (filter.sinceMs ?? 0);
+    (resultsSinceMs ?? Infinity) <= earliestFinishMs(filter);
   const isAtEnd = next === null && source.results?.hasHistory === false;
   return isAtEnd && !isComplete ? [noHistory(source.group, resultsSinceMs)] : [];
 }
@@ -139,7 +140,7 @@ async function readHistory(
   }
   const oldestMs = response.reachedMs ?? (source.newestMs === NEWEST ? null : source.newestMs);
   const isCutOff = response.absent.some(({ from }) => from === 0) &&
-    (oldestMs ?? Infinity) >= (filter.sinceMs ?? 0);
+    (oldestMs ?? Infinity) >= earliestFinishMs(filter);
   steps.push({
     omissions: isCutOff ? [removedEntries(group, oldestMs)] : [],
     source: advanced({ ...source, history: { ...history, runs } }, response),

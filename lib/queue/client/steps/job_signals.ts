@@ -3,12 +3,12 @@
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { visible } from "../../../base/visible.ts";
 import {
-  type ChildEntry,
   COORDINATOR_TOPIC,
   jobTimelineMethod,
   noSuchWorkGroup,
   type PinnedAddress,
   problemOfStepName,
+  type ShownChild,
   signalJobMethod,
   type WireTimeline,
 } from "../../protocol/mod.ts";
@@ -102,12 +102,20 @@ export async function readTimeline(
 }
 
 function publicChildOf(
-  { group, topic, partition, offset, isSent, ending }: ChildEntry,
+  { group, topic, partition, offset, isSent, ending, awaitsRetry }: ShownChild,
   parse: JsonReader,
 ): TimelineChild {
   const { state = null, value = null, error = null, isOmitted = false } = isSent && ending || {};
   const address = isSent && offset !== null ? `${topic}/${partition}/${offset}` : null;
-  return { group, address, state, result: parse(value), error, isOmitted };
+  return {
+    group,
+    address,
+    state,
+    result: parse(value),
+    error,
+    isOmitted,
+    ...awaitsRetry && { awaitsRetry },
+  };
 }
 
 export function publicTimelineOf(

@@ -55,6 +55,7 @@ const NO_FIELDS = {
   signals: [],
   messages: [],
   sendsWithSave: false,
+  repairable: false,
 };
 
 /** A handler's `catch` would swallow an exception, so a wait that ends the run never settles. */

@@ -58,6 +58,12 @@ export interface ChildrenOptions {
    * `cancelled`. By default the wait has no limit.
    */
   readonly timeoutMs?: number | undefined;
+  /**
+   * Whether the parent goes on waiting while a child is dead, so that retrying the child continues
+   * it. The child ends when it is done, is cancelled or leaves the list of dead jobs. Defaults to
+   * false, and needs feature level 6.
+   */
+  readonly repairable?: boolean | undefined;
 }
 
 /** A signal that has ended a wait. */
@@ -108,6 +114,8 @@ export interface TimelineChild extends Omit<ChildOutcome, "state"> {
   readonly group: string;
   /** How the child has ended, or null if it has not. Its address is null until it is stored. */
   readonly state: JobOutcome | null;
+  /** It is present if the child is dead and `repairable`, so that its parent still waits for it. */
+  readonly awaitsRetry?: true;
 }
 
 /** A step, a cursor or a wait of a job. Times are in milliseconds since the Unix epoch. */

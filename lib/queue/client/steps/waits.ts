@@ -5,13 +5,15 @@ import { visible } from "../../../base/visible.ts";
 import { validDelayMs } from "../../protocol/delays.ts";
 import { bytesOfSent, exceededSendLimit, type SentMessage } from "../../protocol/job_messages.ts";
 import { problemOfStepName } from "../../protocol/job_steps.ts";
-import { requireKnownOptions } from "../options.ts";
+import { flagOption, requireKnownOptions } from "../options.ts";
 import type { ChildJob, ChildSource } from "./child_job.ts";
 import type { StepCall } from "./step_host.ts";
 import { invalidCall } from "./step_names.ts";
 import type { ChildOutcome, ChildrenOptions, WaitForOptions } from "./step_types.ts";
 
-export type WaitFields = Partial<Pick<StepCall, "forMs" | "untilMs" | "signals" | "messages">>;
+export type WaitFields = Partial<
+  Pick<StepCall, "forMs" | "untilMs" | "signals" | "messages" | "repairable">
+>;
 
 const NO_RESULT: Omit<ChildOutcome, "address" | "state"> = {
   result: undefined,
@@ -65,12 +67,13 @@ export function childrenFields(
   children: readonly ChildJob[],
   options: ChildrenOptions,
 ): WaitFields {
-  requireKnownOptions(options, ["timeoutMs"]);
+  requireKnownOptions(options, ["timeoutMs", "repairable"]);
   if (!Array.isArray(children) || sourcesOf(children).length < children.length) {
     const reason = "pass a list of the values that queue.child returns";
     throw invalidCall("create the children of", name, reason);
   }
-  return { forMs: timeoutOf(options.timeoutMs) };
+  const { timeoutMs, repairable = false } = options;
+  return { forMs: timeoutOf(timeoutMs), repairable: flagOption("repairable", repairable) };
 }
 
 export function requireRoomForChildren(name: string, messages: readonly SentMessage[]): void {

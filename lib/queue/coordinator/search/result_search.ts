@@ -6,12 +6,14 @@
 
 import type { RequestOf } from "../../protocol/method.ts";
 import {
+  ANY_TIME,
   type FoundJobs,
   type FoundMessage,
   MAX_SEARCHED_RANGES,
   type SearchResponse,
   type searchResultsMethod,
 } from "../../protocol/search.ts";
+import { earliestFinishMs } from "../../protocol/search_matching.ts";
 import type { SharePartition } from "../machine.ts";
 import { isExpired } from "../work_groups/results/job_status.ts";
 import {
@@ -90,7 +92,7 @@ function select(context: SearchedContext, { matcher, limit }: GroupSearch, reque
     }
     const owner = owners.get(result.sharePartition)!;
     reachedMs = context.time.toDate(result.endedAtMs, context.nowMs);
-    if (reachedMs < (matcher.filter.sinceMs ?? 0)) break;
+    if (reachedMs < earliestFinishMs(matcher.filter)) break;
     searchedBytes += JOB_BYTES;
     const { topic, partition } = owner;
     const isCandidate = matcher.hasState(result.outcome) && matcher.hasTime(reachedMs) &&
@@ -100,6 +102,7 @@ function select(context: SearchedContext, { matcher, limit }: GroupSearch, reque
     if (!isCandidate) continue;
     const narrowed = address !== null && { offset: address.offset, count: 1 };
     const facts = { ...factsOfResult(context, owner, result), ...narrowed };
+    if (!matcher.hasEndOfResult(facts, () => facts.errors)) continue;
     const hasText = text !== null && matcher.hasTextInDetails(facts.result, facts.errors);
     candidates.push({ sequence, owner, facts, hasText });
     searchedBytes += textBytesOf(facts.result, facts.errors);
@@ -113,7 +116,7 @@ async function searchMessages(
   candidates: readonly Candidate[],
 ): Promise<Map<SharePartition, SearchResponse>> {
   // The bounds in time concern the endings, and not the messages.
-  const filter = { ...search.matcher.filter, sinceMs: null, untilMs: null };
+  const filter = { ...search.matcher.filter, ...ANY_TIME };
   const byOwner = Map.groupBy(
     candidates.filter(({ facts }) => facts.count === 1),
     (one) => one.owner,

@@ -8,6 +8,7 @@ import type { OffsetRange } from "../../batch/record_selection.ts";
 import { RESULT_OUTCOMES } from "../../protocol/job_results.ts";
 import type { RequestOf } from "../../protocol/method.ts";
 import {
+  ANY_END,
   type FoundJobs,
   type FoundMessage,
   MAX_SEARCHED_RANGES,
@@ -18,6 +19,7 @@ import {
 import type { JobMatcher } from "../../protocol/search_matching.ts";
 import type { SharePartition } from "../machine.ts";
 import { STORED_STATES, visibleStateOf } from "../work_groups/job_search.ts";
+import type { JobRange } from "../work_groups/table/job_states.ts";
 import {
   factsAt,
   FoundJobList,
@@ -69,7 +71,7 @@ export async function searchUnfinished(search: GroupSearch, request: Request): P
   });
   if (first === undefined) return deleted();
   const { from, ranges, textMatches, undecided, isLast } = first.candidates;
-  const { filter } = matcher;
+  const filter = { ...matcher.filter, ...ANY_END };
   const searched = await search.searchMessages(first.owner, { ranges, filter, textMatches, limit });
   return await search.step((context) => {
     const owner = ownerIn(context);
@@ -107,14 +109,14 @@ function candidatesOf(
   matcher: JobMatcher,
   request: Request,
 ): Candidates {
-  const { address, state } = matcher.filter;
+  const { address } = matcher.filter;
   const { table } = owner;
   const lowest = address?.offset ?? 0;
   const to = Math.min(request.before, address === null ? NEWEST : address.offset + 1);
   const spans = newestSpans(context, owner, matcher, { from: lowest, to });
   const late = lateResults(context, owner, matcher, request.nextSequence, { from: spans.from, to });
   const ranges = [...spans.ranges, ...late.ranges];
-  if (state === null || state === "unscanned") ranges.push({ from: table.next, to });
+  if (matcher.hasState("unscanned") && !matcher.needsEnd) ranges.push({ from: table.next, to });
   const merged = mergedRanges(ranges, late.from, to);
   const rangesFrom = merged.at(-MAX_SEARCHED_RANGES - 1)?.to ?? late.from;
   const { from, ...details } = matcher.filter.text === null
@@ -155,11 +157,15 @@ function lateResults(
  * windows that widen while they hold few spans.
  */
 function newestSpans(
-  { nowMs }: SearchedContext,
+  { nowMs, time }: SearchedContext,
   { table }: SharePartition,
-  { filter: { state } }: JobMatcher,
+  matcher: JobMatcher,
   range: OffsetRange,
 ): RangesFrom {
+  const state = matcher.filter.state ?? (matcher.needsEnd ? "dead" : null);
+  const matches = (jobs: JobRange) =>
+    (state === null || visibleStateOf(jobs, nowMs) === state) &&
+    matcher.hasEnd(state === "dead" ? time.toDate(jobs.diedAtMs, nowMs) : null);
   const states = STORED_STATES[(state ?? "any") as keyof typeof STORED_STATES] ?? [];
   const lowest = Math.max(range.from, table.first);
   const ranges: OffsetRange[] = [];
@@ -171,7 +177,7 @@ function newestSpans(
       width = Math.max(MAX_SPANS, Math.ceil((to - from) / 4));
       continue;
     }
-    ranges.push(...spans.filter((jobs) => state === null || visibleStateOf(jobs, nowMs) === state));
+    ranges.push(...spans.filter(matches));
     examined += spans.length;
     [to, width] = [from, 2 * width];
   }
@@ -237,6 +243,7 @@ function collect(
     const facts = factsAt(context, owner, offset);
     bytes += message === null ? textBytesOf(facts?.result ?? null, facts?.errors ?? []) : 0;
     if (facts === null || !matcher.hasState(facts.state)) continue;
+    if (!matcher.hasEnd(facts.endedAtMs)) continue;
     const job = withMessage(facts, message);
     const timeMs = job.enqueuedAtMs ?? job.endedAtMs ?? job.readyAtMs ?? 0;
     if (message === null && !matcher.hasTime(timeMs)) continue;

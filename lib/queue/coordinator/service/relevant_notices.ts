@@ -17,6 +17,7 @@ import { followTopic, type TopicFollower } from "./added_partitions.ts";
 export async function relevantNotices(
   follower: TopicFollower,
   notices: readonly Notice[],
+  level: number,
 ): Promise<Notice[]> {
   const { queue, machine } = follower;
   const endOffsets = new Map<string, Promise<number>>();
@@ -32,7 +33,7 @@ export async function relevantNotices(
     const owner = ownerOf(machine, child);
     const isScanned = child.offset < (owner?.table.next ?? 0);
     if (kind === "check") {
-      return !(isScanned ? isAlive(machine, link, child) : await isYetToBeScanned(child));
+      return !(isScanned ? isAlive(machine, link, child, level) : await isYetToBeScanned(child));
     }
     if (isScanned) return true;
     if (!await isYetToBeScanned(child)) return false;

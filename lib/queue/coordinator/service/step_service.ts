@@ -1,13 +1,18 @@
 /** This module serves the methods that store steps, send signals, deliver notices and show timelines. */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { CHILD_TIMEOUTS_LEVEL, levelTooLowError } from "../../../base/levels.ts";
+import {
+  CHILD_TIMEOUTS_LEVEL,
+  levelTooLowError,
+  REPAIRABLE_CHILDREN_LEVEL,
+} from "../../../base/levels.ts";
 import { visible } from "../../../base/visible.ts";
 import { stepKeyOf } from "../../client/workers/idempotency_key.ts";
 import { formatJobAddress } from "../../client/jobs/job_address.ts";
 import {
   bytesOfAllSent,
   childHeaderIn,
+  childTokenOf,
   deliverNoticesMethod,
   hasChildTimeout,
   jobTimelineMethod,
@@ -33,6 +38,7 @@ import type { ChildOrigin } from "../work_groups/steps/step_batch.ts";
 import { isUnfinished, ownerOf } from "../work_groups/steps/step_context.ts";
 import { actionOf, FENCED, refused } from "../work_groups/steps/step_tracker.ts";
 import { timelinePage } from "../work_groups/steps/step_views.ts";
+import { serveChildStates, withDeadChildren } from "./child_states.ts";
 import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
 import { locateJob } from "./job_status_service.ts";
 import { relevantNotices } from "./relevant_notices.ts";
@@ -72,12 +78,15 @@ export function serveSteps(options: StepServiceOptions): void {
     const owner = address.raftGroupId === null
       ? ownerOf(machine, { ...address, group: group.name })
       : context.group.sharePartitions.get(address.raftGroupId);
-    return timelinePage(owner && machine.records.get(owner.number, address.offset), from, context);
+    const record = owner && machine.records.get(owner.number, address.offset);
+    const page = timelinePage(record, from, context);
+    return await withDeadChildren(options.queue, { ...address, group: group.name }, record, page);
   });
+  serveChildStates(options);
   options.handle(deliverNoticesMethod, async (partition, { notices }) => {
     const { steps, registration } = await options.coordinatorOf(partition);
     const follower = { queue: options.queue, machine: partition.machine, registration };
-    const relevant = await relevantNotices(follower, notices);
+    const relevant = await relevantNotices(follower, notices, partition.replica.level);
     const bytes = relevant.reduce((sum, { ending }) => sum + bytesOfEnding(ending), 0);
     if (relevant.length > 0) await withSpace(partition, bytes, () => steps.applyNotices(relevant));
     return {};
@@ -132,7 +141,7 @@ async function checkedStep(
     if (isRepeated && !request.sendsWithSave) {
       return { request: { ...request, messages: [] }, origin: null };
     }
-    if (hasChildTimeout(request)) requireChildTimeouts(options, group, action);
+    requireChildOptions(options, group, request, action);
     await requireRetention(options, group, owner, request, action);
     if (kind === "step" && request.messages.length === 0) return { request, origin: null };
     const messages = await options.sentMessages.accepted(principal, request.messages, action);
@@ -185,6 +194,7 @@ function normalized(request: StepRequest, action: string): StepRequest {
   return {
     ...request,
     sendsWithSave,
+    repairable: kind === "children" && request.repairable,
     value: kind === "step" || kind === "cursor" ? request.value : null,
     runMs: kind === "step" ? request.runMs : 0,
     forMs: hasDeadline ? forMs : null,
@@ -195,17 +205,21 @@ function normalized(request: StepRequest, action: string): StepRequest {
 }
 
 /** The coordinator partition reaches a level shortly after the cluster, and the worker then tries again. */
-function requireChildTimeouts(
+function requireChildOptions(
   { clusterLevel }: StepServiceOptions,
   { partition: { replica } }: GroupCall,
+  request: StepRequest,
   action: string,
 ): void {
-  if (replica.level >= CHILD_TIMEOUTS_LEVEL) return;
-  const level = clusterLevel() ?? CHILD_TIMEOUTS_LEVEL;
-  if (level >= CHILD_TIMEOUTS_LEVEL) {
+  if (!request.repairable && !hasChildTimeout(request)) return;
+  const needed = request.repairable ? REPAIRABLE_CHILDREN_LEVEL : CHILD_TIMEOUTS_LEVEL;
+  if (replica.level >= needed) return;
+  const level = clusterLevel() ?? needed;
+  if (level >= needed) {
     throw new TrilogError("unavailable", `${action}: the group is being upgraded`);
   }
-  throw levelTooLowError("create children", CHILD_TIMEOUTS_LEVEL, level, "their timeout");
+  const feature = request.repairable ? "the option repairable" : "their timeout";
+  throw levelTooLowError("create children", needed, level, feature);
 }
 
 /** Throws if a wait is too long, or if retention could delete the job's message during it. */
@@ -231,7 +245,7 @@ async function originOf(
   { queue }: StepServiceOptions,
   machine: GroupMachine,
   owner: SharePartition,
-  { offset, name }: StepRequest,
+  { offset, name, repairable }: StepRequest,
 ): Promise<ChildOrigin> {
   const { group } = owner;
   const record = await readJob(queue, owner, offset);
@@ -241,7 +255,7 @@ async function originOf(
   }
   const holdsKey = record.key !== null && (machine.group(group)?.settings.ordered ?? false);
   return {
-    token: queue.newRequestId(),
+    token: childTokenOf(queue.newRequestId(), repairable),
     idempotencyKey: stepKeyOf(keyOfStoredJob(owner, record), name),
     isUnderKey: holdsKey || (childHeaderIn(record.headers, group)?.isUnderKey ?? false),
   };

@@ -32,6 +32,14 @@ export const searchConditions = {
   text: optional(text, "A text in the job's id, key, input, result or errors, in any letter case."),
   since: optional(timeOrAge, "The earliest `time` of the job, or a duration ago, such as `24h`."),
   until: optional(timeOrAge, "The latest `time` of the job, or a duration ago."),
+  ended_since: optional(
+    timeOrAge,
+    "The earliest time at which the job finished or died, or a duration ago.",
+  ),
+  ended_until: optional(
+    timeOrAge,
+    "The latest time at which the job finished or died, or a duration ago.",
+  ),
 };
 
 export const foundJob = record("FoundJob", {

@@ -27,6 +27,10 @@ const timelineChild = record("TimelineChild", {
   result: required(anyJson, "The value of a child that is done, or null."),
   error: required(nullable(text), "The start of the last error of a child that is not done."),
   omitted: required(flag, "Whether the parent had no room for the result or the error."),
+  awaits_retry: optional(
+    flag,
+    "It is true if the child is dead and its parent still waits for it, or else absent.",
+  ),
 });
 
 export const timelineStep = record("TimelineStep", {
@@ -105,6 +109,10 @@ export const STEP_ROUTES = {
       children: optional(
         list(newChild, MAX_SENT_MESSAGES, 0),
         "The jobs to create and to wait for. A timeout cancels those that have not ended.",
+      ),
+      repairable: optional(
+        flag,
+        "Whether the wait goes on while one of the `children` is dead, so that it can be retried. It needs feature level 6.",
       ),
     },
     rules: {

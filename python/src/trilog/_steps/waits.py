@@ -65,7 +65,9 @@ def wait_for(name: str, signals: Iterable[str] | None, timeout: Duration | None)
     return Wait(name, "signal", fields)
 
 
-def children(name: str, given: Iterable[Child[Any]], timeout: Duration | None) -> Wait:
+def children(
+    name: str, given: Iterable[Child[Any]], timeout: Duration | None, repairable: bool
+) -> Wait:
     listed = list(given)
     valid = [child for child in listed if isinstance(child, Child)]
 
@@ -73,7 +75,11 @@ def children(name: str, given: Iterable[Child[Any]], timeout: Duration | None) -
         if len(valid) < len(listed):
             reason = "pass a list of the values that queue.child returns"
             raise invalid(f"create the children of {name!r}", reason)
-        return {"children": [child._message for child in valid], **_timeout(timeout)}
+        if not isinstance(repairable, bool):
+            raise invalid("use option repairable", "it is neither True nor False")
+        # An older server refuses the field, even if it is false.
+        option = {"repairable": True} if repairable else {}
+        return {"children": [child._message for child in valid], **_timeout(timeout), **option}
 
     return Wait(name, "children", fields, valid)
 

@@ -185,8 +185,9 @@ class LocalJob:
         self.run.waits.append(Wait(name, seconds))
         if "children" in wait:
             outcomes = yield from self._run_children(delivery)
+            open_states = ("suspended", "dead") if wait.get("repairable") else ("suspended",)
             for outcome in outcomes:
-                if outcome["state"] == "suspended":
+                if outcome["state"] in open_states:
                     if seconds is None:
                         return False
                     outcome["state"] = "cancelled"

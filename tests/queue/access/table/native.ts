@@ -496,6 +496,7 @@ const jobIdAndScheduleRows: readonly Row[] = [
   internal(protocol.appendTickMethod.name),
   internal(protocol.appendOutboxMethod.name),
   internal(protocol.deliverNoticesMethod.name),
+  internal(protocol.childStatesMethod.name),
   internal(protocol.highWatermarkMethod.name),
   row("produce orders", protocol.setScheduleMethod, schedule),
   row("produce orders", protocol.listSchedulesMethod, schedule),

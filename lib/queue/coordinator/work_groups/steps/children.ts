@@ -3,14 +3,14 @@
  * were sent and how they ended, and passes cancellations on to them.
  */
 
-import { CHILD_TIMEOUTS_LEVEL } from "../../../../base/levels.ts";
+import { CHILD_TIMEOUTS_LEVEL, REPAIRABLE_CHILDREN_LEVEL } from "../../../../base/levels.ts";
 import {
   type ChildEnding,
   type ChildEntry,
   type Notice,
   RESERVED_SHARE,
 } from "../../../protocol/job_steps.ts";
-import type { GroupJob, ParentLink } from "../../../protocol/parent_link.ts";
+import { type GroupJob, isRepairable, type ParentLink } from "../../../protocol/parent_link.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import type { OutboxMessage } from "../outbox/outbox.ts";
 import {
@@ -108,7 +108,7 @@ export function recordDrop(context: StepContext, { child }: Pick<OutboxMessage, 
 
 export function applyNotice(context: StepContext, { kind, link, child, ending }: Notice): void {
   if (kind === "cancel") return applyCancellation(context, link, child);
-  if (kind === "check") return applyCheck(context.state, link, child);
+  if (kind === "check") return applyCheck(context, link, child);
   if (ending === null) return;
   const maxBytes = context.state.limits.stepBytesPerJob * (1 - RESERVED_SHARE);
   updateChild(context, link, (entry, record) => {
@@ -164,18 +164,28 @@ export function settleCancellations(context: StepContext, owner: SharePartition)
   }
 }
 
+/** Returns whether a child reports its death only when it leaves the list of dead jobs. */
+export function defersDeath(link: ParentLink, level: number): boolean {
+  return level >= REPAIRABLE_CHILDREN_LEVEL && isRepairable(link);
+}
+
 /** Returns whether a child can still report its ending. The child's partition must have scanned it. */
-export function isAlive(state: StepState, { token }: ParentLink, child: GroupJob): boolean {
+export function isAlive(
+  state: StepState,
+  link: ParentLink,
+  child: GroupJob,
+  level: number,
+): boolean {
   const owner = ownerOf(state, child);
   const jobState = owner?.table.at(child.offset)?.state;
   if (!owner || !isUnfinished(owner, child.offset)) return false;
-  if (jobState === "dead" || jobState === "copied") return false;
-  return state.records.get(owner.number, child.offset)?.link?.token === token;
+  if ((jobState === "dead" || jobState === "copied") && !defersDeath(link, level)) return false;
+  return state.records.get(owner.number, child.offset)?.link?.token === link.token;
 }
 
 /** The notice follows any real ending through the outbox, so it counts only if there was none. */
-function applyCheck(state: StepState, link: ParentLink, child: GroupJob): void {
-  if (!isAlive(state, link, child)) {
+function applyCheck({ state, level }: StepContext, link: ParentLink, child: GroupJob): void {
+  if (!isAlive(state, link, child, level)) {
     state.outbox.addNotice({ kind: "ended", link, child, ending: LOST });
   }
 }

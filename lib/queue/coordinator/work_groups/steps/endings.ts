@@ -11,7 +11,7 @@ import type { SharePartition } from "../table/work_group.ts";
 import type { Change } from "../table/changes.ts";
 import type { JobRange } from "../table/job_states.ts";
 import { type ChangeContext, changedJob } from "../table/transitions.ts";
-import { LOST, noticesForChildren } from "./children.ts";
+import { defersDeath, LOST, noticesForChildren } from "./children.ts";
 import { type JobRecord, openChildSteps } from "./job_record.ts";
 import { groupJobOf, type StepContext, type StepState } from "./step_context.ts";
 import { sendAll } from "./step_writes.ts";
@@ -63,9 +63,10 @@ export function recordEndings(
   const cancelsDead = kind === "cancel" && context.level >= DEAD_CHILDREN_LEVEL;
   for (const jobs of table.list(from, to)) {
     if (changedJob(jobs, change, entry) === null) continue;
-    // A dead job has reported its ending, and removing it from the list is no further one.
+    // A dead job has sent its outcome, and removing it from the list adds no further one.
     const wasDead = jobs.state === "dead" || jobs.state === "copied";
     if (!wasDead) reportAll(context, entry, owner, jobs, state, change.successor);
+    else reportRemovals(context, owner, jobs, state === "done" ? "dead" : state);
     if (!isDeath) deleteRecords(context.state, owner, jobs.from, jobs.to, cancelsDead);
   }
   if ((kind !== "lose" && kind !== "pass") || from > table.next || to <= table.next) return;
@@ -93,11 +94,35 @@ function reportAll(
     if (isDone) sendAll(context, group, entry.messagesOf(number, offset, deliveryId));
     sendOutcome(context, owner, { state, offset, count: 1, attempts, value, successor }, error);
     const link = records.get(number, offset)?.link;
-    if (!link) continue;
-    const start = error?.slice(0, CHILD_ERROR_CHARACTERS).toWellFormed() ?? null;
+    if (!link || (state === "dead" && defersDeath(link, context.level))) continue;
+    const start = isDone ? null : errorOfChild(context.state, owner, offset);
     const ending = { state, value, error: start, isOmitted: false };
     outbox.addNotice({ kind: "ended", link, child: groupJobOf(owner, offset), ending });
   }
+}
+
+/** Tells the parents that wait for some dead jobs that those can no longer be retried. */
+function reportRemovals(
+  { state: machine, level }: StepContext,
+  owner: SharePartition,
+  { from, to }: JobRange,
+  state: ResultOutcome,
+): void {
+  for (const { link, offset } of machine.records.within(owner.number, from, to)) {
+    if (link === null || !defersDeath(link, level)) continue;
+    const error = errorOfChild(machine, owner, offset);
+    const ending = { state, value: null, error, isOmitted: false };
+    machine.outbox.addNotice({ kind: "ended", link, child: groupJobOf(owner, offset), ending });
+  }
+}
+
+export function errorOfChild(
+  state: StepState,
+  owner: SharePartition,
+  offset: number,
+): string | null {
+  const last = state.failures.of(owner, offset).at(-1);
+  return last?.message.slice(0, CHILD_ERROR_CHARACTERS).toWellFormed() ?? null;
 }
 
 /** Programs in any language read these messages, so their fields must stay as they are. */
