@@ -32,7 +32,7 @@ import { entryFailures } from "./work_groups/failures/failure_batch.ts";
 import { storedOrphans } from "./work_groups/failures/stored_orphans.ts";
 import { storedGap } from "./work_groups/history/history_cursor.ts";
 import { closedTopic } from "./work_groups/outbox/withheld_pages.ts";
-import { servedRequest } from "./work_groups/requests/served_requests.ts";
+import { servedRequest } from "./work_groups/requests/served_batch.ts";
 import { restoredResults } from "./work_groups/results/result_backups.ts";
 import { entryResults } from "./work_groups/results/result_batch.ts";
 import { entrySteps } from "./work_groups/steps/step_batch.ts";

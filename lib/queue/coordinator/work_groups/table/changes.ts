@@ -17,7 +17,7 @@ import { VarintReader, writeVarlong } from "../../../batch/varint.ts";
 import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
 import { FailureBatch } from "../failures/failure_batch.ts";
 import type { StoredOrphans } from "../failures/stored_orphans.ts";
-import { ServedBatch } from "../requests/served_requests.ts";
+import { ServedBatch } from "../requests/served_batch.ts";
 import { ResultBatch } from "../results/result_batch.ts";
 import { StepBatch } from "../steps/step_batch.ts";
 
