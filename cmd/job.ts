@@ -150,7 +150,8 @@ const rerun = defineCommand({
   details: "A new job has the id ID~rerun-TAG, and no delay, expiry or parent. With a filter,\n" +
     "the oldest job comes first, and warnings name the jobs that were left out, such as\n" +
     "those without a stored input. The command refuses a debounced queue. No other\n" +
-    "subscription or work group runs the new jobs.",
+    "subscription or work group runs the new jobs. A dead original is cancelled, or\n" +
+    "else a warning says why not. A job that you name must also meet any filter.",
   examples: [
     "trilog job rerun hooks hooks/0/1234",
     "trilog job rerun hooks --state done --text timeout --ended-since 24h --tag fix-1",

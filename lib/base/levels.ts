@@ -189,6 +189,8 @@ export const LOST_DELIVERIES_LEVEL = SIXTH_LEVEL;
 export const REPAIRABLE_CHILDREN_LEVEL = SIXTH_LEVEL;
 /** A search selects jobs by the time of their finish or death. */
 export const END_TIMES_LEVEL = SIXTH_LEVEL;
+/** A coordinator cancels the dead originals of reruns. */
+export const RETIRED_JOBS_LEVEL = SIXTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 6;

@@ -72,7 +72,7 @@ export const eventMutants: readonly Mutant[] = [
   },
   {
     name: "subscriptions-share-ids-of-reruns",
-    file: `${CLIENT}/rerun/rerun_message.ts`,
+    file: `${CLIENT}/rerun/rerun_ids.ts`,
     find: 'if (group === topic) return "";',
     put: 'return "";',
     breaks: "A subscription's rerun adds nothing after another one has used the same tag.",

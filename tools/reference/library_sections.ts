@@ -36,7 +36,7 @@ export const LIBRARIES: readonly Library[] = [
       "Managing jobs": "JobGroup JobGroupOptions JobGroupSettings JobRate JobGroupSummary " +
         "JobGroupDescription JobWorker JobCounts JobState JobReference JobFilter JobListOptions " +
         "JobRetryOptions JobCancelOptions " +
-        "RerunOptions RerunReport LeftOutJobs LeftOutReason " +
+        "RerunOptions RerunReport LeftOutJobs LeftOutReason StillDeadJobs StillDeadReason " +
         "JobPage JobDetails JobAttempt JobAddress parseJobAddress formatJobAddress " +
         "JobKeyListOptions JobKeyList JobKeyCounts",
       "Fairness, debouncing and history":

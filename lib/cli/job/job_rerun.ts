@@ -35,25 +35,31 @@ export function rerunCommand(invocation: RerunInvocation): Promise<number> {
   const { flags, args } = invocation;
   const names = Object.keys(filterFlags) as (keyof typeof filterFlags)[];
   const hasFilter = names.some((name) => flags[name] !== undefined);
-  if (hasFilter === ((args.address ?? flags.id) !== undefined)) {
+  if ((args.address ?? flags.id) !== undefined) return rerunOne(invocation);
+  if (!hasFilter) {
     throw usageError("run jobs again", "an address, --id or a filter such as --state", args.group);
   }
-  return hasFilter ? rerunMatching(invocation) : rerunOne(invocation);
+  return rerunMatching(invocation);
 }
 
 function rerunOne({ flags, args, terminal, json }: RerunInvocation): Promise<number> {
   const { group } = args;
   const reference = referenceOf("run a job again", args, flags.id);
   return withGroupClient(flags, group, async (client) => {
-    const rerun = await rerunJob(client, group, reference, { tag: flags.tag });
-    const { id, tag, duplicate } = rerun;
+    const conditions = filterOf({ ...flags, address: undefined }, client.clock.wallMs());
+    const rerun = await rerunJob(client, group, reference, { tag: flags.tag }, conditions);
+    const { id, tag, duplicate, retired, stillDead } = rerun;
     const address = formatJobAddress(rerun);
     const text = duplicate
       ? `added nothing: job ${address} has the id ${id}`
       : `added job ${address} with the id ${id}`;
     await terminal.print(
-      json ? printableJson({ group, address, id, tag, duplicate }) : printable(text),
+      json
+        ? printableJson({ group, address, id, tag, duplicate, retired, stillDead })
+        : printable(text + retiredText(retired)),
     );
+    await terminal.flush();
+    for (const jobs of stillDead) printError(terminal, `warning: ${warningOf(jobs)}`);
     return 0;
   });
 }
@@ -66,20 +72,28 @@ function rerunMatching({ flags, args: { group }, terminal, json }: RerunInvocati
     // After Ctrl-C or a crash, no error can name the tag.
     if (flags.tag === undefined) printError(terminal, `if interrupted, resume with --tag ${tag}`);
     const report = await run();
-    const { added, existing, leftOut, omissions } = report;
+    const { added, existing, retired, stillDead, leftOut, omissions } = report;
     const earlier = existing === 0 ? "" : `, and ${counted(existing, "job")} had been added before`;
     await terminal.print(
-      json ? printableJson({ group, ...report }) : `added ${counted(added, "job")}${earlier}`,
+      json
+        ? printableJson({ group, ...report })
+        : `added ${counted(added, "job")}${earlier}${retiredText(retired)}`,
     );
     await terminal.flush();
-    for (const warning of [...leftOut.map(warningOf), ...warningsOf(omissions)]) {
+    for (
+      const warning of [...[...leftOut, ...stillDead].map(warningOf), ...warningsOf(omissions)]
+    ) {
       printError(terminal, `warning: ${warning}`);
     }
     return 0;
   });
 }
 
-function warningOf({ message, addresses, count }: LeftOutJobs): string {
+function retiredText(count: number): string {
+  return count === 0 ? "" : `; cancelled ${counted(count, "dead original")}`;
+}
+
+function warningOf({ message, addresses, count }: Omit<LeftOutJobs, "reason">): string {
   const named = addresses.slice(0, NAMED_JOBS);
   if (named.length === 0) return message;
   return `${message.slice(0, -1)}: ${named.join(", ")}${

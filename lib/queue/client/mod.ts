@@ -287,7 +287,14 @@ export type {
   StopProcessingOptions,
 } from "./workers/job_processor.ts";
 export type { AlterTopicOptions, CreateTopicOptions, TopicDetails } from "./topic_admin.ts";
-export type { LeftOutJobs, LeftOutReason, RerunOptions, RerunReport } from "./rerun/rerun_types.ts";
+export type {
+  LeftOutJobs,
+  LeftOutReason,
+  RerunOptions,
+  RerunReport,
+  StillDeadJobs,
+  StillDeadReason,
+} from "./rerun/rerun_types.ts";
 export { outboxSchema } from "./relay/outbox_schema.ts";
 export type { Relay } from "./relay/relay.ts";
 export type {

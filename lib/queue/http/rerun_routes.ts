@@ -13,22 +13,27 @@ export function rerunHandlers(queue: Queue): Handlers<typeof RERUN_ROUTES> {
   return {
     async "POST /groups/{group}/rerun"(exchange, { group, address, id, tag, ...given }) {
       const client = callerClient(queue, exchange);
+      const filter = searchFilterOf(queue, exchange, given);
       if ((address ?? id) !== undefined) {
-        const rerun = await rerunJob(client, group, address ?? { id: id! }, { tag });
+        const rerun = await rerunJob(client, group, address ?? { id: id! }, { tag }, filter);
         return success({
           tag: rerun.tag,
           added: rerun.duplicate ? 0 : 1,
           existing: rerun.duplicate ? 1 : 0,
+          retired: rerun.retired,
+          still_dead: rerun.stillDead.map((jobs) => ({ ...jobs })),
           left_out: [],
           omissions: [],
           address: formatJobAddress(rerun),
           id: rerun.id,
         });
       }
-      const filter = searchFilterOf(queue, exchange, given);
-      const { leftOut, omissions, ...counts } = await rerunJobs(client, group, filter, { tag });
+      const { leftOut, stillDead, omissions, ...counts } = await rerunJobs(client, group, filter, {
+        tag,
+      });
       return success({
         ...counts,
+        still_dead: stillDead.map((jobs) => ({ ...jobs })),
         left_out: leftOut.map((jobs) => ({ ...jobs })),
         omissions: omissions.map(omissionFields),
       });

@@ -34,6 +34,7 @@ export * from "./parent_link.ts";
 export * from "./partitions.ts";
 export * from "./restore_origins.ts";
 export * from "./schedules.ts";
+export * from "./reruns.ts";
 export * from "./search.ts";
 export * from "./sqs.ts";
 export * from "./status.ts";

@@ -5,7 +5,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { END_TIMES_LEVEL, JOB_SEARCH_LEVEL } from "../../base/levels.ts";
+import { END_TIMES_LEVEL, JOB_SEARCH_LEVEL, RETIRED_JOBS_LEVEL } from "../../base/levels.ts";
 import { historyGap } from "./job_history.ts";
 import { contentFields } from "./job_messages.ts";
 import { STATUS_STATES } from "./job_results.ts";
@@ -25,8 +25,6 @@ export const MAX_SEARCH_TEXT_BYTES = 1_024;
 export const MAX_SEARCHED_RANGES = 1_000;
 /** A position that lies after all offsets and sequence numbers, and a time after all dates. */
 export const NEWEST = Number.MAX_SAFE_INTEGER;
-/** The text that ends the ids of the jobs that one request runs again. */
-export const RERUN_TAG = /^[A-Za-z0-9_-]{1,40}$/;
 
 /** The conditions of a search. A job must meet all that are not null. */
 export const searchFilter = t.record({
@@ -171,6 +169,8 @@ const foundJob = t.record({
   successor: t.nullable(t.whole),
   /** The job's message, or null if it has been deleted. */
   message: t.nullable(foundMessage),
+  /** A number that differs for each death of a job. It is null unless the job is listed as dead. */
+  deathStamp: t.since(RETIRED_JOBS_LEVEL, t.nullable(t.whole), null),
 });
 export type WireFoundJob = t.Decoded<typeof foundJob>;
 

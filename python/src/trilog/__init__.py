@@ -38,7 +38,7 @@ from ._records import (
     Step,
 )
 from ._registrations import AsyncConsumer, AsyncProducer, Consumer, Producer
-from ._rerun import LeftOutJobs, RerunReport
+from ._rerun import LeftOutJobs, RerunReport, StillDeadJobs
 from ._schedules import AsyncSchedules, ScheduleOptions, Schedules
 from ._search import FoundJob, SearchFilter, SearchOmission, SearchPage
 from ._worker.worker import Worker
@@ -106,6 +106,7 @@ __all__ = [
     "Signal",
     "Statistics",
     "Step",
+    "StillDeadJobs",
     "Subscription",
     "SubscriptionOptions",
     "Suspended",

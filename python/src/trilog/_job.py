@@ -35,6 +35,7 @@ _OPTION_HEADERS = {
     "trilog-not-before",
     "trilog-expires",
     "trilog-only-group",
+    "trilog-rerun-of",
 }
 
 

@@ -266,6 +266,8 @@ class BaseQueue(Generic[Input, Output]):
         response = yield from self._definition.send(request, has_address=job is not None)
         if "address" not in response:
             return report_of(response)
+        for kept in response.get("still_dead", []):
+            log.warning("Job %s was run again. %s", kept["addresses"][0], kept["message"])
         # A job with a new tag can exist only because the response to this call was lost.
         is_duplicate = tag is not None and response["existing"] > 0
         return {**response, "duplicate": is_duplicate, "cluster": cluster_of(response)}
@@ -459,9 +461,13 @@ class ManagedQueue(BaseQueue[Input, Output]):
         return self._run(self._change("retry", where))
 
     @overload
-    def rerun(self, address: str, /, *, tag: str | None = None) -> AddedJob[Output]: ...
+    def rerun(
+        self, address: str, /, *, tag: str | None = None, **where: Unpack[SearchFilter]
+    ) -> AddedJob[Output]: ...
     @overload
-    def rerun(self, /, *, id: str, tag: str | None = None) -> AddedJob[Output]: ...
+    def rerun(
+        self, /, *, id: str, tag: str | None = None, **where: Unpack[SearchFilter]
+    ) -> AddedJob[Output]: ...
     @overload
     def rerun(self, /, *, tag: str | None = None, **where: Unpack[SearchFilter]) -> RerunReport: ...
     def rerun(
@@ -478,6 +484,9 @@ class ManagedQueue(BaseQueue[Input, Output]):
         With the filter of a search, it does so for each matching job, oldest first, and reports
         those that it has left out. For an hour, a call with the same `tag` adds no job twice.
         It refuses a debounced queue. No other subscription runs the new job.
+
+        A dead original is cancelled, or else the report or a warning says why not. A job that you
+        name must meet any conditions, such as `state="dead"`, or the call raises `no_such_job`.
         """
         done = self._run(self._rerun(job, id, tag, where))
         return done if isinstance(done, RerunReport) else self._added(done)
@@ -584,9 +593,13 @@ class AsyncManagedQueue(BaseQueue[Input, Output]):
         return await self._run(self._change("retry", where))
 
     @overload
-    async def rerun(self, address: str, /, *, tag: str | None = None) -> AsyncAddedJob[Output]: ...
+    async def rerun(
+        self, address: str, /, *, tag: str | None = None, **where: Unpack[SearchFilter]
+    ) -> AsyncAddedJob[Output]: ...
     @overload
-    async def rerun(self, /, *, id: str, tag: str | None = None) -> AsyncAddedJob[Output]: ...
+    async def rerun(
+        self, /, *, id: str, tag: str | None = None, **where: Unpack[SearchFilter]
+    ) -> AsyncAddedJob[Output]: ...
     @overload
     async def rerun(
         self, /, *, tag: str | None = None, **where: Unpack[SearchFilter]

@@ -2,7 +2,7 @@
 
 import uuid
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from ._errors import invalid
@@ -34,6 +34,20 @@ class LeftOutJobs:
 
 
 @dataclass(frozen=True)
+class StillDeadJobs:
+    """The dead jobs that have a rerun, and that were not cancelled for one reason."""
+
+    #: Why they were not cancelled.
+    reason: Literal["parent", "children", "signals", "dead_letter", "changed", "old_server"]
+    #: Their number.
+    count: int
+    #: The addresses of up to 100 of them.
+    addresses: list[str]
+    #: An explanation with their number and the reason.
+    message: str
+
+
+@dataclass(frozen=True)
 class RerunReport:
     """What became of the jobs that matched a filter."""
 
@@ -41,12 +55,16 @@ class RerunReport:
     tag: str
     #: The number of jobs that this call has added.
     added: int
-    #: The jobs that an earlier request with this tag had added, also one whose response was lost.
+    #: The matching jobs that an earlier request with this tag had run again, also a lost one.
     existing: int
     #: The jobs that were not run again, by reason.
     left_out: list[LeftOutJobs]
     #: What the search could not examine, so that further jobs may have matched.
     omissions: list[SearchOmission]
+    #: The number of dead originals that this call has cancelled. Servers before 0.7.0 cancel none.
+    retired: int = 0
+    #: The dead originals that were not cancelled, by reason.
+    still_dead: list[StillDeadJobs] = field(default_factory=list)
 
 
 def rerun_fields(
@@ -65,4 +83,6 @@ def rerun_fields(
 def report_of(response: Fields) -> RerunReport:
     left_out = convert(list[LeftOutJobs], response["left_out"], "read the report")
     added, existing = response["added"], response["existing"]
-    return RerunReport(response["tag"], added, existing, left_out, omissions_of(response))
+    still_dead = convert(list[StillDeadJobs], response.get("still_dead", []), "read the report")
+    omissions, retired = omissions_of(response), response.get("retired", 0)
+    return RerunReport(response["tag"], added, existing, left_out, omissions, retired, still_dead)

@@ -29,6 +29,7 @@ Deno.test("a rerun has the input, key and headers of its original, but not its d
     assertEquals(seen[1].job.headers.map(({ key }) => key), [
       "h",
       "trilog-only-group",
+      "trilog-rerun-of",
       "trilog-id",
     ]);
     assertNotEquals(seen[1].idempotencyKey, seen[0].idempotencyKey);
@@ -155,18 +156,31 @@ Deno.test("the HTTP API runs one job again, or all that match a filter", () =>
     await world.sleep(1_000);
     const route = "POST /groups/senders/rerun";
     assertEquals(await world.ok(route, { id: "a", tag: "t" }), {
-      ...{ tag: "t", added: 1, existing: 0, left_out: [], omissions: [] },
+      ...{
+        tag: "t",
+        added: 1,
+        existing: 0,
+        retired: 0,
+        still_dead: [],
+        left_out: [],
+        omissions: [],
+      },
       ...{ address: "mail/0/2", id: "a~senders~rerun-t" },
     });
     const { added, existing, left_out } = await world.ok(route, { id_prefix: "a", tag: "t" });
     assertEquals([added, existing, left_out[0].addresses], [0, 1, ["mail/0/1"]]);
-    for (const wrong of [{}, { address: "mail/0/1" }, { id: "a", state: "done" }]) {
+    for (const wrong of [{}, { address: "mail/0/1" }, { id: "a", address: "mail/0/0" }]) {
       assertEquals((await world.ask(route, wrong)).http, 400);
     }
     assertEquals(await world.refusal(route, { address: "mail/0/9" }), "404 no_such_job");
+    assertEquals(await world.refusal(route, { id: "a", state: "dead" }), "404 no_such_job");
     const doneWith = async (times) =>
       (await world.ok("POST /jobs/search", { state: "done", ...times })).jobs.length;
     assertEquals([await doneWith({ since: "24h" }), await doneWith({ until: "1h" })], [1, 0]);
+    assertEquals([await doneWith({ ended_since: "1h" }), await doneWith({ ended_until: "1h" })], [
+      1,
+      0,
+    ]);
     assertEquals((await world.ask("POST /jobs/search", { since: "soon" })).http, 400);
     const retried = await world.ok("POST /groups/senders/jobs/retry", { id: "a" });
     assertMatch(`${retried.count} ${retried.warnings}`, /^0 No dead, .* this id.*use rerun$/);
@@ -205,9 +219,11 @@ Deno.test("the commands run jobs again, and print their lines without control ch
     });
     await assertRejects(() => transaction, Error, "aborted");
     await assertRejects(() => run("retry q q/0/1"), Error, "use trilog job rerun");
-    for (const line of ["rerun q", "rerun q q/0/1 --state done"]) {
+    for (const line of ["rerun q", "rerun q q/0/1 --id a"]) {
       await assertRejects(() => run(line), Error, "give either");
     }
+    await failure(run("rerun q q/0/1 --state dead"), "no_such_job", "it is done, and not dead");
+    await failure(run("rerun q --id a --ended-until 1h"), "no_such_job", "does not meet");
     assertMatch(await run("rerun q --key none"), /if interrupted, resume with --tag/);
     await client.queue("index", { debounce: { quietMs: 1_000 } }).counts();
     const terminal = new FakeTerminal({ environment });

@@ -30,10 +30,11 @@ import type {
   JobRetryOptions,
 } from "../jobs/job_types.ts";
 import { requireDefinedConditions, rerunJobs } from "../rerun/bulk_rerun.ts";
-import { isJobReference, rerunJob } from "../rerun/rerun_job.ts";
+import { isJobReference, rerunJob, withoutConditions } from "../rerun/rerun_job.ts";
 import type { RerunOptions, RerunReport } from "../rerun/rerun_types.ts";
 import { publicPageOf, searchJobs } from "../search/job_search.ts";
 import type { JobSearchFilter, JobSearchOptions, JobSearchPage } from "../search/search_types.ts";
+import { printWarning } from "../system_stderr.ts";
 import { integerOption, nameOption, requireKnownOptions } from "../options.ts";
 import { type EventSource, missingTopicError, QueueSetup } from "./queue_setup.ts";
 import type {
@@ -176,9 +177,14 @@ export class BaseQueue<
   /**
    * Adds a new job with the input, key, headers and priority of one that has finished or is dead. Its
    * id is `ID~rerun-TAG`. Rejects with `no_such_job`, and with `invalid_argument` if the whole input
-   * is not stored or the queue is debounced. No other subscription runs the new job.
+   * is not stored or the queue is debounced. No other subscription runs the new job. A dead original
+   * is cancelled, or else a warning says why not. With conditions beside an id, as in
+   * `{ id, state: "dead" }`, it rejects with `no_such_job` unless the job meets them.
    */
-  rerun(job: JobReference, options?: RerunOptions): Promise<AddedJob<Result>>;
+  rerun(
+    job: JobReference | ({ readonly id: string } & JobSearchFilter),
+    options?: RerunOptions,
+  ): Promise<AddedJob<Result>>;
   /**
    * Runs all jobs that match a filter again, oldest first, and reports those that it has left out.
    * If it fails after it has added some, its error names the tag with which to resume it.
@@ -195,7 +201,12 @@ export class BaseQueue<
         requireDefinedConditions(jobs);
         return await rerunJobs(client, name, jobs, options);
       }
-      const rerun = await rerunJob(client, name, jobs, options);
+      const [job, conditions] = withoutConditions(jobs);
+      requireDefinedConditions(conditions);
+      const rerun = await rerunJob(client, name, job, options, conditions);
+      for (const { addresses, message } of rerun.stillDead) {
+        (client.warn ?? printWarning)(`Job ${addresses[0]} was run again. ${message}`);
+      }
       return await this.added(client, rerun, rerun.id, rerun.duplicate);
     } catch (thrown) {
       throw this.setup.ownError(thrown);

@@ -5,6 +5,7 @@ import { ID_HEADER } from "../../protocol/job_ids.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/work.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { ONLY_GROUP_HEADER } from "../../protocol/only_group.ts";
+import { RERUN_OF_HEADER } from "../../protocol/reruns.ts";
 import { childHeaderIn, PARENT_HEADER } from "../../protocol/parent_link.ts";
 import type { ChildJob, ChildOutcomes } from "../steps/child_job.ts";
 import type { FailureOptions, Job, PauseOptions } from "../workers/job.ts";
@@ -28,6 +29,7 @@ const OPTION_HEADERS = [
   EXPIRES_HEADER,
   PARENT_HEADER,
   ONLY_GROUP_HEADER,
+  RERUN_OF_HEADER,
 ];
 
 /** What a handler returns instead of a result after `job.retry` or `job.release`. */

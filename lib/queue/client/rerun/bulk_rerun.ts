@@ -6,29 +6,34 @@
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { counted } from "../../../base/units.ts";
 import { MAX_FOUND_JOBS } from "../../protocol/search.ts";
-import { formatJobAddress } from "../jobs/job_address.ts";
+import type { JobAddress } from "../jobs/job_address.ts";
 import { requireKnownOptions } from "../options.ts";
 import { sendInChunks } from "../queues/queue_batches.ts";
-import { searchJobs } from "../search/job_search.ts";
+import { isNewer, type JobAge } from "../search/find_job.ts";
+import { allFoundJobs } from "../search/job_search.ts";
 import type { SearchedJob } from "../search/source_reads.ts";
 import { FILTER_NAMES, searchQueryOf } from "../search/search_options.ts";
 import type { JobSearchFilter, JobSearchOmission } from "../search/search_types.ts";
+import { EarlierReruns } from "./earlier_reruns.ts";
+import { JobTally, MAX_LISTED } from "./job_tally.ts";
+import { isOriginal } from "./originals.ts";
+import { isRerunWith, rerunIdOf } from "./rerun_ids.ts";
 import { withTagAdvice } from "./rerun_job.ts";
-import { isRerunWith, rerunOf, tagOf } from "./rerun_message.ts";
+import { rerunOf, tagOf } from "./rerun_message.ts";
 import { type GroupTopics, obstacleOf, type RerunAccess, topicsToRerunIn } from "./rerun_rules.ts";
-import type { LeftOutJobs, LeftOutReason, RerunOptions, RerunReport } from "./rerun_types.ts";
+import type { LeftOutReason, RerunOptions, RerunReport } from "./rerun_types.ts";
+import { Retirements } from "./retirements.ts";
 
 /** The size of the jobs that are held at a time, with an estimate of their objects. */
 const PERIOD_BYTES = 8 * 1024 * 1024;
 const JOB_OBJECT_BYTES = 512;
-const MAX_LISTED = 100;
 
 const CAUSES: Readonly<Record<LeftOutReason, string>> = {
   unfinished: "still waiting or running",
   cancelled_or_expired: "cancelled or expired, because the filter does not name that state",
   no_input: "without a stored input",
   shortened_input: "with a shortened input",
-  same_id: "with the id of another job that was run again",
+  same_id: "whose id already has a rerun",
   other_topic: "of a topic that the group no longer reads",
   changed: "retried, cancelled or removed meanwhile",
 };
@@ -37,6 +42,12 @@ const CAUSES: Readonly<Record<LeftOutReason, string>> = {
 interface Period {
   readonly since: number;
   until: number;
+}
+
+/** What the first pass keeps of a job that is to run again. */
+interface ChosenJob extends JobAddress, JobAge {
+  readonly timeMs: number;
+  readonly bytes: number;
 }
 
 /** A search ignores an undefined condition, so an unset variable would select more jobs. */
@@ -54,7 +65,7 @@ export async function rerunJobs(
   filter: JobSearchFilter,
   options: RerunOptions = {},
   periodBytes: number = PERIOD_BYTES,
-): Promise<RerunReport> {
+): Promise<Required<RerunReport>> {
   const run = await prepareRerun(client, group, filter, options, periodBytes);
   return await run();
 }
@@ -66,7 +77,7 @@ export async function prepareRerun(
   filter: JobSearchFilter,
   options: RerunOptions,
   periodBytes: number = PERIOD_BYTES,
-): Promise<() => Promise<RerunReport>> {
+): Promise<() => Promise<Required<RerunReport>>> {
   const tag = tagOf(options, () => client.newRequestId());
   requireKnownOptions(filter, FILTER_NAMES);
   if (Object.values(searchQueryOf(filter).filter).every((condition) => condition === null)) {
@@ -86,12 +97,17 @@ export async function prepareRerun(
 }
 
 class BulkRerun {
-  private readonly leftOut = new Map<LeftOutReason, { count: number; addresses: string[] }>();
+  private readonly leftOut = new JobTally<LeftOutReason>((jobs, reason) =>
+    `Left out ${jobs} ${CAUSES[reason]}.`
+  );
   private readonly omissions = new Map<string, JobSearchOmission>();
-  /** The offset of the first job that this call has added to each partition. */
-  private readonly firstOffsets = new Map<string, number>();
+  /** The newest job for each new id. */
+  private readonly chosen = new Map<string, ChosenJob>();
+  private readonly retirements: Retirements;
+  private earlier: EarlierReruns | null = null;
   private added = 0;
   private existing = 0;
+  private sentCount = 0;
 
   constructor(
     private readonly client: RerunAccess,
@@ -99,66 +115,93 @@ class BulkRerun {
     private readonly topics: GroupTopics,
     private readonly tag: string,
     private readonly periodBytes: number,
-  ) {}
-
-  async run(filter: JobSearchFilter): Promise<RerunReport> {
-    const { jobs, periods, count } = await this.survey(filter);
-    let sentCount = 0;
-    try {
-      for (const period of periods) {
-        const own = jobs ?? await this.jobsOf({ ...filter, ...period });
-        await this.add(own);
-        sentCount += own.length;
-      }
-    } catch (thrown) {
-      const remaining = `the last ${count - this.added - this.existing} of ${
-        counted(count, "job")
-      }`;
-      throw withTagAdvice(toTrilogError(thrown), this.tag, remaining);
-    }
-    if (sentCount < count) this.leaveOut("changed", null, count - sentCount);
-    const leftOut = [...this.leftOut].map(([reason, { count, addresses }]): LeftOutJobs => {
-      const message = `Left out ${counted(count, "job")} ${CAUSES[reason]}.`;
-      return { reason, count, addresses, message };
-    });
-    const { tag, added, existing } = this;
-    return { tag, added, existing, leftOut, omissions: [...this.omissions.values()] };
+  ) {
+    this.retirements = new Retirements(client, group);
   }
 
-  /** Finds all jobs, and divides their times into periods. `jobs` is null if there are several. */
-  private async survey(filter: JobSearchFilter) {
-    const bytesByTime = new Map<number, number>();
+  async run(filter: JobSearchFilter): Promise<Required<RerunReport>> {
+    const jobs = await this.survey(filter);
+    const { chosen, retirements } = this;
+    try {
+      await retirements.flush();
+      for (const period of periodsOf([...chosen.values()], this.periodBytes)) {
+        await this.add(jobs ?? await this.jobsOf({ ...filter, ...period }));
+      }
+    } catch (thrown) {
+      const unsent = chosen.size - this.sentCount;
+      const action = unsent === 0
+        ? "cancel the dead originals of the new jobs"
+        : `run the last ${unsent} of ${counted(chosen.size, "job")} again`;
+      throw withTagAdvice(toTrilogError(thrown), this.tag, action);
+    }
+    const { tag, added, existing, sentCount } = this;
+    if (sentCount < chosen.size) this.leftOut.add("changed", null, chosen.size - sentCount);
+    const [leftOut, omissions] = [this.leftOut.list(), [...this.omissions.values()]];
+    return { tag, added, existing, ...retirements.report, leftOut, omissions };
+  }
+
+  /** Chooses the jobs to run again. Returns them, or null if they may not fit into one period. */
+  private async survey(filter: JobSearchFilter): Promise<SearchedJob[] | null> {
     let jobs: SearchedJob[] | null = [];
-    let [count, totalBytes] = [0, 0];
+    let totalBytes = 0;
     for await (const job of this.search(filter, this.omissions)) {
       const reason = this.reasonToLeaveOut(job, filter);
-      if (reason !== null) {
-        this.leaveOut(reason, job, job.count);
-        continue;
-      }
-      const bytes = sizeOf(job);
-      bytesByTime.set(job.timeMs, (bytesByTime.get(job.timeMs) ?? 0) + bytes);
-      count += 1;
-      if ((totalBytes += bytes) > this.periodBytes) jobs = null;
+      if (reason !== null) this.leftOut.add(reason, job, job.count);
+      if (reason !== null || await this.settleIfRepeated(job, filter)) continue;
+      this.choose(job);
+      if ((totalBytes += sizeOf(job)) > this.periodBytes) jobs = null;
       jobs?.push(withoutDetails(job));
     }
-    const periods: Period[] = [];
-    let roomBytes = 0;
-    for (const [timeMs, bytes] of [...bytesByTime].sort(([one], [other]) => one - other)) {
-      if (bytes > roomBytes) {
-        periods.push({ since: timeMs, until: timeMs });
-        roomBytes = this.periodBytes;
-      }
-      periods.at(-1)!.until = timeMs;
-      roomBytes -= bytes;
-    }
-    return { jobs, periods, count };
+    return jobs && jobs.filter((job) => this.isChosen(job));
+  }
+
+  /** Counts a dead or retired job that an earlier call has run again. Returns false for any other. */
+  private async settleIfRepeated(job: SearchedJob, filter: JobSearchFilter): Promise<boolean> {
+    if (job.state !== "dead" && job.state !== "cancelled") return false;
+    this.earlier ??= await EarlierReruns.read(this.client, this.group, filter);
+    const reruns = this.earlier.covering(job);
+    if (reruns.length === 0) return false;
+    const own = reruns.filter(({ original }) => isOriginal(original, job));
+    if (own.some((rerun) => isRerunWith(this.tag, rerun))) this.existing += 1;
+    else this.leftOut.add("same_id", job);
+    const isSameDeath = own.some(({ original }) => original.stamp === job.deathStamp);
+    if (own.length > 0) this.retirements.add(job, isSameDeath);
+    return true;
+  }
+
+  private choose(job: SearchedJob): void {
+    const { topic, partition, offset, raftGroupId, enqueuedAtMs, timeMs } = job;
+    const identity = this.identityOf(job);
+    const rival = this.chosen.get(identity);
+    if (!isNewer(job, rival)) return this.leftOut.add("same_id", job);
+    if (rival !== undefined) this.leftOut.add("same_id", rival);
+    const bytes = sizeOf(job);
+    this.chosen.set(identity, {
+      topic,
+      partition,
+      offset,
+      raftGroupId,
+      enqueuedAtMs,
+      timeMs,
+      bytes,
+    });
+  }
+
+  private isChosen(job: SearchedJob): boolean {
+    const chosen = this.chosen.get(this.identityOf(job));
+    return chosen?.raftGroupId === job.raftGroupId && chosen.offset === job.offset;
+  }
+
+  private identityOf(job: SearchedJob): string {
+    return `${job.topic}/${rerunIdOf(job, this.tag)}`;
   }
 
   private async jobsOf(filter: JobSearchFilter): Promise<SearchedJob[]> {
     const jobs = [];
     for await (const job of this.search(filter, new Map())) {
-      if (this.reasonToLeaveOut(job, filter) === null) jobs.push(withoutDetails(job));
+      if (this.isChosen(job) && this.reasonToLeaveOut(job, filter) === null) {
+        jobs.push(withoutDetails(job));
+      }
     }
     return jobs;
   }
@@ -172,16 +215,11 @@ class BulkRerun {
   }
 
   private async *search(filter: JobSearchFilter, omissions: Map<string, JobSearchOmission>) {
-    let after: string | null = null;
-    do {
-      const options = { ...filter, after, limit: MAX_FOUND_JOBS };
-      const page = await searchJobs(this.client, this.group, options);
-      for (const one of page.omissions) {
-        if (omissions.size < MAX_LISTED) omissions.set(one.message, one);
-      }
-      yield* page.jobs.filter((job) => !isRerunWith(this.tag, job));
-      after = page.next as string | null;
-    } while (after !== null);
+    const options = { ...filter, limit: MAX_FOUND_JOBS };
+    const found = allFoundJobs(this.client, this.group, options, (one) => {
+      if (omissions.size < MAX_LISTED) omissions.set(one.message, one);
+    });
+    for await (const job of found) if (!isRerunWith(this.tag, job)) yield job;
   }
 
   private async add(jobs: SearchedJob[]): Promise<void> {
@@ -192,26 +230,30 @@ class BulkRerun {
       const { deliveries, error } = await sendInChunks(this.client, topic, reruns);
       for (const [at, delivery] of deliveries.entries()) {
         if (delivery === null) continue;
-        const partition = `${topic}/${delivery.partition}`;
-        const firstOffset = this.firstOffsets.get(partition) ?? Infinity;
-        if (!delivery.duplicate) {
-          this.firstOffsets.set(partition, Math.min(firstOffset, delivery.offset));
-          this.added += 1;
-        } else if (delivery.offset < firstOffset) this.existing += 1;
-        else this.leaveOut("same_id", own[at], 1);
+        this.sentCount += 1;
+        if (delivery.duplicate) this.existing += 1;
+        else this.added += 1;
+        await this.retirements.addDelivered(own[at], delivery);
       }
+      await this.retirements.flush().catch((thrown) => Promise.reject(error ?? thrown));
       if (error !== null) throw error;
     }
   }
+}
 
-  private leaveOut(reason: LeftOutReason, job: SearchedJob | null, count: number): void {
-    const left = this.leftOut.get(reason) ?? { count: 0, addresses: [] };
-    this.leftOut.set(reason, left);
-    left.count += count;
-    if (job !== null && left.addresses.length < MAX_LISTED) {
-      left.addresses.push(formatJobAddress(job));
+/** Divides the times of jobs into periods of about `periodBytes`, oldest first. */
+function periodsOf(jobs: ChosenJob[], periodBytes: number): Period[] {
+  const periods: Period[] = [];
+  let roomBytes = 0;
+  for (const { timeMs, bytes } of jobs.sort((one, other) => one.timeMs - other.timeMs)) {
+    if (bytes > roomBytes && timeMs !== periods.at(-1)?.until) {
+      periods.push({ since: timeMs, until: timeMs });
+      roomBytes = periodBytes;
     }
+    periods.at(-1)!.until = timeMs;
+    roomBytes -= bytes;
   }
+  return periods;
 }
 
 function sizeOf({ key, value, headers }: SearchedJob): number {

@@ -18,7 +18,8 @@ export interface RerunOptions {
  * - `cancelled_or_expired` means that it has one of these states, and the filter does not name it.
  * - `no_input` means that its input is not stored.
  * - `shortened_input` means that only a part of its input is stored.
- * - `same_id` means that an earlier job of the same call has its id, apart from a rerun's suffix.
+ * - `same_id` means that a newer job has its id, apart from a rerun's suffix, or that it has been
+ *   run again since it died.
  * - `other_topic` means that its group no longer reads its topic.
  * - `changed` means that it was retried, cancelled or removed during the call.
  */
@@ -43,14 +44,47 @@ export interface LeftOutJobs {
   readonly message: string;
 }
 
+/**
+ * Why the dead original of a rerun was not cancelled.
+ * - `parent` means that it is a child.
+ * - `children` means that it has children that are unfinished or dead.
+ * - `signals` means that it has signals that it has not consumed.
+ * - `dead_letter` means that its dead letter has not been written yet.
+ * - `changed` means that it was retried meanwhile, or that the rerun may be that of another job.
+ * - `old_server` means that its server does not support feature level 6.
+ */
+export type StillDeadReason =
+  | "parent"
+  | "children"
+  | "signals"
+  | "dead_letter"
+  | "changed"
+  | "old_server";
+
+/** The dead jobs that have a rerun, and that were not cancelled for one reason. */
+export interface StillDeadJobs {
+  /** Why they were not cancelled. */
+  readonly reason: StillDeadReason;
+  /** Their number. */
+  readonly count: number;
+  /** The addresses of up to 100 of them. */
+  readonly addresses: readonly string[];
+  /** An explanation with their number and the reason. */
+  readonly message: string;
+}
+
 /** What became of the jobs that matched a filter. */
 export interface RerunReport {
   /** The tag in the ids of the new jobs. */
   readonly tag: string;
   /** The number of jobs that this call has added. */
   readonly added: number;
-  /** The number of jobs that an earlier call with this tag had added. */
+  /** The number of matching jobs that an earlier call with this tag had run again. */
   readonly existing: number;
+  /** The number of dead originals that this call has cancelled. `rerun` always sets it. */
+  readonly retired?: number;
+  /** The dead originals that were not cancelled, by reason. `rerun` always sets it. */
+  readonly stillDead?: readonly StillDeadJobs[];
   /** The jobs that were not run again, by reason. */
   readonly leftOut: readonly LeftOutJobs[];
   /** What the search could not examine, so that further jobs may have matched. */

@@ -2,33 +2,45 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import { visible } from "../../../base/visible.ts";
+import { stemOfRerun } from "../../protocol/reruns.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
 import type { JobTarget } from "../jobs/job_status_reader.ts";
-import { searchJobs } from "./job_search.ts";
+import { sharedPrefixOf, stemsFor } from "../rerun/rerun_ids.ts";
+import { allFoundJobs } from "./job_search.ts";
 import type { SearchAccess } from "./search_sources.ts";
 import type { SearchedJob } from "./source_reads.ts";
 import type { JobSearchOmission } from "./search_types.ts";
 
-/** Returns the newest such job. Rejects with `no_such_job`, or `not_authorized` if it may be hidden. */
+export type JobAge = Pick<SearchedJob, "offset" | "enqueuedAtMs"> & {
+  readonly raftGroupId?: string;
+};
+
+/** Offsets decide within a partition, and the producers' timestamps between partitions. */
+export function isNewer(job: JobAge, other: JobAge | undefined): boolean {
+  if (other === undefined) return true;
+  const laterMs = (job.enqueuedAtMs ?? 0) - (other.enqueuedAtMs ?? 0);
+  return job.raftGroupId === other.raftGroupId || laterMs === 0
+    ? job.offset > other.offset
+    : laterMs > 0;
+}
+
+/**
+ * Returns the newest such job. An id whose job is cancelled or forgotten leads to its newest rerun.
+ * Rejects with `no_such_job`, or `not_authorized` if the job may be hidden.
+ */
 export async function findJob(
   client: SearchAccess,
   group: string,
   { address, id }: JobTarget,
 ): Promise<SearchedJob> {
-  const filter = address === null ? { idPrefix: id! } : { address: formatJobAddress(address) };
+  const filter = address === null
+    ? { idPrefix: sharedPrefixOf(id!) }
+    : { address: formatJobAddress(address) };
   const omissions: JobSearchOmission[] = [];
-  let after: string | null = null;
-  do {
-    const page = await searchJobs(client, group, { ...filter, after });
-    const job = page.jobs.find((found) =>
-      address === null
-        ? found.id === id
-        : found.raftGroupId === (address.raftGroupId ?? found.raftGroupId)
-    );
-    if (job !== undefined) return job;
-    omissions.push(...page.omissions);
-    after = page.next;
-  } while (after !== null);
+  const jobs = allFoundJobs(client, group, filter, (omission) => omissions.push(omission));
+  const job =
+    await (address === null ? newestWithId(jobs, id!, group) : firstIn(jobs, address.raftGroupId));
+  if (job !== undefined) return job;
   const denial = omissions.find(({ kind }) => kind === "not_authorized");
   const detail = (denial ?? omissions[0])?.message.replace(/\.$/, "");
   const reason = detail === undefined
@@ -36,4 +48,24 @@ export async function findJob(
     : `the search missed it. ${detail}`;
   const message = `Cannot find job ${filter.address ?? visible(id!)}: ${reason}`;
   throw new TrilogError(denial === undefined ? "no_such_job" : "not_authorized", message);
+}
+
+async function firstIn(jobs: AsyncIterable<SearchedJob>, raftGroupId: string | null) {
+  for await (const job of jobs) {
+    if (job.raftGroupId === (raftGroupId ?? job.raftGroupId)) return job;
+  }
+  return undefined;
+}
+
+/** A cancelled job is listed by the time of its cancellation, so newer jobs may follow it. */
+async function newestWithId(jobs: AsyncIterable<SearchedJob>, id: string, group: string) {
+  const stems: (string | null)[] = stemsFor(id, group);
+  let [holder, rerun]: (SearchedJob | undefined)[] = [];
+  for await (const job of jobs) {
+    if (job.id === id && isNewer(job, holder)) {
+      if (job.state !== "cancelled") return job;
+      holder = job;
+    } else if (stems.includes(stemOfRerun(job.id)) && isNewer(job, rerun)) rerun = job;
+  }
+  return rerun && isNewer(rerun, holder) ? rerun : holder;
 }

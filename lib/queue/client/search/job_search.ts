@@ -18,7 +18,13 @@ import {
   type SearchAccess,
   type SearchScope,
 } from "./search_sources.ts";
-import type { FoundJob, FoundJobState, JobSearchOptions, JobSearchPage } from "./search_types.ts";
+import type {
+  FoundJob,
+  FoundJobState,
+  JobSearchOmission,
+  JobSearchOptions,
+  JobSearchPage,
+} from "./search_types.ts";
 import { readSource, type SearchedJob, type SourceStep } from "./source_reads.ts";
 
 const CONCURRENT_READS = 8;
@@ -60,6 +66,22 @@ export async function searchJobs(
   const newestMs = remaining.reduce((newest, source) => Math.max(newest, source.newestMs), 0);
   const searchedBackToMs = newestMs === NEWEST ? Math.floor(client.clock.wallMs()) : newestMs;
   return { jobs, omissions, searchedBackToMs, next: encodeCursor(group, filter, remaining) };
+}
+
+/** Yields the jobs of all pages. */
+export async function* allFoundJobs(
+  client: SearchAccess,
+  group: string,
+  options: JobSearchOptions,
+  onOmission: (omission: JobSearchOmission) => void = () => {},
+): AsyncGenerator<SearchedJob, void, void> {
+  let after: string | null = null;
+  do {
+    const page: SearchedJobs = await searchJobs(client, group, { ...options, after });
+    page.omissions.forEach(onOmission);
+    yield* page.jobs;
+    after = page.next;
+  } while (after !== null);
 }
 
 function newestMsOf({ source, steps }: Reader): number {

@@ -22,8 +22,9 @@ export async function noteLaterDeaths(
     endedUntilMs: untilMs,
   };
   const skipped: SearchScope = { ...scope, filter: { ...scope.filter, state: "dead", ...times } };
-  const byGroup = Map.groupBy(sources.filter((one) => one.unfinished), ({ group }) => group);
-  await Promise.all([...byGroup].map(async ([group, own]) => {
+  const groups = new Set(sources.map(({ group }) => group));
+  await Promise.all([...groups].map(async (group) => {
+    const own = sources.filter((one) => one.group === group && one.unfinished !== null);
     try {
       if (await hasMatch(skipped, own)) scope.omissions.push(laterDeaths(group, sinceMs));
     } catch (thrown) {

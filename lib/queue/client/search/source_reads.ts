@@ -78,8 +78,10 @@ async function readGroup(scope: SearchScope, source: Source, limit: number): Pro
   const steps: SourceStep[] = response.jobs.map(({ position, message, ...job }) => {
     const { key = null, value = null, headers = [], isShortened } = message ?? {};
     const input = message === null ? "missing" : isShortened ? "shortened" : "kept";
+    // An older server sends no stamp, and must be asked to retire the job so that its refusal is reported.
+    const deathStamp = job.deathStamp ?? (unfinished && job.state === "dead" ? 0 : null);
     return {
-      job: { ...job, queue: group, input, key, value, headers, entry: null },
+      job: { ...job, deathStamp, queue: group, input, key, value, headers, entry: null },
       source: { ...source, before: position, newestMs: job.timeMs },
     };
   });
@@ -193,6 +195,7 @@ function jobOf(entry: HistoryEntry, offset: number | undefined): SearchedJob {
     endedAtMs,
     runMs,
     successor: summary.successor,
+    deathStamp: null,
     entry,
   };
 }

@@ -59,7 +59,16 @@ export function factsOfResult(
   const errors = kept.map((one) => ({ ...one, atMs: time.toDate(one.atMs, nowMs) }));
   if (errors.length === 0 && error !== null) errors.push(error);
   const job = { topic, partition, offset, count, raftGroupId, id, state, attempts, errors };
-  return { ...job, result: value, enqueuedAtMs, readyAtMs: null, endedAtMs, runMs, successor };
+  return {
+    ...job,
+    result: value,
+    enqueuedAtMs,
+    readyAtMs: null,
+    endedAtMs,
+    runMs,
+    successor,
+    deathStamp: null,
+  };
 }
 
 /** Returns one job in any state, or null if it is finished and has no result. */
@@ -91,6 +100,7 @@ export function factsAt(
     endedAtMs: job?.diedAtMs ?? null,
     runMs: null,
     successor: null,
+    deathStamp: job?.state === "dead" ? job.stamp : null,
   };
 }
 

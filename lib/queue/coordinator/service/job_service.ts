@@ -55,6 +55,7 @@ import { restorableResults, savedIds, savedResults } from "./result_backup_servi
 import { followTopic } from "./added_partitions.ts";
 import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
 import { serveKeySearch } from "./key_search_service.ts";
+import { serveRetirements } from "./retirement_service.ts";
 import { noSuchPartition } from "./work_service.ts";
 
 const REFRESH_MS = 1_000;
@@ -131,6 +132,7 @@ export function serveJobs(options: JobServiceOptions): void {
   serveQueries(options);
   serveResults(options);
   serveKeySearch(options);
+  serveRetirements(options);
   handle(
     getJobMethod,
     async (group, position) => ({ job: await getJob(options, group, position) }),

@@ -25,6 +25,7 @@ import {
   statusWith,
 } from "../work_groups/results/job_status.ts";
 import type { JobState } from "../work_groups/table/job_states.ts";
+import { rerunInPlaceOf } from "./rerun_lookup.ts";
 
 export interface StatusLookup {
   readonly clock: Clock;
@@ -35,6 +36,7 @@ export interface StatusLookup {
   /** Returns the group as it is now. Throws unless the caller may read its jobs. */
   readonly current: () => StatusContext;
   readonly mayRead: (topic: string) => boolean;
+  readonly isForSignal?: boolean;
 }
 
 type Address = PinnedAddress & { readonly raftGroupId: string };
@@ -120,11 +122,16 @@ async function awaitScan({ coordinator, current }: StatusLookup, { raftGroupId, 
   await coordinator.catchUp(name, { sharePartition, offset });
 }
 
+async function addressOfId(lookup: StatusLookup, id: string): Promise<PinnedAddress | null> {
+  const holder = await holderOfId(lookup, id);
+  return rerunInPlaceOf(lookup.current(), id, holder, lookup.isForSignal ?? false) ?? holder;
+}
+
 /**
  * Returns the address of the newest job with an id. The topics know an id for its lifetime, and the
  * group's tables know it from the scan until the job's result is deleted.
  */
-async function addressOfId(lookup: StatusLookup, id: string): Promise<PinnedAddress | null> {
+async function holderOfId(lookup: StatusLookup, id: string): Promise<PinnedAddress | null> {
   const { queue, coordinator, current } = lookup;
   const found = await Promise.all(
     topicsOf(lookup).map((topic) => findJobIdHolders(queue, topic, id).catch(nullIfDeleted)),

@@ -283,7 +283,14 @@ async function signalJob(
   if (valueProblem !== null) throw new TrilogError("value_too_large", `${action}: ${valueProblem}`);
   if (!group.context().group.settings.steps) throw stepsDisabledError(action, groupName);
   const current = () => group.context();
-  const lookup = { ...options, coordinator, signal, current, mayRead: mayProduce };
+  const lookup = {
+    ...options,
+    coordinator,
+    signal,
+    current,
+    mayRead: mayProduce,
+    isForSignal: true,
+  };
   const job = await locateJob(lookup, request);
   if (job === null) return { job, outcome: "finished" };
   options.access.authorize(principal, "produce", job.topic);

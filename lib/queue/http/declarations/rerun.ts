@@ -1,6 +1,6 @@
 /** PURE. This module declares the route that runs finished jobs again. */
 
-import { RERUN_TAG } from "../../protocol/search.ts";
+import { RERUN_TAG, RETIREMENT_OBSTACLES } from "../../protocol/reruns.ts";
 import { type Declarations, groupField } from "../declaration.ts";
 import { optional, record, required } from "../object_schema.ts";
 import { list, matching, text, whole, word } from "../schema.ts";
@@ -35,6 +35,13 @@ const leftOutJobs = record("LeftOutJobs", {
   message: required(text, "A sentence with their number and the reason."),
 });
 
+const stillDeadJobs = record("StillDeadJobs", {
+  reason: required(word(...RETIREMENT_OBSTACLES, "old_server"), "Why the jobs were not cancelled."),
+  count: required(whole, "Their number."),
+  addresses: required(list(text), "The addresses of up to 100 of them."),
+  message: required(text, "An explanation with their number and the reason."),
+});
+
 export const RERUN_ROUTES = {
   "POST /groups/{group}/rerun": {
     operation: "rerunJobs",
@@ -42,8 +49,11 @@ export const RERUN_ROUTES = {
       "add a new job with the input of a finished or dead one, or of each that matches a filter",
     path: { group: groupField },
     takes: {
-      address: optional(jobAddress, "The address of one job."),
-      id: optional(jobId, "The id of one job. It names the newest job that has it."),
+      address: optional(jobAddress, "The address of one job, which must meet any conditions."),
+      id: optional(
+        jobId,
+        "The id of one job. It names the newest job that has it, which must meet any conditions.",
+      ),
       ...filter,
       tag: optional(
         matching(RERUN_TAG, "1 to 40 letters, digits, dashes or underscores"),
@@ -52,15 +62,17 @@ export const RERUN_ROUTES = {
     },
     rules: {
       needsOneOf: ["address", "id", ...FILTER_NAMES],
-      excludes: { address: ["id", ...FILTER_NAMES], id: FILTER_NAMES },
+      excludes: { address: ["id"] },
     },
     answers: {
       tag: required(text, "The given tag, or else a random one."),
       added: required(whole, "The number of jobs that this request has added."),
       existing: required(
         whole,
-        "The number of jobs that an earlier request with the tag had added.",
+        "The number of matching jobs that an earlier request with the tag had run again.",
       ),
+      retired: required(whole, "The number of dead originals that this request has cancelled."),
+      still_dead: required(list(stillDeadJobs), "The dead originals that were not cancelled."),
       left_out: required(list(leftOutJobs), "The jobs that matched the filter and were left out."),
       omissions: required(list(searchOmission), "What the search could not examine."),
       address: optional(text, "For one job, the address of the new job."),

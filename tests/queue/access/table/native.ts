@@ -364,6 +364,7 @@ const jobRows: readonly Row[] = [
   row(CONSUME, protocol.listJobsByKeyMethod, keyRequest, { note: OWN_TOPICS }),
   row(CONSUME, protocol.selectJobsByKeyMethod, keyRequest, { note: OWN_TOPICS }),
   row(CONSUME, protocol.changeJobsMethod, jobRequest, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.retireJobsMethod, jobRequest, { note: OWN_TOPICS }),
   row(CONSUME, protocol.pauseWorkMethod, jobRequest, { note: OWN_TOPICS }),
   row(CONSUME, protocol.saveFailuresMethod, jobRequest, { note: OWN_TOPICS }),
   row(ADMIN, protocol.restoreFailuresMethod, jobRequest),

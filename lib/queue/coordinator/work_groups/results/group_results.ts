@@ -201,6 +201,11 @@ export class GroupResults {
     return newestOf<IdentifiedJob>([...this.ids.withId(id), ...finished]);
   }
 
+  /** Returns the reruns whose ids have a stem, whether they are finished or not. */
+  rerunsWith(stem: string, isKept: (result: StoredResult) => boolean): IdentifiedJob[] {
+    return [...this.ids.rerunsWith(stem), ...[...this.index.rerunsWith(stem)].filter(isKept)];
+  }
+
   /** Removes the results and ids of a share partition. */
   forget(sharePartition: number): void {
     for (const openId of [...this.ids.byAddress.get(sharePartition)?.values() ?? []]) {

@@ -1,6 +1,7 @@
 /** MACHINE. This module indexes records about jobs by address and by id. */
 
 import { binarySearch } from "../../../../base/binary_search.ts";
+import { stemOfRerun } from "../../../protocol/reruns.ts";
 
 export interface IdentifiedJob {
   readonly sharePartition: number;
@@ -24,20 +25,47 @@ export function newestOf<Job extends IdentifiedJob>(jobs: Iterable<Job>): Job | 
   return [...last.values()].sort(byAge).at(-1) ?? null;
 }
 
+/** Most keys have one item, which needs no set. Null is no key. */
+class MultiMap<Item extends object> {
+  private readonly items = new Map<string, Item | Set<Item>>();
+
+  get(key: string): Iterable<Item> {
+    const found = this.items.get(key);
+    return found instanceof Set ? found : found === undefined ? [] : [found];
+  }
+
+  add(key: string | null, item: Item): void {
+    if (key === null) return;
+    const found = this.items.get(key);
+    if (found instanceof Set) found.add(item);
+    else this.items.set(key, found === undefined ? item : new Set([found, item]));
+  }
+
+  remove(key: string | null, item: Item): void {
+    if (key === null) return;
+    const found = this.items.get(key);
+    if (found instanceof Set && found.size > 1) found.delete(item);
+    else this.items.delete(key);
+  }
+}
+
 /** Holds records of single jobs. */
 export class JobIndex<Item extends IdentifiedJob & { readonly id: string | null }> {
   /** The records by share partition and offset. No inner map is empty. */
   readonly byAddress = new Map<number, Map<number, Item>>();
-  /** Most ids have one record, which needs no set. */
-  private readonly byId = new Map<string, Item | Set<Item>>();
+  private readonly byId = new MultiMap<Item>();
+  private readonly rerunsByStem = new MultiMap<Item>();
 
   get(sharePartition: number, offset: number): Item | undefined {
     return this.byAddress.get(sharePartition)?.get(offset);
   }
 
   withId(id: string): Iterable<Item> {
-    const found = this.byId.get(id);
-    return found instanceof Set ? found : found === undefined ? [] : [found];
+    return this.byId.get(id);
+  }
+
+  rerunsWith(stem: string): Iterable<Item> {
+    return this.rerunsByStem.get(stem);
   }
 
   add(item: Item): void {
@@ -45,20 +73,16 @@ export class JobIndex<Item extends IdentifiedJob & { readonly id: string | null 
     let items = this.byAddress.get(sharePartition);
     if (items === undefined) this.byAddress.set(sharePartition, items = new Map());
     items.set(offset, item);
-    if (id === null) return;
-    const found = this.byId.get(id);
-    if (found instanceof Set) found.add(item);
-    else this.byId.set(id, found === undefined ? item : new Set([found, item]));
+    this.byId.add(id, item);
+    this.rerunsByStem.add(stemOfRerun(id), item);
   }
 
   remove(item: Item): void {
     const items = this.byAddress.get(item.sharePartition)!;
     items.delete(item.offset);
     if (items.size === 0) this.byAddress.delete(item.sharePartition);
-    if (item.id === null) return;
-    const found = this.byId.get(item.id);
-    if (found instanceof Set && found.size > 1) found.delete(item);
-    else this.byId.delete(item.id);
+    this.byId.remove(item.id, item);
+    this.rerunsByStem.remove(stemOfRerun(item.id), item);
   }
 }
 
