@@ -55,6 +55,11 @@ export interface Caller {
  */
 const UNRESPONSIVE_MS = 1_000;
 /**
+ * A slow handshake shows that one side is busy, and another handshake would add to its load. Such a
+ * connection may be silent for a multiple of that time before it is closed.
+ */
+const SILENCE = { handshakes: 20, longestMs: 8_000 };
+/**
  * If the deadline timer fires more than this long after it was due, the check is postponed by this
  * long, so that pending responses can be read first.
  */
@@ -140,6 +145,10 @@ class RpcLink extends Link {
   private dialBackoff: { readonly untilMs: number; readonly error: TrilogError } | null = null;
   /** The monotonic time of the last received frame, in milliseconds. */
   private lastActivityAt = 0;
+  /** The start of the first call that has timed out without any frame since, or Infinity. */
+  private silentSince = Infinity;
+  private toleratedSilenceMs = 0;
+  private dialedAt = 0;
   private sweepTimer: Timer | null = null;
   private sweepAt = Infinity;
   /** Whether the deadline sweep was late and has been postponed once. */
@@ -165,7 +174,7 @@ class RpcLink extends Link {
       return Promise.reject(this.dialBackoff.error);
     }
     const { promise } = this.connecting ??= deferred();
-    if (this.isDown) this.dial(this.address);
+    this.dialIfDown(now);
     return promise;
   }
 
@@ -201,7 +210,7 @@ class RpcLink extends Link {
       });
       this.scheduleSweep(deadlineAt);
       if (this.connection !== null) this.transmit(this.connection, this.pending.get(id)!);
-      else if (this.isDown) this.dial(this.address);
+      else this.dialIfDown(now);
     });
   }
 
@@ -212,7 +221,16 @@ class RpcLink extends Link {
     this.failAll(reason);
   }
 
+  private dialIfDown(now: number): void {
+    if (!this.isDown) return;
+    this.dialedAt = now;
+    this.dial(this.address);
+  }
+
   protected opened(connection: Connection, identity: RemoteIdentity): void {
+    const handshakeMs = this.options.clock.monotonicMs() - this.dialedAt;
+    this.toleratedSilenceMs = Math.min(SILENCE.longestMs, SILENCE.handshakes * handshakeMs);
+    this.silentSince = Infinity;
     this.backoff.reset();
     this.dialBackoff = null;
     this.identity = identity;
@@ -230,6 +248,7 @@ class RpcLink extends Link {
 
   protected onFrame(frame: readonly Packable[]): void {
     this.lastActivityAt = this.options.clock.monotonicMs();
+    this.silentSince = Infinity;
     if (frame[0] === Channel.farewell) throw errorFromWire(readWireError(checkFrame(frame, 2)[1]));
     if (frame[0] !== Channel.response) throw malformedFrame("it is not a response");
     checkFrame(frame, 4);
@@ -353,8 +372,10 @@ class RpcLink extends Link {
         earliest = Math.min(earliest, call.deadlineAt);
         continue;
       }
-      isUnresponsive ||= this.lastActivityAt < call.calledAt &&
-        now - call.calledAt >= UNRESPONSIVE_MS;
+      if (this.lastActivityAt < call.calledAt && now - call.calledAt >= UNRESPONSIVE_MS) {
+        this.silentSince = Math.min(this.silentSince, call.calledAt);
+        isUnresponsive ||= now - this.silentSince >= this.toleratedSilenceMs;
+      }
       this.abandon(call.id, this.deadlineError(call));
     }
     if (isUnresponsive) {

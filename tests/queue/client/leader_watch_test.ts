@@ -23,6 +23,7 @@ class World {
   readonly asked: { readonly broker: string; readonly groups: number }[] = [];
   /** The leader that the other replicas follow, and its term. */
   leader = { address: "b1:1", term: 1 };
+  queryMs = 1;
   readonly watch: LeaderWatch;
 
   constructor() {
@@ -36,7 +37,7 @@ class World {
     const call = async (broker: string, _: string, params: Packable): Promise<Packable> => {
       const { groups } = leadersMethod.request.decode(params, "request");
       this.asked.push({ broker, groups: groups.length });
-      await sleep(this.clock, 1);
+      await sleep(this.clock, this.queryMs);
       return leadersMethod.answer.encode({
         leaders: groups.map(({ raftGroupId }) => ({ raftGroupId, ...this.leader })),
       });
@@ -114,4 +115,20 @@ Deno.test("if every response is slow, the expected latency adapts and no leader 
   world.asked.length = 0;
   await world.ask(900, 500, 2_000);
   assertEquals(world.asked, []);
+});
+
+Deno.test("a busy broker gets no further leader query for a while", async () => {
+  const world = Object.assign(new World(), { queryMs: 300 });
+  await world.ask(2_500, 0, 3_000);
+  assertEquals(world.asked.map(({ broker }) => broker), ["b2:1", "b3:1"]);
+});
+
+Deno.test("a long poll causes no checks before it is overdue", async () => {
+  const { clock, watch, routing } = new World();
+  const after = clock.after.bind(clock);
+  let timers = 0;
+  clock.after = (...args) => (timers += 1, after(...args));
+  void watch.watch(routing.route("t", 0), 10_000, never);
+  await clock.run(10_000);
+  assertEquals(timers, 1);
 });

@@ -40,7 +40,7 @@ interface PendingRequest {
   readonly fail: (error: TrilogError) => void;
 }
 
-/** The interval between checks. */
+/** The interval between checks while a request is suspect, or a probe may make one suspect. */
 const CHECK_INTERVAL_MS = 50;
 /** The interval between checks while all requests are probed, and none is about to be suspect. */
 const PROBED_CHECK_INTERVAL_MS = 200;
@@ -58,6 +58,12 @@ const FREQUENT_QUERY_PERIOD_MS = 1_000;
  */
 const QUERY_BACKOFF: BackoffRange = { firstMs: 100, longestMs: 2_000 };
 /**
+ * A broker that answers a query slowly and without news is busy, which probably explains the slow
+ * request too. It gets no query for this many times as long as the answer took beyond one check. The
+ * queries of many clients would otherwise keep it busy, and so cause each other.
+ */
+const BUSY_PAUSE_FACTOR = 10;
+/**
  * A check that runs this late is skipped, because responses may be waiting unread in the socket.
  */
 const MAX_CHECK_DELAY_MS = 50;
@@ -74,8 +80,8 @@ export class LeaderWatch {
   private suspectSinceMs: number | null = null;
   private lastQueryMs = -Infinity;
   private queryDelayMs = 0;
-  /** The brokers to which a query is in flight. */
-  private readonly queriedBrokers = new Set<string>();
+  /** The time from which each broker may be queried again. It is infinite during a query. */
+  private readonly nextQueryMs = new Map<string, number>();
 
   constructor(
     private readonly clock: Clock,
@@ -100,9 +106,13 @@ export class LeaderWatch {
       this.pending.add(pending);
       this.calmUntilMs = Math.min(this.calmUntilMs, calmUntilMsOf(pending));
       if (this.timerDueMs > suspectAtMs) this.cancelCheck();
-      this.scheduleCheck(false);
+      this.scheduleCheck(this.probes === null ? suspectAtMs - startMs : CHECK_INTERVAL_MS);
       const forget = () => {
         this.pending.delete(pending);
+        // The next check may be far off, and a later suspicion must begin with frequent queries.
+        if (this.suspectSinceMs !== null && !this.hasSuspect(this.clock.monotonicMs())) {
+          this.endSuspicion();
+        }
         endProbes?.();
       };
       call.then((response) => {
@@ -136,12 +146,9 @@ export class LeaderWatch {
     this.timer = null;
   }
 
-  private scheduleCheck(mayWait: boolean): void {
+  private scheduleCheck(delayMs: number): void {
     if (this.timer !== null) return;
     const { clock } = this;
-    const delayMs = mayWait
-      ? clock.sharedDelay?.(PROBED_CHECK_INTERVAL_MS) ?? PROBED_CHECK_INTERVAL_MS
-      : CHECK_INTERVAL_MS;
     this.timerDueMs = clock.monotonicMs() + delayMs;
     this.timer = clock.after(delayMs, () => {
       this.timer = null;
@@ -150,9 +157,22 @@ export class LeaderWatch {
       if (isCalm) this.endSuspicion();
       else if (nowMs - this.timerDueMs < MAX_CHECK_DELAY_MS) this.check();
       if (this.pending.size === 0) return;
-      this.scheduleCheck(isCalm);
+      this.scheduleCheck(this.nextCheckDelayMs(nowMs, isCalm));
       this.probes?.send(nowMs);
     });
+  }
+
+  private nextCheckDelayMs(nowMs: number, isCalm: boolean): number {
+    if (isCalm) {
+      return this.clock.sharedDelay?.(PROBED_CHECK_INTERVAL_MS) ?? PROBED_CHECK_INTERVAL_MS;
+    }
+    if (this.probes !== null) return CHECK_INTERVAL_MS;
+    let dueMs = Infinity;
+    for (const { suspectAtMs } of this.pending) {
+      const nextQueryMs = this.lastQueryMs + this.queryDelayMs;
+      dueMs = Math.min(dueMs, suspectAtMs > nowMs ? suspectAtMs : nextQueryMs);
+    }
+    return Math.max(CHECK_INTERVAL_MS, dueMs - nowMs);
   }
 
   /**
@@ -165,6 +185,11 @@ export class LeaderWatch {
     const all = [...this.pending];
     this.calmUntilMs = all.reduce((least, one) => Math.min(least, calmUntilMsOf(one)), Infinity);
     return all.every((pending) => pending.isProbed && this.suspectAtMsOf(pending) > horizonMs);
+  }
+
+  private hasSuspect(nowMs: number): boolean {
+    for (const pending of this.pending) if (nowMs >= this.suspectAtMsOf(pending)) return true;
+    return false;
   }
 
   private endSuspicion(): void {
@@ -186,7 +211,7 @@ export class LeaderWatch {
       const others = this.routing.otherReplicaAddresses(pending.route);
       if (others.length === 0) continue;
       const broker = others[this.round % others.length];
-      if (this.queriedBrokers.has(broker)) continue;
+      if (nowMs < (this.nextQueryMs.get(broker) ?? nowMs)) continue;
       const batch = queries.get(broker) ?? [];
       batch.push(pending);
       queries.set(broker, batch);
@@ -211,7 +236,7 @@ export class LeaderWatch {
 
   /** Returns whether a request is suspect and the next query is due. */
   private isDue(nowMs: number): boolean {
-    if (![...this.pending.values()].some((pending) => nowMs >= this.suspectAtMsOf(pending))) {
+    if (!this.hasSuspect(nowMs)) {
       this.endSuspicion();
       return false;
     }
@@ -228,7 +253,9 @@ export class LeaderWatch {
   private async queryLeaders(broker: string, suspects: readonly PendingRequest[]): Promise<void> {
     const routes = new Map(suspects.map(({ route }) => [route.raftGroupId, route]));
     const request = { groups: [...routes.values()] };
-    this.queriedBrokers.add(broker);
+    const startMs = this.clock.monotonicMs();
+    let hasNews = false;
+    this.nextQueryMs.set(broker, Infinity);
     try {
       const { leaders } = await callMethod(
         this.caller,
@@ -240,16 +267,20 @@ export class LeaderWatch {
       const byGroup = new Map(leaders.map((leader) => [leader.raftGroupId, leader]));
       for (const { route, fail } of suspects) {
         const reported = byGroup.get(route.raftGroupId);
-        if (reported === undefined || reported.address === route.address) continue;
+        if (reported?.address === route.address) continue;
+        hasNews = true;
+        if (reported === undefined) continue;
         if (this.routing.recordLeader(route.raftGroupId, reported.address, reported.term)) {
           fail(leaderMovedError(route));
         }
       }
     } catch {
       // The next check queries another replica.
-    } finally {
-      this.queriedBrokers.delete(broker);
     }
+    const endMs = this.clock.monotonicMs();
+    const excessMs = hasNews ? 0 : Math.min(endMs - startMs, QUERY_TIMEOUT_MS) - CHECK_INTERVAL_MS;
+    if (excessMs > 0) this.nextQueryMs.set(broker, endMs + BUSY_PAUSE_FACTOR * excessMs);
+    else this.nextQueryMs.delete(broker);
   }
 }
 
