@@ -28,7 +28,8 @@ export const LIBRARIES: readonly Library[] = [
         "JobSearchFilter JobSearchOptions JobSearchPage JobHistory FoundJob FoundJobState " +
         "FoundInput JobSearchOmission JobSearchOmissionKind",
       "Topics": "CreateTopicOptions AlterTopicOptions TopicDetails",
-      "Adding jobs": "EnqueueOptions Enqueued Schedules ScheduleOptions Schedule ScheduleRun",
+      "Adding jobs":
+        "EnqueueOptions DeadlineOptions Enqueued Schedules ScheduleOptions Schedule ScheduleRun",
       "Enqueueing in a database transaction": "Relay RelayOptions OutboxQuery OutboxDialect " +
         "InvalidOutboxRow outboxSchema",
       "Running jobs": "Job JobHandler JobProcessor ProcessOptions WorkOptions Worker " +

@@ -22,6 +22,8 @@ import { TlsSockets } from "../../consensus/net/tls.ts";
 import type { PartitionPin, PartitionRequest, RequestOptions } from "./connection/access.ts";
 import { AppendWindows } from "./connection/append_window.ts";
 import { ATTEMPT_TIMEOUT_MS } from "./connection/congestion.ts";
+import type { Deadline } from "./connection/deadline.ts";
+import { limitedOf, longPollMs } from "./connection/request_limit.ts";
 import { BrokerProbes } from "./connection/broker_probes.ts";
 import { Consumer } from "./consumer/consumer.ts";
 import type { ConsumerOptions } from "./consumer/consumer_options.ts";
@@ -29,7 +31,8 @@ import { EventTopic } from "./events/event.ts";
 import type { EventOptions } from "./events/event_types.ts";
 import { JobBacklog } from "./jobs/job_backlog.ts";
 import { JobSender } from "./jobs/job_sender.ts";
-import type { Enqueued, EnqueueOptions } from "./jobs/enqueue_options.ts";
+import { splitOptions } from "./jobs/call_deadlines.ts";
+import type { DeadlineOptions, Enqueued, EnqueueOptions } from "./jobs/enqueue_options.ts";
 import { GroupRequests } from "./consumer/group_requests.ts";
 import { JobGroup, listJobGroups } from "./jobs/job_group.ts";
 import type { JobGroupSummary } from "./jobs/job_types.ts";
@@ -47,7 +50,7 @@ import { Managers, retryableIfWrongCluster } from "./connection/managers.ts";
 import { MetadataCache } from "./connection/metadata_cache.ts";
 import * as names from "./option_names.ts";
 import { failureOf } from "./connection/unknown_outcomes.ts";
-import { addressesOption } from "./options.ts";
+import { addressesOption, durationOption } from "./options.ts";
 import { probeServer } from "./connection/probe.ts";
 import { Producer } from "./producer/producer.ts";
 import type { ProducerOptions } from "./producer/producer_options.ts";
@@ -133,6 +136,12 @@ export interface ClientOptions {
    * spans for the jobs that it adds and runs, and passes their context on in the jobs' headers.
    */
   readonly openTelemetry?: OpenTelemetryApi | undefined;
+  /**
+   * The default `timeoutMs` of the calls that add jobs. No request of a call that inspects or manages,
+   * such as `counts` or `kv.get`, takes longer either. Workers, consumers, producers, transactions and
+   * the waits for results and locks keep their own times.
+   */
+  readonly timeoutMs?: number | undefined;
   /** The clock to use. Defaults to the system clock. */
   readonly clock?: Clock;
   /** The source of random numbers. Defaults to the system's. */
@@ -170,6 +179,7 @@ const CLIENT_OPTIONS: FieldNames<ClientOptions> = {
   caller: true,
   name: true,
   openTelemetry: true,
+  timeoutMs: true,
   clock: true,
   random: true,
   newRequestId: true,
@@ -187,6 +197,8 @@ export class Client {
   readonly kv: KeyValueStore;
   /** @internal */
   readonly name: string | undefined;
+  /** @internal */
+  readonly timeoutMs: number | undefined;
   /** @internal */
   readonly clock: Clock;
   /** @internal */
@@ -260,7 +272,10 @@ export class Client {
     this.random = options.random ?? systemRandom;
     this.newRequestId = options.newRequestId ?? randomIdentity;
     this.warn = options.warn;
-    const { openTelemetry } = options;
+    const { openTelemetry, timeoutMs } = options;
+    this.timeoutMs = timeoutMs === undefined
+      ? undefined
+      : durationOption("timeoutMs", timeoutMs, 1);
     this.tracing = openTelemetry === undefined ? undefined : new Tracing(openTelemetry);
     // Only trilog's own commands and servers can pass these internal options.
     this.reword = (options.credential ?? options.caller) ? undefined : withLibraryAdvice;
@@ -380,10 +395,11 @@ export class Client {
    */
   static async connect(
     options: ClientOptions,
-    deadlineMs: number = REQUEST_TIMEOUT_MS,
+    deadlineMs?: number,
   ): Promise<Client> {
     const client = new Client(options);
     try {
+      deadlineMs ??= Math.min(REQUEST_TIMEOUT_MS, client.timeoutMs ?? Infinity);
       await client.metadata.fetchBestAvailable(deadlineMs);
       return client;
     } catch (error) {
@@ -479,13 +495,19 @@ export class Client {
    * any other value as JSON. The job is stored exactly once, even if the client has to retry.
    *
    * Rejects with `invalid_argument`, `message_too_large` or `no_such_topic`, or with `storage_full`
-   * if the partition's table of job ids is full. After 30 seconds without a response it rejects
-   * with `unavailable` or `outcome_unknown`. A job with an `id` can then safely be enqueued again.
+   * if the partition's table of job ids is full. When its time is up, it rejects with `unavailable`
+   * or `outcome_unknown`. A job with an `id` can then safely be enqueued again. It rejects with
+   * `overloaded` while 256 MiB of this client's earlier jobs for the topic are waiting.
    */
-  enqueue(topic: string, value: unknown, options: EnqueueOptions = {}): Promise<Enqueued> {
+  async enqueue(
+    topic: string,
+    value: unknown,
+    options: EnqueueOptions & DeadlineOptions = {},
+  ): Promise<Enqueued> {
+    const { job, deadline } = splitOptions(this, options);
     const store = (given: EnqueueOptions) =>
-      repeatedAfterRestore(this, () => this.storeJob(topic, value, given));
-    return this.tracing?.sendOne(topic, options, store) ?? store(options);
+      repeatedAfterRestore(this, () => this.storeJob(topic, value, given, deadline));
+    return await (this.tracing?.sendOne(topic, job, store) ?? store(job));
   }
 
   /**
@@ -493,13 +515,18 @@ export class Client {
    *
    * @internal
    */
-  storeJob(topic: string, value: unknown, options: EnqueueOptions): Promise<Enqueued> {
-    return this.jobSender.send(topic, value, options);
+  storeJob(
+    topic: string,
+    value: unknown,
+    options: EnqueueOptions,
+    deadline?: Deadline,
+  ): Promise<Enqueued> {
+    return this.jobSender.send(topic, value, options, deadline);
   }
 
   /** Returns the schedules of a topic, which add jobs at the times of cron expressions. */
   schedules(topic: string): Schedules {
-    return new TopicSchedules(this, topic);
+    return new TopicSchedules(limitedOf(this), topic);
   }
 
   /**
@@ -540,22 +567,22 @@ export class Client {
    * false with `ifNotExists`.
    */
   createTopic(name: string, options: CreateTopicOptions = {}): Promise<boolean> {
-    return new TopicAdmin(this).create(name, options);
+    return new TopicAdmin(limitedOf(this)).create(name, options);
   }
 
   /** Changes the given settings of a topic and returns the result. Rejects with `no_such_topic`. */
   alterTopic(name: string, options: AlterTopicOptions): Promise<TopicDetails> {
-    return new TopicAdmin(this).alter(name, options);
+    return new TopicAdmin(limitedOf(this)).alter(name, options);
   }
 
   /** Deletes a topic with its messages. Returns false if it does not exist. */
   deleteTopic(name: string): Promise<boolean> {
-    return new TopicAdmin(this).delete(name);
+    return new TopicAdmin(limitedOf(this)).delete(name);
   }
 
   /** Returns the topics that this client may see, sorted by name. */
   listTopics(): Promise<TopicDetails[]> {
-    return new TopicAdmin(this).list(null);
+    return new TopicAdmin(limitedOf(this)).list(null);
   }
 
   /**
@@ -578,12 +605,12 @@ export class Client {
 
   /** Returns the object that lists, retries and cancels a work group's jobs, and configures it. */
   jobs(group: string): JobGroup {
-    return new JobGroup(this, group);
+    return new JobGroup(limitedOf(this), group);
   }
 
   /** Returns the work groups whose topics the caller may consume, with their counts of jobs. */
   jobGroups(): Promise<JobGroupSummary[]> {
-    return listJobGroups(this);
+    return listJobGroups(limitedOf(this));
   }
 
   /**
@@ -592,7 +619,7 @@ export class Client {
    * `omissions` say what could not be searched.
    */
   async searchJobs(options: JobSearchOptions = {}): Promise<JobSearchPage> {
-    return publicPageOf(await searchJobs(this, null, options));
+    return publicPageOf(await searchJobs(limitedOf(this), null, options));
   }
 
   /** Creates a reader for one partition, starting at a given offset. */
@@ -666,7 +693,10 @@ export class Client {
     timeMs: number = 0,
   ): Promise<number> {
     const requestOptions = () => ({ deadlineMs: REQUEST_TIMEOUT_MS });
-    return new PartitionReads(this, { topic, partition }, requestOptions).offset(at, timeMs);
+    return new PartitionReads(limitedOf(this), { topic, partition }, requestOptions).offset(
+      at,
+      timeMs,
+    );
   }
 
   /**
@@ -880,14 +910,6 @@ export class Client {
     if (decision.refresh) this.metadata.requestRefresh();
     return decision.delayMs;
   }
-}
-
-/**
- * Returns the long-poll time of a request, which is how long the leader may delay its response, in
- * milliseconds.
- */
-function longPollMs(request: object): number {
-  return "maxWaitMs" in request && typeof request.maxWaitMs === "number" ? request.maxWaitMs : 0;
 }
 
 /**

@@ -149,7 +149,7 @@ export type {
   StopOptions,
   TopicPartition,
 } from "./consumer/consumer_options.ts";
-export type { Enqueued, EnqueueOptions } from "./jobs/enqueue_options.ts";
+export type { DeadlineOptions, Enqueued, EnqueueOptions } from "./jobs/enqueue_options.ts";
 export { formatJobAddress, type JobAddress, parseJobAddress } from "./jobs/job_address.ts";
 export { JobGroup } from "./jobs/job_group.ts";
 export type {

@@ -37,6 +37,12 @@ export function flagOption(name: string, value: boolean): boolean {
   throw invalidOption(name, value, "true or false");
 }
 
+/** Returns the option `signal`, and throws `invalid_argument` if it is set to anything else. */
+export function signalOption(signal: AbortSignal | null | undefined): AbortSignal | undefined {
+  if (signal == null || typeof signal.addEventListener === "function") return signal ?? undefined;
+  throw new TrilogError("invalid_argument", "Cannot use option signal: it is not an AbortSignal");
+}
+
 /** Returns `value` if it is one of `choices`, and throws `invalid_argument` otherwise. */
 export function choiceOption<T extends string>(name: string, value: T, choices: readonly T[]): T {
   if (choices.includes(value)) return value;

@@ -115,7 +115,7 @@ class AsyncTransport:
         from ._async_body import Body
 
         payload = Body(attempts.body) if attempts.body else None
-        limit = request.response_timeout
+        limit = attempts.response_timeout
         connect = min(limit, CONNECT_TIMEOUT)
         # The time for reading begins only when the body has been sent, which may never happen.
         total = connect + len(attempts.body or b"") / _MIN_BYTES_PER_SECOND + limit

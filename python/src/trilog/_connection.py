@@ -31,7 +31,7 @@ class ClientOptions(TypedDict, total=False):
     token: str | None
     #: The path of a CA's certificate, or "system". The default is `TRILOG_TLS_CA`.
     tls_ca: str | os.PathLike[str] | None
-    #: How long a failing request is repeated. The default is 30 seconds, and the limit is 45.
+    #: How long a request may take with its retries. The default is 30 seconds, and the limit 45.
     timeout: Duration
     #: Whether the client creates spans for the jobs that it adds and runs.
     opentelemetry: bool
@@ -45,6 +45,9 @@ class Connection:
     timeout: float
     is_traced: bool = False
     cluster: KnownCluster = field(default_factory=KnownCluster, repr=False, compare=False)
+    #: Whether an attempt may outlast the timeout. A loop that never gives up needs that, or it
+    #: would make no progress with a slow server.
+    is_patient: bool = False
 
     def tls_context(self) -> ssl.SSLContext | None:
         if not any(url.startswith("https:") for url in self.urls):

@@ -11,4 +11,9 @@ target: Connection | None = None
 def redirected(connection: Connection) -> Connection:
     if target is None:
         return connection
-    return dataclasses.replace(target, timeout=connection.timeout, is_traced=connection.is_traced)
+    return dataclasses.replace(
+        target,
+        timeout=connection.timeout,
+        is_traced=connection.is_traced,
+        is_patient=connection.is_patient,
+    )

@@ -26,6 +26,10 @@ T = TypeVar("T")
 CONNECT_TIMEOUT = 3.0
 #: A server responds within five seconds, even if the cluster has no majority.
 RESPONSE_TIMEOUT = 8.0
+#: A shorter attempt would turn a refusal into an unknown outcome.
+_MIN_RESPONSE_TIMEOUT = 1.0
+_FAILOVER_PAUSE = 0.025
+_OVERLOAD_PAUSE = 0.1
 #: A correct login gets this status while another client at its address sends wrong passwords.
 _TOO_MANY_REQUESTS = 429
 _INTERNAL_ERROR = 500
@@ -104,6 +108,12 @@ class Attempts:
         self._request = request
         timeout = servers.connection.timeout if request.timeout is None else request.timeout
         self._deadline = time.monotonic() + timeout
+        # A timeout of 0 asks for one whole attempt. Searches and bulk changes need their own time.
+        self._is_patient = (
+            servers.connection.is_patient
+            or timeout == 0
+            or request.response_timeout > RESPONSE_TIMEOUT
+        )
         self._failures = 0
         self._internal_errors = 0
         self._untrusted: set[int] = set()
@@ -130,7 +140,13 @@ class Attempts:
     def patience(self) -> float:
         """How long the next attempt may wait for other requests of its client."""
         remaining = max(0, self._deadline - time.monotonic())
-        return remaining if self._failures else max(remaining, self._request.response_timeout)
+        return remaining if self._failures else max(remaining, self.response_timeout)
+
+    @property
+    def response_timeout(self) -> float:
+        """How long the next attempt waits for a silent server."""
+        limit, remaining = self._request.response_timeout, self._deadline - time.monotonic()
+        return limit if self._is_patient else min(limit, max(remaining, _MIN_RESPONSE_TIMEOUT))
 
     def next_url(self) -> str:
         self._server = self._servers.current
@@ -176,6 +192,8 @@ class Attempts:
         if causes == {"disk_full"}:
             self._disk_full = message
             return self.after_failure(message, was_sent=False)
+        if causes == {"overloaded"}:
+            return self.after_failure(message, was_sent=False, first_pause=_OVERLOAD_PAUSE)
         return self.after_failure(message, was_sent=status != _TOO_MANY_REQUESTS)
 
     def _after_proxy_response(self, status: int) -> Pause:
@@ -200,7 +218,9 @@ class Attempts:
         message = f"Cannot connect to {self._url}: {reason}. Check the option tls_ca"
         raise TrilogError("bad_handshake", message)
 
-    def after_failure(self, reason: str, *, was_sent: bool = True) -> Pause:
+    def after_failure(
+        self, reason: str, *, was_sent: bool = True, first_pause: float = _FAILOVER_PAUSE
+    ) -> Pause:
         """Returns the pause before the attempt on the next server, or raises after the last."""
         request, count = self._request, len(self._servers.connection.urls)
         self._may_have_effect |= was_sent and request.method != "GET"
@@ -212,7 +232,7 @@ class Attempts:
         if remaining > 0 and not (request.is_obsolete and request.is_obsolete()):
             if request.next_fields is not None:
                 self.body = dumps(request.next_fields(), "send the request").encode()
-            backoff = min(1.0, 0.025 * 2 ** min(6, self._failures // count))
+            backoff = min(1.0, first_pause * 2 ** min(6, self._failures // count))
             return Pause(min(remaining, backoff * random.uniform(0.5, 1)))
         raise self._last_error(reason)
 

@@ -101,7 +101,7 @@ class Transport:
         import urllib3
         from urllib3 import exceptions
 
-        limit = request.response_timeout
+        limit = attempts.response_timeout
         try:
             response = self._pool().manager.urlopen(
                 request.method,

@@ -32,6 +32,7 @@ export interface PartitionPin {
 export interface PartitionAccess {
   readonly clock: Clock;
   readonly random: Random;
+  readonly managers?: Partial<Pick<Managers, "request" | "silence">>;
   /** Returns the metadata of a topic. Rejects with `no_such_topic`. */
   topic(name: string): Promise<TopicMetadata>;
   /** Returns the cached number of partitions of a topic, or null if the topic is not cached. */

@@ -15,7 +15,6 @@ import { PendingAppend } from "./pending_append.ts";
 
 const MAX_REQUESTS = 256;
 const MAX_ENTRIES = 500;
-const FIRST_WINDOW_BYTES = 512 * 1024;
 
 export class AppendWindows {
   /** The windows that have requests in flight. */
@@ -36,7 +35,7 @@ export class AppendWindows {
 }
 
 export class AppendWindow {
-  readonly congestion = new Congestion(FIRST_WINDOW_BYTES);
+  readonly congestion = new Congestion();
   /** The error of the last attempt, or null if it succeeded. */
   lastError: TrilogError | null = null;
   bytes = 0;

@@ -13,7 +13,8 @@ const MAX_ATTEMPT_TIMEOUT_MS = 12_000;
 export const CONGESTION_BACKOFF: BackoffRange = { firstMs: 50, longestMs: 1_000 };
 
 const MIN_WINDOW_BYTES = 128 * 1024;
-export const MAX_WINDOW_BYTES = 8 * 1024 * 1024;
+const FIRST_WINDOW_BYTES = 512 * 1024;
+const MAX_WINDOW_BYTES = 8 * 1024 * 1024;
 /** The window grows below the first latency, and shrinks above the second. */
 const FAST_MS = 500;
 const SLOW_MS = 1_500;
@@ -26,12 +27,14 @@ export function reserveMsOf(timeoutMs: number): number {
 export class Congestion {
   /** The timeout of the next attempt. */
   attemptMs = ATTEMPT_TIMEOUT_MS;
-
-  /** No further request starts while `windowBytes` are in flight. */
-  constructor(public windowBytes: number) {}
+  /** No further request starts while this many bytes are in flight. */
+  windowBytes = FIRST_WINDOW_BYTES;
+  /** Whether the last attempt was answered, but slowly. */
+  isSlow = false;
 
   /** `bytes` were in flight when the attempt began, including its own. */
   recordLatency(tookMs: number, bytes: number): void {
+    this.isSlow = tookMs >= FAST_MS;
     this.attemptMs = Math.min(MAX_ATTEMPT_TIMEOUT_MS, Math.max(ATTEMPT_TIMEOUT_MS, 2 * tookMs));
     if (tookMs < FAST_MS) {
       this.windowBytes = Math.min(MAX_WINDOW_BYTES, Math.max(this.windowBytes, 2 * bytes));
@@ -44,6 +47,7 @@ export class Congestion {
   recordFailure({ code }: TrilogError, tookMs: number, bytes: number): boolean {
     const isTimeout = code === "deadline_exceeded" && tookMs > ATTEMPT_TIMEOUT_MS - FAST_MS;
     if (isTimeout) this.recordLatency(tookMs, bytes);
+    this.isSlow = false;
     return isTimeout || code === "overloaded";
   }
 }

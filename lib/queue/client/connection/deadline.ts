@@ -4,6 +4,7 @@ import { type Clock, sleep } from "../../../base/clock.ts";
 import { isCausedByClosedClient, TrilogError } from "../../../base/errors.ts";
 import { retriesExhaustedError } from "../../../base/retry.ts";
 import { reserveMsOf } from "./congestion.ts";
+import type { Managers } from "./managers.ts";
 
 const SETUP_RETRY_MS = 100;
 export const NO_ANSWER = "the cluster has not answered";
@@ -50,7 +51,8 @@ export class Deadline {
   /** Calls `end` when the time is up and when the signal aborts, until the result is called. */
   watch(end: () => void): () => void {
     const { clock, signal } = this;
-    const timer = this.endMs < Infinity ? clock.after(Math.max(0, this.remainingMs), end) : null;
+    const delayMs = signal?.aborted ? 0 : Math.max(0, this.remainingMs);
+    const timer = delayMs < Infinity ? clock.after(delayMs, end) : null;
     const callbacks = signal && callbacksOf(signal).add(end);
     return () => {
       timer?.cancel();
@@ -66,11 +68,11 @@ export class Deadline {
     return mayBeStored ? retriesExhaustedError(aborted, true) : aborted;
   }
 
-  /** Waits for work that stores no job, and may therefore continue after the call has given up. */
-  race<T>(work: () => Promise<T>, reason: () => string): Promise<T> {
+  /** Waits for work that continues after the call has given up. A write then has an unknown outcome. */
+  race<T>(work: () => Promise<T>, reason: () => string, isWrite = false): Promise<T> {
     return new Promise((resolve, reject) => {
-      const end = () => reject(this.error(obstacleOf(reason()), false));
-      if (this.isOver) return end();
+      const end = (mayBeStored = isWrite) => reject(this.error(obstacleOf(reason()), mayBeStored));
+      if (this.isOver) return end(false);
       work().then(resolve, reject).finally(this.watch(end));
     });
   }
@@ -87,7 +89,10 @@ export function obstacleOf(reason: string): TrilogError {
  */
 export function setUpWithin<T>(
   deadline: Deadline | undefined,
-  client: { readonly clock: Clock; readonly silence?: string | null },
+  client: {
+    readonly clock: Clock;
+    readonly managers?: Partial<Pick<Managers, "request" | "silence">>;
+  },
   step: () => Promise<T>,
 ): Promise<T> {
   if (deadline === undefined) return step();
@@ -99,7 +104,7 @@ export function setUpWithin<T>(
       await sleep(client.clock, SETUP_RETRY_MS);
       return await repeat();
     });
-  return deadline.race(repeat, () => client.silence ?? NO_ANSWER);
+  return deadline.race(repeat, () => client.managers?.silence ?? NO_ANSWER);
 }
 
 function callbacksOf(signal: AbortSignal): Set<() => void> {

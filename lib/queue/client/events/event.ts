@@ -3,10 +3,12 @@
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { unwrapDiskFull } from "../../../base/retry.ts";
 import { eventOfGroup, groupOfSubscription } from "../../protocol/subscriptions.ts";
+import { type Deadline, setUpWithin } from "../connection/deadline.ts";
 import { repeatedAfterRestore } from "../connection/succession.ts";
 import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
+import { splitOptions } from "../jobs/call_deadlines.ts";
 import { encodeJob } from "../jobs/enqueue.ts";
-import type { Enqueued, EnqueueOptions } from "../jobs/enqueue_options.ts";
+import type { DeadlineOptions, Enqueued, EnqueueOptions } from "../jobs/enqueue_options.ts";
 import { jsonOf, requireSchema } from "../jobs/job_json.ts";
 import { integerOption, nameOption, requireKnownOptions } from "../options.ts";
 import { QUEUE_SETTINGS } from "../queues/base_queue.ts";
@@ -18,7 +20,7 @@ import {
   sendInChunks,
 } from "../queues/queue_batches.ts";
 import { queueError } from "../queues/queue_errors.ts";
-import { encodeInput } from "../queues/queue_input.ts";
+import { encodeInputWithin } from "../queues/queue_input.ts";
 import { missingTopicError, requireNoQueue } from "../queues/queue_setup.ts";
 import type { AddOptions, JobToAdd } from "../queues/queue_types.ts";
 import type { Stored } from "../steps/step_types.ts";
@@ -96,21 +98,27 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
    * Stores an event once for all subscriptions, and resolves when it is durable. It first creates the
    * subscriptions that this client has declared. The options and errors are those of `queue.add`.
    */
-  async publish(data: Input, options: AddOptions = {}): Promise<Enqueued> {
+  async publish(data: Input, options: AddOptions & DeadlineOptions = {}): Promise<Enqueued> {
+    const { job, deadline } = splitOptions(this.client, options);
     const { tracing } = this.client;
     const store = (given: EnqueueOptions) =>
-      repeatedAfterRestore(this.client, () => this.store(data, given))
+      repeatedAfterRestore(this.client, () => this.store(data, given, deadline))
         .catch((thrown) => Promise.reject(queueError("event", this.name, thrown, "publish")));
-    return await (tracing?.sendOne(this.name, options, store) ?? store(options));
+    return await (tracing?.sendOne(this.name, job, store) ?? store(job));
   }
 
   /** Validates and stores one event, and creates its topic again if that has been deleted. */
-  private async store(data: Input, options: EnqueueOptions): Promise<Enqueued> {
-    const value = await encodeInput(data, this.options, "publish an event with this data");
+  private async store(
+    data: Input,
+    options: EnqueueOptions,
+    deadline: Deadline | undefined,
+  ): Promise<Enqueued> {
+    const action = "publish an event with this data";
+    const value = await encodeInputWithin(deadline, data, this.options, action);
     for (let isRepeated = false;; isRepeated = true) {
       try {
-        const hasTopic = await this.prepare();
-        return await this.client.storeJob(this.name, value, options).catch((thrown) => {
+        const hasTopic = await setUpWithin(deadline, this.client, () => this.prepare());
+        return await this.client.storeJob(this.name, value, options, deadline).catch((thrown) => {
           const isMissing = !hasTopic && toTrilogError(thrown).code === "no_such_topic";
           throw isMissing ? missingTopicError(`event ${this.name}`, this.name, thrown) : thrown;
         });

@@ -28,6 +28,8 @@ export interface EnqueueAccess extends JobIdAccess, Pick<PartitionRequests, "rew
   /** Refreshes the metadata of the topics in use. */
   latestMetadata?(): Promise<void>;
   readonly backlog?: JobBacklog;
+  /** The option of the client. */
+  readonly timeoutMs?: number | undefined;
 }
 
 /** A validated job. */

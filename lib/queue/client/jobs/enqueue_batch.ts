@@ -6,6 +6,7 @@
 import { utf8 } from "../../../base/bytes.ts";
 import { toTrilogError, type TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
+import { retriesExhaustedError } from "../../../base/retry.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../batch/batch_header.ts";
 import { BatchBuilder, checkMessage } from "../../batch/batch_writer.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
@@ -90,7 +91,10 @@ export async function enqueueBatch(
 
 /** The leader that answers a repetition may stop before jobs that a lost attempt has stored. */
 function errorOf({ mayBeStored }: Append, error: TrilogError): TrilogError {
-  return mayBeStored ? refusalAfterLostAttempt(error) : error;
+  if (!mayBeStored) return error;
+  return error.code === "cancelled"
+    ? retriesExhaustedError(error, true)
+    : refusalAfterLostAttempt(error);
 }
 
 /** All jobs without a key or an id go to the one partition that `seed` selects. */

@@ -30,6 +30,20 @@ export interface EnqueueOptions {
   readonly uniqueForMs?: number | undefined;
 }
 
+/**
+ * The options that end a call which adds jobs. The call then rejects with `outcome_unknown` if a job
+ * may have been stored. After any other code, the job is withdrawn and will never appear.
+ */
+export interface DeadlineOptions {
+  /**
+   * How long the call may take, including the creation of its queue, its wait behind other calls and
+   * its retries. It does not limit how long the job runs. Defaults to the client's `timeoutMs`.
+   */
+  readonly timeoutMs?: number | undefined;
+  /** Ends the call when it aborts, with `cancelled` or `outcome_unknown`. It cancels no stored job. */
+  readonly signal?: AbortSignal | undefined;
+}
+
 /** The result of enqueueing a job. */
 export interface Enqueued {
   /** The job's address, in the form `TOPIC/PARTITION/OFFSET`. */

@@ -22,7 +22,7 @@ import type { JobStatus, JobStatusState, JobWaitOptions } from "./job_status_typ
 import type { JobAttempt } from "./job_types.ts";
 import { type OriginAccess, restoredAddressOf } from "./restored_jobs.ts";
 import { successorOf, supersededFields } from "./superseded.ts";
-import { numberOption, requireKnownOptions } from "../options.ts";
+import { numberOption, requireKnownOptions, signalOption } from "../options.ts";
 import type { JobHistory } from "../search/history_types.ts";
 import { publicHistoryOf, readJobHistory } from "../search/job_history.ts";
 import type { JobTimeline } from "../steps/step_types.ts";
@@ -276,8 +276,5 @@ function remainderOf(bounds: WaitBounds, clock: Clock): () => WaitBounds {
 function boundsOf(options: JobWaitOptions, defaultMs: number): WaitBounds {
   requireKnownOptions(options, ["timeoutMs", "signal"]);
   const { timeoutMs = defaultMs, signal } = options;
-  if (signal != null && typeof signal.addEventListener !== "function") {
-    throw new TrilogError("invalid_argument", "Cannot use option signal: it is not an AbortSignal");
-  }
-  return { timeoutMs: numberOption("timeoutMs", timeoutMs, 0), signal: signal ?? undefined };
+  return { timeoutMs: numberOption("timeoutMs", timeoutMs, 0), signal: signalOption(signal) };
 }

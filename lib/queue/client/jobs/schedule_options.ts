@@ -1,5 +1,6 @@
 /** This module declares the types of the schedules that `client.schedules` manages. */
 
+import type { DeadlineOptions } from "./enqueue_options.ts";
 import type { RecordHeader } from "../../batch/batch_writer.ts";
 import type { BytesOrText, OutgoingHeader } from "../producer/outgoing.ts";
 
@@ -87,7 +88,7 @@ export interface Schedules {
    * Adds the schedule's job at once, without changing its ticks. Rejects with `no_such_schedule` if
    * there is none of that name.
    */
-  runNow(name: string): Promise<ScheduleRun>;
+  runNow(name: string, options?: DeadlineOptions): Promise<ScheduleRun>;
   /** Deletes a schedule, and returns whether it existed. */
   delete(name: string): Promise<boolean>;
 }

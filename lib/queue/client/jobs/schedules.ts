@@ -22,8 +22,12 @@ import {
   type CoordinatorAccess,
   coordinatorPartitionOf,
 } from "../connection/coordinators.ts";
+import type { Deadline } from "../connection/deadline.ts";
+import { endingAt } from "../connection/request_limit.ts";
 import { repeatedAfterRestore } from "../connection/succession.ts";
 import { refusalAfterLostAttempt } from "../connection/unknown_outcomes.ts";
+import { callDeadlineOf } from "./call_deadlines.ts";
+import type { DeadlineOptions } from "./enqueue_options.ts";
 import { formatJobAddress } from "./job_address.ts";
 import { identityOf } from "./job_ids.ts";
 import { headerList, jobValue } from "./job_message.ts";
@@ -88,8 +92,14 @@ export class TopicSchedules implements Schedules {
     throw refusalAfterLostAttempt(noSuchSchedule("delete", this.topic, name));
   }
 
-  runNow(name: string): Promise<ScheduleRun> {
-    return this.runOnce(name, identityOf(this.access.newRequestId()));
+  async runNow(name: string, options?: DeadlineOptions): Promise<ScheduleRun> {
+    return await this.runWithin(name, callDeadlineOf(this.access, "runNow", options));
+  }
+
+  runWithin(name: string, deadline: Deadline | undefined): Promise<ScheduleRun> {
+    const { access, topic, deadlineMs } = this;
+    return new TopicSchedules(endingAt(access, deadline), topic, deadlineMs)
+      .runOnce(name, identityOf(access.newRequestId()));
   }
 
   /**

@@ -26,12 +26,7 @@ import { renumberBatch } from "../../batch/batch_header.ts";
 import { recordsOf } from "../../batch/batch_reader.ts";
 import { BatchBuilder } from "../../batch/batch_writer.ts";
 import type { PartitionAccess } from "../connection/access.ts";
-import {
-  Congestion,
-  CONGESTION_BACKOFF,
-  MAX_WINDOW_BYTES,
-  reserveMsOf,
-} from "../connection/congestion.ts";
+import { Congestion, CONGESTION_BACKOFF, reserveMsOf } from "../connection/congestion.ts";
 import type { PendingAppend } from "../connection/pending_append.ts";
 import type { EncodedMessage } from "./outgoing.ts";
 import type { Pacing } from "./pacing.ts";
@@ -150,7 +145,7 @@ export class PartitionAccumulator {
   /** The number of attempts in flight. */
   private inFlight = 0;
   private inFlightBytes = 0;
-  private readonly congestion = new Congestion(MAX_WINDOW_BYTES);
+  private readonly congestion = new Congestion();
   private readonly backoff: Backoff;
   /** Whether the next retry follows a timeout or `overloaded`. */
   private isCongested = false;
@@ -369,7 +364,7 @@ export class PartitionAccumulator {
    * is gone. In a lasting backlog, every batch would otherwise be sent just before its deadline.
    */
   private dropIfLate(batch: Batch): boolean {
-    const hasBacklog = this.queue.length > limits.producerInflight;
+    const hasBacklog = this.queue.length > limits.producerInflight || this.congestion.isSlow;
     for (const append of batch.appends) {
       if (append.deadline.isOver || (hasBacklog && append.deadline.isNear)) append.giveUp();
     }

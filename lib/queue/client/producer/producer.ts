@@ -6,9 +6,9 @@
 
 import { deferred } from "../../../base/deferred.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { retriesExhaustedError, Retry } from "../../../base/retry.ts";
+import { retriesExhaustedError, Retry, withTimeout } from "../../../base/retry.ts";
 import type { PartitionAccess } from "../connection/access.ts";
-import type { Deadline } from "../connection/deadline.ts";
+import { type Deadline, NO_ANSWER, obstacleOf } from "../connection/deadline.ts";
 import { PendingAppend } from "../connection/pending_append.ts";
 import { repeatedAfterRestore } from "../connection/succession.ts";
 import {
@@ -209,7 +209,7 @@ export class Producer {
   private async lookUp(topic: string, partition: number | undefined): Promise<void> {
     const { clock } = this.client;
     const retry = new Retry(clock, clock.monotonicMs() + this.settings.deliveryMs);
-    const result = await retry.run(async () => {
+    const find = async () => {
       await this.prepare(topic);
       if (this.hasMetadata(topic, partition)) return;
       // The partition may have been added recently.
@@ -217,7 +217,13 @@ export class Producer {
       await this.client.route(topic, requested);
       if (this.hasMetadata(topic, partition)) return;
       throw noSuchPartition(topic, requested, this.topics.get(topic)!.count);
-    }, ({ retryable }) => retryable ? ROUTE_RETRY_DELAY_MS : null);
+    };
+    // Other messages share the lookup, so it has a timeout of its own.
+    const late = () => obstacleOf(this.client.managers?.silence ?? NO_ANSWER);
+    const result = await retry.run(
+      (remainingMs) => withTimeout(clock, remainingMs, find(), late),
+      ({ retryable }) => retryable ? ROUTE_RETRY_DELAY_MS : null,
+    );
     if (result.kind === "refused") throw result.error;
     if (result.kind === "expired") throw retriesExhaustedError(result.error!, false);
   }

@@ -5,7 +5,11 @@ import { unwrapDiskFull } from "../../../base/retry.ts";
 import { validDelayMs } from "../../protocol/delays.ts";
 import type { TopicMetadata } from "../../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
+import { type Deadline, setUpWithin } from "../connection/deadline.ts";
+import { endingAt, limitedOf } from "../connection/request_limit.ts";
 import { pinnedOf, repeatedAfterRestore } from "../connection/succession.ts";
+import { deadlineOf } from "../jobs/call_deadlines.ts";
+import type { DeadlineOptions } from "../jobs/enqueue_options.ts";
 import { formatJobAddress, type JobAddress } from "../jobs/job_address.ts";
 import type { JobGroup } from "../jobs/job_group.ts";
 import { SETTING_NAMES } from "../jobs/job_group_options.ts";
@@ -52,6 +56,13 @@ import { startWorker } from "./queue_worker.ts";
 /** The options that the cluster does not store. */
 const PROGRAM_OPTIONS = ["input", "output", "invalidInputGraceMs", "partitions"];
 export const QUEUE_SETTINGS = SETTING_NAMES.filter((name) => name !== "topics" && name !== "from");
+
+/** @internal */
+interface QueueCall {
+  readonly verb?: string;
+  readonly deadline?: Deadline | undefined;
+  readonly client?: QueueAccess;
+}
 
 /** What a queue and a subscription share: the methods that run and manage their jobs. */
 export class BaseQueue<
@@ -152,7 +163,9 @@ export class BaseQueue<
   async search(
     options: JobSearchOptions = {},
   ): Promise<JobSearchPage<Stored<Input>, Stored<Output>>> {
-    const page = await this.withGroup(({ group }) => searchJobs(this.client, group, options));
+    const page = await this.withGroup(({ group }) =>
+      searchJobs(limitedOf(this.client), group, options)
+    );
     return publicPageOf(page, this.options);
   }
 
@@ -183,20 +196,24 @@ export class BaseQueue<
    */
   rerun(
     job: JobReference | ({ readonly id: string } & JobSearchFilter),
-    options?: RerunOptions,
+    options?: RerunOptions & DeadlineOptions,
   ): Promise<AddedJob<Result>>;
   /**
    * Runs all jobs that match a filter again, oldest first, and reports those that it has left out.
    * If it fails after it has added some, its error names the tag with which to resume it.
    */
-  rerun(filter: JobSearchFilter, options?: RerunOptions): Promise<RerunReport>;
+  rerun(filter: JobSearchFilter, options?: RerunOptions & DeadlineOptions): Promise<RerunReport>;
   async rerun(
     jobs: JobReference | JobSearchFilter,
-    options: RerunOptions = {},
+    given: RerunOptions & DeadlineOptions = {},
   ): Promise<AddedJob<Result> | RerunReport> {
-    const [client, name] = [pinnedOf(this.client), this.name];
+    requireKnownOptions(given, ["tag", "timeoutMs", "signal"]);
+    const [pinned, name, options] = [pinnedOf(this.client), this.name, { tag: given.tag }];
+    // A filter may match millions of jobs, so the client's timeout limits only each request.
+    const deadline = deadlineOf({ clock: pinned.clock }, given);
+    const client = endingAt(limitedOf(pinned), deadline);
     try {
-      await this.setup.create();
+      await setUpWithin(deadline, pinned, () => this.setup.create());
       if (!isJobReference(jobs)) {
         requireDefinedConditions(jobs);
         return await rerunJobs(client, name, jobs, options);
@@ -207,7 +224,7 @@ export class BaseQueue<
       for (const { addresses, message } of rerun.stillDead) {
         (client.warn ?? printWarning)(`Job ${addresses[0]} was run again. ${message}`);
       }
-      return await this.added(client, rerun, rerun.id, rerun.duplicate);
+      return await this.added(pinned, rerun, rerun.id, rerun.duplicate);
     } catch (thrown) {
       throw this.setup.ownError(thrown);
     }
@@ -251,7 +268,7 @@ export class BaseQueue<
     const reword = (warning: string) => this.setup.ownWarning(warning);
     const client = typeof jobs === "string" ? pinnedOf(this.client) : this.client;
     const call = (pinned: QueueAccess) => run(pinned.jobs(this.name).reading(read, reword));
-    return this.withQueue(call, undefined, client);
+    return this.withQueue(call, { client });
   }
 
   /**
@@ -263,12 +280,11 @@ export class BaseQueue<
    */
   protected withQueue<T>(
     run: (pinned: QueueAccess) => Promise<T>,
-    verb?: string,
-    client: QueueAccess = this.client,
+    { verb, deadline, client = this.client }: QueueCall = {},
   ): Promise<T> {
     const attempt = () => {
       const pinned = pinnedOf(client);
-      return this.onceCreated(() => run(pinned));
+      return this.onceCreated(() => run(pinned), deadline);
     };
     return repeatedAfterRestore(client, attempt).catch((thrown) => {
       throw thrown instanceof TrilogError
@@ -278,15 +294,16 @@ export class BaseQueue<
   }
 
   /** Runs a request once the queue exists, and creates the queue again if it has been deleted. */
-  private async onceCreated<T>(run: () => Promise<T>): Promise<T> {
-    await this.setup.create();
+  private async onceCreated<T>(run: () => Promise<T>, deadline?: Deadline): Promise<T> {
+    const create = () => setUpWithin(deadline, this.client, () => this.setup.create());
+    await create();
     try {
       return await run();
     } catch (thrown) {
       const { code } = toTrilogError(thrown);
       if (code !== "no_such_topic" && code !== "no_such_group") throw thrown;
       this.setup.reset();
-      await this.setup.create();
+      await create();
       return await run().catch((again) => this.explainMissingTopic(again));
     }
   }
@@ -305,8 +322,9 @@ export class BaseQueue<
    */
   protected async latestTopic(): Promise<TopicMetadata | null> {
     try {
-      await this.client.latestMetadata?.();
-      return await this.client.topic(this.setup.topic);
+      const client = limitedOf(this.client);
+      await client.latestMetadata?.();
+      return await client.topic(this.setup.topic);
     } catch (thrown) {
       if (toTrilogError(thrown).code !== "no_such_topic") throw thrown;
       return null;
@@ -320,12 +338,13 @@ export class BaseQueue<
    */
   protected sourceOf(
     target: JobTarget,
-    client: QueueAccess = pinnedOf(this.client),
+    pinned: QueueAccess = pinnedOf(this.client),
   ): HandleSource<Result> {
+    const client = limitedOf(pinned);
     const { name: group, options: { output } } = this;
     return {
       group,
-      owner: this.client,
+      owner: limitedOf(this.client),
       client,
       target,
       reader: new JobStatusReader(client, group, target),

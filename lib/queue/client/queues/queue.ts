@@ -4,17 +4,21 @@ import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { recordDeclaration } from "./child_queues.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import { ChildJob } from "../steps/child_job.ts";
-import { encodeJob, OPTION_NAMES } from "../jobs/enqueue.ts";
-import type { EnqueueOptions } from "../jobs/enqueue_options.ts";
+import type { Deadline } from "../connection/deadline.ts";
+import { endingAt, limitedOf } from "../connection/request_limit.ts";
+import { callDeadlineOf, splitOptions } from "../jobs/call_deadlines.ts";
+import { encodeJob } from "../jobs/enqueue.ts";
+import type { DeadlineOptions, EnqueueOptions } from "../jobs/enqueue_options.ts";
 import { parseJobAddress } from "../jobs/job_address.ts";
 import { ownHistoryTopics } from "../jobs/group_configuration.ts";
 import type { AddedJob } from "../jobs/job_handle.ts";
 import { jsonOf, validated } from "../jobs/job_json.ts";
+import { TopicSchedules } from "../jobs/schedules.ts";
 import { isGroupGone } from "../jobs/work_group_deletion.ts";
 import { requireKnownOptions } from "../options.ts";
 import { AddManyError, checkingRequests, type RowSending, sendInChunks } from "./queue_batches.ts";
 import { requireNoEventNamed } from "../events/declarations.ts";
-import { encodeInput } from "./queue_input.ts";
+import { encodeInputWithin } from "./queue_input.ts";
 import type { AddOptions, JobToAdd, QueueOptions, QueueSchedules } from "./queue_types.ts";
 import type { SendOptions, Stored } from "../steps/step_types.ts";
 import { BaseQueue } from "./base_queue.ts";
@@ -44,7 +48,7 @@ export class Queue<
     super(client, name, options, null);
     requireNoEventNamed(client, name);
     recordDeclaration(client, name, options.steps === true);
-    const schedules = client.schedules(name);
+    const schedules = new TopicSchedules(limitedOf(client), name);
     this.schedules = {
       set: async (schedule, given) => {
         const { data, ...definition } = given;
@@ -62,7 +66,10 @@ export class Queue<
       },
       get: (schedule) => this.withQueue(() => schedules.get(schedule)),
       list: () => this.withQueue(() => schedules.list()),
-      runNow: (schedule) => this.withQueue(() => schedules.runNow(schedule)),
+      runNow: async (schedule, options) => {
+        const deadline = callDeadlineOf(client, "runNow", options);
+        return await this.withQueue(() => schedules.runWithin(schedule, deadline), { deadline });
+      },
       delete: (schedule) => this.withQueue(() => schedules.delete(schedule)),
     };
   }
@@ -73,29 +80,31 @@ export class Queue<
    * Concurrent calls are sent in batches. If the order of two jobs matters, give them the same key,
    * and await the first call before you make the second.
    */
-  async add(data: Input, options: AddOptions = {}): Promise<AddedJob<Result>> {
+  async add(data: Input, options: AddOptions & DeadlineOptions = {}): Promise<AddedJob<Result>> {
     // A call in BullMQ's form could otherwise store the name as the input, and lose the real input.
     if (arguments.length > 2) {
       const reason = "a job has no name. Call queue.add(input, options)";
       throw new TrilogError("invalid_argument", `Cannot add a job with three arguments: ${reason}`);
     }
-    if (typeof data === "string") {
-      const advice = ". If the first argument is a name, remove it: a job has no name";
-      requireKnownOptions(options, OPTION_NAMES, [], advice);
-    }
-    const { tracing } = this.client;
-    if (tracing === undefined) return await this.store(data, options);
-    return await tracing.sendOne(this.name, options, (traced) => this.store(data, traced));
+    const advice = ". If the first argument is a name, remove it: a job has no name";
+    const { client } = this;
+    const { job, deadline } = splitOptions(client, options, typeof data === "string" ? advice : "");
+    const store = (given: EnqueueOptions) => this.store(data, given, deadline);
+    return await (client.tracing?.sendOne(this.name, job, store) ?? store(job));
   }
 
   /** Validates and stores one job. */
-  private async store(data: Input, options: EnqueueOptions): Promise<AddedJob<Result>> {
-    const value = await this.encode(data, "add a job with this input");
+  private async store(
+    data: Input,
+    options: EnqueueOptions,
+    deadline: Deadline | undefined,
+  ): Promise<AddedJob<Result>> {
+    const value = await this.encode(data, "add a job with this input", deadline);
     let storedIn = this.client;
     const { address, duplicate } = await this.withQueue((pinned) => {
       storedIn = pinned;
-      return pinned.storeJob(this.name, value, options);
-    }, "add a job to");
+      return pinned.storeJob(this.name, value, options, deadline);
+    }, { verb: "add a job to", deadline });
     return await this.added(storedIn, parseJobAddress(address), options.id, duplicate);
   }
 
@@ -104,7 +113,10 @@ export class Queue<
    * is invalid, no job is added. The call is not atomic: if a request fails after some jobs were
    * stored, it rejects with an {@link AddManyError}.
    */
-  async addMany(jobs: readonly JobToAdd<Input>[]): Promise<AddedJob<Result>[]> {
+  async addMany(
+    jobs: readonly JobToAdd<Input>[],
+    options: DeadlineOptions = {},
+  ): Promise<AddedJob<Result>[]> {
     if (
       !Array.isArray(jobs) ||
       jobs.some((job) => typeof job !== "object" || job === null || !("data" in job))
@@ -113,9 +125,9 @@ export class Queue<
         "pass a list of objects that each have the input in data, such as [{ data: 1 }]";
       throw new TrilogError("invalid_argument", `Cannot add jobs: ${reason}`);
     }
-    const { tracing } = this.client;
-    if (tracing === undefined) return await this.storeMany(jobs);
-    return await tracing.sendMany(this.name, jobs, (traced) => this.storeMany(traced));
+    const deadline = callDeadlineOf(this.client, "addMany", options);
+    const store = (given: readonly JobToAdd<Input>[]) => this.storeMany(given, { deadline });
+    return await (this.client.tracing?.sendMany(this.name, jobs, store) ?? store(jobs));
   }
 
   /**
@@ -124,7 +136,7 @@ export class Queue<
    * @internal
    */
   addRows(jobs: readonly JobToAdd<Input>[], rows: RowSending): Promise<AddedJob<Result>[]> {
-    const store = (traced: readonly JobToAdd<Input>[]) => this.storeMany(traced, rows);
+    const store = (traced: readonly JobToAdd<Input>[]) => this.storeMany(traced, { rows });
     return this.client.tracing?.sendMany(this.name, jobs, store) ?? store(jobs);
   }
 
@@ -140,7 +152,7 @@ export class Queue<
   /** Validates all jobs, and then stores them. */
   private async storeMany(
     jobs: readonly JobToAdd<Input>[],
-    rows?: RowSending,
+    { rows, deadline }: { rows?: RowSending; deadline?: Deadline | undefined },
   ): Promise<AddedJob<Result>[]> {
     const { name: topic } = this;
     const nowMs = this.client.clock.wallMs();
@@ -148,16 +160,18 @@ export class Queue<
       jobs.map(async ({ data, ...options }, at) => {
         const text = rows
           ? jsonOf(data, "the job") ?? ""
-          : await this.encode(data, `add the job at index ${at}`);
+          : await this.encode(data, `add the job at index ${at}`, deadline);
         return encodeJob(text, options, nowMs);
       }),
     );
     const { deliveries, error, pinned } = await this.withQueue(async (pinned) => {
-      const client = rows ? checkingRequests(pinned, rows.requireRecent) : pinned;
+      const client = rows
+        ? checkingRequests(pinned, rows.requireRecent)
+        : endingAt(pinned, deadline);
       const sent = await sendInChunks(client, topic, encoded, rows?.requestIds);
       if (sent.error !== null && sent.deliveries.every((one) => one === null)) throw sent.error;
       return { ...sent, pinned };
-    }, "add jobs to");
+    }, { verb: "add jobs to", deadline });
     const added = await Promise.all(
       deliveries.map((delivery, at) =>
         delivery && this.added(pinned, { topic, ...delivery }, encoded[at].id, delivery.duplicate)
@@ -233,7 +247,7 @@ export class Queue<
   }
 
   /** Validates an input, and returns its JSON text. */
-  private encode(data: unknown, action: string): Promise<string> {
-    return encodeInput(data, this.options, action);
+  private encode(data: unknown, action: string, deadline?: Deadline): Promise<string> {
+    return encodeInputWithin(deadline, data, this.options, action);
   }
 }

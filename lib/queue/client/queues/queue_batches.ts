@@ -83,6 +83,7 @@ export async function sendInChunks(
       .catch((thrown) => [toTrilogError(thrown)]);
     for (const [at, outcome] of outcomes.entries()) {
       if (!(outcome instanceof Error)) deliveries[start + at] = outcome;
+      else if (error?.code === "outcome_unknown") continue;
       else if (error === null || outcome.outcomeUnknown) error = unwrapDiskFull(outcome);
     }
   }

@@ -6,6 +6,7 @@ import { isUnsupportedVersion } from "../../../base/levels.ts";
 import { describeWorkMethod, type WorkSettings } from "../../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import { callCoordinatorOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
+import { limitedOf } from "../connection/request_limit.ts";
 import { ClusterRestoredError, pinnedOf } from "../connection/succession.ts";
 import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
 import { FEATURE_NAMES } from "../jobs/feature_options.ts";
@@ -46,7 +47,8 @@ function visibleGroup(
   client: QueueAccess,
   group: string,
 ): Promise<{ topics: string[]; settings: WorkSettings | null } | null> {
-  return callCoordinatorOf(client, group, describeWorkMethod, { group }, CONFIGURE_TIMEOUT_MS)
+  const limited = limitedOf(client);
+  return callCoordinatorOf(limited, group, describeWorkMethod, { group }, CONFIGURE_TIMEOUT_MS)
     .then(
       ({ lanes, settings }) => ({ topics: lanes.map(({ topic }) => topic), settings }),
       (thrown) => {
@@ -283,7 +285,8 @@ export class QueueSetup {
   private async send(
     fields: QueueSetup["request"] & { ifMissing: boolean; defaultKeepResultsMs: number },
   ) {
-    const { client, name: group } = this;
+    // A worker must be able to start on disks that are slower than the client's timeout.
+    const [client, group] = [fields.ifMissing ? limitedOf(this.client) : this.client, this.name];
     await sendConfiguration(client, { group, ...fields }, { deadlineMs: CONFIGURE_TIMEOUT_MS });
   }
 }

@@ -173,7 +173,7 @@ export class StoreRequests implements KeyValueStore {
       { ...operation, endMs: operation.endMs + waitMs },
       () => {
         const remainingMs = Math.max(0, Math.round(waitEndMs - clock.monotonicMs()));
-        return this.backend.watch(prefix, after, remainingMs, exact);
+        return this.backend.watch(prefix, after, remainingMs, exact, operation.endMs + waitMs);
       },
     );
     const { changes, upTo } = expected("changes", response, operation);
@@ -198,7 +198,8 @@ export class StoreRequests implements KeyValueStore {
     action: () => string,
   ): StoreOperation {
     requireKnownOptions(options, optionNames, INTERNAL_OPTIONS);
-    const timeoutMs = durationOption("timeoutMs", options.timeoutMs ?? DEFAULT_TIMEOUT_MS, 1);
+    const defaultMs = Math.min(DEFAULT_TIMEOUT_MS, this.environment.timeoutMs ?? Infinity);
+    const timeoutMs = durationOption("timeoutMs", options.timeoutMs ?? defaultMs, 1);
     return { action, endMs: this.environment.clock.monotonicMs() + timeoutMs };
   }
 }

@@ -32,15 +32,24 @@ export interface StoreBackend {
   query(query: Uint8Array, stale: boolean, timeoutMs: number): Promise<Packable>;
   /**
    * Waits up to `waitMs` for changes after a revision. With `exact`, the caller needs only the
-   * changes to the key that equals the prefix, but the response may contain others.
+   * changes to the key that equals the prefix, but the response may contain others. The caller gives
+   * up at the monotonic time `latestMs`.
    */
-  watch(prefix: Uint8Array, after: number, waitMs: number, exact: boolean): Promise<Packable>;
+  watch(
+    prefix: Uint8Array,
+    after: number,
+    waitMs: number,
+    exact: boolean,
+    latestMs?: number,
+  ): Promise<Packable>;
 }
 
 export interface StoreEnvironment {
   readonly clock: Clock;
   /** Returns a random id of letters and digits. */
   readonly newRequestId: () => string;
+  /** The option of the client, which shortens the default timeout. */
+  readonly timeoutMs?: number | undefined;
 }
 
 /** One call of the application. */

@@ -59,9 +59,15 @@ export class ClusterStoreBackend implements StoreBackend {
     return this.queries.addOne(query, this.access.clock.monotonicMs() + timeoutMs);
   }
 
-  watch(prefix: Uint8Array, after: number, waitMs: number, exact = false): Promise<Packable> {
+  watch(
+    prefix: Uint8Array,
+    after: number,
+    waitMs: number,
+    exact = false,
+    latestMs = Infinity,
+  ): Promise<Packable> {
     const maxWaitMs = Math.max(0, Math.floor(waitMs));
-    const endMs = this.access.clock.monotonicMs() + maxWaitMs + REQUEST_MS;
+    const endMs = Math.min(latestMs, this.access.clock.monotonicMs() + maxWaitMs + REQUEST_MS);
     return this.call(storeWatchMethod, { prefix, exact, after, maxWaitMs }, endMs);
   }
 

@@ -20,8 +20,6 @@ export class Tracing {
     options: EnqueueOptions,
     store: (options: EnqueueOptions) => Promise<Stored>,
   ): Promise<Stored> {
-    // `store` refuses such options with the usual error.
-    if (typeof options !== "object" || options === null) return await store(options);
     return await this.send(topic, [options], async ([traced], span) => {
       span.setAttributes({ "messaging.trilog.job.id": options.id });
       const stored = await store(traced);

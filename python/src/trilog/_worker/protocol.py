@@ -57,7 +57,9 @@ class Plan:
     @classmethod
     def of(cls, queue: Definition, concurrency: int) -> "Plan":
         """The supervisor must not import the application, not even for an enum's member."""
-        connection = dataclasses.replace(redirected(queue.connection), timeout=_SETUP_TIMEOUT)
+        connection = dataclasses.replace(
+            redirected(queue.connection), timeout=_SETUP_TIMEOUT, is_patient=True
+        )
         if connection.tls_ca and connection.tls_ca != "system":
             # The application may have changed its directory, and the supervisor has not.
             connection = dataclasses.replace(connection, tls_ca=os.path.abspath(connection.tls_ca))

@@ -36,7 +36,9 @@ class Mover:
         self._database = database
         self._queue = queue
         self._unique_for_seconds = unique_for_seconds
-        connection = dataclasses.replace(queue.connection, timeout=_REQUEST_SECONDS)
+        connection = dataclasses.replace(
+            queue.connection, timeout=_REQUEST_SECONDS, is_patient=True
+        )
         self._transport = Transport(connection)
         #: The rows that have become jobs and have not been seen to disappear. They are never sent
         #: again, since their deletion may fail for longer than the queue remembers their ids.
