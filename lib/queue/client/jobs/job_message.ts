@@ -3,7 +3,7 @@
  * and expiry travel in headers.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8, utf8Length } from "../../../base/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { ID_HEADER, MAX_ID_BYTES } from "../../protocol/job_ids.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/work.ts";
@@ -73,7 +73,7 @@ export function jobValue(
 export function isValidJobId(id: string): boolean {
   // Two texts with unpaired surrogates could have the same UTF-8 encoding.
   const isText = typeof id === "string" && id !== "" && id.isWellFormed();
-  return isText && id.length <= MAX_ID_BYTES && utf8(id).length <= MAX_ID_BYTES;
+  return isText && id.length <= MAX_ID_BYTES && utf8Length(id) <= MAX_ID_BYTES;
 }
 
 /** Returns a job id unchanged. Throws `invalid_argument` if it is not valid. */

@@ -4,11 +4,14 @@
 
 import { assert } from "../../../base/assert.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../batch/batch_header.ts";
-import { BatchBuilder, type RecordHeader } from "../../batch/batch_writer.ts";
+import { BatchBuilder, headersSize, type RecordHeader } from "../../batch/batch_writer.ts";
 import type { Compression } from "../../batch/compression.ts";
 import type { PartitionPin, PartitionRequests } from "../connection/access.ts";
 import type { Delivered } from "./producer_options.ts";
 import { produceMethod } from "../../protocol/mod.ts";
+
+/** Room for the header of a batch and the lengths in its record. */
+const FRAMING_BYTES = 96;
 
 export interface OneMessage {
   readonly key?: Uint8Array | null;
@@ -28,7 +31,8 @@ export function singleMessageBatch(
   identity: number,
 ): Uint8Array {
   assert(identity >= 0 && identity < FIRST_SINGLE_BATCH_PRODUCER_ID, "an identity has 52 bits");
-  const builder = new BatchBuilder();
+  const bytes = (key?.length ?? 0) + (value?.length ?? 0) + headersSize(headers);
+  const builder = new BatchBuilder(bytes + FRAMING_BYTES);
   builder.add(key, value, timestampMs, headers);
   return builder.finish({
     producerId: FIRST_SINGLE_BATCH_PRODUCER_ID + identity,
