@@ -57,6 +57,20 @@ test("a lost response costs no attempt, and the running jobs stay", {}, async (w
   assertEquals([await isRunning(world, running), await isRunning(world, lost)], [true, false]);
 });
 
+test("the next coordinator releases the jobs of a lost response", {}, async (world, worker) => {
+  const running = await sendAndTake(world, worker, "running");
+  await sendAndTake(world, worker, "lost");
+  world.killCoordinator();
+  assertEquals(attemptsOf(await worker.take({ held: [running.job] })), ["lost 1"]);
+  assert(await isRunning(world, running));
+});
+
+test("the next coordinator answers a repetition with the same job", {}, async (world, worker) => {
+  const lost = await sendAndTake(world, worker, "lost");
+  world.killCoordinator();
+  assertEquals(await worker.take({ sequence: 1 }), [lost]);
+});
+
 test("an earlier delivery in the list does not hide a lost one", {}, async (world, worker) => {
   const first = await sendAndTake(world, worker, "one");
   await world.ok(`POST ${WORK}/release`, { job: first.job });
