@@ -124,7 +124,9 @@ export class AppendAttempts implements AttemptPolicy {
     private readonly window: AppendWindow,
     private readonly appends: readonly PendingAppend[],
     private readonly backoff: Backoff,
-  ) {}
+  ) {
+    for (const append of appends) append.hasSlot = true;
+  }
 
   start(): number {
     const { appends, window: { clock, congestion, bytes } } = this;

@@ -12,6 +12,7 @@ const BACKLOG = "earlier requests of this client are still waiting for the parti
 
 export class PendingAppend {
   hasEnded = false;
+  hasSlot = false;
   /** The start of the first attempt that got no response. */
   uncertainSinceMs = Infinity;
   /** Its last failure explains the timeout of an append that has only waited. */
@@ -45,7 +46,7 @@ export class PendingAppend {
     if (!this.end()) return;
     const isInFlight = this.attemptStartMs !== null;
     const obstacle = this.lastError ?? this.sender?.lastError ??
-      obstacleOf(isInFlight ? NO_ANSWER : BACKLOG);
+      obstacleOf(isInFlight || this.hasSlot ? NO_ANSWER : BACKLOG);
     this.reject(this.deadline.error(obstacle, isInFlight || this.uncertainSinceMs < Infinity));
   }
 
