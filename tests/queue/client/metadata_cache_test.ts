@@ -50,7 +50,9 @@ class World {
         request: Request,
       ): Promise<Reply> => {
         await sleep(this.clock, 1);
-        if (method.name === metadataMethod.name) return this.metadata([]) as Reply;
+        if (method.name === metadataMethod.name) {
+          return this.metadata(request.topics ?? [...this.topics.keys()]) as Reply;
+        }
         assertEquals(method.name, metadataUpdateMethod.name);
         const { consistency } = request as MetadataUpdateRequest;
         if (!this.majority && consistency === "linearizable") {
@@ -250,4 +252,14 @@ Deno.test("a request for the latest metadata is not answered by a request that b
   assertEquals(world.cache.cached("t")?.partitions.length, 2);
   await world.clock.settle(after);
   assertEquals(world.cache.cached("t")?.partitions.length, 3);
+});
+
+Deno.test("the first use of a topic does not rely on an outdated list of all topics", async () => {
+  const world = new World();
+  await world.clock.settle(world.cache.all(1_000));
+  await world.topic("t");
+  assertEquals(world.asked, []);
+  world.change(topicOf("other", 3, 7));
+  await world.use(5);
+  assertEquals((await world.topic("other")).partitions.length, 3);
 });

@@ -253,7 +253,11 @@ export class MetadataCache {
 
   /** Applies fetched metadata. Returns whether it was at least as new as the cached version. */
   private applyMetadata(metadata: ClusterMetadata, topics: readonly string[] | null): boolean {
-    const applied = this.routing.update(metadata, topics);
+    // Nothing refreshes a topic that was only listed, so its first use would get an old state.
+    const outdated = metadata.version > this.routing.version
+      ? this.routing.topicNames.filter((name) => !this.topicsInUse.has(name))
+      : [];
+    const applied = this.routing.update(metadata, topics && [...topics, ...outdated]);
     if (applied) this.managers.update(this.routing.managers);
     return applied;
   }

@@ -97,6 +97,10 @@ export class Routing {
     return true;
   }
 
+  get topicNames(): string[] {
+    return [...this.topics.keys()];
+  }
+
   /** Returns a topic's metadata, or undefined if the topic did not exist at the last update. */
   topic(name: string): TopicMetadata | undefined {
     return this.topics.get(name);
