@@ -7,7 +7,6 @@
 import type { Timer } from "../../base/clock.ts";
 import type { Scheduler } from "./scheduler.ts";
 
-/** An event that a paused process runs when it resumes. */
 interface PendingEvent {
   readonly label: string;
   run: (() => void) | null;
@@ -18,6 +17,11 @@ export class SimProcess {
   private deferredEvents: PendingEvent[] = [];
   /** The time until which a synchronous call blocks the process. */
   private busyUntilMs = 0;
+  /**
+   * The events that have arrived while it was blocked. Only the first one is scheduled. An event that
+   * is due just as the block ends does not queue, because it stands for the end of that same turn.
+   */
+  private readonly queue: PendingEvent[] = [];
   private readonly killHooks: (() => void)[] = [];
   private readonly runHooks: (() => void)[] = [];
 
@@ -114,7 +118,7 @@ export class SimProcess {
     if (this.state === "paused") this.deferredEvents.push(event);
     if (this.state !== "running" || event.run === null) return;
     if (this.busyUntilMs > this.scheduler.nowMs) {
-      this.scheduler.at(this.busyUntilMs, `busy ${event.label}`, () => this.arrive(event));
+      if (this.queue.push(event) === 1) this.scheduleQueue();
       return;
     }
     try {
@@ -123,6 +127,14 @@ export class SimProcess {
       this.onThrow(thrown);
     }
     for (const hook of this.runHooks) hook();
+  }
+
+  private scheduleQueue(): void {
+    this.scheduler.at(this.nowMs, `busy ${this.queue[0].label}`, () => {
+      const event = this.busyUntilMs > this.scheduler.nowMs ? undefined : this.queue.shift();
+      if (this.queue.length > 0) this.scheduleQueue();
+      if (event !== undefined) this.arrive(event);
+    });
   }
 }
 

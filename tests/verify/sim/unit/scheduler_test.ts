@@ -1,6 +1,6 @@
 /** These tests check the simulator's scheduler, clocks and processes. */
 
-import { assertEquals, assertNotEquals, assertRejects, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertNotEquals, assertRejects, assertThrows } from "@std/assert";
 import { sleep } from "../../../../lib/base/clock.ts";
 import { AssertionError } from "@std/assert/assertion-error";
 import { Prng } from "../../../../lib/base/prng.ts";
@@ -127,6 +127,21 @@ Deno.test("a paused process runs its timers late and in order when it resumes", 
   assertEquals(seen, []);
   await scheduler.runUntil(101);
   assertEquals(seen, ["a 100", "b 100", "slept"]);
+});
+
+Deno.test("a busy process runs its backlog in order, in a few steps for each event", async () => {
+  const scheduler = new Scheduler();
+  const process = new SimProcess(scheduler, "n1");
+  const startsMs: number[] = [];
+  for (let at = 0; at < 100; at += 1) {
+    process.after(at / 11, "request", () => {
+      startsMs[at] = scheduler.nowMs;
+      process.block(10);
+    });
+  }
+  await scheduler.runUntil(1_000);
+  assertEquals(startsMs, Array.from({ length: 100 }, (_, at) => 10 * at));
+  assert(scheduler.steps <= 300);
 });
 
 Deno.test("a dead process runs no events, not even those that were delayed by a pause", async () => {
