@@ -68,7 +68,7 @@ const BATCH_BYTES = 40;
 const PRODUCER_BYTES = 24 + limits.producerInflight * BATCH_BYTES;
 export const MAX_PRODUCERS = maxProducersOf(DEFAULT_LIMITS);
 
-function maxProducersOf({ partitionProducersBytes }: ServerLimits): number {
+export function maxProducersOf({ partitionProducersBytes }: ServerLimits): number {
   return Math.floor(partitionProducersBytes / PRODUCER_BYTES);
 }
 

@@ -26,6 +26,10 @@ export const EXCUSES = {
       "Ids are forgotten after only 1 minute. If the table is still full, new requests get " +
       "status 503",
   },
+  remembered_producers: {
+    page: "reference/limits.md",
+    sentence: "Producers that have been idle for 10 minutes are forgotten early. If there is none",
+  },
   stale_users: {
     page: "security.md",
     sentence: "A server that reaches neither keeps serving the users that it last received",

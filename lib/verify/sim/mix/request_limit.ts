@@ -1,9 +1,12 @@
 /**
- * This module notices when a partition's table of request ids is full. A plan may lower that limit
- * to a few requests a minute, and each dead letter takes one of them.
+ * This module notices when a partition's table of request ids or of producers is full. A plan may
+ * lower them to a few entries. Each dead letter takes a request id, and each process a producer.
  */
 
 import { toTrilogError } from "../../../base/errors.ts";
+import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
+import { ServedPartition } from "../../../queue/broker/served_partition.ts";
+import { maxProducersOf } from "../../../queue/partition/producers.ts";
 import type { MessageSource } from "../../../queue/coordinator/work_groups/message_source.ts";
 import type { MixWorld } from "./world.ts";
 
@@ -20,6 +23,14 @@ export class RequestLimitWatch {
     return this.world.history.calls.some(({ endMs, error }) =>
       endMs >= fromMs && error !== undefined && isTableFull(error)
     );
+  }
+
+  get refusesProducers(): boolean {
+    const { plan, memberBrokers } = this.world;
+    const maxProducers = maxProducersOf({ ...DEFAULT_LIMITS, ...plan.cluster.limits });
+    return memberBrokers.flatMap(({ broker }) => [...broker?.hosting.served() ?? []])
+      .filter((served) => served instanceof ServedPartition)
+      .some(({ machine }) => machine.senderCounts.producers >= maxProducers);
   }
 
   private tap(source: MessageSource): void {

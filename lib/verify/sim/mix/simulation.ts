@@ -80,7 +80,7 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
       await this.pass(SETTLE_MS);
       await this.outlast(world.lastingFault);
     }
-    await this.poll("Every call ends", () => this.unfinishedEvents(), 3 * PROGRESS_MS);
+    await this.awaitCalls();
     if (world.lastingFault !== null) await this.outlast(world.lastingFault);
     await this.finish("An upgrade completes", completeUpgrade(world));
     await this.pass(SETTLE_MS);
@@ -213,6 +213,18 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     }
   }
 
+  /**
+   * A late deletion or a restore can leave a topic missing, for which Kafka's clients rightly keep
+   * waiting. The operator therefore creates it if calls do not end.
+   */
+  private async awaitCalls(): Promise<void> {
+    const timer = this.scheduler.after(PROGRESS_MS / 2, "missing topics", () => {
+      if (this.world.isApplicationRunning) this.world.judge.watch(this.createTopics());
+    });
+    await this.poll("Every call ends", () => this.unfinishedEvents(), 3 * PROGRESS_MS);
+    timer.cancel();
+  }
+
   private unfinishedEvents(): string[] {
     return [...this.unfinished].filter(([, mayBeKilled]) => !mayBeKilled())
       .map(([{ kind, atMs }]) => `the event ${kind} at ${atMs} ms has not ended`);
@@ -243,7 +255,7 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
 
   private async awaitFinding({ codes, servers }: LastingFault): Promise<void> {
     const { operator } = this.world;
-    for (;; await operator.sleep(2_000)) {
+    for (; codes.length > 0; await operator.sleep(2_000)) {
       const findings = await operator.retried(() => readFindings(operator));
       const isNamed = findings.some(({ code, subject, text }) =>
         codes.includes(code) && servers.every((name) => `${subject} ${text}`.includes(name))
@@ -261,6 +273,7 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     const promise = `New work progresses ${when}`;
     const allowanceOf = (name: string) =>
       (this.workloads.get(name)!.probeAllowanceMs?.() ?? 0) +
+      (this.hasMetProducerLimit() ? limits.minProducerMemoryMs : 0) +
       (this.hasMetRequestLimit(startMs) ? limits.minRequestMemoryMs : 0);
     const describe = (name: string) => `the probe of ${name} has not ended`;
     const prompt = () => [...probes].filter((name) => allowanceOf(name) === 0).map(describe);
@@ -287,6 +300,12 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
   private hasMetRequestLimit(fromMs: number): boolean {
     const isFull = this.requestLimit.hasRefusedCall(fromMs);
     if (isFull) this.world.judge.excuse("remembered_requests");
+    return isFull;
+  }
+
+  private hasMetProducerLimit(): boolean {
+    const isFull = this.requestLimit.refusesProducers;
+    if (isFull) this.world.judge.excuse("remembered_producers");
     return isFull;
   }
 
