@@ -60,6 +60,7 @@ export class SimDisk implements Disk {
   private failingSyncs = 0;
   private failingReads = 0;
   private extraSyncMs = 0;
+  private stallEveryMs = 0;
   private misdirectNext: "lost" | "elsewhere" | null = null;
 
   constructor(process: SimProcess, random: Prng, options: SimDiskOptions = quickDisk) {
@@ -186,8 +187,12 @@ export class SimDisk implements Disk {
     this.healthyCapacityBytes = this.capacityBytes;
   }
 
-  /** Adds a delay to each sync. The value 0 removes the delay. */
-  setSlow(extraMs: number): void {
+  /**
+   * Adds a delay to each sync. The value 0 removes the delay. With `everyMs`, the disk instead stalls
+   * for that long at the start of each such period, and is fast for the rest of it.
+   */
+  setSlow(extraMs: number, everyMs = 0): void {
+    this.stallEveryMs = everyMs;
     this.extraSyncMs = extraMs;
   }
 
@@ -368,7 +373,8 @@ export class SimDisk implements Disk {
   private syncTimeMs(): number {
     const [low, high] = this.syncMs;
     if (this.extraSyncMs > 0) this.faultsFired.add("slow_disk");
-    return low + this.random.next() * (high - low) + this.extraSyncMs;
+    const stalledMs = this.stallEveryMs > 0 ? this.process.nowMs % this.stallEveryMs : 0;
+    return low + this.random.next() * (high - low) + Math.max(0, this.extraSyncMs - stalledMs);
   }
 
   private throwIfSyncFails(path: string): void {

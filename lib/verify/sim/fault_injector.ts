@@ -93,7 +93,7 @@ export abstract class FaultInjector<SystemFault extends Timed, Machine extends S
         machine.jumpClock(fault.byMs);
         return true;
       case "slow_disk":
-        disk.setSlow(fault.extraMs);
+        disk.setSlow(fault.extraMs, fault.everyMs);
         this.afterUnlessHealed(fault.forMs, () => disk.setSlow(0));
         return true;
       case "disk_full":

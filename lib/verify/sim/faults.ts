@@ -60,7 +60,7 @@ export interface SharedFields {
   power: FaultTarget & { promised: boolean; forMs: number };
   pause: FaultTarget & { forMs: number };
   clock: { node: number; byMs: number };
-  slow_disk: { node: number; forMs: number; extraMs: number };
+  slow_disk: { node: number; forMs: number; extraMs: number; everyMs?: number };
   disk_full: { node: number; forMs: number; freeBytes: number };
   sync_error: { node: number };
   read_error: { node: number };

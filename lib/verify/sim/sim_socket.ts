@@ -60,6 +60,8 @@ export class SimSocket implements Socket {
   private isDetached = false;
   /** Whether this side has opened the connection. */
   hasDialed = false;
+  /** The processor time that the input costs which is in flight or unread. Reading it blocks. */
+  unreadCostMs = 0;
   /** Called once, after the next write. */
   onNextWrite: (() => void) | null = null;
 
@@ -185,7 +187,8 @@ export class SimSocket implements Socket {
   private transmitPart(bytes: Uint8Array): number {
     const part = bytes.subarray(0, this.windowBytes());
     this.transmit(part, false);
-    this.onWritten(part);
+    // The rest begins within a frame, so its requests can be recognised only now.
+    this.onWritten(bytes);
     const { onNextWrite } = this;
     this.onNextWrite = null;
     onNextWrite?.();
@@ -333,6 +336,9 @@ export class SimSocket implements Socket {
       if (chunk.length === part.length) this.inbox.shift();
       else this.inbox[0] = part.subarray(chunk.length);
     }
+    const costMs = this.unreadCostMs * (count / (this.inboxBytes + this.peer.inFlightBytes));
+    if (costMs > 0) this.process.block(costMs);
+    this.unreadCostMs -= costMs;
     this.inboxBytes -= count;
     this.other?.resumeWrite();
     return count;

@@ -39,6 +39,8 @@ export interface DeploymentOptions extends Omit<WorldOptions, "faultsMs" | "faul
   readonly liveness: Required<LivenessSettings>;
   readonly maintenance: ReplicaMoveSettings;
   readonly links: LinkQuality;
+  /** The processor time that a small request costs its server in the mix. The default is 0. */
+  readonly requestMs?: number;
   readonly managerSegmentBytes: number;
   /** The space that each manager reserves for a full disk. By default it is used up already. */
   readonly managerSpareBytes?: number;

@@ -31,6 +31,7 @@ import { disks } from "./workloads/streams/disks/mod.ts";
 import { producers } from "./workloads/streams/producers/mod.ts";
 import { transactions } from "./workloads/streams/transactions/mod.ts";
 import { messages } from "./workloads/streams/messages.ts";
+import { traffic } from "./workloads/traffic/mod.ts";
 
 /** A workload that can use the topics of others comes after them, because they plan in this order. */
 export const WORKLOADS: readonly AnyWorkload[] = [
@@ -49,6 +50,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   relay,
   events,
   history,
+  traffic,
 ];
 
 export const SHARED_ACTIONS: Readonly<Record<string, AnyAction>> = {

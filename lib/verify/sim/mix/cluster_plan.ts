@@ -76,6 +76,7 @@ export function drawCluster(random: Prng, minLevel: number, given?: Shape): Clus
     hasOracles: random.chance(0.2),
     checksInvariants: true,
     limits: random.chance(0.55) ? lowered(drawLimits(random)) : {},
+    requestMs: random.pick([0, 0, 0.05, 0.5]),
   };
 }
 

@@ -2,7 +2,8 @@
 
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
 import { ACTIONS, workloadNamed, WORKLOADS } from "./catalog.ts";
-import { drawPlan, type Selection, settingOf, workloadsOf } from "./generator.ts";
+import { drawPlan, settingOf, workloadsOf } from "./generator.ts";
+import type { Selection } from "./selection.ts";
 import { FRONT_ENDS, type Plan, type PlannedEvent, type Setting } from "./plan.ts";
 
 /** The features that the setting of a plan has or lacks as a whole. */

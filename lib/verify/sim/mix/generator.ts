@@ -6,11 +6,10 @@
 
 import { Prng } from "../../../base/prng.ts";
 import { ACTIONS, ALL_ACTIONS, type CatalogEntry, workloadNamed, WORKLOADS } from "./catalog.ts";
-import { drawCluster, type Shape } from "./cluster_plan.ts";
+import { drawCluster } from "./cluster_plan.ts";
 import { Draft } from "./draft.ts";
 import { LASTING_FAULTS } from "./faults/lasting.ts";
 import {
-  type ClusterPlan,
   type DrawingSetting,
   FRONT_ENDS,
   type Plan,
@@ -21,25 +20,7 @@ import { drawUsers, userOfWorkload } from "./users.ts";
 import { weightedPick } from "./weights.ts";
 import type { AnyWorkload } from "./workload.ts";
 import { withBudgets } from "./budgets.ts";
-
-/** Choices that replace those of the seed. */
-export interface Selection {
-  /** Returns the names of the workloads. */
-  readonly workloads?: (random: Prng, kinds?: readonly string[]) => readonly string[];
-  readonly shape?: (random: Prng) => Shape;
-  readonly cluster?: Partial<ClusterPlan>;
-  /** The faults and commands among which the seed chooses. By default it chooses among all. */
-  readonly candidates?: readonly string[];
-  /** Exactly the faults and commands that may occur. */
-  readonly kinds?: readonly string[];
-  /** The feature level, which then stays the same throughout the run. */
-  readonly level?: number;
-  /** The levels among which the seed chooses if `level` is absent. */
-  readonly levels?: readonly number[];
-  readonly loadMs?: number;
-  /** Whether there are many holds, nearly all of which aim at the requests of the workloads. */
-  readonly favoursHolds?: boolean;
-}
+import { type Selection, withTraffic } from "./selection.ts";
 
 /** An action that a seed has enabled. */
 interface Choice extends CatalogEntry {
@@ -69,15 +50,16 @@ function generatorOf(seed: number): Prng {
 
 /** Returns the workloads that the plan of a seed has, and draws nothing else. */
 export function workloadsOf(seed: number, selection: Selection): AnyWorkload[] {
-  return chooseWorkloads(generatorOf(seed).fork(), selection);
+  return chooseWorkloads(generatorOf(seed).fork(), withTraffic(seed, selection));
 }
 
 /** Returns the setting from which the events of a seed are drawn. */
 export function settingOf(seed: number, selection: Selection): Setting {
-  return drawSetting(seed, generatorOf(seed).fork(), selection);
+  return drawSetting(seed, generatorOf(seed).fork(), withTraffic(seed, selection));
 }
 
-export function drawPlan(seed: number, selection: Selection = {}): Plan {
+export function drawPlan(seed: number, given: Selection = {}): Plan {
+  const selection = withTraffic(seed, given);
   const random = generatorOf(seed);
   const setting = drawSetting(seed, random.fork(), selection);
   const declared = setting.workloads.map(({ name }) => workloadNamed(name)!);

@@ -20,6 +20,7 @@ export function describePlan(plan: Plan, effects: readonly string[] = []): strin
     ...users.length > 0 ? [`Its users are ${users.map(({ name }) => name).join(", ")}.`] : [],
     ...limits.length > 0 ? [`Its limits are lowered: ${limits.join(", ")}.`] : [],
     ...budgets ? [`The memory of its brokers is ${budgets.join(", ")}.`] : [],
+    ...cluster.requestMs ? [`A request costs ${cluster.requestMs} ms of processor time.`] : [],
     ...topics.map(topicText),
     ...workloads.map(({ name, user, settings }) =>
       `In the workload ${name}${user && ` of ${user}`}, ${workloadNamed(name)!.describe(settings)}.`

@@ -1,4 +1,4 @@
-/** This module makes a weighted random choice. */
+/** This module makes random choices that are not uniform. */
 
 import type { Prng } from "../../../base/prng.ts";
 
@@ -10,4 +10,9 @@ export function weightedPick<T>(
 ): T {
   let rest = random.next() * items.reduce((sum, item) => sum + weightOf(item), 0);
   return items.find((item) => (rest -= weightOf(item)) < 0) ?? items[0];
+}
+
+/** Returns a whole number from a range in which each doubling is equally likely. */
+export function logarithmic(random: Prng, low: number, high: number): number {
+  return Math.round(low * (high / low) ** random.next());
 }

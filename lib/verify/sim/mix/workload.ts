@@ -79,7 +79,7 @@ export interface RunningWorkload {
    * lasts, it is called both before and after that fault ends.
    */
   probe(): Promise<void>;
-  /** Returns the time for which its killed programs may rightly block its probe. */
+  /** Returns the time that its probe may rightly take in addition, as after a kill of a program. */
   probeAllowanceMs?(): number;
   /** Describes the work that must still end. It is polled until it is empty. */
   pending(): readonly string[];
@@ -93,7 +93,7 @@ export interface Workload<Settings = unknown, Running extends RunningWorkload = 
   readonly summary: string;
   /** The feature level that it needs from the start. */
   readonly minLevel: number;
-  /** How often seeds draw it beside the others. The default is 1. With 0, only a preset runs it. */
+  /** How often seeds draw it beside the others. The default is 1. With 0, it must be selected. */
   readonly weight?: number;
   /** The roles of its programs, which decide the faults that can hit them. */
   readonly programs?: readonly ProgramRole[];

@@ -28,12 +28,14 @@ export interface LastingFault {
   /** Applies the fault. It is called again after the other faults have healed. */
   apply(): void;
   end(): void;
-  /** The codes of the findings with which `explain` may report it. */
+  /** The codes of the findings with which `explain` may report it, or none if it need not. */
   readonly codes: readonly string[];
   /** The servers that the finding must name. */
   readonly servers: readonly string[];
   /** Whether those servers may not respond for a long time. */
   readonly stallsServers?: boolean;
+  /** The delay of each commit, if no majority can avoid the fault. */
+  readonly commitMs?: number;
   /** Returns the Raft groups that its servers still lead, although they must give them up. */
   keptLeaderships?(): string[];
   /** If it rightly stops new work, this completes the work that must continue in spite of it. */

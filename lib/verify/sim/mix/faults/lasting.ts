@@ -3,15 +3,19 @@
  * continue under it, and `explain` must name it.
  */
 
+import { limits } from "../../../../base/limits.ts";
 import type { Prng } from "../../../../base/prng.ts";
 import type { Machine } from "../../deployment/machine.ts";
 import { busiestCoordinator } from "../operator/placement.ts";
 import { machineNamesOf, type Setting } from "../plan.ts";
+import { logarithmic } from "../weights.ts";
 import { type Action, sharedAction } from "../workload.ts";
 import type { LastingFault, MixWorld } from "../world.ts";
 import { fullDisks, mayStoreBacklog, storeBacklog } from "./full_disks.ts";
+import { drawSlowness, slownessText } from "./machines.ts";
 import { CLOCK_ERRORS_MS, clockErrorText, hasThreeMachines, mayBeWrong } from "./time.ts";
 
+/** The delay in stored plans that state none. */
 const SLOW_SYNC_MS = 2_000;
 
 interface Aim {
@@ -26,15 +30,15 @@ function drawBrokers(random: Prng, { cluster }: Setting): string[] {
 }
 
 function lasting<Fields extends { readonly servers: readonly string[] }>(
-  declaration: Pick<Action<Fields>, "summary" | "draw" | "describe" | "setUp">,
+  declaration: Pick<Action<Fields>, "summary" | "draw" | "describe" | "setUp" | "appliesTo">,
   create: (machines: Machine[], fields: Fields, world: MixWorld) =>
     | Omit<LastingFault, "servers">
     | null,
 ): Action<Fields & Aim> {
   return sharedAction<Fields & Aim>({
-    ...declaration,
     role: "fault",
     appliesTo: hasThreeMachines,
+    ...declaration,
     draw: (random, setting) => ({
       ...declaration.draw(random, setting, undefined),
       prefersCoordinator: random.chance(0.6),
@@ -102,14 +106,44 @@ export const LASTING_FAULTS = {
   })),
   lasting_full_disks: fullDisks,
   lasting_slow_disk: lasting({
-    summary: "one disk stays slow",
-    draw: oneBroker,
-    describe: ({ servers }) => `each sync of ${servers[0]} takes two seconds from now on`,
-  }, ([{ disk }]) => ({
-    apply: () => disk.setSlow(SLOW_SYNC_MS),
+    summary: "one disk stays slow, or keeps stalling",
+    draw: (random, setting) => ({ ...oneBroker(random, setting), ...drawSlowness(random, 100) }),
+    describe: ({ servers, extraMs = SLOW_SYNC_MS, ...period }) =>
+      `${slownessText(servers[0], { extraMs, ...period })} from now on`,
+  }, ([{ disk }], { extraMs = SLOW_SYNC_MS, everyMs }) => ({
+    apply: () => disk.setSlow(extraMs, everyMs),
     end: () => disk.setSlow(0),
-    codes: ["disk_slow", "server_unresponsive", "server_down"],
+    // The few syncs of an idle server may miss every stall.
+    codes: everyMs === undefined && extraMs > 4 * limits.slowSyncMs
+      ? ["disk_slow", "server_unresponsive", "server_down"]
+      : [],
     stallsServers: true,
+  })),
+  lasting_slow_quorum: lasting({
+    summary: "all disks stay slow, or one does while another server is down",
+    // The timeouts of the other workloads are shorter than a few such syncs.
+    appliesTo: ({ workloads }) => workloads.some(({ name }) => name === "traffic"),
+    draw: (random, setting) => ({
+      servers: drawBrokers(random, setting).slice(0, random.pick([2, 2, 3])),
+      extraMs: logarithmic(random, 100, 1_000),
+    }),
+    describe: ({ servers, extraMs }) =>
+      servers.length === 2
+        ? `of ${servers.join(" and ")}, one stays down, and ${
+          slownessText("the other", { extraMs })
+        }`
+        : `${slownessText("every server", { extraMs })} from now on`,
+  }, (machines, { extraMs }) => ({
+    apply() {
+      for (const { disk } of machines) disk.setSlow(extraMs);
+      if (machines.length === 2) machines[0].stop("kill");
+    },
+    end() {
+      for (const { disk } of machines) disk.setSlow(0);
+      machines[0].start();
+    },
+    codes: [],
+    commitMs: extraMs,
   })),
   lasting_clock: lasting({
     summary: "one wall clock stays wrong",

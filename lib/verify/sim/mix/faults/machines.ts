@@ -5,6 +5,7 @@ import { formatDuration } from "../../../../base/units.ts";
 import { drawFault, type Fault, type FaultTarget, type SharedFault } from "../../faults.ts";
 import { DISK_OPERATIONS } from "../../process_disk.ts";
 import { machineNamesOf, type Setting } from "../plan.ts";
+import { logarithmic } from "../weights.ts";
 import { type Action, sharedAction } from "../workload.ts";
 import type { MixWorld } from "../world.ts";
 
@@ -14,6 +15,21 @@ const CLIENTS = 3;
 /** Draws the duration of a fault. A few outlast the timeouts of requests and the leases of jobs. */
 export function drawDuration(random: Prng): number {
   return random.between(10, random.pick([300, 2_000, 2_000, 8_000]));
+}
+
+type Slowness = Pick<Fault<"slow_disk">, "extraMs" | "everyMs">;
+
+/** Draws from all sizes, because a server may cope on both sides of a threshold but not near it. */
+export function drawSlowness(random: Prng, minMs: number): Slowness {
+  if (random.chance(0.6)) return { extraMs: logarithmic(random, minMs, 2_000) };
+  const extraMs = logarithmic(random, 5 * minMs, 6_000);
+  return { extraMs, everyMs: Math.round(extraMs * random.pick([1.5, 2.5, 5])) };
+}
+
+export function slownessText(server: string, { extraMs, everyMs }: Slowness): string {
+  return everyMs === undefined
+    ? `each sync of ${server} takes ${extraMs} ms longer`
+    : `the disk of ${server} stalls for ${extraMs} of every ${everyMs} ms`;
 }
 
 export function drawTarget(random: Prng, { cluster }: Setting): Required<FaultTarget> {
@@ -161,15 +177,14 @@ export const MACHINE_FAULTS = {
       `for ${formatDuration(fault.forMs)}`,
   }),
   slow_disk: injected("slow_disk", {
-    summary: "every sync of a disk is delayed",
+    summary: "every sync of a disk is delayed, or the disk stalls now and then",
     draw: (random, setting) => ({
       node: drawTarget(random, setting).node,
       forMs: drawDuration(random),
-      extraMs: random.pick([5, 50, setting.cluster.electionTimeoutMs]),
+      ...drawSlowness(random, 5),
     }),
     describe: (fault, setting) =>
-      `each sync of ${targetText(fault, setting)} takes ${fault.extraMs} ms longer, ` +
-      `for ${formatDuration(fault.forMs)}`,
+      `${slownessText(targetText(fault, setting), fault)}, for ${formatDuration(fault.forMs)}`,
   }),
   disk_full: injected("disk_full", {
     summary: "a disk runs out of space",

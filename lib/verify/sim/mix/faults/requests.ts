@@ -2,7 +2,8 @@
  * This module recognises requests in the bytes that are written to sockets, so that a fault can aim
  * at one without any hook in production code. A request is named by its method in trilog's own
  * protocol (`broker.produce`), by its API in Kafka's (`EndTxn`), by its action in SQS's
- * (`ReceiveMessage`), and by its method and last path segment in HTTP (`POST take`).
+ * (`ReceiveMessage`), and by its method and last path segment in HTTP (`POST take`). The
+ * module also charges the server for each request.
  */
 
 import { charactersOf, viewOf } from "../../../../base/bytes.ts";
@@ -22,6 +23,8 @@ const INTEGER_BYTES: Readonly<Record<number, number>> = { 0xcc: 1, 0xcd: 2, 0xce
 const STRING_8_TAG = 0xd9;
 /** The start of the body of a message of the ledger, also within a JSON string. */
 const MESSAGE_BODY = /\{\\?"id\\?":\\?"m\d/;
+/** This many bytes cost as much as a request, so batching raises the capacity only up to a limit. */
+const BYTES_PER_COST = 16_384;
 
 export interface SeenRequest {
   readonly name: string;
@@ -44,13 +47,22 @@ export class RequestWatch {
 
   constructor(private readonly deployment: Deployment) {
     deployment.streams.onWritten = (socket, bytes) => {
-      if (socket.hasDialed) { for (const name of requestNames(bytes)) this.see(name, socket); }
-      else if (this.deliveryTriggers.size > 0 && MESSAGE_BODY.test(charactersOf(bytes))) {
+      if (socket.hasDialed) {
+        const names = requestNames(bytes);
+        socket.peer.unreadCostMs += this.costMs(names.length, bytes.length);
+        for (const name of names) this.see(name, socket);
+      } else if (this.deliveryTriggers.size > 0 && MESSAGE_BODY.test(charactersOf(bytes))) {
         for (const trigger of this.deliveryTriggers) {
           if (trigger(socket)) return void this.deliveryTriggers.delete(trigger);
         }
       }
     };
+  }
+
+  /** Raft's messages are no requests, and cost nothing. */
+  costMs(requests: number, bytes: number): number {
+    const { requestMs = 0 } = this.deployment.options;
+    return requests === 0 ? 0 : requestMs * (requests + bytes / BYTES_PER_COST);
   }
 
   arm(trigger: Trigger): void {
@@ -111,6 +123,8 @@ export function requestNames(bytes: Uint8Array): string[] {
   const names: string[] = [];
   const view = viewOf(bytes);
   for (let at = 0; at + FRAME_HEADER_BYTES + 4 <= bytes.length;) {
+    // A large batch is written apart from the head of its frame, and begins with zeros.
+    if (view.getUint32(at) === 0) break;
     const start = at + FRAME_HEADER_BYTES;
     const name = bytes[start] === 0 ? KAFKA_NAMES.get(bytes[start + 1]) : methodAt(bytes, start);
     if (name !== undefined) names.push(name);

@@ -1,0 +1,67 @@
+/** This module defines how the choices of a seed are narrowed. */
+
+import { Prng } from "../../../base/prng.ts";
+import { goodLinks } from "../links.ts";
+import { servers, type Shape } from "./cluster_plan.ts";
+import type { ClusterPlan } from "./plan.ts";
+import { logarithmic } from "./weights.ts";
+
+/** Choices that replace those of the seed. */
+export interface Selection {
+  /** Returns the names of the workloads. */
+  readonly workloads?: (random: Prng, kinds?: readonly string[]) => readonly string[];
+  readonly shape?: (random: Prng) => Shape;
+  readonly cluster?: Partial<ClusterPlan>;
+  /** The faults and commands among which the seed chooses. By default it chooses among all. */
+  readonly candidates?: readonly string[];
+  /** Exactly the faults and commands that may occur. */
+  readonly kinds?: readonly string[];
+  /** The feature level, which then stays the same throughout the run. */
+  readonly level?: number;
+  /** The levels among which the seed chooses if `level` is absent. */
+  readonly levels?: readonly number[];
+  readonly loadMs?: number;
+  /** Whether there are many holds, nearly all of which aim at the requests of the workloads. */
+  readonly favoursHolds?: boolean;
+}
+
+const TRAFFIC_PROBABILITY = 0.06;
+const MAIN_FAULTS = ["surge", "lasting_slow_disk", "lasting_slow_quorum"];
+const OTHER_FAULTS = ["crash", "restart", "pause", "starve", "partition", "slow_disk", "transfer"];
+const MIB = 1024 * 1024;
+
+/**
+ * Narrows a few seeds of the mix to `traffic`. Its promises are about speed, so it runs alone,
+ * with the timeouts and limits of real servers, and with segments that rarely fill up.
+ */
+export function withTraffic(seed: number, selection: Selection): Selection {
+  const random = new Prng(seed ^ 0x7aff1c);
+  const isAllowed = (kind: string) => selection.kinds?.includes(kind) ?? true;
+  const isOpen = selection.workloads === undefined && selection.level === undefined;
+  if (!isOpen || !MAIN_FAULTS.some(isAllowed) || !random.chance(TRAFFIC_PROBABILITY)) {
+    return selection;
+  }
+  const main = random.pick(MAIN_FAULTS.filter(isAllowed));
+  return {
+    shape: () => servers(3),
+    loadMs: 3_000,
+    ...selection,
+    workloads: () => ["traffic"],
+    kinds: [main, ...OTHER_FAULTS.filter((kind) => isAllowed(kind) && random.chance(0.1))],
+    cluster: {
+      heartbeatMs: 50,
+      electionTimeoutMs: 300,
+      liveness: { intervalMs: 1_000, timeToDeadMs: 10_000, takeoverMs: 10_000 },
+      maintenance: { replaceAfterMs: 600_000, rebalancing: "auto" },
+      links: goodLinks,
+      syncMs: [0.2, 0.8],
+      segmentBytes: 16 * MIB,
+      managerSegmentBytes: MIB,
+      journalBytes: MIB,
+      retentionEveryMs: 10_000,
+      limits: {},
+      hasOracles: false,
+      ...main === "surge" && { requestMs: logarithmic(random, 3, 10) },
+    },
+  };
+}
