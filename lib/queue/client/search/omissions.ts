@@ -65,7 +65,7 @@ export function laterHistory(group: string, toMs: number): JobSearchOmission {
 
 export function laterDeaths(group: string, sinceMs: number): JobSearchOmission {
   const message = `Jobs of ${group} that were added before ${date(sinceMs)} and died later were ` +
-    "skipped. To find them, use endedSince, ended_since or --ended-since instead of since.";
+    "skipped. To find them, select by the time of the end, with endedSince or ended_since.";
   return { ...omission(group, "gap", message), toMs: sinceMs };
 }
 
