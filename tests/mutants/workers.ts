@@ -98,7 +98,7 @@ export const workerMutants: readonly Mutant[] = [
   {
     name: "abandoned-job-returns-at-once",
     file: "lib/queue/coordinator/work_groups/failures/retries.ts",
-    find: "delayMs: backoffAfter(settings, job.attempts)",
+    find: "delayMs: backoffAfter(settings, job.attempts, offset)",
     put: "delayMs: null",
     breaks: "A job that throws in a loop is delivered again and again without a delay.",
     killers: ["tests/queue/work_groups/abandoned_jobs_test.ts"],

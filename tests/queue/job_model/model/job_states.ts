@@ -218,10 +218,10 @@ export class Transitions {
     const { kind, delayMs } = outcome;
     const state = { ...running, since, run: null };
     if (kind === "done") return [{ ...state, phase: "done" }];
-    const waiting = (from: State, waitMs: number): State => ({
+    const waiting = (from: State, waitMs: number, longestMs = waitMs): State => ({
       ...from,
       phase: "waiting",
-      since: { fromMs: since.fromMs + waitMs - 1, toMs: since.toMs + roundedUp(waitMs) },
+      since: { fromMs: since.fromMs + waitMs - 1, toMs: since.toMs + roundedUp(longestMs) },
     });
     if (history.settings.isQueue) return [waiting(state, delayMs!)];
     if (kind === "release") {
@@ -235,7 +235,8 @@ export class Transitions {
       const { retries, backoffMs, longestBackoffMs } = settings;
       if (kind === "reject" || state.attempts > retries) return { ...failed, phase: "dead" };
       const backoff = Math.min(longestBackoffMs, backoffMs * 2 ** (state.attempts - 1));
-      return waiting(failed, delayMs ?? backoff);
+      const withJitter = Math.min(longestBackoffMs, 1.25 * backoff);
+      return waiting(failed, delayMs ?? backoff, delayMs ?? withJitter);
     });
   }
 }

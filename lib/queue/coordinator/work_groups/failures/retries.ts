@@ -4,10 +4,16 @@
  * a timeout. All times are log times.
  */
 
+import { mix } from "../../../../base/mix.ts";
 import type { Outcome, WorkResult, WorkSettings } from "../../../protocol/work.ts";
 import type { Change, JobChanges } from "../table/changes.ts";
 import type { JobRange } from "../table/job_states.ts";
 import { roundedDueTime } from "../work_rules.ts";
+
+/** The largest share of a backoff that is added to it as jitter. */
+const MAX_JITTER = 0.25;
+/** This many adjacent jobs get the same jitter, so that the table can store them as one range. */
+const JITTER_BLOCK = 16;
 
 /**
  * Returns the state change for a reported outcome, or null if the outcome is ignored because the
@@ -16,7 +22,7 @@ import { roundedDueTime } from "../work_rules.ts";
 export function changeForOutcome(
   outcome: Outcome,
   job: JobRange | null,
-  delivery: number,
+  { offset, delivery }: Pick<WorkResult, "offset" | "delivery">,
   { settings, nowMs, delayMs }: { settings: WorkSettings; nowMs: number; delayMs: number | null },
 ): Pick<Change, "kind" | "delivery" | "untilMs"> | null {
   if (job === null || job.state === "finished") return null;
@@ -38,7 +44,7 @@ export function changeForOutcome(
   const untilMs = delayMs !== null
     ? roundedDueTime(nowMs, delayMs)
     : outcome === "retry"
-    ? nextAttemptMs(settings, job.attempts, nowMs)
+    ? roundedDueTime(nowMs, backoffAfter(settings, job.attempts, offset))
     // At feature level 2, only its due time shows that a released job has a claim to its key.
     : settings.ordered
     ? roundedDueTime(nowMs, 0)
@@ -46,16 +52,18 @@ export function changeForOutcome(
   return { kind: outcome, delivery, untilMs };
 }
 
-function nextAttemptMs(settings: WorkSettings, attempts: number, nowMs: number): number {
-  return roundedDueTime(nowMs, backoffAfter(settings, attempts));
-}
-
-/** Returns the delay before a job is retried after the given number of attempts. */
-function backoffAfter(
+/**
+ * Returns the delay before a job is retried after the given number of attempts. Its jitter keeps
+ * jobs that have failed together from returning together.
+ */
+export function backoffAfter(
   { backoffMs, longestBackoffMs }: WorkSettings,
   attempts: number,
+  offset: number,
 ): number {
-  return Math.min(longestBackoffMs, backoffMs * 2 ** Math.min(50, Math.max(0, attempts - 1)));
+  const doubledMs = backoffMs * 2 ** Math.min(50, Math.max(0, attempts - 1));
+  const hash = mix(0, Math.floor(offset / JITTER_BLOCK) * (2 * attempts + 1));
+  return Math.min(longestBackoffMs, Math.floor(doubledMs * (1 + MAX_JITTER * hash / 2 ** 32)));
 }
 
 /**
@@ -81,5 +89,5 @@ export function resolveAbandoned(
   // A job that is abandoned for the first time has not failed, because the cause may be an ordinary
   // `break`.
   if (!job.isSuspect) return { ...result, error: null };
-  return { ...result, delayMs: backoffAfter(settings, job.attempts) };
+  return { ...result, delayMs: backoffAfter(settings, job.attempts, offset) };
 }

@@ -63,7 +63,11 @@ export function endUnreported(
   // Most workers die of other causes than their jobs, so a first expiry has no backoff. Without a
   // later one, a job that crashes workers would be due again at each of their restarts.
   const delayMs = job.isSuspect || end.cause === "timeout" ? null : 0;
-  const change = changeForOutcome("retry", job, delivery, { settings, nowMs, delayMs })!;
+  const change = changeForOutcome("retry", job, { offset, delivery }, {
+    settings,
+    nowMs,
+    delayMs,
+  })!;
   changes.add(sharePartition, change.kind, offset, offset + 1, change);
   const worker = end.cause === "orphan" ? null : end.lease.worker;
   changes.failures.add({ sharePartition, offset, delivery }, worker, errorOf(end, settings));

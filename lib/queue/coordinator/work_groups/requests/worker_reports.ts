@@ -41,7 +41,7 @@ export class WorkerReports {
       const { settings } = existing;
       const result = hasSuspects ? resolveAbandoned(reported, job, settings, changes) : reported;
       const { outcome, delayMs } = result;
-      const change = changeForOutcome(outcome, job, delivery, {
+      const change = changeForOutcome(outcome, job, result, {
         settings,
         nowMs,
         delayMs,
