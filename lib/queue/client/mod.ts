@@ -40,15 +40,12 @@
  * const consumer = client.consumer("billing", ["orders"]);
  * let count = 0;
  * try {
- *   for await (const message of consumer) {
+ *   // If the handler throws, the consumer stops, and that message will be delivered again.
+ *   await consumer.each(async (message) => {
  *     console.log(message.partition, message.offset, new TextDecoder().decode(message.value!));
  *     count += 1;
- *     if (count === 10) break;
- *   }
- *   await consumer.stop({ failed: false }); // commits the delivered messages and leaves the group
- * } catch (error) {
- *   await consumer.stop({ failed: true }); // the last message will be delivered again
- *   throw error;
+ *     if (count === 10) await consumer.stop();
+ *   });
  * } finally {
  *   client.close();
  * }

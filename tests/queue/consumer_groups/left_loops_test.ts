@@ -40,3 +40,37 @@ Deno.test("a stop warns exactly if it commits a message that may have thrown", (
       await successor.stop();
     }
   }));
+
+Deno.test("each commits exactly the messages whose handlers have returned", () =>
+  smallScenario(async ({ client, printed, wait }) => {
+    await client.createTopic("orders");
+    for (const value of ["a", "b", "c"]) await client.enqueue("orders", value);
+    const stop = (consumer) => consumer.stop();
+    const failLater = () => wait(2_000).then(throwing);
+    // Each case has the handler of the second message, a call from outside, and the expectations.
+    const cases = [
+      [() => {}, null, "ended", 3],
+      [throwing, null, "failed", 1],
+      [stop, null, "ended", 2],
+      [(consumer) => consumer.stop({ failed: true }), null, "ended", 1],
+      [(consumer) => stop(consumer).then(throwing), null, "failed", 1],
+      [() => wait(2_000), stop, "ended", 2],
+      [() => wait(8_000), stop, "ended", 1],
+      [failLater, stop, "failed", 1],
+      [failLater, (consumer) => consumer.commit(), "failed", 1],
+    ];
+    await Promise.all(cases.map(async ([handle, interfere, ...expected], at) => {
+      const join = () => client.consumer(`g${at}`, ["orders"], { until: () => 3 });
+      const [consumer, started] = [join(), Promise.withResolvers()];
+      started.promise.then(() => interfere?.(consumer));
+      const ending = await consumer.each(({ offset }) => {
+        if (offset !== 1) return;
+        started.resolve();
+        return handle(consumer);
+      }).then(() => "ended", ({ message }) => message).finally(() => consumer.stop());
+      const successor = join();
+      assertEquals([at, ending, (await successor.next())?.offset ?? 3], [at, ...expected]);
+      await successor.stop();
+    }));
+    assertEquals(printed, []);
+  }));

@@ -6,6 +6,7 @@
  */
 
 import type { Timer } from "../../../base/clock.ts";
+import { awaitedLater } from "../../../base/deferred.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { every } from "../../../base/periodic.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
@@ -20,6 +21,7 @@ import {
 } from "./consumer_options.ts";
 import { type GroupAccess, GroupMembership } from "./group_membership.ts";
 import { GroupWatch } from "./group_watch.ts";
+import { HandlerCalls } from "./handler_calls.ts";
 import { type Message, type MessageBatch, messageOf } from "./message.ts";
 import { integerOption, nameOption } from "../options.ts";
 import {
@@ -73,9 +75,9 @@ interface PartitionRecords extends TopicPartition {
 }
 
 /**
- * A member of a consumer group. Iterate over it, or call {@link Consumer.next}, from one place
- * only, and call {@link Consumer.stop} when you are finished. The consumer joins its group when you
- * request the first message.
+ * A member of a consumer group. Call {@link Consumer.each}, iterate over it, or call
+ * {@link Consumer.next}, from one place only, and call {@link Consumer.stop} when you are finished.
+ * The consumer joins its group when you request the first message.
  */
 export class Consumer implements AsyncIterable<Message> {
   private readonly membership: GroupMembership;
@@ -102,6 +104,8 @@ export class Consumer implements AsyncIterable<Message> {
   private lastDelivered: ConsumedPartition | null = null;
   /** Whether a loop over the consumer has ended since those messages were delivered. */
   private hasLeftLoop = false;
+  /** It is null unless the application uses `each`. */
+  private handlerCalls: HandlerCalls | null = null;
   private wake: (() => void) | null = null;
   private timer: Timer | null = null;
   private readonly otherMembers: GroupWatch;
@@ -171,6 +175,37 @@ export class Consumer implements AsyncIterable<Message> {
       ? `other members of group ${group} own all partitions`
       : `other members of group ${group} own this consumer's partitions until they release ` +
         "them or time out";
+  }
+
+  /**
+   * Calls `handler` for one message after another, until the consumer is stopped or reaches `until`.
+   * A message is done when its handler has returned. If the handler throws, or on an error of
+   * {@link Consumer.next}, the call rejects, and the failed message will be delivered again. In
+   * either case, the consumer has stopped when the call settles.
+   *
+   * {@link Consumer.stop} waits up to `revokeMs` for a running handler. If the handler itself calls
+   * it, it resolves at once, and takes effect when the handler ends.
+   */
+  async each(handler: (message: Message) => unknown): Promise<void> {
+    if (typeof handler !== "function" || this.handlerCalls !== null) {
+      const reason = "call each once for a consumer, and pass it a function";
+      throw new TrilogError("invalid_argument", `Cannot consume as group ${this.group}: ${reason}`);
+    }
+    this.markLastDeliveredDone();
+    const calls = this.handlerCalls = new HandlerCalls();
+    try {
+      for await (const message of this) {
+        await calls.run(message, async () => {
+          await handler(message);
+          this.markLastDeliveredDone();
+        });
+      }
+    } catch (thrown) {
+      // A failed commit only repeats messages, and must not hide the handler's error.
+      await this.stop({ failed: true }).catch(() => {});
+      throw thrown;
+    }
+    await this.stop();
   }
 
   /**
@@ -276,7 +311,8 @@ export class Consumer implements AsyncIterable<Message> {
   /**
    * Marks all delivered messages as done and commits them. With `doneBy: "settle"`, it commits only
    * the settled messages. Rejects with `fenced` if some partitions have moved to another member,
-   * which will redeliver their messages. The other partitions are still committed.
+   * which will redeliver their messages. The other partitions are still committed. During
+   * {@link Consumer.each}, only the handler itself can commit the message that it is processing.
    */
   async commit(): Promise<void> {
     this.markLastDeliveredDone();
@@ -308,12 +344,16 @@ export class Consumer implements AsyncIterable<Message> {
    * `instanceId`). With `autoCommit`, it first commits all delivered messages, except the last
    * message or batch if `failed` is set. Rejects if that commit fails, but leaves the group in any
    * case. A consumer cannot tell `break` from an exception, so it warns if a loop was left early and
-   * `failed` is missing.
+   * `failed` is missing. With {@link Consumer.each}, it never commits a message that has failed.
    */
   stop(options: StopOptions = {}): Promise<void> {
     warnAboutUnknownFields("the options of consumer.stop", options, { failed: true, leave: true });
     if (this.stopping === null && options.failed === undefined) this.warnIfOutcomeIsUnknown();
-    return this.stopping ??= this.end(options);
+    this.stopping ??= this.end(options);
+    if (this.handlerCalls === null) return this.stopping;
+    // `each` reports a failure too, so a signal's listener need not await this promise.
+    awaitedLater(this.stopping);
+    return this.handlerCalls.isCaller ? Promise.resolve() : this.stopping;
   }
 
   /** Warns before a stop commits the messages in whose processing a loop was left. */
@@ -326,7 +366,7 @@ export class Consumer implements AsyncIterable<Message> {
       `the loop of group ${group}`,
       `A loop of group ${group} was left at offset ${offset} of ${topic}/${partition}, and stop() ` +
         "commits that message or batch even if it has thrown. Call stop({ failed: true }) after an " +
-        "exception, and stop({ failed: false }) after a break",
+        "exception, and stop({ failed: false }) after a break, or use consumer.each",
     );
   }
 
@@ -335,7 +375,10 @@ export class Consumer implements AsyncIterable<Message> {
     this.timer?.cancel();
     this.wakeUp();
     try {
-      if (!failed) this.markLastDeliveredDone();
+      if (this.handlerCalls === null) {
+        if (!failed) this.markLastDeliveredDone();
+      } else if (failed) this.lastDelivered = null;
+      else await this.handlerCalls.ended(this.access.clock, this.settings.revokeMs);
       await this.listeners.revokeOnStop(
         sortedTopicPartitions(this.ownedPartitions.filter(({ isRevoked }) => !isRevoked)),
       );
@@ -402,6 +445,7 @@ export class Consumer implements AsyncIterable<Message> {
 
   /** Marks the most recently delivered messages as done, unless the application uses `settle`. */
   private markLastDeliveredDone(): void {
+    if (this.handlerCalls?.isCaller === false) return;
     if (this.settings.doneBy === "next") this.lastDelivered?.settle();
   }
 
