@@ -128,3 +128,10 @@ def test_a_job_creates_the_events_to_which_it_sends(client, name, work):
     work(orders)
     orders.add(42).result(PATIENCE)
     eventually(lambda: [audit.counts().ready for audit in audits] == [1, 1])
+
+
+def test_a_failure_line_names_the_subscription_and_the_id(caplog):
+    receipt = trilog.Client("127.0.0.1:1").event("paid").subscription("receipt", retries=0)
+    receipt.handler(lambda job: 1 / 0)
+    run_job(receipt, 1, id="order-7")
+    assert '(subscription paid.receipt, id "order-7") failed in attempt 1' in caplog.text

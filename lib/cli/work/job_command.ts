@@ -3,6 +3,7 @@
  * are finished, retried, released or rejected.
  */
 
+import { labelOf } from "../../queue/client/workers/job_label.ts";
 import { concatBytes, displayText, utf8 } from "../../base/bytes.ts";
 import { toTrilogError, type TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/failures.ts";
@@ -66,9 +67,9 @@ export async function runJobs(
   const abortReason = killOnAbort(jobs, command);
   const { status, signal, output } = await command.exited;
   const reason = abortReason();
-  const [{ address, attempt }] = jobs;
+  const [{ attempt }] = jobs;
   const otherJobsText = jobs.length > 1 ? ` and ${jobs.length - 1} more` : "";
-  const subject = `job ${address}${otherJobsText}: attempt ${attempt}`;
+  const subject = `job ${labelOf(jobs[0])}${otherJobsText}: attempt ${attempt}`;
   // A command may have succeeded just before it was killed. The success counts unless the command
   // had timed out, because `killOnAbort` has then already reported its jobs as failed.
   if (status === 0 && !isTimeout(reason)) {

@@ -1,5 +1,6 @@
 /** This module posts jobs to an HTTP endpoint, whose response decides the outcome of each. */
 
+import { labelOf } from "../../queue/client/workers/job_label.ts";
 import { displayText } from "../../base/bytes.ts";
 import { afterLongDelay, type Clock } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
@@ -135,8 +136,8 @@ export class JobPoster implements JobRunner {
     this.pausedUntilMs = Math.max(this.pausedUntilMs, this.clock.monotonicMs() + durationMs);
   }
 
-  private report({ address, attempt }: Job, text: string): void {
-    this.reportFailure(`job ${address}: attempt ${attempt} ${printable(text)}`);
+  private report(job: Job, text: string): void {
+    this.reportFailure(`job ${labelOf(job)}: attempt ${job.attempt} ${printable(text)}`);
   }
 }
 

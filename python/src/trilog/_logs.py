@@ -1,5 +1,6 @@
 """Connects log records with the job whose handler or hook has written them."""
 
+import json
 import logging
 import sys
 from contextvars import ContextVar
@@ -10,6 +11,19 @@ from ._options import Fields
 running_attempt: ContextVar[Attempt | None] = ContextVar("trilog_attempt", default=None)
 
 _NO_JOB: Fields = dict.fromkeys(("job_queue", "job_address", "job_attempt"))
+
+
+def escaped(text: str) -> str:
+    return "".join(one if one.isprintable() else repr(one)[1:-1] for one in text)
+
+
+def label_of(attempt: Attempt) -> str:
+    """The address alone is the same in all subscriptions, and operators search by id."""
+    address: str = attempt.job["address"]
+    details = [attempt.queue.label] if attempt.queue.event else []
+    if (job_id := attempt.job["id"]) is not None:
+        details.append(f"id {escaped(json.dumps(job_id, ensure_ascii=False))}")
+    return f"{address} ({', '.join(details)})" if details else address
 
 
 def log_fields_of(attempt: Attempt) -> Fields:

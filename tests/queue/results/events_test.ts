@@ -228,3 +228,20 @@ Deno.test("job.send creates a declared event and its subscriptions, also after a
     assertEquals(await dataOf(audits[0]), [2]);
     await worker.stop();
   }));
+
+Deno.test("a worker's failure line names the subscription and the job's id", () =>
+  scenario(
+    async ({ client, printed }) => {
+      const paid = client.event("paid");
+      const receipt = paid.subscription("receipt", { retries: 0 });
+      const worker = receipt.process(() => Promise.reject(new Error("busy")));
+      const { address } = await paid.publish(1, { id: "order-7" });
+      await receipt.job(address).result().catch(() => {});
+      await worker.stop();
+      assertEquals(printed, [
+        'trilog: Job paid/0/0 (subscription paid.receipt, id "order-7") failed in attempt 1 and will not be retried: busy',
+      ]);
+    },
+    undefined,
+    { managers: 1, brokers: 1 },
+  ));

@@ -7,6 +7,7 @@ import { InvalidInputGrace } from "./invalid_input.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import type { Job } from "../workers/job.ts";
 import { PermanentError, UnreportedOutcomeError } from "../workers/job_errors.ts";
+import { labelOf } from "../workers/job_label.ts";
 import { jsonOf, parsedJson, validated } from "../jobs/job_json.ts";
 import { JobProcessor, requireCallbacks } from "../workers/job_processor.ts";
 import type { JobSteps } from "../steps/job_steps.ts";
@@ -40,7 +41,7 @@ export function startWorker<Input, Output, Data, Result>(
   }
   requireKnownOptions(options, OPTION_NAMES);
   requireCallbacks(options);
-  const { onError = printFailure, onDead, ...own } = options;
+  const { onError, onDead, ...own } = options;
   const viewOf = (job: Job) =>
     (job.view ?? new QueueJob(job, undefined)) as QueueJob<Data | undefined>;
   const given = {
@@ -49,7 +50,7 @@ export function startWorker<Input, Output, Data, Result>(
     ...Object.fromEntries(WORK_SETTINGS.map((setting) => [setting, queue[setting]])),
     from: setup.source?.from,
     deadLetters: queue.deadLetters === null ? "" : queue.deadLetters,
-    onError: (error: Error, job: Job) => onError(error, viewOf(job)),
+    onError: onError ? (error: Error, job: Job) => onError(error, viewOf(job)) : printFailure,
     onDead: onDead && ((error: Error, job: Job) => onDead(error, viewOf(job))),
   };
   const defined = Object.entries(given).filter(([, value]) => value !== undefined);
@@ -120,17 +121,17 @@ function asPermanent(thrown: unknown): never {
   throw isVerdict(thrown) ? new PermanentError(thrown.message) : thrown;
 }
 
-function printFailure(error: Error, job: QueueJob): void {
+function printFailure(error: Error, job: Job): void {
   if (error instanceof UnreportedOutcomeError) return printWarning(error.message);
   // The outcome of a job that this worker no longer holds has no effect.
   if (job.signal.aborted && job.signal.reason.code !== "deadline_exceeded") {
     return printWarning(
-      `Job ${job.address} was interrupted in attempt ${job.attempt}: ${error.message}`,
+      `Job ${labelOf(job)} was interrupted in attempt ${job.attempt}: ${error.message}`,
     );
   }
   const isFinal = job.isLastAttempt || error instanceof PermanentError;
   const consequence = isFinal ? "will not be retried" : "will be retried";
   printWarning(
-    `Job ${job.address} failed in attempt ${job.attempt} and ${consequence}: ${error.message}`,
+    `Job ${labelOf(job)} failed in attempt ${job.attempt} and ${consequence}: ${error.message}`,
   );
 }

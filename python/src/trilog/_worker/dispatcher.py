@@ -13,7 +13,7 @@ from .._attempt_log import Line
 from .._clock import monotonic
 from .._definition import Definition
 from .._errors import Suspended, TrilogError
-from .._logs import log_fields_of
+from .._logs import label_of, log_fields_of
 from .._options import Fields
 from .hooks import Hooks
 from .lifetime import Lifetime
@@ -205,5 +205,5 @@ class Dispatcher:
 
 
 def _log_interruption(attempt: Attempt, reason: str) -> None:
-    address = attempt.job["address"]
-    log.warning("Job %s was interrupted: %s", address, reason, extra=log_fields_of(attempt))
+    label = label_of(attempt)
+    log.warning("Job %s was interrupted: %s", label, reason, extra=log_fields_of(attempt))

@@ -12,7 +12,7 @@ from .._clock import monotonic
 from .._errors import PermanentError, Release, Retry, TrilogError
 from .._job import BaseJob
 from .._json import convert
-from .._logs import log_fields_of
+from .._logs import escaped, label_of, log_fields_of
 from .._options import Fields
 from .._verdicts import verdict_of
 from .tracebacks import fitted
@@ -98,7 +98,7 @@ def log_failure(
         "Job %s failed in attempt %d and %s: %s",
         attempt.number,
         "will not be retried" if is_final else "will be retried",
-        "".join(one if one.isprintable() else repr(one)[1:-1] for one in message),
+        escaped(message),
     )
 
 
@@ -107,7 +107,7 @@ def _log(
 ) -> None:
     exc_info = None if error is None else (type(error), error, _handler_frames(error))
     fields = log_fields_of(attempt)
-    log.log(level, text, attempt.job["address"], *values, exc_info=exc_info, extra=fields)
+    log.log(level, text, label_of(attempt), *values, exc_info=exc_info, extra=fields)
 
 
 def _handler_frames(error: BaseException) -> TracebackType | None:
