@@ -178,3 +178,26 @@ def test_a_run_names_the_step_that_keeps_it_from_waiting(order, monkeypatch, cap
         return (await asyncio.gather(step, job.sleep("nap", 1)))[0]
 
     assert run(blocking if order is thread_order else gathering).result == 1
+
+
+@pytest.mark.parametrize("is_caught", [False, True])
+def test_a_siblings_error_hides_no_permanent_error_that_has_ended_its_thread(is_caught):
+    both = threading.Barrier(2)
+
+    def fail(error):
+        both.wait(PATIENCE)
+        raise error
+
+    def order(job):
+        def charge():
+            with contextlib.suppress(trilog.PermanentError if is_caught else KeyError):
+                job.step("card", lambda _: fail(trilog.PermanentError()))
+
+        with ThreadPoolExecutor(2) as pool:
+            busy, card = (
+                pool.submit(job.step, "crm", lambda _: fail(OSError())),
+                pool.submit(charge),
+            )
+            return busy.result(), card.result()
+
+    assert type(run(order).errors[0]) is (OSError if is_caught else trilog.PermanentError)

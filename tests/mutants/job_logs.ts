@@ -18,7 +18,7 @@ export const jobLogMutants: readonly Mutant[] = [
   {
     name: "removed-step-delays-lines",
     file: "lib/queue/client/steps/job_steps.ts",
-    find: '      if (response.status === "stored") this.host.job.ownLog.endReplay();\n',
+    find: '      if (response.status === "stored") this.host.job.ownLog.recordPassedWait();\n',
     put: "",
     breaks: "After a rollback, the lines of a running job appear only when its attempt ends.",
     killers: LOGS,

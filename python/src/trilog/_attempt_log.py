@@ -69,8 +69,13 @@ class AttemptLog:
         self._lock = threading.RLock()
         #: The number of steps and waits that earlier runs have reached, and this one has not.
         self._steps_to_replay = 0
-        #: The lines since the last replayed step. They are repetitions if another one follows.
-        self._held: list[Line] = []
+        #: Whether the next wait that passes at once is the one from which the job has woken.
+        self._expects_open_wait = False
+        #: Whether a stored cursor may have led the handler to code that no earlier run has reached.
+        self._is_after_cursor = False
+        #: The lines since the last call of a stored step, each with whether it followed a cursor.
+        #: Another such call shows the others to be repetitions.
+        self._held: list[tuple[Line, bool]] = []
         self._held_bytes = self._head_bytes = self._tail_bytes = self._omitted = self._last_ms = 0
         self._tail: deque[Line] | None = None
         self._has_ended = False
@@ -92,25 +97,42 @@ class AttemptLog:
                 if not self._steps_to_replay:
                     self._write(line)
                     continue
-                self._held.append(line)
+                self._held.append((line, self._is_after_cursor))
                 self._held_bytes += line.size
                 if self._held_bytes > _HEAD_BYTES:
                     self.end_replay()
 
-    def begin_replay(self, steps: int) -> None:
-        self._steps_to_replay = steps
+    def begin_replay(self, steps: int, is_in_wait: bool) -> None:
+        self._steps_to_replay = steps + is_in_wait
+        self._expects_open_wait = is_in_wait
 
-    def record_replayed_step(self) -> None:
+    def record_stored_call(self) -> None:
         with self._lock:
             if self._steps_to_replay:
                 self._steps_to_replay -= 1
-                self._held, self._held_bytes = [], 0
+                held, self._held, self._held_bytes = self._held, [], 0
+                for line, may_be_new in held:
+                    if may_be_new:
+                        self._write(line)
+
+    def record_stored_result(self) -> None:
+        self._is_after_cursor = False
+
+    def record_stored_cursor(self) -> None:
+        """A loop that continues at its cursor may skip the open wait, and begin another."""
+        self._is_after_cursor, self._expects_open_wait = True, False
+
+    def record_passed_wait(self) -> None:
+        """No earlier run has passed this wait, so a step that is left to replay was removed."""
+        if self._expects_open_wait:
+            self.record_stored_call()
+        self.end_replay()
 
     def end_replay(self) -> None:
         """Is called when the handler does something new, even if it has skipped a stored step."""
         with self._lock:
             self._steps_to_replay, held, self._held = 0, self._held, []
-            for line in held:
+            for line, _ in held:
                 self._write(line)
 
     def end(self) -> None:

@@ -227,8 +227,9 @@ class Job(BaseJob[Input]):
             return self._run(self._steps.store_wait(wait, claimed))
 
     def _replayed(self, ended: Ended) -> Any:
+        self._attempt.log.record_stored_call()
         self._order.turn(ended.position)
-        self._attempt.log.record_replayed_step()
+        self._attempt.log.record_stored_result()
         return ended.value
 
     def _call(self, handler: Callable[[Any], Any]) -> Any:
@@ -343,12 +344,13 @@ class AsyncJob(BaseJob[Input]):
             raise
 
     async def _replayed(self, name: str, ended: Ended) -> Any:
+        self._attempt.log.record_stored_call()
         try:
             await self._order.turn(ended.position)
         except asyncio.CancelledError:
             self._steps.names.release(name)
             raise
-        self._attempt.log.record_replayed_step()
+        self._attempt.log.record_stored_result()
         return ended.value
 
     async def _call(self, handler: Callable[[Any], Any]) -> Any:

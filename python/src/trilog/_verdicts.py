@@ -20,7 +20,7 @@ class Verdict(NamedTuple):
 
 def verdict_of(attempt: Attempt, error: BaseException) -> Verdict:
     """Of the exceptions in a group, the most severe decides, and then the longest delay."""
-    return max((_verdict_of_one(attempt, one) for one in _members_of(error)), key=_severity_of)
+    return max((_verdict_of_one(attempt, one) for one in members_of(error)), key=_severity_of)
 
 
 def is_final_failure(attempt: Attempt, error: BaseException) -> bool:
@@ -31,11 +31,11 @@ def is_final_failure(attempt: Attempt, error: BaseException) -> bool:
     return route == "reject" or (route == "retry" and attempt.is_last)
 
 
-def _members_of(error: Any) -> Iterator[BaseException]:
+def members_of(error: Any) -> Iterator[BaseException]:
     # On Python 3.10, anyio and trio raise the class of the package `exceptiongroup`.
     if any(base.__name__ == "BaseExceptionGroup" for base in type(error).__mro__):
         for member in error.exceptions:
-            yield from _members_of(member)
+            yield from members_of(member)
     else:
         yield error
 

@@ -7,11 +7,16 @@ from functools import partial
 import trilog
 
 TOPIC = "sent"
+_REQUEUES = {"retry": trilog.Retry, "release": trilog.Release}
 _PARTS = trilog.Client().queue("parts", steps=True)
 
 
 class Injected(Exception):
     """A failure that the test has caused, which no `try` of a program catches."""
+
+
+class Rejected(trilog.PermanentError):
+    """No `try` of a program catches this either."""
 
 
 class Interpreter:
@@ -29,8 +34,12 @@ class Interpreter:
         self.possible = {}
         self._limited = collections.deque()
         self._has_interrupted = False
+        self._running = set()
+        #: The steps that were running beside the failure of `permanent`.
+        self._siblings = set()
 
     async def handle(self, job):
+        self._running, self._siblings = set(), set()
         if busy_ms := self._program["busyMs"]:
             self._submit(partial(self._pause, busy_ms), keeps_context=False)
         body = self._program["body"]
@@ -49,7 +58,22 @@ class Interpreter:
             raise Injected(point)
         if kind == "stop":
             self._owner.stop_worker()
+        if kind == "cancel":
+            self._owner.cancel()
+        if kind in _REQUEUES:
+            raise _REQUEUES[kind](delay=0.007)
         return True
+
+    def _trouble_step(self, name):
+        trouble = self._program["trouble"]
+        if name in self._siblings:
+            self.reactions.append("rejected")
+            raise Rejected("for good")
+        if trouble != "permanent":
+            self.reach(trouble, f"in {name}")
+        elif self._running and self.reach(trouble, f"in {name}"):
+            self._siblings = set(self._running)
+            raise Injected(name)
 
     async def _pause(self, ms):
         if ms:
@@ -87,16 +111,23 @@ class Interpreter:
 
     async def _arrive(self, job, point, may_wait):
         self.reach("failure", point)
+        if self._running and self._program["trouble"] in _REQUEUES:
+            self.reach(self._program["trouble"], point)
         if may_wait and self.reach("wait", point):
             await self._call(job.sleep, "inserted", 1)
 
     async def _run(self, job, part, round):
         if "parts" in part:
             return [part["id"] + round, *await self._compound(job, part, round)]
-        await self._arrive(job, f"before {part['id']}{round}", part["mayWait"])
+        name = part["id"] + round
+        job.log(f"before {name}")
+        await self._arrive(job, f"before {name}", part["mayWait"])
         if part["kind"] == "step":
-            return await self._step(job, part, round)
-        return [part["id"] + round, *await self._simple(job, part, part["id"] + round)]
+            value = await self._step(job, part, round)
+        else:
+            value = [name, *await self._simple(job, part, name)]
+        job.log(f"after {name}")
+        return value
 
     async def _compound(self, job, part, round):
         kind, parts = part["kind"], part["parts"]
@@ -110,12 +141,15 @@ class Interpreter:
             case "loop":
                 rounds = range(part["times"])
                 return [await self._run(job, parts[0], f"{round}.{at}") for at in rounds]
+            case "later":
+                steps = list(map(self._form.spawn, branches))
+                return [await self._form.result_of(step) for step in steps]
             case "limit":
                 return [await self._through("limiter", branches[0])]
             case "try":
                 try:
                     return [await self._run(job, parts[0], round)]
-                except Injected:
+                except (Injected, Rejected, trilog.Retry, trilog.Release):
                     raise
                 except Exception:
                     return [await self._run(job, parts[1], round)]
@@ -193,14 +227,19 @@ class Interpreter:
                 await self._send(job if part["send"] == "job" else step, name)
 
         async def function(step):
+            if self._has_interrupted and self._interruption[0] == "cancel":
+                self.reactions.append("started")
+            self._running.add(name)
             if part["ending"] == "hangs":
                 # A thread that hangs cannot be cancelled, which the manual lists as a mistake.
                 await (self._hang() if self._form.can_cancel else self._pause(100))
             if part["hasInnerStep"]:
                 await self._store(job, f"{name} inner", partial(self._ended, f"{name} inner", 1))
             await self._through(part["detour"], partial(work, step))
+            self._running.discard(name)
             if part["ending"] == "declines":
-                raise ValueError("declined")
+                raise (trilog.PermanentError if part["isPermanent"] else ValueError)("declined")
+            self._trouble_step(name)
             value = await self._ended(name, [name, part["send"] is not None])
             if part["answers"] is not None:
                 self._owner.record.signal(part["answers"] + round)
@@ -219,11 +258,14 @@ class Interpreter:
         for page in range(job.saved(name, 0), part["pages"]):
             text = f"{name} page {page}"
             await self._pause(part["ms"])
+            job.log(text)
             if part["send"] == "job":
                 job.send(TOPIC, text)
             await self._arrive(job, f"in {text}", part["mayWait"])
             messages = [trilog.NewMessage(TOPIC, text)] if part["send"] == "save" else []
             await self._call(job.save, name, page + 1, messages=messages)
+            if part["rests"]:
+                await self._call(job.sleep, f"{text} rest", 0.1)
         return job.saved(name)
 
     async def _refused_call(self, job, call):

@@ -7,6 +7,7 @@ import zlib
 
 import trilog
 from trilog._attempt import Attempt
+from trilog._verdicts import verdict_of
 
 from .interpreter import Interpreter
 from .memory_record import MemoryRecord
@@ -36,6 +37,8 @@ class MemoryJob:
         self.interpreter.winners = start["winners"] if start else {}
         self._ending = {"state": "suspended" if start else "running"}
         self._warnings = []
+        self._lines = []
+        self._delays = []
         self._running = None
         self._attempt = 1
 
@@ -51,12 +54,24 @@ class MemoryJob:
             "repeated": [name for name, count in self.interpreter.returns.items() if count > 1],
             "reactions": self.interpreter.reactions,
             "warnings": self._warnings,
+            "lines": sorted(self._lines),
+            "delays": self._delays,
         }
 
     def stop_worker(self):
         error = trilog.TrilogError("cancelled", "Cannot finish the job: its worker was stopped")
         if self._running is not None:
             self._running.abort("release", {}, error, 0)
+
+    def cancel(self):
+        if self._running is not None:
+            self._running.abort("cancel", {}, trilog.TrilogError("fenced", "cancelled"), 0)
+
+    def is_stopping(self):
+        return False
+
+    def report_line(self, address, line):
+        self._lines.append(line.text)
 
     def report(self, attempt, route, fields):
         if self._running is attempt:
@@ -74,6 +89,11 @@ class MemoryJob:
             self._ending = {"state": "running"}
             route, fields = await form.result_of(self._deliver())
             self._attempt += route == "retry"
+            if fields.get("pause"):
+                self._delays.append(f"{route} {round(1000 * fields['pause'])}")
+            if route == "cancel":
+                self._ending = {"state": "cancelled"}
+                return
             if route == "done":
                 self.record.send(fields["messages"])
                 self._ending = {"state": "done", "result": fields["result"]}
@@ -87,8 +107,15 @@ class MemoryJob:
     def _deliver(self):
         """Starts one run of the handler, and returns the future of the worker's report."""
         numbers = {"attempt": self._attempt, "last_attempt": self._attempt > _RETRIES}
-        job = {**_JOB, **numbers, "steps": self.record.delivered()}
-        attempt = self._running = _Attempt(self, _QUEUE, job, {"retries": _RETRIES})
+        job = {
+            **_JOB,
+            **numbers,
+            "steps": self.record.delivered(),
+            "in_wait": self.record.is_in_wait(),
+        }
+        attempt = self._running = _Attempt(
+            self, _QUEUE, job, {"retries": _RETRIES, "keeps_logs": True}
+        )
         attempt.reported = self._form.future()
         task = self._form.spawn(lambda: self._handle(attempt), keeps_context=False)
         attempt.on_abort = task.cancel
@@ -102,7 +129,8 @@ class MemoryJob:
             result = await form.awaitable(job._call(form.for_job(self.interpreter.handle)))
             attempt.end("done", {"result": result, "messages": job._steps.messages}, _ENDED)
         except Exception as error:
-            attempt.end("retry", {"error": str(error)}, _ENDED)
+            route, cause, pause = verdict_of(attempt, error)
+            attempt.end(route, {"error": str(cause), "pause": pause}, _ENDED)
 
     async def _perform(self, attempt, operation):
         try:

@@ -17,6 +17,9 @@ class MemoryRecord:
             if not entry["isOpen"]
         ]
 
+    def is_in_wait(self):
+        return any(entry["isOpen"] for entry in self.entries.values())
+
     def steps(self):
         return {
             step["name"]: step["value"] if step["kind"] in ("step", "cursor") else None

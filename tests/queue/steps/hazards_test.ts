@@ -136,7 +136,10 @@ Deno.test("the last of several saves of a cursor wins, even if an earlier one is
     stored.push(value);
     return { status: "stored", value };
   };
-  const job = { endReason: null, ownLog: { beginReplay() {}, endReplay() {} } };
+  const job = {
+    endReason: null,
+    ownLog: { beginReplay() {}, endReplay() {}, recordStoredCursor() {} },
+  };
   const steps = new JobSteps({ store, clock: systemClock, job }, "[]");
   await Promise.all([steps.save("at", 1), steps.save("at", 2)]);
   assertEquals([stored, steps.saved("at")], [["1", "2"], 2]);

@@ -30,8 +30,12 @@ export class AttemptLog {
   private output: LogOutput | null = null;
   /** The number of steps and waits that earlier runs have reached, and this one has not. */
   private stepsToReplay = 0;
-  /** The lines since the last replayed step. They are repetitions if another such step follows. */
-  private held: LogLine[] = [];
+  /** Whether the next wait that passes at once is the one from which the job has woken. */
+  private expectsOpenWait = false;
+  /** Whether a stored cursor may have led the handler to code that no earlier run has reached. */
+  private isAfterCursor = false;
+  /** The lines since the last call of a stored step. Another such call shows them to be repetitions. */
+  private held: { readonly line: LogLine; readonly mayBeNew: boolean }[] = [];
   private heldBytes = 0;
   private lastMs = 0;
   private hasEnded = false;
@@ -50,28 +54,45 @@ export class AttemptLog {
       const line = { atMs, attempt, text };
       if (this.stepsToReplay === 0) this.write(line);
       else {
-        this.held.push(line);
+        this.held.push({ line, mayBeNew: this.isAfterCursor });
         if ((this.heldBytes += sizeOfLine(line)) > LOG_HEAD_BYTES) this.endReplay();
       }
     }
   }
 
-  beginReplay(steps: number): void {
-    this.stepsToReplay = steps;
+  beginReplay(steps: number, isInWait: boolean): void {
+    this.stepsToReplay = steps + (isInWait ? 1 : 0);
+    this.expectsOpenWait = isInWait;
   }
 
-  /** Records that the handler has passed a step that an earlier run had reached. */
-  recordReplayedStep(): void {
+  /** Records that the handler has called a step that an earlier run has stored. */
+  recordStoredCall(): void {
     if (this.stepsToReplay === 0) return;
     this.stepsToReplay -= 1;
-    this.held = [];
+    for (const { line, mayBeNew } of this.held.splice(0)) if (mayBeNew) this.write(line);
     this.heldBytes = 0;
+  }
+
+  recordStoredResult(): void {
+    this.isAfterCursor = false;
+  }
+
+  /** A loop that continues at its cursor may skip the open wait, and begin another. */
+  recordStoredCursor(): void {
+    this.isAfterCursor = true;
+    this.expectsOpenWait = false;
+  }
+
+  /** No earlier run has passed this wait, so a step that is left to replay has been removed. */
+  recordPassedWait(): void {
+    if (this.expectsOpenWait) this.recordStoredCall();
+    this.endReplay();
   }
 
   /** Is called when the handler does something new, even if it has skipped a stored step. */
   endReplay(): void {
     this.stepsToReplay = 0;
-    for (const line of this.held.splice(0)) this.write(line);
+    for (const { line } of this.held.splice(0)) this.write(line);
   }
 
   end(): void {

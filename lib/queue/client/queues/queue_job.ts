@@ -1,6 +1,7 @@
 /** This module defines the job that the handler of a queue receives. */
 
 import { displayText } from "../../../base/bytes.ts";
+import { awaitedLater } from "../../../base/deferred.ts";
 import { ID_HEADER } from "../../protocol/job_ids.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/work.ts";
 import { TrilogError } from "../../../base/errors.ts";
@@ -8,7 +9,7 @@ import { ONLY_GROUP_HEADER } from "../../protocol/only_group.ts";
 import { RERUN_OF_HEADER } from "../../protocol/reruns.ts";
 import { childHeaderIn, PARENT_HEADER } from "../../protocol/parent_link.ts";
 import type { ChildJob, ChildOutcomes } from "../steps/child_job.ts";
-import type { FailureOptions, Job, PauseOptions } from "../workers/job.ts";
+import type { FailureOptions, Job, PauseOptions, Requeue } from "../workers/job.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
 import type { JobSteps } from "../steps/job_steps.ts";
 import type {
@@ -133,14 +134,14 @@ export class QueueJob<Data = unknown> {
     name: string,
     run: (step: RunningStep) => Value | Promise<Value>,
   ): Promise<Stored<Value>> {
-    if (this.job.steps === null) return Promise.reject(this.failWithoutSteps());
+    if (this.job.steps === null) return awaitedLater(Promise.reject(this.failWithoutSteps()));
     // An async method would wrap the promise, which must see whether it takes part in a race.
     return this.steps.step(name, run) as Promise<Stored<Value>>;
   }
 
   /** Stores a cursor, which is a JSON value that the job can overwrite, together with its messages. */
-  async save(name: string, value: unknown, options: SaveOptions = {}): Promise<void> {
-    await this.steps.save(name, value, options);
+  save(name: string, value: unknown, options: SaveOptions = {}): Promise<void> {
+    return this.call(name, (steps) => steps.save(name, value, options));
   }
 
   /** Returns the value that this or an earlier attempt has last saved, or undefined. */
@@ -153,21 +154,22 @@ export class QueueJob<Data = unknown> {
    * settles, and `finally` blocks do not run. Afterwards the handler starts again, and passes the wait.
    * A negative duration counts as 0.
    */
-  async sleep(name: string, durationMs: number): Promise<void> {
-    await this.steps.sleep(name, durationMs);
+  sleep(name: string, durationMs: number): Promise<void> {
+    return this.call(name, (steps) => steps.sleep(name, durationMs));
   }
 
   /** Like `sleep`, but until a date, or a time in milliseconds since the Unix epoch. */
-  async sleepUntil(name: string, time: Date | number): Promise<void> {
-    await this.steps.sleepUntil(name, time);
+  sleepUntil(name: string, time: Date | number): Promise<void> {
+    return this.call(name, (steps) => steps.sleepUntil(name, time));
   }
 
   /** Waits for a signal, which may have been sent earlier, and consumes it. A timeout gives null. */
-  async waitFor<Value = unknown>(
+  waitFor<Value = unknown>(
     name: string,
     options: WaitForOptions = {},
   ): Promise<ReceivedSignal<Stored<Value>> | null> {
-    return await this.steps.waitFor(name, options) as ReceivedSignal<Stored<Value>> | null;
+    const signal = this.call(name, (steps) => steps.waitFor(name, options));
+    return signal as Promise<ReceivedSignal<Stored<Value>> | null>;
   }
 
   /**
@@ -175,12 +177,13 @@ export class QueueJob<Data = unknown> {
    * A child that fails does not fail its parent. Cancelling the parent cancels its children.
    * With an empty list, the call returns at once.
    */
-  async children<const Children extends readonly ChildJob[]>(
+  children<const Children extends readonly ChildJob[]>(
     name: string,
     children: Children,
     options: ChildrenOptions = {},
   ): Promise<ChildOutcomes<Children>> {
-    return await this.steps.children(name, children, options) as ChildOutcomes<Children>;
+    const outcomes = this.call(name, (steps) => steps.children(name, children, options));
+    return outcomes as Promise<ChildOutcomes<Children>>;
   }
 
   /**
@@ -190,6 +193,16 @@ export class QueueJob<Data = unknown> {
    */
   send(topic: string, value: unknown, options: SendOptions = {}): void {
     this.steps.send(topic, value, options);
+  }
+
+  /**
+   * An async method would wrap the promise in one whose rejection can end the process.
+   *
+   * @internal
+   */
+  private call<Value>(name: string, run: (steps: JobSteps) => Promise<Value>): Promise<Value> {
+    if (this.job.steps === null) return awaitedLater(Promise.reject(this.failWithoutSteps()));
+    return this.steps.watched(name, run(this.steps));
   }
 
   /** @internal */
@@ -214,13 +227,22 @@ export class QueueJob<Data = unknown> {
     return error;
   }
 
-  /** Fails this attempt, and can choose the delay before the next one. Return it from the handler. */
+  /**
+   * Fails this attempt, and can choose the delay before the next one. Return it from the handler, or
+   * from a step, which is then not stored. Other running steps are stored first, and no new one starts.
+   */
   retry(options: PauseOptions & FailureOptions = {}): Promise<Requeued> {
-    return this.job.retry(options) as Promise<never>;
+    return this.requeue(this.job.requeueOf("retry", options));
   }
 
-  /** Returns the job to the queue without counting this attempt. Return it from the handler. */
+  /** Returns the job to the queue without counting this attempt. Use it like `retry`. */
   release(options: PauseOptions = {}): Promise<Requeued> {
-    return this.job.release(options) as Promise<never>;
+    return this.requeue(this.job.requeueOf("release", options));
+  }
+
+  /** @internal */
+  private requeue(requeue: Requeue): Promise<Requeued> {
+    const reported = this.job.steps === null ? requeue.report() : this.steps.requeue(requeue);
+    return awaitedLater(reported as Promise<never>);
   }
 }

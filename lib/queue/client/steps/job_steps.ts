@@ -11,9 +11,12 @@ import { MAX_RESULT_BYTES } from "../../protocol/job_results.ts";
 import type { StepKind, StepResponse } from "../../protocol/job_steps.ts";
 import { jsonOf, parsedJson } from "../jobs/job_json.ts";
 import { requireKnownOptions } from "../options.ts";
+import { tolerateUnhandled } from "../system_rejections.ts";
 import type { AttemptTrace } from "../tracing/attempt_trace.ts";
 import { stepKeyOf } from "../workers/idempotency_key.ts";
+import type { Requeue } from "../workers/job.ts";
 import { PermanentError } from "../workers/job_errors.ts";
+import { CallFailures } from "./call_failures.ts";
 import type { ChildJob, ChildSource } from "./child_job.ts";
 import { MessageList, messageOf } from "./message_list.ts";
 import { MessageScopes, type Scope } from "./message_scopes.ts";
@@ -46,6 +49,8 @@ const LOSER_PATIENCE_MS = 5_000;
 const SUSPECTED_LOSER_PATIENCE_MS = 30_000;
 /** A run that has waited this long for a step says so, because the step may hang. */
 const SLOW_STEP_WARNING_MS = 60_000;
+/** The value of `job.retry` and `job.release`, which identifies their step behind a limiter too. */
+const REQUEUED = Object.freeze({});
 const NO_FIELDS = {
   value: null,
   runMs: 0,
@@ -63,6 +68,10 @@ function never(): Promise<never> {
   return new Promise(() => {});
 }
 
+function endedError(): TrilogError {
+  return new TrilogError("fenced", "Cannot continue the job: its attempt has ended");
+}
+
 export class JobSteps {
   /** The spans of this attempt, or null if the client does not trace. */
   trace: AttemptTrace | null = null;
@@ -70,6 +79,7 @@ export class JobSteps {
   prepareTopics: (messages: readonly SentMessage[]) => Promise<unknown> | null = () => null;
   private readonly names: StepNames;
   private readonly order: StepOrder<Task>;
+  private readonly failures: CallFailures;
   private readonly scopes = new MessageScopes((predicate) => this.warn(predicate));
   /** The last save of each cursor. A save that is repeated could otherwise overwrite a later one. */
   private readonly lastSaves = new Map<string, Promise<void>>();
@@ -86,8 +96,8 @@ export class JobSteps {
   /** The first mistake of usage. If a step may have made it, no running step can be trusted. */
   private mistake: { readonly error: Error; readonly mayBeInStep: boolean } | null = null;
   private isSuspended = false;
-  /** Whether the handler has yet to repeat the wait from which its job has woken. */
-  private hasOpenWait: boolean;
+  /** The retry or release that the handler has asked for. It waits for the running steps. */
+  private requested: Requeue | null = null;
   private slowStepTimer: Timer | null = null;
   private endRun: (ending: Ending) => void = () => {};
 
@@ -96,9 +106,9 @@ export class JobSteps {
     const steps = parsedJson(delivered, host.values) as DeliveredStep[];
     this.names = new StepNames(steps);
     this.order = new StepOrder(host.clock, steps.length);
-    this.hasOpenWait = host.isInWait ?? false;
+    this.failures = new CallFailures(host.clock);
     const replayed = steps.filter(({ kind }) => kind !== "cursor").length;
-    host.job.ownLog.beginReplay(replayed + (this.hasOpenWait ? 1 : 0));
+    host.job.ownLog.beginReplay(replayed, host.isInWait ?? false);
     host.job.onInterrupted = () => {
       this.slowStepTimer?.cancel();
       this.scopes.discard();
@@ -123,21 +133,63 @@ export class JobSteps {
           "effect. A race cannot end a wait, so give the wait a timeout of its own",
       );
     }
-    if ("output" in ending && this.waitName !== null) {
+    const hasResult = "output" in ending && this.requested === null;
+    if (hasResult && this.waitName !== null) {
       const reason = `its handler returned during wait ${visible(this.waitName)}. Await every ` +
         "wait, and pass none to Promise.race";
       const error = new TrilogError("invalid_argument", `Cannot finish the job: ${reason}`);
       this.mistake ??= { error, mayBeInStep: false };
     }
-    this.phase = "output" in ending && this.mistake === null ? "returned" : "failed";
+    this.phase = hasResult && this.mistake === null ? "returned" : "failed";
     if (this.order.isBusy) await this.idle();
     this.isOver = true;
     if (this.mistake !== null) throw this.mistake.error;
-    if ("error" in ending) throw ending.error;
+    if ("error" in ending || this.requested !== null) return this.endWithoutResult(ending);
     const preparing = this.prepareTopics(this.scopes.attempt.messages);
     if (preparing !== null) await preparing;
-    if (this.host.job.endReason === null) this.scopes.complete();
+    if (this.host.job.endReason !== null) return ending.output;
+    this.scopes.complete();
+    for (const predicate of this.failures.warnings) this.warn(predicate);
     return ending.output;
+  }
+
+  /** A `PermanentError` prevails over a requested retry or release, and that over other errors. */
+  private endWithoutResult(ending: Ending): void {
+    const error = "error" in ending ? ending.error : this.requested?.error;
+    if ("error" in ending && error instanceof PermanentError) throw error;
+    const hidden = this.failures.hiddenBy(error);
+    if (hidden !== null) throw hidden;
+    this.requested?.report().catch(() => {});
+    if ("error" in ending) throw error;
+  }
+
+  /**
+   * Reports a retry or a release once the running steps are stored. Until then it resolves at once,
+   * because one of those steps may be waiting for the caller.
+   */
+  requeue(requeue: Requeue): Promise<unknown> {
+    const requested = this.requested ??= requeue;
+    const canWait = this.scopes.giveUp() && !this.isOver && this.host.job.endReason === null;
+    return canWait && !this.mayRequeue ? Promise.resolve(REQUEUED) : requested.report();
+  }
+
+  private get mayRequeue(): boolean {
+    return this.phase === "running" && !this.order.isBusy &&
+      this.failures.hiddenBy(this.requested?.error) === null;
+  }
+
+  /** Returns the promise of a call in the form that the handler may await later, or never. */
+  watched<Value>(name: string, result: Promise<Value>, race = new RaceWatch()): Promise<Value> {
+    const call = this.failures.begin(name, race, this.scopes.isCalledByStep);
+    void result.then(() => this.failures.noteValue(), (error) => {
+      const isLate = this.hasHandlerEnded || this.requested !== null;
+      if (isLate || this.host.job.endReason !== null) tolerateUnhandled(error);
+      this.failures.noteError(call, error, isLate);
+    }).then(() => {
+      // A handler that goes on after its request must not keep the job.
+      if (this.requested !== null && this.mayRequeue) this.requested.report().catch(() => {});
+    });
+    return race.watched(result);
   }
 
   private async idle(): Promise<void> {
@@ -185,7 +237,7 @@ export class JobSteps {
 
   step(name: string, run: (step: RunningStep) => unknown): Promise<unknown> {
     const race = new RaceWatch();
-    return race.watched(this.valueOfStep(name, run, { race }));
+    return this.watched(name, this.valueOfStep(name, run, { race }), race);
   }
 
   private async valueOfStep(name: string, run: (step: RunningStep) => unknown, task: Task) {
@@ -201,8 +253,9 @@ export class JobSteps {
   }
 
   private replay({ position, value }: EndedStep): Promise<unknown> {
+    this.host.job.ownLog.recordStoredCall();
     return this.order.turnOf(position).then(() => {
-      this.host.job.ownLog.recordReplayedStep();
+      this.host.job.ownLog.recordStoredResult();
       return value;
     });
   }
@@ -220,8 +273,9 @@ export class JobSteps {
     try {
       return await this.scopes.runStep(name, (scope) => run(stepOf(scope)), async (result, own) => {
         task.race = null;
+        if (own.hasGivenUp || result === REQUEUED) throw endedError();
         const value = this.storable(result, `step ${visible(name)}`);
-        // A rejection that the handler does not await would end the worker's process.
+        // The branch of a loser has no reason to fail, now that its job is done.
         if (this.isOver && this.phase === "returned") return parsedJson(value, this.host.values);
         const runMs = Math.round(clock.monotonicMs() - startedMs);
         const messages = this.traced(own.messages);
@@ -242,6 +296,7 @@ export class JobSteps {
     });
     const value = this.storable(given, `cursor ${visible(name)}`);
     const call = { kind: "cursor", name, value, messages } as const;
+    this.host.job.ownLog.endReplay();
     const previous = this.lastSaves.get(name);
     const saved = this.start(name, { race: null }, async () => {
       this.scopes.noteSave();
@@ -270,7 +325,9 @@ export class JobSteps {
 
   saved(name: string): unknown {
     this.scopes.noteCursorRead();
-    return this.checked(() => this.names.claim("read cursor", name, "cursor"))?.value;
+    const cursor = this.checked(() => this.names.claim("read cursor", name, "cursor"));
+    if (cursor !== undefined) this.host.job.ownLog.recordStoredCursor();
+    return cursor?.value;
   }
 
   send(topic: string, value: unknown, options: SendOptions, scope?: Scope): void {
@@ -338,8 +395,6 @@ export class JobSteps {
     try {
       const ended = this.checked(() => this.claimWait(name, kind, isInStep));
       if (ended !== undefined) return await this.replay(ended);
-      if (this.hasOpenWait) this.host.job.ownLog.recordReplayedStep();
-      this.hasOpenWait = false;
       return await this.beginWait({ ...this.checked(fieldsOf), kind, name }, children);
     } catch (thrown) {
       // Only a step must unwind. A rejection that the handler does not await would end the process.
@@ -370,6 +425,7 @@ export class JobSteps {
       await this.idle();
       if (this.hasHandlerEnded) return never();
       this.requireAttempt();
+      if (this.requested !== null) throw endedError();
       const sent = this.host.store({ ...NO_FIELDS, ...call, messages });
       this.sentWait = sent.then(({ status }) => status === "suspended", () => false);
       const response = await sent;
@@ -379,8 +435,7 @@ export class JobSteps {
           `was suspended although step ${visible(step)} had failed. It runs after the wait`,
         );
       }
-      // No earlier run has passed this wait, so a step that is left to replay has been removed.
-      if (response.status === "stored") this.host.job.ownLog.endReplay();
+      if (response.status === "stored") this.host.job.ownLog.recordPassedWait();
       return await this.resultOf(response);
     } catch (thrown) {
       this.names.release(call.name);
@@ -405,14 +460,18 @@ export class JobSteps {
     if (this.host.job.endReason !== null) await this.order.turnOf(Infinity);
     if (this.mistake !== null) throw this.mistake.error;
     this.requireAttempt();
+    // Only a step that is still to be stored may make further calls.
+    if (this.requested !== null && this.scopes.caller?.hasGivenUp !== false) {
+      await new Promise<void>((resolve) => this.host.clock.nextTurn(resolve));
+      throw endedError();
+    }
     return await this.order.run(task, run);
   }
 
   private requireAttempt(): void {
     const reason = this.host.job.endReason;
     if (reason !== null) throw reason;
-    if (!this.isOver) return;
-    throw new TrilogError("fenced", "Cannot continue the job: its attempt has ended");
+    if (this.isOver) throw endedError();
   }
 
   /** Returns the stored value, which is an earlier one if the step was stored before. */

@@ -18,8 +18,14 @@ export class Scope extends MessageList {
   countAfterCursor = 0;
   /** The number of those that a save has followed, so that a later run may skip their code. */
   countBetweenSaves = 0;
+  /** Whether its code has called `job.retry` or `job.release`, so that it has no value to store. */
+  hasGivenUp = false;
 
-  constructor(readonly owner: MessageScopes, readonly stepName: string | null) {
+  constructor(
+    readonly owner: MessageScopes,
+    readonly stepName: string | null,
+    readonly outer: Scope | null = null,
+  ) {
     super();
   }
 }
@@ -65,7 +71,7 @@ export class MessageScopes {
     run: (scope: Scope) => unknown,
     store: (value: unknown, scope: Scope) => Promise<unknown>,
   ): Promise<unknown> {
-    const scope = new Scope(this, name);
+    const scope = new Scope(this, name, this.caller);
     this.openSteps.add(scope);
     this.unstoredSteps.add(scope);
     try {
@@ -81,6 +87,13 @@ export class MessageScopes {
     } finally {
       this.unstoredSteps.delete(scope);
     }
+  }
+
+  /** Marks the scopes around the calling code. Returns false if that may belong to any step. */
+  giveUp(): boolean {
+    this.attempt.hasGivenUp = true;
+    for (let scope = this.caller; scope !== null; scope = scope.outer) scope.hasGivenUp = true;
+    return this.caller !== null || this.openSteps.size === 0;
   }
 
   /** Returns the scope that `job.send` means. Throws `invalid_argument` if that is ambiguous. */

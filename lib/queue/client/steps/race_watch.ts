@@ -28,18 +28,23 @@ function isBuiltIn(callback: Callback): callback is NonNullable<Callback> {
     Function.prototype.toString.call(callback).includes("[native code]");
 }
 
+function callerOf({ trace }: Reaction): string {
+  return String(trace?.stack).split("\n", 3)[2] ?? "";
+}
+
 /**
  * An async function that returns the step leaves no frame below `then`, and a built-in function
  * leaves one without a line number.
  */
-function consumerOf({ trace }: Reaction): Consumer {
-  const [, , caller = ""] = String(trace?.stack).split("\n", 3);
+function consumerOf(reaction: Reaction): Consumer {
+  const caller = callerOf(reaction);
   if (/\b(race|any) \((<anonymous>|native)/.test(caller)) return "race";
   return /:\d+\)?$/.test(caller) && !/node:internal|ext:core/.test(caller) ? "wrapper" : "other";
 }
 
 class WatchedPromise<Value> extends Promise<Value> {
   reactions: Reaction[] = [];
+  isObserved = false;
 
   override then<Fulfilled = Value, Rejected = never>(
     resolve?: ((value: Value) => Fulfilled | PromiseLike<Fulfilled>) | null,
@@ -55,17 +60,39 @@ class WatchedPromise<Value> extends Promise<Value> {
   }
 }
 // `Promise.race` would wrap a promise of any other class, and so hide its own callbacks.
-WatchedPromise.prototype.constructor = Promise;
+// `await` does not call `then`, but both read this property.
+Object.defineProperty(WatchedPromise.prototype, "constructor", {
+  get(this: WatchedPromise<unknown>) {
+    this.isObserved = true;
+    return Promise;
+  },
+});
 
 /** Observes what a handler does with the promise of one step. */
 export class RaceWatch {
   private readonly reactions: Reaction[] = [];
+  private promise: { readonly isObserved: boolean } | null = null;
 
-  /** Returns the promise to give to the handler. */
+  /** Returns the promise to give to the handler, whose rejection never counts as unhandled. */
   watched<Value>(result: Promise<Value>): Promise<Value> {
     const promise = new WatchedPromise<Value>((resolve, reject) => result.then(resolve, reject));
-    promise.reactions = this.reactions;
-    return promise;
+    promise.catch(() => {});
+    return this.promise = Object.assign(promise, { reactions: this.reactions, isObserved: false });
+  }
+
+  /** Whether the handler has awaited the promise, or has passed it to anything that does. */
+  get isObserved(): boolean {
+    return this.promise?.isObserved ?? false;
+  }
+
+  /** Whether the handler has provided for a failure of the step, or no longer needs the step. */
+  get catchesErrors(): boolean {
+    return this.hasLost ||
+      this.isOnlyUsedBy((reaction) =>
+        isBuiltIn(reaction.reject)
+          ? /\b(allSettled|any) \((<anonymous>|native)/.test(callerOf(reaction))
+          : typeof reaction.reject === "function"
+      );
   }
 
   /** Whether another step has decided every race in which this one takes part. */

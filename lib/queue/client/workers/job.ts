@@ -63,6 +63,12 @@ export interface JobReport {
   readonly onRefused?: ((error: Error, isDead: boolean) => void) | undefined;
 }
 
+/** A retry or a release that has not been reported. */
+export interface Requeue {
+  readonly error: unknown;
+  readonly report: () => Promise<void>;
+}
+
 /** What a job knows about its group, as of the coordinator's last response. */
 export interface JobContext {
   readonly group: string;
@@ -326,12 +332,27 @@ export class Job {
 
   /** Marks this attempt as failed, so that the job is retried after a delay. */
   retry(options: PauseOptions & FailureOptions = {}): Promise<void> {
-    return this.end("retry", outcomeOptions(options));
+    return this.requeueOf("retry", options).report();
   }
 
   /** Returns the job to its group without counting this attempt. */
   release(options: PauseOptions = {}): Promise<void> {
-    return this.end("release", { ...outcomeOptions(options), error: undefined });
+    return this.requeueOf("release", options).report();
+  }
+
+  /**
+   * Checks the options of a retry or a release, which the caller may report later.
+   *
+   * @internal
+   */
+  requeueOf(outcome: "retry" | "release", given: PauseOptions & FailureOptions): Requeue {
+    const options = outcomeOptions(given);
+    const name = options.in === undefined ? "delayMs" : "in";
+    const delayMs = options[name] === undefined
+      ? null
+      : validDelayMs(`option ${name}`, options[name]);
+    const error = outcome === "retry" ? options.error : undefined;
+    return { error, report: () => this.end(outcome, { delayMs, error }) };
   }
 
   /**
@@ -443,13 +464,10 @@ export class Job {
   /** Reports an outcome other than `done`, unless one was reported already. */
   private end(
     outcome: AttemptOutcome,
-    options: PauseOptions & FailureOptions,
+    options: FailureOptions & { readonly delayMs?: number | null },
     cause: unknown = options.error,
   ): Promise<void> {
-    const name = options.in === undefined ? "delayMs" : "in";
-    const delayMs = options[name] === undefined
-      ? null
-      : validDelayMs(`option ${name}`, options[name]);
+    const { delayMs = null } = options;
     const error = options.error == null ? null : reportedErrorOf(options.error);
     if (this.reported !== null) return this.reported;
     const observer = outcome === "release" ? null : this.observer;

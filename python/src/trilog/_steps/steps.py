@@ -22,6 +22,8 @@ from .._json import convert
 from .._options import Fields, SendOptions
 from .._records import NewMessage, Step
 from .._requests import Operation, Request, is_outage
+from .._verdicts import verdict_of
+from .failures import Failures, chain_of
 from .messages import MessageList, Scope, Scopes, encoded
 from .names import Ended, Names, step_key
 from .waits import Wait, require_room_for_children
@@ -38,14 +40,6 @@ SLOW_STEP_SECONDS = 60.0
 _TIMEOUTS = (TimeoutError, asyncio.TimeoutError, concurrent.futures.TimeoutError)
 
 
-def _types_in_chain(error: BaseException | None) -> set[type[BaseException]]:
-    types: dict[int, type[BaseException]] = {}
-    while error is not None and id(error) not in types:
-        types[id(error)] = type(error)
-        error = error.__cause__ or error.__context__
-    return set(types.values())
-
-
 class Steps:
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
@@ -58,14 +52,11 @@ class Steps:
         self._phase: Literal["running", "returned", "failed"] = "running"
         #: Whether the run is over, so that it starts and stores nothing more.
         self._is_over = False
-        #: The exceptions themselves would keep the variables of their steps alive.
-        self._step_error_types: set[type[BaseException]] = set()
+        self._failures = Failures()
         #: The first mistake of usage. If a step may have made it, no running step can be trusted.
         self._mistake: TrilogError | None = None
         self._may_mistake_be_in_step = False
-        #: Whether the handler has yet to repeat the wait from which its job has woken.
-        self._has_open_wait: bool = attempt.job.get("in_wait", False)
-        attempt.log.begin_replay(self.names.count + self._has_open_wait)
+        attempt.log.begin_replay(self.names.count, attempt.job.get("in_wait", False))
         attempt.on_interrupted = self.scopes.discard
 
     @property
@@ -76,6 +67,7 @@ class Steps:
     def end_handler(self, error: BaseException | None) -> float:
         """Returns how many seconds the run waits for the steps that are still running."""
         end_reason = self._attempt.end_reason
+        self._failures.end_handler()
         if error is None and isinstance(end_reason, Suspended):
             self._warn(
                 "is suspended, so the result of its handler has no effect. Let trilog.Suspended "
@@ -88,9 +80,8 @@ class Steps:
         if isinstance(error, asyncio.CancelledError) and end_reason is not None:
             # No step can be stored any more, and a task that stayed would look like a hung handler.
             return 0
-        chain = _types_in_chain(error)
-        is_from_step = not chain.isdisjoint(self._step_error_types)
-        if not is_from_step and any(issubclass(one, _TIMEOUTS) for one in chain):
+        has_timed_out = any(isinstance(one, _TIMEOUTS) for one in chain_of(error))
+        if has_timed_out and not self._failures.is_from_step(error):
             return SUSPECTED_LOSER_PATIENCE
         return LOSER_PATIENCE if self._phase == "returned" else math.inf
 
@@ -104,6 +95,7 @@ class Steps:
     def end_run(self, error: BaseException | None) -> None:
         """Raises what fails the attempt. The handler must have nothing left to start."""
         self._is_over = True
+        error = self._prevailing(error)
         is_stopped = isinstance(error, asyncio.CancelledError | KeyboardInterrupt | SystemExit)
         if self._mistake is not None and not is_stopped:
             raise self._mistake
@@ -112,6 +104,13 @@ class Steps:
                 raise error
             finally:
                 del error  # Its traceback holds this frame.
+
+    def _prevailing(self, error: BaseException | None) -> BaseException | None:
+        hidden = self._failures.take_hidden_by(error)
+        return error if hidden is None or self._is_permanent(error) else hidden
+
+    def _is_permanent(self, error: BaseException | None) -> bool:
+        return isinstance(error, Exception) and verdict_of(self._attempt, error).route == "reject"
 
     def prepare_completion(self) -> Operation[None]:
         """Creates the declared events to which the completion of the job will send messages."""
@@ -143,7 +142,7 @@ class Steps:
     @contextlib.contextmanager
     def running(self, name: str) -> Iterator["RunningStep"]:
         """Encloses the function of a step and the storing of its value."""
-        trace = self._attempt.trace
+        trace, began = self._attempt.trace, self._failures.begin()
         self._attempt.log.end_replay()
         try:
             self._require_to_start(name)
@@ -155,7 +154,9 @@ class Steps:
                 yield RunningStep(self, name, scope)
         except BaseException as error:
             self.names.release(name)
-            self._step_error_types.add(type(error))
+            # The error of an inner step matters only if it fails the outer one too.
+            matters = not self._is_over and not self.scopes.is_called_by_step
+            self._failures.add(error, began, is_permanent=matters and self._is_permanent(error))
             if self._wait_name is not None and isinstance(error, Exception):
                 self._failed_during_wait.add(name)
             raise
@@ -180,7 +181,10 @@ class Steps:
     def saved(self, name: str) -> Ended | None:
         self.scopes.has_used_cursor = True
         with self._checked():
-            return self.names.claim("read cursor", name, "cursor")
+            cursor = self.names.claim("read cursor", name, "cursor")
+        if cursor is not None:
+            self._attempt.log.record_stored_cursor()
+        return cursor
 
     def save(self, name: str, value: object, messages: Iterable[NewMessage]) -> Operation[None]:
         """Copies the value and the messages at once. The caller runs one write at a time."""
@@ -195,6 +199,7 @@ class Steps:
                 listed.add(self._created(fields), size)
         fields = self._storable(value, f"store the value of cursor {name!r}")
         self._require_to_start(name)
+        self._attempt.log.end_replay()
         self.scopes.note_save()
         # An older server refuses even an empty list.
         sent = {"messages": self._traced(listed.messages)} if listed.messages else {}
@@ -233,9 +238,6 @@ class Steps:
     def waiting(self, name: str) -> Iterator[None]:
         """Encloses a wait, from its call until its response."""
         self._wait_name = name
-        if self._has_open_wait:
-            self._has_open_wait = False
-            self._attempt.log.record_replayed_step()
         try:
             yield
         except BaseException:
@@ -278,8 +280,7 @@ class Steps:
         finally:
             self._attempt.is_waiting = False
         self._attempt.require_running()
-        # No earlier run has passed this wait, so a step that is left to replay has been removed.
-        self._attempt.log.end_replay()
+        self._attempt.log.record_passed_wait()
         return response["value"]
 
     def _warn(self, predicate: str) -> None:

@@ -8,9 +8,11 @@ import contextlib
 import heapq
 import itertools
 import math
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
+from .._errors import PermanentError
 from .._requests import T
 from .steps import SLOW_STEP_SECONDS
 
@@ -50,17 +52,34 @@ class TaskOrder:
         self._note_caller()
         async with self._held:
             self._running += 1
-        is_cancelled = False
+        is_cancelled = is_permanent = False
         try:
             yield
         except (asyncio.CancelledError, GeneratorExit):
             is_cancelled = True
             raise
+        except PermanentError:
+            is_permanent = True
+            raise
         finally:
             self._running -= 1
             self._ended.set()
-            if not is_cancelled:
+            if is_permanent:
+                await self._turn_despite_cancellation()
+            elif not is_cancelled:
                 await self.turn(next(self._positions))
+
+    async def _turn_despite_cancellation(self) -> None:
+        """Postpones a cancellation by a task group, which would replace the error of the step."""
+        try:
+            await self.turn(next(self._positions))
+        except asyncio.CancelledError:
+            task = asyncio.current_task()
+            if task is None or task is self._handler_task:
+                raise
+            if sys.version_info >= (3, 11):
+                task.uncancel()
+            task.cancel()
 
     async def write(self, send: Callable[[], Awaitable[T]]) -> T:
         """Writes take turns, so that their results follow each other in the order of the record."""

@@ -2,7 +2,8 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { type Clock, sleep } from "../../../../lib/base/clock.ts";
-import { INSERTED_WAIT, type Interruption } from "./judge.ts";
+import { PermanentError } from "../../../../lib/queue/client/workers/job_errors.ts";
+import { CHOSEN_DELAY_MS, INSERTED_WAIT, type Interruption } from "./judge.ts";
 import type { Part, Program } from "./programs.ts";
 
 export const TOPIC = "sent";
@@ -10,6 +11,7 @@ const withoutContext = AsyncLocalStorage.snapshot();
 
 /** A failure that the test has caused, which no `try` of a program catches. */
 class Injected extends Error {}
+class Rejected extends PermanentError {}
 
 /** What a handler needs besides its job. */
 export interface Surroundings {
@@ -18,6 +20,7 @@ export interface Surroundings {
   child(input: string): unknown;
   signal(job, name: string): unknown;
   stopWorker(): void;
+  cancel(): void;
 }
 
 /** It serves all runs of one job, and records what they do. */
@@ -30,6 +33,9 @@ export class Interpreter {
   private readonly limited: (() => Promise<unknown>)[] = [];
   private readonly startMs: number;
   private hasInterrupted = false;
+  private readonly running = new Set<string>();
+  /** The steps that were running beside the failure of `permanent`. */
+  private siblings: string[] = [];
 
   constructor(
     private readonly program: Program,
@@ -45,6 +51,8 @@ export class Interpreter {
 
   handle(job): Promise<unknown> {
     const { busyMs, body } = this.program;
+    this.siblings = [];
+    this.running.clear();
     if (busyMs > 0) withoutContext(() => this.limit(() => this.pause(busyMs)));
     return this.run(job, body, "");
   }
@@ -58,8 +66,33 @@ export class Interpreter {
     if (this.hasInterrupted) return false;
     this.hasInterrupted = true;
     if (kind === "failure") throw new Injected(point);
-    this.around.stopWorker();
+    if (kind === "stop") this.around.stopWorker();
+    if (kind === "cancel") this.around.cancel();
     return true;
+  }
+
+  /** Returns the promise of `job.retry` or `job.release` if the handler calls one here. */
+  private requeue(job, point: string): Promise<unknown> | null {
+    const { trouble } = this.program;
+    const isDue = (trouble === "retry" || trouble === "release") && this.reach(trouble, point);
+    return isDue ? job[trouble]({ in: CHOSEN_DELAY_MS }) : null;
+  }
+
+  private troubleStep(name: string): void {
+    const { trouble } = this.program;
+    if (trouble === "cancel") this.reach(trouble, `in ${name}`);
+    if (this.siblings.includes(name)) {
+      this.reactions.push("rejected");
+      throw new Rejected("for good");
+    }
+    if (trouble === "permanent" && this.running.size > 0 && this.reach(trouble, `in ${name}`)) {
+      this.siblings = [...this.running];
+      throw new Injected(name);
+    }
+  }
+
+  private log(job, line: string): void {
+    if (this.program.hasLogs) job.log(line);
   }
 
   private pause(ms: number): Promise<void> | undefined {
@@ -82,18 +115,24 @@ export class Interpreter {
   /** Passes a wait that the test inserts here, or fails. */
   private async arrive(job, point: string, mayWait: boolean | undefined): Promise<void> {
     this.reach("failure", point);
+    const requeued = this.running.size > 0 && this.requeue(job, point);
+    if (requeued) await requeued.then(() => Promise.reject(new Injected(point)));
     if (mayWait && this.reach("wait", point)) await job.sleep(INSERTED_WAIT, 1_000);
   }
 
   private async run(job, part: Part, round: string): Promise<unknown> {
     const name = part.id + round;
-    if (!("parts" in part)) await this.arrive(job, `before ${name}`, part.mayWait);
+    if (!("parts" in part)) {
+      this.log(job, `before ${name}`);
+      await this.arrive(job, `before ${name}`, part.mayWait);
+    }
     const value = await ("parts" in part ? this.compound : this.simple).call(
       this,
       job,
       part,
       round,
     );
+    if (!("parts" in part)) this.log(job, `after ${name}`);
     if (part === this.program.body) await this.arrive(job, "the end", true);
     return value;
   }
@@ -117,13 +156,16 @@ export class Interpreter {
           values.push(await this.run(job, first, `${round}.${at}`));
         }
         return values;
+      case "later":
+        for (const step of this.branches(job, part, round)) values.push(await step);
+        return values;
       case "limit":
         return [name, await this.limit(() => this.step(job, first, round))];
       case "try":
         try {
           return [name, await this.run(job, first, round)];
         } catch (thrown) {
-          if (thrown instanceof Injected) throw thrown;
+          if (thrown instanceof Injected || thrown instanceof Rejected) throw thrown;
           return [name, await this.run(job, second, round)];
         }
       case "race":
@@ -183,13 +225,23 @@ export class Interpreter {
   private step(job, part, round: string): Promise<unknown> {
     const name = part.id + round;
     return job.step(name, async (step) => {
+      if (this.hasInterrupted && this.interruption?.kind === "cancel") {
+        this.reactions.push("started");
+      }
+      this.running.add(name);
       if (part.ending === "hangs") await new Promise(() => {});
       if (part.hasInnerStep) await job.step(`${name} inner`, () => this.ended(`${name} inner`, 1));
       await this.through(part.detour, async () => {
         await this.pause(part.ms);
         if (part.send !== null) (part.send === "job" ? job : step).send(TOPIC, name);
       });
-      if (part.ending === "declines") throw new Error("declined");
+      this.running.delete(name);
+      if (part.ending === "declines") {
+        throw new (part.isPermanent ? PermanentError : Error)("declined");
+      }
+      this.troubleStep(name);
+      const requeued = this.requeue(job, `in ${name}`);
+      if (requeued) return void await requeued;
       const value = this.ended(name, [name, part.send !== null]);
       if (part.answers !== null) await this.around.signal(job, part.answers + round);
       return value;
@@ -208,10 +260,12 @@ export class Interpreter {
     for (let page = job.saved(name) ?? 0; page < part.pages; page += 1) {
       const value = `${name} page ${page}`;
       await this.pause(part.ms);
+      this.log(job, value);
       if (part.send === "job") job.send(TOPIC, value);
       await this.arrive(job, `in ${value}`, part.mayWait);
       const messages = part.send === "save" ? [{ topic: TOPIC, value }] : [];
       await job.save(name, page + 1, { messages });
+      if (part.rests) await job.sleep(`${value} rest`, 100);
     }
     return job.saved(name);
   }

@@ -5,16 +5,20 @@
 
 import { equal } from "@std/assert";
 import type { Mistake } from "./mistakes.ts";
-import { flattened, type Part, partsOf, type Program } from "./programs.ts";
+import { flattened, isParallel, type Part, partsOf, type Program } from "./programs.ts";
 
-/** What happens at one point of a handler. A `failure` and a `stop` happen only once. */
+/**
+ * What happens at one point of a handler. Only a `wait` happens in every run. The handler itself asks
+ * for a `retry` or a `release`. With `permanent`, a step fails, and the next sibling to end throws a
+ * `PermanentError`.
+ */
 export interface Interruption {
-  readonly kind: "failure" | "stop" | "wait";
+  readonly kind: "failure" | "stop" | "wait" | Program["trouble"];
   readonly point: string;
 }
 
 export interface Outcome {
-  readonly state: "done" | "dead" | "suspended" | "running";
+  readonly state: "done" | "dead" | "cancelled" | "suspended" | "running";
   readonly result: unknown;
   readonly error: string | null;
   /** The values of the steps and cursors, and null for each wait that has ended. */
@@ -25,12 +29,22 @@ export interface Outcome {
   readonly winners: Record<string, string[]>;
   /** The steps whose functions have returned more than once. */
   readonly repeated: string[];
-  /** What the handler has done after a refused call: `caught`, or even `refunded`. */
+  /**
+   * What the handler has done after a refused call (`caught`, or even `refunded`), after a
+   * cancellation (`started` a step), or after a sibling's failure (`rejected` its job).
+   */
   readonly reactions: string[];
   readonly warnings: string[];
+  /** The lines that all runs have logged. */
+  readonly lines: string[];
+  /** The delays that the worker has reported, each after its outcome, as in `retry 7`. */
+  readonly delays: string[];
+  /** The rejections that nothing has handled, each of which would end a worker's process. */
+  readonly unhandled?: string[];
 }
 
 export const INSERTED_WAIT = "inserted";
+export const CHOSEN_DELAY_MS = 7;
 const REFUSALS = {
   second_wait: /already in wait/,
   reused_name: /has used this name already/,
@@ -45,12 +59,22 @@ class Declined {}
 class Expectation {
   readonly steps: Record<string, unknown> = {};
   readonly messages: string[] = [];
+  readonly lines: string[] = [];
 
   constructor(private readonly outcome: Outcome) {}
 
-  of(part: Part, round: string): unknown {
+  /** A step that is a whole branch has no code around it that could log. */
+  of(part: Part, round: string, isBranch = false): unknown {
+    const logs = !("parts" in part) && !(isBranch && part.kind === "step");
+    if (logs) this.lines.push(`before ${part.id}${round}`);
+    const value = this.valueOf(part, round);
+    if (logs) this.lines.push(`after ${part.id}${round}`);
+    return value;
+  }
+
+  private valueOf(part: Part, round: string): unknown {
     const name = part.id + round;
-    const inner = (one: Part) => this.of(one, round);
+    const inner = (one: Part) => this.of(one, round, isParallel(part) || part.kind === "limit");
     switch (part.kind) {
       case "step":
         if (part.ending === "declines") throw new Declined();
@@ -61,8 +85,9 @@ class Expectation {
         this.messages.push(name);
         return [name];
       case "cursor":
-        for (let page = 0; part.send !== null && page < part.pages; page += 1) {
-          this.messages.push(`${name} page ${page}`);
+        for (let page = 0; page < part.pages; page += 1) {
+          this.lines.push(`${name} page ${page}`);
+          if (part.send !== null) this.messages.push(`${name} page ${page}`);
         }
         return [name, this.steps[name] = part.pages];
       case "sleep":
@@ -112,7 +137,7 @@ class Expectation {
       }
     }
     this.steps[`${name} book ${winner}`] = winner;
-    return [name, this.of(won, round)];
+    return [name, this.of(won, round, true)];
   }
 }
 
@@ -121,6 +146,37 @@ function problemOfRefusal({ body }: Program, { state, error, reactions }: Outcom
   if (state !== "dead" || !REFUSALS[call].test(error!)) return `${call} ends ${state}: ${error}`;
   const forbidden = ["second_wait", "bad_duration"].includes(call) ? "caught" : "refunded";
   return reactions.includes(forbidden) ? `after ${call}, the handler has ${forbidden}` : null;
+}
+
+/**
+ * Returns the ids of the parts in a parallel branch that has failed outside its steps. The stored
+ * steps of other branches may hide their lines, because no replay shows which branch has logged.
+ */
+function partsOfFailedBranch(body: Part, interruption: Interruption | null): string[] {
+  if (interruption === null || interruption.kind === "wait") return [];
+  const [, failed] = /^before (p\d+)/.exec(interruption.point) ?? [];
+  return flattened(body).filter(isParallel).flatMap(partsOf)
+    .map((branch) => flattened(branch).map(({ id }) => id))
+    .find((ids) => ids.includes(failed)) ?? [];
+}
+
+/** No line is lost. Waits repeat none, unless the handler does other work again too. */
+function problemOfLines(
+  { body }: Program,
+  interruption: Interruption | null,
+  lines: string[],
+  expected: string[],
+): string | null {
+  const lost = expected.find((line) =>
+    !lines.includes(line) &&
+    !partsOfFailedBranch(body, interruption).includes(/p\d+/.exec(line)![0])
+  );
+  if (lost !== undefined) return `it has lost the line "${lost}"`;
+  const mayRepeat = (interruption?.kind ?? "wait") !== "wait" ||
+    flattened(body).some((part) =>
+      isParallel(part) || ["cursor", "try", "timeout"].includes(part.kind)
+    );
+  return mayRepeat || lines.length === expected.length ? null : `it has repeated some of ${lines}`;
 }
 
 /** Returns how much of a program can be checked, given its mistakes. */
@@ -136,12 +192,21 @@ export function problemOf(
   interruption: Interruption | null,
   outcome: Outcome,
 ): string | null {
+  if (outcome.unhandled?.length) return `a rejection is unhandled: ${outcome.unhandled[0]}`;
   if (mistakes.includes("refused")) return problemOfRefusal(program, outcome);
-  const { state, error, winners, repeated, warnings } = outcome;
+  const { state, error, winners, repeated, warnings, reactions, delays } = outcome;
+  const kind = interruption?.kind;
+  if (state === "cancelled") return reactions.includes("started") ? "a step starts too late" : null;
+  if (reactions.includes("rejected")) {
+    return state === "dead" && error === "for good" ? null : "a PermanentError is hidden";
+  }
+  // The loser of a race may end after its job, or its exception may be ignored.
+  const mustDelay = (kind === "retry" || kind === "release") && Object.keys(winners).length === 0;
+  if (mustDelay && `${delays}` !== `${kind} ${CHOSEN_DELAY_MS}`) return `it reports [${delays}]`;
   if (state !== "done") return `the job is ${state}${error === null ? "" : `: ${error}`}`;
   const changed = Object.entries(winners).find(([, { length }]) => length > 1);
   if (changed) return `race ${changed[0]} was won by ${changed[1].join(" and by ")}`;
-  if (repeated.length > 0 && interruption?.kind !== "stop") return `step ${repeated} ran twice`;
+  if (repeated.length > 0 && kind !== "stop") return `step ${repeated} ran twice`;
   const expectation = new Expectation(outcome);
   const { [INSERTED_WAIT]: _, ...steps } = outcome.steps;
   const mayLackPages = mistakes.includes("sendInCursorLoop") &&
@@ -158,5 +223,6 @@ export function problemOf(
     const isEqual = actual === expected || equal(pair[0], pair[1]);
     if (!isEqual) return `it has the ${what} ${actual} instead of ${expected}`;
   }
-  return null;
+  if (!program.hasLogs) return null;
+  return problemOfLines(program, interruption, outcome.lines, expectation.lines);
 }

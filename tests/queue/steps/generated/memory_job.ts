@@ -7,6 +7,7 @@ import { runnerOf } from "../../../../lib/queue/client/queues/queue_worker.ts";
 import { AttemptLog } from "../../../../lib/queue/client/logs/attempt_log.ts";
 import { JobSteps } from "../../../../lib/queue/client/steps/job_steps.ts";
 import { Job } from "../../../../lib/queue/client/workers/job.ts";
+import { PermanentError } from "../../../../lib/queue/client/workers/job_errors.ts";
 import { Interpreter } from "./interpreter.ts";
 import type { Interruption, Outcome } from "./judge.ts";
 import { MemoryRecord } from "./memory_record.ts";
@@ -56,6 +57,9 @@ export class MemoryJob {
   readonly record = new MemoryRecord();
   readonly interpreter: Interpreter;
   private readonly warnings: string[] = [];
+  private readonly lines: string[] = [];
+  private readonly delays: string[] = [];
+  private cancel = () => {};
   private ending: Pick<Outcome, "state" | "result" | "error">;
   private running: Job | null = null;
   private attempt = 1;
@@ -67,6 +71,7 @@ export class MemoryJob {
         source: { queue: "parts", options: {}, encode: () => JSON.stringify(input), create() {} },
       }),
       signal: (_, name) => this.record.signals.includes(name) || this.record.signals.push(name),
+      cancel: () => this.cancel(),
       stopWorker: () => {
         const job = this.running;
         void job?.release();
@@ -88,6 +93,8 @@ export class MemoryJob {
       repeated,
       reactions,
       warnings: this.warnings,
+      lines: this.lines,
+      delays: this.delays,
     };
   }
 
@@ -98,8 +105,12 @@ export class MemoryJob {
       if (dueMs === null) return;
       await sleep(clock, Math.max(0, dueMs - clock.wallMs()) + 5 * LATENCY_MS);
       this.ending = { state: "running", result: null, error: null };
-      const { outcome, value, error, job } = await withoutContext(() => this.deliver(library));
+      const { outcome, value, error, delayMs, job } = await withoutContext(() =>
+        this.deliver(library)
+      );
       const ending = { result: JSON.parse(value ?? "null"), error: error?.message ?? null };
+      if (outcome === "cancel") return void (this.ending = { state: "cancelled", ...ending });
+      if (delayMs) this.delays.push(`${outcome} ${delayMs}`);
       if (outcome === "done") record.send(job.steps.messages);
       if (outcome === "retry") this.attempt += 1;
       const isDead = outcome === "reject" || this.attempt > RETRIES + 1;
@@ -117,7 +128,8 @@ export class MemoryJob {
       return Promise.resolve(resolve({ ...report, job }));
     };
     const context = { group: "q", retries: RETRIES, keepsResults: true };
-    const logs = { logOf: () => new AttemptLog(null, null) };
+    const output = { add: ({ text }) => this.lines.push(text), end() {} };
+    const logs = { logOf: () => new AttemptLog(this.clock, () => output) };
     const job = new Job(
       { ...CONTENT, headers: [], attempt: this.attempt },
       context,
@@ -126,9 +138,14 @@ export class MemoryJob {
       logs,
     );
     this.running = job;
+    this.cancel = () => {
+      end({ outcome: "cancel" });
+      job.abort(new TrilogError("fenced", "Cannot continue the job: it was cancelled"));
+    };
     job.steps = new JobSteps({
       clock: this.clock,
       job,
+      isInWait: this.record.isInWait,
       store: (call) => this.store(job, call, end),
       warn: (line) => this.warnings.push(line),
       // Release 0.5.0 reads this function instead of the job.
@@ -136,7 +153,8 @@ export class MemoryJob {
     }, this.record.delivered);
     runnerOf({}, (view) => this.interpreter.handle(view))(job).then(
       (result) => job.reportMovedOn(result),
-      (error) => job.retry({ error: error.message }),
+      (error) =>
+        job[error instanceof PermanentError ? "reject" : "retry"]({ error: error.message }),
     );
     return promise;
   }

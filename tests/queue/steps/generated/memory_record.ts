@@ -24,6 +24,10 @@ export class MemoryRecord {
     return JSON.stringify(ended.map(([name, { kind, value }]) => ({ name, kind, value })));
   }
 
+  get isInWait(): boolean {
+    return Object.values(this.entries).some(({ isOpen }) => isOpen);
+  }
+
   get steps(): Record<string, unknown> {
     const valueOf = ({ kind, value }) => kind === "step" || kind === "cursor" ? value : null;
     return Object.fromEntries(JSON.parse(this.delivered).map((one) => [one.name, valueOf(one)]));

@@ -16,6 +16,9 @@ export const REFUSED_CALLS = [
   "unclear_send",
 ] as const;
 
+/** Besides failures, stops and waits, each program meets one of these. `judge.ts` describes them. */
+export const TROUBLES = ["cancel", "retry", "release", "permanent"] as const;
+
 export interface StepFields {
   kind: "step";
   ms: number;
@@ -23,6 +26,8 @@ export interface StepFields {
   send: "step" | "job" | null;
   detour: Detour;
   ending: "returns" | "declines" | "hangs";
+  /** Whether it declines with a `PermanentError`, which its handler catches. */
+  isPermanent?: boolean;
   hasInnerStep: boolean;
   /** The wait whose signal the function sends. */
   answers: string | null;
@@ -31,7 +36,8 @@ export interface StepFields {
 type Fields =
   | StepFields
   | { kind: "send"; detour: Detour }
-  | { kind: "cursor"; pages: number; ms: number; send: "save" | "job" | null }
+  /** With `rests`, a sleep follows each save, and the woken job never calls it again. */
+  | { kind: "cursor"; pages: number; ms: number; send: "save" | "job" | null; rests: boolean }
   | { kind: "sleep" | "deadline"; ms: number }
   /** The signal comes from a step, or after the job is suspended, or never. */
   | { kind: "signal"; source: "step" | "late" | "never" }
@@ -44,8 +50,12 @@ type Fields =
   /**
    * Python runs `group` in a `TaskGroup`. A step that is named after the winner follows a `race` and
    * an `any`. A `try` has a body and a recovery. `limit` calls its part behind the limiter.
+   * `later` starts all its steps, and then awaits one after the other.
    */
-  | { kind: "sequence" | "all" | "group" | "race" | "any" | "try" | "limit"; parts: Part[] };
+  | {
+    kind: "sequence" | "all" | "group" | "race" | "any" | "try" | "limit" | "later";
+    parts: Part[];
+  };
 
 /** The name of a part is its id, followed by the number of the round in each enclosing loop. */
 export type Part = Fields & {
@@ -61,6 +71,9 @@ export interface Program {
   readonly busyMs: number;
   /** Whether Python runs it as a blocking handler with threads, instead of with asyncio. */
   readonly usesThreads: boolean;
+  /** Whether it logs a line before and after each of its simple parts. */
+  readonly hasLogs: boolean;
+  readonly trouble: typeof TROUBLES[number];
 }
 
 const WAITS = ["sleep", "deadline", "signal", "children"];
@@ -77,8 +90,8 @@ export function flattened(part: Part): Part[] {
   return [part, ...partsOf(part).flatMap(flattened)];
 }
 
-export function isWait({ kind }: Part): boolean {
-  return WAITS.includes(kind);
+export function isWait(part: Part): boolean {
+  return WAITS.includes(part.kind) || part.kind === "cursor" && part.rests;
 }
 
 export function isRace({ kind }: Part): boolean {
@@ -86,7 +99,7 @@ export function isRace({ kind }: Part): boolean {
 }
 
 export function isParallel(part: Part): boolean {
-  return isRace(part) || part.kind === "all" || part.kind === "group";
+  return isRace(part) || ["all", "group", "later"].includes(part.kind);
 }
 
 interface Place {
@@ -136,6 +149,7 @@ class Author {
       pages: random.between(1, 2),
       ms: random.pick([0, 30]),
       send,
+      rests: !this.isReleased && place.mayWait && random.chance(0.4),
     });
   }
 
@@ -154,6 +168,7 @@ class Author {
         "try",
         "ask",
         "batch",
+        "later",
       ] as const,
     );
     switch (kind) {
@@ -175,8 +190,13 @@ class Author {
       case "race":
       case "any":
         return this.race(kind, { ...place, mayWait: false, isParallel: true, isInRace: true });
+      case "later": {
+        const parts = [1, 2].map(() => this.step({ ...place, isParallel: true }));
+        return this.part({ kind, parts });
+      }
       case "try": {
-        const body = [this.any(place), ...random.chance(0.6) ? [this.declined(place)] : []];
+        const declined = this.declined(place, random.chance(0.5));
+        const body = [this.any(place), ...random.chance(0.6) ? [declined] : []];
         const parts = [this.part({ kind: "sequence", parts: body }), this.step(place)];
         return this.part({ kind, parts });
       }
@@ -223,9 +243,10 @@ class Author {
     return this.part({ kind: "limit", parts: [step] });
   }
 
-  private declined(place: Place): Part {
+  private declined(place: Place, isPermanent = false): Part {
     return this.step(place, {
       ending: "declines",
+      isPermanent,
       hasInnerStep: false,
       ms: this.random.pick([0, 5]),
     });
@@ -273,5 +294,10 @@ export function generateProgram(seed: number, { isReleased = false } = {}): Prog
   const sendsInBranch = parts.filter(isParallel).flatMap(flattened)
     .some((part) => part.kind === "send" || part.kind === "cursor" && part.send === "job");
   const usesThreads = random.chance(0.2) && !sendsInBranch;
-  return { seed, body, busyMs: hasLimiter ? random.pick([0, 20]) : 0, usesThreads };
+  const busyMs = hasLimiter ? random.pick([0, 20]) : 0;
+  // A race may rightly ignore an error, and a limiter runs no two steps at once.
+  const hasSiblings = parts.some(isParallel) &&
+    !parts.some((part) => isRace(part) || part.kind === "limit");
+  const trouble = random.pick(TROUBLES.filter((one) => one !== "permanent" || hasSiblings));
+  return { seed, body, busyMs, usesThreads, hasLogs: !isReleased, trouble };
 }

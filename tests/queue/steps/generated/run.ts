@@ -1,6 +1,7 @@
 /**
  * This script runs generated handlers in both libraries, each without interruption and then with a
- * failure, a stop or a wait at every point. It needs no server, and stops at the first wrong run.
+ * failure, a stop, a wait or another trouble at every point. It needs no server, and stops at the
+ * first wrong run.
  *
  *     deno run -A tests/queue/steps/generated/run.ts
  *

@@ -28,15 +28,34 @@ export interface Summary {
   readonly problems: string[];
 }
 
+/** Runs jobs together, and blames each of them for the rejections that nothing has handled. */
+async function outcomesOf(jobs: readonly MemoryJob[]): Promise<Outcome[]> {
+  const unhandled: string[] = [];
+  const listener = (event: PromiseRejectionEvent) => {
+    event.preventDefault();
+    unhandled.push(String(event.reason));
+  };
+  addEventListener("unhandledrejection", listener);
+  try {
+    const outcomes = await Promise.all(jobs.map((job) => job.run()));
+    return outcomes.map((outcome) => ({ ...outcome, unhandled }));
+  } finally {
+    removeEventListener("unhandledrejection", listener);
+  }
+}
+
 export const inTypeScript: Runner = async function* (cases) {
   for (const { program, isInterrupted } of cases) {
     const first = new MemoryJob(program, null);
-    const uninterrupted = await first.run();
-    const interrupted = await Promise.all(
-      [...isInterrupted ? first.interpreter.possible.values() : []]
-        .map(async (one) => [one, await new MemoryJob(program, one).run()]),
-    );
-    yield { count: 1 + interrupted.length, outcomes: [[null, uninterrupted], ...interrupted] };
+    const outcomes: Runs["outcomes"] = [[null, (await outcomesOf([first]))[0]]];
+    const possible = [...isInterrupted ? first.interpreter.possible.values() : []];
+    const together = await outcomesOf(possible.map((one) => new MemoryJob(program, one)));
+    for (const [at, one] of possible.entries()) {
+      const isBlamed = together[at].unhandled!.length > 0;
+      const [outcome] = isBlamed ? await outcomesOf([new MemoryJob(program, one)]) : [together[at]];
+      outcomes.push([one, outcome]);
+    }
+    yield { count: outcomes.length, outcomes };
   }
 };
 
@@ -96,10 +115,13 @@ export function sampleOfCases(count: number): Case[] {
   const all = casesOf(Array.from({ length: 2_000 }, (_, at) => generateProgram(at + 1)));
   const firsts = new Map<string, Case>();
   for (const one of all) {
-    for (const { kind, call, send, ending, answers } of flattened(one.program.body)) {
+    for (const { kind, call, send, ending, answers, rests } of flattened(one.program.body)) {
       const trait = call ??
-        (answers ? "asks" : kind === "cursor" ? `${kind} ${send}` : ending ?? kind);
+        (answers ? "asks" : kind === "cursor" ? `${kind} ${send} ${rests}` : ending ?? kind);
       firsts.getOrInsert(`${trait} ${one.program.usesThreads}`, one);
+      if (kind === "later" || kind === "all") {
+        firsts.getOrInsert(`${kind} ${one.program.trouble} ${one.program.usesThreads}`, one);
+      }
     }
   }
   return [...new Set([...firsts.values(), ...all.slice(0, count)])];
