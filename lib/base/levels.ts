@@ -192,6 +192,9 @@ export const END_TIMES_LEVEL = SIXTH_LEVEL;
 /** A coordinator cancels the dead originals of reruns. */
 export const RETIRED_JOBS_LEVEL = SIXTH_LEVEL;
 
+/** A message that a job sends to a queue object or an event object keeps its key in every group. */
+export const STABLE_SENT_KEYS_LEVEL = SIXTH_LEVEL;
+
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 6;
 

@@ -87,3 +87,10 @@ assert_type(
 )
 paid.publish("not an order")  # type: ignore[arg-type]
 receipt.add(1)  # type: ignore[attr-defined]
+
+
+def forward(job: trilog.Job[Order]) -> None:
+    job.send(paid, job.data)
+    job.send("stream", b"bytes")
+    job.save("page", 1, messages=[trilog.NewMessage(packing, "tea")])
+    job.send(packing, 1)  # type: ignore[misc]

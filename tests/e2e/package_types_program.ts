@@ -4,7 +4,14 @@
  */
 
 import { type } from "arktype";
-import { Client, JobFailedError, type Queue, type QueueJob, TrilogError } from "trilog";
+import {
+  Client,
+  JobFailedError,
+  type Queue,
+  type QueueJob,
+  type RunningStep,
+  TrilogError,
+} from "trilog";
 import * as v from "valibot";
 import { z } from "zod";
 
@@ -157,4 +164,20 @@ export async function runQueues(bootstrap: string): Promise<string> {
   }
   client.close();
   return lines.join("\n");
+}
+
+/** This function is only compiled. */
+export async function checkDestinations(client: Client, job: QueueJob) {
+  const [mail, paid] = [client.queue<{ to: string }>("mail"), client.event<number>("paid")];
+  job.send(mail, { to: "ann" });
+  job.send("stream", new Uint8Array());
+  await job.step("publish", ({ send }) => send(paid, 1));
+  await job.save("page", 1, {
+    messages: [{ topic: paid, value: 1 }, { topic: mail, value: { to: "ann" } }],
+  });
+  // @ts-expect-error: The value must be an input of the queue.
+  job.send(mail, "ann");
+  // @ts-expect-error: A subscription takes no messages.
+  job.send(paid.subscription("receipt"), 1);
+  return { idempotencyKey: "", send(_topic: string, _value: unknown) {} } satisfies RunningStep;
 }

@@ -82,7 +82,7 @@ export const eventMutants: readonly Mutant[] = [
   {
     name: "job-creates-no-event",
     file: `${CLIENT}/queues/queue_worker.ts`,
-    find: "prepareEvents(client, messages, job.attempt > 1)",
+    find: "prepareSentTopics(client, list, job.attempt > 1)",
     put: "null",
     breaks:
       "A job that sends to an event which no program has published yet fails until it is dead.",

@@ -140,7 +140,7 @@ export const handlerMutants: readonly Mutant[] = [
     python: ["steps.py", "scope or self.scopes.implied()", "self.scopes.implied()"],
   }),
   ...fault("save-omits-its-messages", "A cursor is stored without its messages.", {
-    typescript: ["job_steps.ts", "return this.traced(list.messages);", "return [];"],
+    typescript: ["job_steps.ts", "return list;", "return new MessageList();"],
     python: ["steps.py", "{**fields, **sent}", "fields"],
   }),
   ...fault("cursor-loses-messages-silently", "A run discards a loop's messages without a word.", {

@@ -73,7 +73,7 @@ export const sentKeyMutants: readonly Mutant[] = [
   {
     name: "sent-job-of-queue-shows-parent",
     file: ORIGIN,
-    find: "group === topic ? null : ",
+    find: " && (group !== topic || origin.startsWith(QUEUE_MARK))",
     put: "",
     breaks: "A queue's worker of 0.5.0 takes a sent job for a child.",
     killers,

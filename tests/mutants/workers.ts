@@ -18,7 +18,7 @@ export const workerMutants: readonly Mutant[] = [
   {
     name: "handler-returns-during-a-wait",
     file: "lib/queue/client/steps/job_steps.ts",
-    find: `"output" in ending && this.waitName !== null`,
+    find: "hasResult && this.waitName !== null",
     put: "false",
     breaks: "A job whose handler does not await its children is done without them.",
     killers: ["tests/queue/steps/steps_test.ts"],

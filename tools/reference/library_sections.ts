@@ -18,7 +18,7 @@ export const LIBRARIES: readonly Library[] = [
         "StandardSchemaResult StandardSchemaIssue Requeued QueueJobDetails QueueJobPage",
       "Events": "EventTopic EventOptions Subscription SubscriptionOptions",
       "Steps, waits and children": "RunningStep StepContext SaveOptions MessageToSend " +
-        "Stored JsonValue WaitForOptions ReceivedSignal SendOptions ChildJob " +
+        "Destination Stored JsonValue WaitForOptions ReceivedSignal SendOptions ChildJob " +
         "ChildrenOptions ChildOutcome ChildOutcomes ParentJob JobTimeline TimelineStep " +
         "TimelineChild PendingSignal",
       "Results and progress": "JobHandle AddedJob JobWaitOptions JobStatus JobStatusState " +

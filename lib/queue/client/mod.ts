@@ -234,6 +234,7 @@ export type { ChildJob, ChildOutcomes } from "./steps/child_job.ts";
 export type {
   ChildOutcome,
   ChildrenOptions,
+  Destination,
   JobTimeline,
   JsonValue,
   MessageToSend,

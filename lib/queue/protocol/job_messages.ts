@@ -11,6 +11,12 @@ export const MAX_SENT_BYTES = 256 * 1024;
 /** The header with the origin of a sent message. The coordinator adds it, beyond those limits. */
 export const SENT_HEADER = "trilog-sent";
 
+/**
+ * With this value in that header, a worker asks for an origin that also counts in a queue and in a
+ * save. Servers at level 5 remove the header, so the worker need not know the level.
+ */
+export const STABLE_KEY_REQUEST = "key";
+
 const MESSAGE_OVERHEAD_BYTES = 24;
 const HEADER_OVERHEAD_BYTES = 24;
 

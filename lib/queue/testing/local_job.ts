@@ -22,7 +22,7 @@ import { printWarning } from "../client/system_stderr.ts";
 import type { QueueHandler, QueueOptions } from "../client/queues/queue_types.ts";
 import { runnerOf } from "../client/queues/queue_worker.ts";
 import type { LogLine } from "../protocol/job_logs.ts";
-import type { SentMessage } from "../protocol/job_messages.ts";
+import { SENT_HEADER, type SentMessage } from "../protocol/job_messages.ts";
 import type { StepResponse } from "../protocol/job_steps.ts";
 import { encodeChildHeader } from "../protocol/parent_link.ts";
 import { LocalRecord } from "./local_record.ts";
@@ -259,7 +259,9 @@ function publicMessageOf(
   { topic, key, value, headers }: SentMessage,
   options: ValueOptions,
 ): SentJobMessage {
-  const texts = headers.map(({ key, value }) => [key, value === null ? "" : displayText(value)]);
+  const texts = headers.filter(({ key }) => key !== SENT_HEADER).map((
+    { key, value },
+  ) => [key, value === null ? "" : displayText(value)]);
   return {
     topic,
     key: key && displayText(key),

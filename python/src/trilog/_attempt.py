@@ -121,11 +121,11 @@ class Attempt:
         """A job that a test runs without a server creates no queue."""
         return queue.create()
 
-    def prepare_event(self, event: Definition) -> Operation[None]:
-        """Creates an event as `publish` does. A failed attempt may have met a deleted topic."""
-        if self.number > 1 and not (yield from topic_exists(event.topic)):
-            event.reset()
-        yield from event.create()
+    def prepare_recipient(self, recipient: Definition) -> Operation[None]:
+        """Creates a queue or an event. A failed attempt may have met a deleted topic."""
+        if self.number > 1 and not (yield from topic_exists(recipient.topic)):
+            recipient.reset()
+        yield from recipient.create()
 
     def require_running(self) -> None:
         if self.end_reason is not None:

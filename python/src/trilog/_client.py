@@ -94,8 +94,7 @@ class Client(_BaseClient):
         definition.client_middleware = self._middleware
         definition.invalid_input = InvalidInputGrace(invalid_input_grace)
         definition.strict_values = strict_values
-        definition.events = self._declarations.events
-        self._declarations.add_queue(name)
+        self._declarations.add_queue(definition)
         return Queue(self._transport, definition)
 
     @overload
@@ -213,8 +212,7 @@ class AsyncClient(_BaseClient):
         definition.client_middleware = self._middleware
         definition.invalid_input = InvalidInputGrace(invalid_input_grace)
         definition.strict_values = strict_values
-        definition.events = self._declarations.events
-        self._declarations.add_queue(name)
+        self._declarations.add_queue(definition)
         return AsyncQueue(self._transport, definition)
 
     @overload

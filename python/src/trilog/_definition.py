@@ -2,7 +2,7 @@
 
 import contextlib
 import logging
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -52,6 +52,8 @@ class Definition:
     start: str | None = None
     #: The events that the client has declared, to which the jobs may send messages.
     events: Mapping[str, "Definition"] = field(default_factory=dict)
+    #: The names of the queues that it has declared.
+    queue_names: Container[str] = ()
 
     @property
     def topic(self) -> str:

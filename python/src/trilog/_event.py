@@ -65,7 +65,9 @@ class Declarations:
         #: The first declaration of each event.
         self.events: dict[str, Definition] = {}
 
-    def add_queue(self, name: str) -> None:
+    def add_queue(self, queue: Definition) -> None:
+        name = queue.name
+        queue.events, queue.queue_names = self.events, self._queues
         if name in self._events:
             raise invalid(f"use queue {name}", "an event has this name. Choose another one")
         if len(self._queues) < _MAX_QUEUES:
@@ -80,7 +82,7 @@ class Declarations:
             reason = "the groups of SQS queues begin with sqs and a dot. Choose another name"
             raise invalid(f"use event {name}", reason)
         event.subscriptions = self._events.setdefault(name, _Subscriptions())
-        event.events = self.events
+        event.events, event.queue_names = self.events, self._queues
         if self.events.setdefault(name, event) is event:
             _all_events[id(event)] = event
 
@@ -143,7 +145,7 @@ class BaseEvent(Generic[Input]):
         own = Definition(event.connection, group, event.input, output, event.partitions, fields)
         own.event, own.start, own.invalid_input = self.name, start, InvalidInputGrace(grace)
         own.client_middleware, own.strict_values = event.client_middleware, event.strict_values
-        own.events = event.events
+        own.events, own.queue_names = event.events, event.queue_names
         return own
 
     def _declare(self, subscription: Declared) -> Declared:

@@ -16,9 +16,20 @@ from ._attempt_log import text_of
 from ._errors import TrilogError, invalid
 from ._json import as_json, convert, time_of
 from ._options import Duration, SendOptions
-from ._records import Child, ChildOutcome, Input, NewMessage, Parent, Signal, Step
+from ._records import (
+    Child,
+    ChildOutcome,
+    Destination,
+    Input,
+    NewMessage,
+    Parent,
+    Sent,
+    Signal,
+    Step,
+)
 from ._requests import T
 from ._steps import waits
+from ._steps.messages import SENT_HEADER
 from ._steps.names import Ended
 from ._steps.steps import Steps
 from ._steps.task_order import TaskOrder
@@ -36,6 +47,7 @@ _OPTION_HEADERS = {
     "trilog-expires",
     "trilog-only-group",
     "trilog-rerun-of",
+    SENT_HEADER,
 }
 
 
@@ -120,11 +132,12 @@ class BaseJob(Generic[Input]):
         cursor = self._steps.saved(name)
         return default if cursor is None else cursor.value
 
-    def send(self, topic: str, value: object, **options: Unpack[SendOptions]) -> None:
+    def send(self, topic: "Destination[Sent]", value: Sent, **options: Unpack[SendOptions]) -> None:
         """Sends a message exactly once: with the enclosing step, or else when the job is done.
 
-        Text and bytes are sent unchanged, and other values as JSON. Inside a step, prefer the
-        `send` of the argument that its function receives.
+        For a queue or an event, it encodes, validates and creates what `add` or `publish` would.
+        To the name of a topic, text and bytes are sent unchanged, and other values as JSON. Inside
+        a step, prefer the `send` of the argument that its function receives.
         """
         self._steps.send(topic, value, options)
 

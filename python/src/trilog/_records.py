@@ -3,16 +3,24 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, Generic, Literal
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeAlias
 
 from typing_extensions import TypeVar, Unpack
 
 from ._errors import TrilogError, invalid
 from ._options import AddOptions, Fields, Priority, SendOptions
 
+if TYPE_CHECKING:
+    from ._event import AsyncEvent, Event
+    from ._queue import AsyncQueue, Queue
+
 Input = TypeVar("Input", default=Any)
 Output = TypeVar("Output", default=Any)
 Result_co = TypeVar("Result_co", default=Any, covariant=True)
+Sent = TypeVar("Sent")
+
+#: A queue, an event, or the name of a topic.
+Destination: TypeAlias = "str | Queue[Sent] | AsyncQueue[Sent] | Event[Sent] | AsyncEvent[Sent]"
 
 #: How a job has ended. It is `lost` if retention deleted it before it was finished.
 Ending = Literal["done", "dead", "cancelled", "expired", "lost"]
@@ -29,13 +37,16 @@ class NewJob(Generic[Input]):
 
 
 class NewMessage:
-    """A message that `job.save` sends. Text and bytes go unchanged, and other values as JSON."""
+    """A message that `job.save` sends. It takes the arguments of `job.send`."""
 
-    def __init__(self, topic: str, value: object, **options: Unpack[SendOptions]) -> None:
-        #: The topic or queue that receives the message.
-        self.topic = topic
+    def __init__(
+        self, topic: "Destination[Sent]", value: Sent, **options: Unpack[SendOptions]
+    ) -> None:
+        #: The name of the topic, queue or event that receives the message.
+        self.topic: str = topic if isinstance(topic, str) else getattr(topic, "name", "")
+        self._recipient: object = None if isinstance(topic, str) else topic
         #: The value of the message.
-        self.value = value
+        self.value: object = value
         #: Its options.
         self.options: SendOptions = options
 
@@ -273,11 +284,11 @@ class Step:
     name: str
     #: A key for other systems, which only this step of this job has.
     idempotency_key: str
-    _send: Callable[[str, object, SendOptions], None] | None = field(
+    _send: Callable[[object, object, SendOptions], None] | None = field(
         default=None, repr=False, compare=False
     )
 
-    def send(self, topic: str, value: object, **options: Unpack[SendOptions]) -> None:
+    def send(self, topic: "Destination[Sent]", value: Sent, **options: Unpack[SendOptions]) -> None:
         """Sends a message exactly once, when this step is stored.
 
         Unlike `job.send`, it also knows its step in a thread pool, a limiter or a callback.

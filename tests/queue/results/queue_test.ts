@@ -266,7 +266,7 @@ Deno.test("a handler sees only the application's headers, and a cancelled job is
     assertEquals(await started.promise, { trace: "t" });
     await queue.cancel({ id: "a" });
     while (printed.length === 0) await wait(100);
-    assertEquals(printed, ["trilog: Job q/0/0 was interrupted in attempt 1: aborted"]);
+    assertEquals(printed, ['trilog: Job q/0/0 (id "a") was interrupted in attempt 1: aborted']);
     await worker.stop();
   }));
 

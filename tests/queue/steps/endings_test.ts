@@ -85,5 +85,5 @@ Deno.test("the application's own unhandled rejections still end its process", as
     setTimeout(() => Promise.reject(new Error("its own")), 1);`;
   const command = new Deno.Command(Deno.execPath(), { args: ["eval", program] });
   const { code, stderr } = await command.output();
-  assertMatch(`${code} ${new TextDecoder().decode(stderr)}`, /^1 .*Error: its own/);
+  assertMatch(`${code} ${new TextDecoder().decode(stderr)}`, /^1 .*Error: its own/s);
 });

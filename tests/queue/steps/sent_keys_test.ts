@@ -2,7 +2,7 @@
 
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
-import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
+import { FIFTH_LEVEL, FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import { idempotencyKeyOf } from "../../../lib/queue/client/workers/idempotency_key.ts";
 import {
   asDelivered,
@@ -182,4 +182,43 @@ Deno.test("the keys of stored jobs never change", () => {
   assertEquals([keyOf("bills", MESSAGE), keyOf("bills", sent)], [ofAddress, ofAddress]);
   const ofOrigin = "117cc3c0db5e8d181c2d00f62da222d5";
   assertEquals([keyOf("bills.book", sent), keyOf("bills.book", sent, 7)], [ofOrigin, ofOrigin]);
+  assertEquals(
+    keyOf("bills", withOrigins([MESSAGE], "sender", [true])[0], 7),
+    "1d85ac22bca5f3ea262bdfed874dc296",
+  );
+});
+
+/** Sends equal jobs to a queue object in every way, behind other jobs, and returns their keys. */
+async function keysInQueue({ client, cluster }: World, otherJobs: number) {
+  const [bills, keys] = [client.queue("bills"), []];
+  for (let at = 0; at < otherJobs; at += 1) await cluster.settle(bills.add("other"));
+  bills.process(({ data, headers, parent, idempotencyKey }) => {
+    assertEquals([headers, parent], [{}, null]);
+    if (data === "ann") keys.push(idempotencyKey);
+  });
+  client.queue("imports", { steps: true }).process(async (job) => {
+    const save = (page) => job.save("page", page, { messages: [{ topic: bills, value: "ann" }] });
+    await job.step(
+      "first",
+      ({ send }) => save(1).then(() => save(2)).then(() => send(bills, "ann")),
+    );
+    await job.sleep("rest", 10);
+    await save(1).then(() => save(1));
+    job.send(bills, "ann");
+  });
+  await cluster.until("all have run", () => keys.length === 6);
+  assertEquals(new Set(keys).size, 6);
+  return keys;
+}
+
+Deno.test("from level 6 on, a job that is sent to a queue object keeps its key after a restore", async () => {
+  for (const level of [FIFTH_LEVEL, undefined]) {
+    const world = await World.start(1, SMALL, level);
+    await world.settle(world.client.queue("imports", { steps: true }).add(1));
+    const file = await world.backUp();
+    const before = await keysInQueue(world, 0);
+    const after = await keysInQueue(await World.restored(file), 1);
+    // The save that leaves its cursor unchanged has no origin.
+    assertEquals(after.filter((key) => before.includes(key)).length, level ? 0 : 5);
+  }
 });

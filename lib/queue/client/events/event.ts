@@ -159,8 +159,12 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
     throw deliveries.some(Boolean) ? new AddManyError(error, deliveries as never) : error;
   }
 
-  /** The coordinator sends a job's messages, so no error tells this object of a deletion. */
-  private async prepareForJob(mayBeDeleted: boolean): Promise<void> {
+  /**
+   * The coordinator sends a job's messages, so no error tells this object of a deletion.
+   *
+   * @internal
+   */
+  async prepareForJob(mayBeDeleted: boolean): Promise<void> {
     if (mayBeDeleted) {
       await this.client.topic(this.name).catch((thrown) => {
         if (toTrilogError(thrown).code === "no_such_topic") this.reset();

@@ -197,6 +197,16 @@ export class Queue<
   }
 
   /**
+   * The coordinator sends a job's messages, so no error tells this object of a deletion.
+   *
+   * @internal
+   */
+  async prepareForJob(mayBeDeleted: boolean): Promise<void> {
+    if (mayBeDeleted && await this.latestTopic() === null) this.setup.reset();
+    await this.setup.create();
+  }
+
+  /**
    * Deletes the queue with its jobs, results and schedules, and returns whether it existed. Its
    * history is deleted too, if the topics have their default names. Rejects with `group_not_empty`
    * while it has workers, and with `invalid_argument` if its work group also reads another topic.

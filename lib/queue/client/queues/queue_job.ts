@@ -3,6 +3,7 @@
 import { displayText } from "../../../base/bytes.ts";
 import { awaitedLater } from "../../../base/deferred.ts";
 import { ID_HEADER } from "../../protocol/job_ids.ts";
+import { SENT_HEADER } from "../../protocol/job_messages.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/work.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { ONLY_GROUP_HEADER } from "../../protocol/only_group.ts";
@@ -14,6 +15,7 @@ import { formatJobAddress } from "../jobs/job_address.ts";
 import type { JobSteps } from "../steps/job_steps.ts";
 import type {
   ChildrenOptions,
+  Destination,
   ParentJob,
   ReceivedSignal,
   RunningStep,
@@ -31,6 +33,7 @@ const OPTION_HEADERS = [
   PARENT_HEADER,
   ONLY_GROUP_HEADER,
   RERUN_OF_HEADER,
+  SENT_HEADER,
 ];
 
 /** What a handler returns instead of a result after `job.retry` or `job.release`. */
@@ -140,7 +143,7 @@ export class QueueJob<Data = unknown> {
   }
 
   /** Stores a cursor, which is a JSON value that the job can overwrite, together with its messages. */
-  save(name: string, value: unknown, options: SaveOptions = {}): Promise<void> {
+  save(name: string, value: unknown, options: SaveOptions<Destination> = {}): Promise<void> {
     return this.call(name, (steps) => steps.save(name, value, options));
   }
 
@@ -188,10 +191,13 @@ export class QueueJob<Data = unknown> {
 
   /**
    * Sends a message exactly once: when the enclosing step is stored, or else when this attempt completes
-   * the job. Text and bytes are sent unchanged, and other values as JSON. Inside a step, prefer the `send`
-   * that its function receives. An event that this client has declared is created as by `publish`.
+   * the job. Inside a step, prefer the `send` that its function receives.
+   *
+   * For a queue or an event, it encodes, validates and creates what `add` or `publish` would, and an
+   * invalid value fails the step or the attempt. To the name of a topic, text and bytes are sent
+   * unchanged, and other values as JSON.
    */
-  send(topic: string, value: unknown, options: SendOptions = {}): void {
+  send<Input>(topic: Destination<Input>, value: NoInfer<Input>, options: SendOptions = {}): void {
     this.steps.send(topic, value, options);
   }
 

@@ -1,7 +1,6 @@
 /** This module runs the handler of a queue with decoded input, and checks its output. */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { prepareEvents } from "../events/declarations.ts";
 import { childQueueWarnings } from "./child_queues.ts";
 import { InvalidInputGrace } from "./invalid_input.ts";
 import type { QueueAccess } from "./queue_access.ts";
@@ -15,6 +14,7 @@ import { requireKnownOptions } from "../options.ts";
 import { QueueJob } from "./queue_job.ts";
 import type { QueueSetup } from "./queue_setup.ts";
 import type { QueueHandler, QueueOptions, QueueProcessOptions } from "./queue_types.ts";
+import { prepareSentTopics } from "./sent_topics.ts";
 import { printWarning } from "../system_stderr.ts";
 import { valueOptionsOf } from "../values/json_values.ts";
 import type { ValueOptions } from "../values/value_options.ts";
@@ -73,7 +73,7 @@ export function startWorker<Input, Output, Data, Result>(
 
 /**
  * Returns the function that gives a job to the handler of a queue, and returns its value. With
- * `client`, the job creates the events of that client to which it sends messages.
+ * `client`, the job creates the queues and events to which it sends messages.
  */
 export function runnerOf<Input, Output, Data, Result>(
   queue: QueueOptions<Input, Output, Data, Result>,
@@ -93,7 +93,7 @@ export function runnerOf<Input, Output, Data, Result>(
     const view = job.view = new QueueJob(job, data);
     const steps = job.steps as JobSteps | null;
     if (steps !== null && client !== undefined) {
-      steps.prepareTopics = (messages) => prepareEvents(client, messages, job.attempt > 1);
+      steps.prepareTopics = (list) => prepareSentTopics(client, list, job.attempt > 1);
     }
     const output = await (steps === null ? handler(view) : steps.run(() => handler(view)));
     if (queue.output !== undefined && job.needsResult && !job.isAborted) {

@@ -18,7 +18,7 @@ import type { Requeue } from "../workers/job.ts";
 import { PermanentError } from "../workers/job_errors.ts";
 import { CallFailures } from "./call_failures.ts";
 import type { ChildJob, ChildSource } from "./child_job.ts";
-import { MessageList, messageOf } from "./message_list.ts";
+import { MessageList, messageOf, outgoingOf } from "./message_list.ts";
 import { MessageScopes, type Scope } from "./message_scopes.ts";
 import { RaceWatch } from "./race_watch.ts";
 import type { StepCall, StepHost } from "./step_host.ts";
@@ -27,6 +27,7 @@ import { StepOrder } from "./step_order.ts";
 import type {
   ChildOutcome,
   ChildrenOptions,
+  Destination,
   ReceivedSignal,
   RunningStep,
   SaveOptions,
@@ -75,8 +76,8 @@ function endedError(): TrilogError {
 export class JobSteps {
   /** The spans of this attempt, or null if the client does not trace. */
   trace: AttemptTrace | null = null;
-  /** Creates the topics of messages before they are stored. Returns null if it has nothing to do. */
-  prepareTopics: (messages: readonly SentMessage[]) => Promise<unknown> | null = () => null;
+  /** Creates the topics of messages before they are stored. */
+  prepareTopics: ((list: MessageList) => Promise<void>) | null = null;
   private readonly names: StepNames;
   private readonly order: StepOrder<Task>;
   private readonly failures: CallFailures;
@@ -145,8 +146,7 @@ export class JobSteps {
     this.isOver = true;
     if (this.mistake !== null) throw this.mistake.error;
     if ("error" in ending || this.requested !== null) return this.endWithoutResult(ending);
-    const preparing = this.prepareTopics(this.scopes.attempt.messages);
-    if (preparing !== null) await preparing;
+    if (this.scopes.attempt.messages.length > 0) await this.prepare(this.scopes.attempt);
     if (this.host.job.endReason !== null) return ending.output;
     this.scopes.complete();
     for (const predicate of this.failures.warnings) this.warn(predicate);
@@ -278,8 +278,7 @@ export class JobSteps {
         // The branch of a loser has no reason to fail, now that its job is done.
         if (this.isOver && this.phase === "returned") return parsedJson(value, this.host.values);
         const runMs = Math.round(clock.monotonicMs() - startedMs);
-        const messages = this.traced(own.messages);
-        return await this.store({ kind: "step", name, value, runMs, messages });
+        return await this.store({ kind: "step", name, value, runMs }, own);
       });
     } catch (thrown) {
       this.hasStepFailed = true;
@@ -289,38 +288,38 @@ export class JobSteps {
     }
   }
 
-  async save(name: string, given: unknown, options: SaveOptions = {}): Promise<void> {
-    const messages = this.checked(() => {
+  async save(name: string, given: unknown, options: SaveOptions<Destination> = {}): Promise<void> {
+    const list = this.checked(() => {
       this.names.claim("save cursor", name, "cursor");
       return this.messagesOfSave(name, options);
     });
     const value = this.storable(given, `cursor ${visible(name)}`);
-    const call = { kind: "cursor", name, value, messages } as const;
+    const call = { kind: "cursor", name, value } as const;
     this.host.job.ownLog.endReplay();
     const previous = this.lastSaves.get(name);
     const saved = this.start(name, { race: null }, async () => {
       this.scopes.noteSave();
       await previous;
-      const fields = { sequence: ++this.saveCount, sendsWithSave: messages.length > 0 };
-      this.names.setCursor(name, await this.store({ ...call, ...fields }));
+      const fields = { sequence: ++this.saveCount, sendsWithSave: list.messages.length > 0 };
+      this.names.setCursor(name, await this.store({ ...call, ...fields }, list));
     });
     this.lastSaves.set(name, saved.catch(() => {}));
     await saved;
   }
 
-  private messagesOfSave(name: string, options: SaveOptions): readonly SentMessage[] {
+  private messagesOfSave(name: string, options: SaveOptions<Destination>): MessageList {
     requireKnownOptions(options, ["messages"]);
     const { messages = [] } = options;
-    if (!Array.isArray(messages) || messages.some((one) => typeof one?.topic !== "string")) {
+    if (!Array.isArray(messages) || messages.some((one) => one?.topic === undefined)) {
       const reason = "its messages are not a list such as [{ topic, value }]";
       throw invalidCall("save cursor", name, reason);
     }
     const list = new MessageList();
     for (const { topic, value, ...own } of messages) {
-      list.add(messageOf(this.host, topic, value, own));
+      list.add(outgoingOf(this.host, topic, value, own));
     }
     for (const message of list.messages) this.trace?.create(message);
-    return this.traced(list.messages);
+    return list;
   }
 
   saved(name: string): unknown {
@@ -330,11 +329,11 @@ export class JobSteps {
     return cursor?.value;
   }
 
-  send(topic: string, value: unknown, options: SendOptions, scope?: Scope): void {
+  send(topic: Destination, value: unknown, options: SendOptions, scope?: Scope): void {
     this.checked(() => {
-      const message = messageOf(this.host, topic, value, options);
-      this.scopes.add(scope ?? this.scopes.implied(), message);
-      this.trace?.create(message);
+      const outgoing = outgoingOf(this.host, topic, value, options);
+      this.scopes.add(scope ?? this.scopes.implied(), outgoing);
+      this.trace?.create(outgoing.message);
     });
   }
 
@@ -474,14 +473,19 @@ export class JobSteps {
     if (this.isOver) throw endedError();
   }
 
+  private async prepare(list: MessageList): Promise<void> {
+    await list.validate();
+    await this.prepareTopics?.(list);
+  }
+
   /** Returns the stored value, which is an earlier one if the step was stored before. */
-  private async store(call: Call): Promise<unknown> {
-    const preparing = this.prepareTopics(call.messages ?? []);
-    if (preparing !== null) await preparing;
+  private async store(call: Call, list: MessageList): Promise<unknown> {
+    if (list.messages.length > 0) await this.prepare(list);
     while (this.sentWait !== null) if (await this.sentWait) return never();
     if (this.mistake?.mayBeInStep) throw this.mistake.error;
     this.requireAttempt();
-    return this.resultOf(await this.host.store({ ...NO_FIELDS, ...call }));
+    const messages = this.traced(list.messages);
+    return this.resultOf(await this.host.store({ ...NO_FIELDS, ...call, messages }));
   }
 
   private resultOf({ status, value, error }: StepResponse): unknown {

@@ -7,8 +7,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { TrilogError } from "../../../base/errors.ts";
 import { counted } from "../../../base/units.ts";
 import { visible } from "../../../base/visible.ts";
-import type { SentMessage } from "../../protocol/job_messages.ts";
-import { MessageList } from "./message_list.ts";
+import { MessageList, type Outgoing } from "./message_list.ts";
 import { invalidCall } from "./step_names.ts";
 
 /** The messages of one step, or of the attempt outside its steps. */
@@ -108,7 +107,8 @@ export class MessageScopes {
     throw new TrilogError("invalid_argument", `Cannot tell which step sends a message: ${reason}`);
   }
 
-  add(scope: Scope, message: SentMessage): void {
+  add(scope: Scope, outgoing: Outgoing): void {
+    const { message } = outgoing;
     if (this.isJobDone) {
       return this.warn(`has discarded a message to ${message.topic}, because it was done already`);
     }
@@ -116,7 +116,7 @@ export class MessageScopes {
       const reason = "its function has returned already. Await the code that sends the message";
       throw invalidCall("send a message in step", scope.stepName!, reason);
     }
-    scope.add(message);
+    scope.add(outgoing);
     if (this.hasUsedCursor) scope.countAfterCursor += 1;
   }
 

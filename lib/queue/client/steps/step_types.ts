@@ -12,13 +12,24 @@ export interface StepContext {
   readonly idempotencyKey: string;
 }
 
+/** A queue or an event that takes an `Input`, or the name of a topic. */
+export type Destination<Input = unknown> =
+  | string
+  | { readonly name: string; add(data: Input): unknown }
+  | { readonly name: string; publish(data: Input): unknown };
+
 /** What the function of a step receives. */
 export interface RunningStep extends StepContext {
   /**
    * Sends a message exactly once, when this step is stored. Unlike `job.send`, it also knows its step
    * behind a limiter, a pool or a callback. It takes the same arguments.
    */
-  readonly send: (topic: string, value: unknown, options?: SendOptions) => void;
+  send<Input>(
+    this: void,
+    topic: Destination<Input>,
+    value: NoInfer<Input>,
+    options?: SendOptions,
+  ): void;
 }
 
 /** A value that JSON represents exactly. */
@@ -81,17 +92,17 @@ export interface ReceivedSignal<Value = unknown> {
 export type SendOptions = Omit<EnqueueOptions, "uniqueForMs">;
 
 /** A message that is sent with the save of a cursor. */
-export interface MessageToSend extends SendOptions {
-  /** The name of the topic. */
-  readonly topic: string;
-  /** Text and bytes are sent unchanged, and other values as JSON. */
+export interface MessageToSend<Topic extends Destination = string> extends SendOptions {
+  /** A queue, an event, or the name of a topic. */
+  readonly topic: Topic;
+  /** It is encoded as by `job.send`. */
   readonly value: unknown;
 }
 
 /** The options of `job.save`. */
-export interface SaveOptions {
+export interface SaveOptions<Topic extends Destination = string> {
   /** The messages to send exactly once, if this value is stored. They need feature level 5. */
-  readonly messages?: readonly MessageToSend[] | undefined;
+  readonly messages?: readonly MessageToSend<Topic>[] | undefined;
 }
 
 /** How a child has ended. */

@@ -1,13 +1,13 @@
 /** This module finds the idempotency key of a job that sends messages, and gives them their origins. */
 
 import { sleep } from "../../../base/clock.ts";
-import { SENT_ORIGINS_LEVEL } from "../../../base/levels.ts";
+import { SENT_ORIGINS_LEVEL, STABLE_SENT_KEYS_LEVEL } from "../../../base/levels.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import type { Client } from "../../client/client.ts";
 import { idempotencyKeyOf, stepKeyOf } from "../../client/workers/idempotency_key.ts";
-import type { Delivery, SentMessage } from "../../protocol/mod.ts";
+import type { Delivery, SentMessage, StepRequest } from "../../protocol/mod.ts";
 import type { SharePartition } from "../machine.ts";
-import { asDelivered, withOrigins } from "../work_groups/steps/sent_origin.ts";
+import { asDelivered, isStableKeyRequest, withOrigins } from "../work_groups/steps/sent_origin.ts";
 import { isUnfinished } from "../work_groups/steps/step_context.ts";
 import type { GroupCall } from "./group_call.ts";
 import { QueueMessages } from "./queue_messages.ts";
@@ -18,6 +18,7 @@ const READ_TIMEOUT_MS = 1_000;
 /**
  * Returns the messages of a step with their origins. For those of a completion, `stepName` is empty,
  * which no step's name is. Messages without origins are still sent, and get the keys of their addresses.
+ * `given` has the same messages as the worker has sent them, with its requests for stable keys.
  */
 export async function withOriginsOfSender(
   queue: Client,
@@ -25,6 +26,7 @@ export async function withOriginsOfSender(
   sender: Delivery,
   stepName: string,
   messages: readonly SentMessage[],
+  given: readonly SentMessage[],
 ): Promise<readonly SentMessage[]> {
   // A coordinator of an earlier release would deliver the message with another key.
   const { level } = group.partition.replica;
@@ -33,7 +35,34 @@ export async function withOriginsOfSender(
   if (owner?.group !== group.name || !isUnfinished(owner, sender.offset)) return messages;
   const key = group.coordinator.steps.idempotencyKeyOf(sender) ??
     await readKey(queue, owner, sender.offset);
-  return key === null ? messages : withOrigins(messages, stepKeyOf(key, stepName));
+  if (key === null) return messages;
+  return withOrigins(messages, stepKeyOf(key, stepName), requestsIn(group, given));
+}
+
+/**
+ * Gives origins to those messages of a save that ask for one. Nothing counts the saves of a cursor,
+ * so its value and the number of the job's waits identify each. A save of an unchanged value has no
+ * identity of its own.
+ */
+export async function withOriginsOfSave(
+  queue: Client,
+  group: GroupCall,
+  save: StepRequest,
+  messages: readonly SentMessage[],
+): Promise<readonly SentMessage[]> {
+  const isRequested = requestsIn(group, save.messages);
+  if (!isRequested.includes(true)) return messages;
+  const steps = group.partition.machine.records.get(save.sharePartition, save.offset)?.steps ?? [];
+  if (steps.some(({ name, value }) => name === save.name && value === save.value)) return messages;
+  const waits = steps.filter(({ kind }) => kind !== "step" && kind !== "cursor").length;
+  const identity = `${save.name}\n${waits}\n${save.value}`;
+  const marked = await withOriginsOfSender(queue, group, save, identity, messages, save.messages);
+  return messages.map((message, at) => isRequested[at] ? marked[at] : message);
+}
+
+function requestsIn(group: GroupCall, given: readonly SentMessage[]): boolean[] {
+  if (group.partition.replica.level < STABLE_SENT_KEYS_LEVEL) return [];
+  return given.map(({ headers }) => headers.some(isStableKeyRequest));
 }
 
 async function readKey(queue: Client, owner: SharePartition, offset: number) {

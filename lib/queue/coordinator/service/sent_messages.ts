@@ -127,7 +127,14 @@ export class SentMessages {
         if (!hasSteps) throw stepsDisabledError(action, request.group);
         const plain = completion.messages.map((message) => ({ ...message, childGroup: null }));
         const accepted = await this.accepted(group.call.principal, plain, action);
-        const messages = await withOriginsOfSender(this.options.queue, group, result, "", accepted);
+        const messages = await withOriginsOfSender(
+          this.options.queue,
+          group,
+          result,
+          "",
+          accepted,
+          plain,
+        );
         return { ...result, completion: { ...completion, messages } };
       } catch (thrown) {
         const error = toTrilogError(thrown);

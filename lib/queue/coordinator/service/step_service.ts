@@ -42,7 +42,7 @@ import { serveChildStates, withDeadChildren } from "./child_states.ts";
 import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
 import { locateJob } from "./job_status_service.ts";
 import { relevantNotices } from "./relevant_notices.ts";
-import { keyOfStoredJob, readJob, withOriginsOfSender } from "./sender_keys.ts";
+import { keyOfStoredJob, readJob, withOriginsOfSave, withOriginsOfSender } from "./sender_keys.ts";
 import { messageWith, type SentMessages, stepsDisabledError } from "./sent_messages.ts";
 import { bytesOfValue, FIELD_BYTES, withSpace } from "./step_space.ts";
 
@@ -145,8 +145,10 @@ async function checkedStep(
     await requireRetention(options, group, owner, request, action);
     if (kind === "step" && request.messages.length === 0) return { request, origin: null };
     const messages = await options.sentMessages.accepted(principal, request.messages, action);
-    if (kind === "step") {
-      const marked = await withOriginsOfSender(options.queue, group, request, name, messages);
+    if (kind === "step" || kind === "cursor") {
+      const marked = kind === "step"
+        ? await withOriginsOfSender(options.queue, group, request, name, messages, request.messages)
+        : await withOriginsOfSave(options.queue, group, request, messages);
       return { request: { ...request, messages: marked }, origin: null };
     }
     if (kind !== "children") return { request: { ...request, messages }, origin: null };

@@ -1,26 +1,62 @@
 """Decides to which step or attempt a message belongs, and warns about messages that are lost."""
 
 import contextlib
+import functools
 import json
-from collections.abc import Callable, Iterator
+import logging
+from collections.abc import Callable, Iterator, Mapping
 from contextvars import ContextVar
 from typing import Literal
 
+from .._definition import Definition
 from .._errors import TrilogError, invalid
 from .._json import dumps
 from .._options import Fields, SendOptions, message_of
 
 MAX_MESSAGES = 1_000
 MAX_MESSAGE_BYTES = 256 * 1024
+#: With the value `key`, it asks the server for an idempotency key that outlasts a restore.
+SENT_HEADER = "trilog-sent"
+
+log = logging.getLogger("trilog")
 
 
-def encoded(topic: str, value: object, options: SendOptions) -> tuple[Fields, int]:
+def recipient_of(destination: object) -> Definition | None:
+    """Returns the declaration of a queue or an event. A subscription takes no messages."""
+    definition = getattr(destination, "_definition", None)
+    return definition if isinstance(definition, Definition) and not definition.event else None
+
+
+def encoded(
+    topic: object, value: object, options: SendOptions, *, has_stable_key: bool
+) -> tuple[Fields, int]:
     """Returns a message of the API, and a lower bound for the size that the server counts."""
     if not isinstance(topic, str):
-        raise invalid("send the message", "its topic must be a name, such as queue.name")
+        reason = "its destination must be a queue, an event or the name of a topic"
+        raise invalid("send the message", reason)
     body = value if isinstance(value, str | bytes) else dumps(value, "send the message")
     message = {"topic": topic, **message_of(body, options, SendOptions)}
+    # Invalid headers are left for the server to refuse.
+    if has_stable_key and isinstance(headers := message.get("headers", {}), Mapping):
+        message["headers"] = {**headers, SENT_HEADER: "key"}
     return json.loads(dumps(message, "send the message")), len(body)
+
+
+def warn_unless_json(queue: str, value: object) -> None:
+    if isinstance(value, str | bytes) and value:
+        try:
+            json.loads(value)
+        except (ValueError, RecursionError):
+            _warn_once(queue)
+
+
+@functools.cache
+def _warn_once(queue: str) -> None:
+    log.warning(
+        "A job has sent queue %s a message that is not JSON, which makes a dead job. "
+        "Pass the queue itself to send, instead of its name",
+        queue,
+    )
 
 
 class MessageList:

@@ -17,6 +17,7 @@ from typing import Any, Literal
 from .._attempt import Attempt
 from .._clock import monotonic
 from .._cluster import ClusterRestoredError
+from .._definition import Definition
 from .._errors import PermanentError, Suspended, TrilogError, invalid
 from .._json import convert
 from .._options import Fields, SendOptions
@@ -24,7 +25,7 @@ from .._records import NewMessage, Step
 from .._requests import Operation, Request, is_outage
 from .._verdicts import verdict_of
 from .failures import Failures, chain_of
-from .messages import MessageList, Scope, Scopes, encoded
+from .messages import MessageList, Scope, Scopes, encoded, recipient_of, warn_unless_json
 from .names import Ended, Names, step_key
 from .waits import Wait, require_room_for_children
 
@@ -45,6 +46,8 @@ class Steps:
         self._attempt = attempt
         self.names = Names(attempt.job["steps"])
         self.scopes = Scopes(self._warn)
+        #: The queues and events that the handler has passed as objects, by their names.
+        self._recipients: dict[str, Definition] = {}
         self._save_numbers = itertools.count(1)
         self._wait_name: str | None = None
         #: The steps that have failed during the present wait, and that have not been repeated.
@@ -113,13 +116,13 @@ class Steps:
         return isinstance(error, Exception) and verdict_of(self._attempt, error).route == "reject"
 
     def prepare_completion(self) -> Operation[None]:
-        """Creates the declared events to which the completion of the job will send messages."""
-        return self._prepare_events(self.scopes.attempt.messages)
+        """Creates the queues and events to which the completion of the job will send messages."""
+        return self._prepare_topics(self.scopes.attempt.messages)
 
-    def _prepare_events(self, messages: list[Fields]) -> Operation[None]:
-        events = self._attempt.queue.events
-        for topic in sorted({one["topic"] for one in messages if one["topic"] in events}):
-            yield from self._attempt.prepare_event(events[topic])
+    def _prepare_topics(self, messages: list[Fields]) -> Operation[None]:
+        for topic in sorted({one["topic"] for one in messages}):
+            if recipient := self._recipients.get(topic) or self._attempt.queue.events.get(topic):
+                yield from self._attempt.prepare_recipient(recipient)
 
     @contextlib.contextmanager
     def _checked(self) -> Iterator[None]:
@@ -191,12 +194,12 @@ class Steps:
         listed = MessageList()
         with self._checked():
             self.names.claim("save cursor", name, "cursor")
-            for message in messages:
-                if not isinstance(message, NewMessage):
-                    reason = "its messages are not a list of trilog.NewMessage(topic, value)"
-                    raise invalid(f"save cursor {name!r}", reason)
-                fields, size = encoded(message.topic, message.value, message.options)
-                listed.add(self._created(fields), size)
+            given = list(messages)
+            if not all(isinstance(message, NewMessage) for message in given):
+                reason = "its messages are not a list of trilog.NewMessage(topic, value)"
+                raise invalid(f"save cursor {name!r}", reason)
+        for one in given:
+            listed.add(*self._message(one._recipient or one.topic, one.value, one.options))
         fields = self._storable(value, f"store the value of cursor {name!r}")
         self._require_to_start(name)
         self._attempt.log.end_replay()
@@ -210,11 +213,25 @@ class Steps:
         self.names.set_cursor(name, fields.get("value"))
 
     def send(
-        self, topic: str, value: object, options: SendOptions, scope: Scope | None = None
+        self, topic: object, value: object, options: SendOptions, scope: Scope | None = None
     ) -> None:
+        message, size = self._message(topic, value, options)
         with self._checked():
-            message, size = encoded(topic, value, options)
-            self.scopes.add(scope or self.scopes.implied(), self._created(message), size)
+            self.scopes.add(scope or self.scopes.implied(), message, size)
+
+    def _message(self, topic: object, value: object, options: SendOptions) -> tuple[Fields, int]:
+        if recipient := recipient_of(topic):
+            # An invalid input depends on data, so it is no mistake of usage.
+            topic, value = (
+                recipient.name,
+                recipient.encode(value, f"send this input to {recipient.name}"),
+            )
+            self._recipients[recipient.name] = recipient
+        elif isinstance(topic, str) and topic in self._attempt.queue.queue_names:
+            warn_unless_json(topic, value)
+        with self._checked():
+            message, size = encoded(topic, value, options, has_stable_key=recipient is not None)
+        return self._created(message), size
 
     def claim_wait(self, wait: Wait) -> Ended | Fields:
         """Returns the step of a wait that has ended, and otherwise the fields of its request."""
@@ -308,7 +325,7 @@ class Steps:
     def _store(self, route: str, name: str, fields: Fields) -> Operation[Fields]:
         """The worker keeps its jobs during an outage, so the request has no timeout."""
         attempt = self._attempt
-        yield from self._prepare_events(fields.get("messages", []))
+        yield from self._prepare_topics(fields.get("messages", []))
         if self._mistake is not None and self._may_mistake_be_in_step:
             raise self._mistake
         self._require_attempt()

@@ -21,6 +21,7 @@ from .._json import convert, dumps
 from .._options import Fields
 from .._requests import Operation, Pause, Request
 from .._steps import step_key
+from .._steps.messages import SENT_HEADER
 from .._worker.wrappers import Handler
 from ._run_records import JobRun, SentMessage, Wait
 
@@ -62,7 +63,7 @@ class Delivery(Attempt):
         self.child_queues[queue.name] = queue
         yield from ()
 
-    def prepare_event(self, event: Definition) -> Operation[None]:
+    def prepare_recipient(self, recipient: Definition) -> Operation[None]:
         yield from ()
 
     def respond(self, request: Request | Pause) -> Fields:
@@ -248,4 +249,5 @@ def _sent_message_of(message: Fields) -> SentMessage:
         value = value if isinstance(value, str) else value.decode()
         value = json.loads(value)
     topic, key, headers = fields.pop("topic"), fields.pop("key", None), fields.pop("headers", {})
+    headers = {name: text for name, text in headers.items() if name != SENT_HEADER}
     return SentMessage(topic, value, key, headers, fields)

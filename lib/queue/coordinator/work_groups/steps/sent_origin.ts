@@ -12,6 +12,7 @@ import {
   MAX_SENT_BYTES,
   SENT_HEADER,
   type SentMessage,
+  STABLE_KEY_REQUEST,
 } from "../../../protocol/job_messages.ts";
 import {
   encodeKeyOnlyHeader,
@@ -23,22 +24,33 @@ type Content = Omit<SentMessage, "childGroup">;
 
 const ORIGIN_DIGITS = 32;
 const CHECKSUM_DIGITS = 8;
+/** Begins an origin that also counts in a queue. The others have only hexadecimal digits. */
+const QUEUE_MARK = "q";
+
+export function isStableKeyRequest({ key, value }: Content["headers"][number]): boolean {
+  return key === SENT_HEADER && value !== null && displayText(value) === STABLE_KEY_REQUEST;
+}
 
 /**
  * Adds the header with its origin to each message. `senderKey` identifies the step or the completion
  * that sends them. Only equal messages are numbered, because concurrent code may send the others in
  * another order next time. Headers other than the id do not count, since they hold times and traces.
+ * `isRequested` says for each message whether its worker has asked for a stable key.
  */
-export function withOrigins(messages: readonly SentMessage[], senderKey: string): SentMessage[] {
+export function withOrigins(
+  messages: readonly SentMessage[],
+  senderKey: string,
+  isRequested: readonly boolean[] = [],
+): SentMessage[] {
   const counts = new Map<string, number>();
-  return messages.map((message) => {
+  return messages.map((message, at) => {
     const { headers } = message;
     const ids = headers.filter(({ key }) => key === ID_HEADER);
     const identity = hashOf(senderKey, { ...message, headers: ids });
     const count = counts.get(identity) ?? 0;
     counts.set(identity, count + 1);
-    const origin = createHash("sha256").update(`${identity}\n${count}`).digest("hex")
-      .slice(0, ORIGIN_DIGITS);
+    const digits = createHash("sha256").update(`${identity}\n${count}`).digest("hex");
+    const origin = ((isRequested[at] ? QUEUE_MARK : "") + digits).slice(0, ORIGIN_DIGITS);
     const header = { key: SENT_HEADER, value: utf8(origin + checksumOf(origin, message)) };
     const marked = { ...message, headers: [...headers, header] };
     // A restore refuses a larger message.
@@ -57,9 +69,9 @@ export function asDelivered<Job extends Content & Omit<GroupJob, "group">>(
   if (!job.headers.some(isWithheld)) return job;
   const { topic, partition, offset } = job;
   const headers = job.headers.filter((header) => !isWithheld(header));
-  // In a queue, a worker of 0.5.0 would take the header for a link, and report a parent.
-  const origin = group === topic ? null : sentOriginOf(job);
-  if (origin !== null) {
+  const origin = sentOriginOf(job);
+  // In a queue, stored jobs without the mark have always had the keys of their addresses.
+  if (origin !== null && (group !== topic || origin.startsWith(QUEUE_MARK))) {
     const key = createHash("sha256").update(`${group}\n${origin}`).digest("hex")
       .slice(0, ORIGIN_DIGITS);
     headers.push(encodeKeyOnlyHeader({ group, topic, partition, offset }, key));
