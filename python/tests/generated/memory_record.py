@@ -48,7 +48,7 @@ class MemoryRecord:
             entry.update(value=fields.get("value"), isOpen=False)
         elif kind == "children":
             results = [json.loads(child["text"]) for child in fields["children"]]
-            self.messages += results
+            self.messages += results if is_new else []
             outcomes = [{"address": "parts/0/0", "state": "done", "result": one} for one in results]
             entry.update(value=outcomes, isOpen=bool(results))
         elif signal := next((one for one in self.signals if one in signals), None):

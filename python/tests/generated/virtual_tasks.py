@@ -111,7 +111,9 @@ class VirtualTasks:
                 tasks = [group.create_task(function()) for function in functions]
                 self._tasks += tasks
         except Exception as errors:
-            raise errors.exceptions[0] from None
+            # A worker too decides by the most severe error of a group.
+            permanent = [one for one in errors.exceptions if isinstance(one, trilog.PermanentError)]
+            raise (permanent or errors.exceptions)[0] from None
         return [task.result() for task in tasks]
 
     def awaitable(self, returned):

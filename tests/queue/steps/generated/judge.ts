@@ -5,7 +5,7 @@
 
 import { equal } from "@std/assert";
 import type { Mistake } from "./mistakes.ts";
-import { flattened, isParallel, type Part, partsOf, type Program } from "./programs.ts";
+import { flattened, isParallel, isRace, type Part, partsOf, type Program } from "./programs.ts";
 
 /**
  * What happens at one point of a handler. Only a `wait` happens in every run. The handler itself asks
@@ -155,7 +155,11 @@ function problemOfRefusal({ body }: Program, { state, error, reactions }: Outcom
 function partsOfFailedBranch(body: Part, interruption: Interruption | null): string[] {
   if (interruption === null || interruption.kind === "wait") return [];
   const [, failed] = /^before (p\d+)/.exec(interruption.point) ?? [];
-  return flattened(body).filter(isParallel).flatMap(partsOf)
+  const parts = flattened(body);
+  const at = parts.findIndex(({ id }) => id === failed);
+  // The losers of a race run beside everything that follows it.
+  if (at >= 0 && parts.slice(0, at).some(isRace)) return parts.slice(at).map(({ id }) => id);
+  return parts.filter(isParallel).flatMap(partsOf)
     .map((branch) => flattened(branch).map(({ id }) => id))
     .find((ids) => ids.includes(failed)) ?? [];
 }

@@ -50,7 +50,7 @@ export class MemoryRecord {
     }
     if (kind === "children") {
       const results = messages.map(({ value }) => JSON.parse(textOf(value)));
-      this.messages.push(...results);
+      if (isNew) this.messages.push(...results);
       entry.value = results.map((result) => ({ address: "parts/0/0", state: "done", result }));
       return results.length === 0 ? end(entry.value) : entry;
     }
