@@ -132,7 +132,7 @@ class BaseJob(Generic[Input]):
         cursor = self._steps.saved(name)
         return default if cursor is None else cursor.value
 
-    def send(self, topic: "Destination[Sent]", value: Sent, **options: Unpack[SendOptions]) -> None:
+    def send(self, topic: Destination[Sent], value: Sent, **options: Unpack[SendOptions]) -> None:
         """Sends a message exactly once: with the enclosing step, or else when the job is done.
 
         For a queue or an event, it encodes, validates and creates what `add` or `publish` would.

@@ -3,24 +3,36 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeAlias
+from typing import Any, Generic, Literal, Protocol, TypeAlias
 
 from typing_extensions import TypeVar, Unpack
 
 from ._errors import TrilogError, invalid
 from ._options import AddOptions, Fields, Priority, SendOptions
 
-if TYPE_CHECKING:
-    from ._event import AsyncEvent, Event
-    from ._queue import AsyncQueue, Queue
-
 Input = TypeVar("Input", default=Any)
 Output = TypeVar("Output", default=Any)
 Result_co = TypeVar("Result_co", default=Any, covariant=True)
 Sent = TypeVar("Sent")
+Sent_contra = TypeVar("Sent_contra", contravariant=True)
+
+
+class AnyQueue(Protocol[Sent_contra]):
+    """A `Queue` or an `AsyncQueue`."""
+
+    def add(self, data: Sent_contra, /) -> object:
+        """See `Queue.add`."""
+
+
+class AnyEvent(Protocol[Sent_contra]):
+    """An `Event` or an `AsyncEvent`."""
+
+    def publish(self, data: Sent_contra, /) -> object:
+        """See `Event.publish`."""
+
 
 #: A queue, an event, or the name of a topic.
-Destination: TypeAlias = "str | Queue[Sent] | AsyncQueue[Sent] | Event[Sent] | AsyncEvent[Sent]"
+Destination: TypeAlias = str | AnyQueue[Sent] | AnyEvent[Sent]
 
 #: How a job has ended. It is `lost` if retention deleted it before it was finished.
 Ending = Literal["done", "dead", "cancelled", "expired", "lost"]
@@ -40,7 +52,7 @@ class NewMessage:
     """A message that `job.save` sends. It takes the arguments of `job.send`."""
 
     def __init__(
-        self, topic: "Destination[Sent]", value: Sent, **options: Unpack[SendOptions]
+        self, topic: Destination[Sent], value: Sent, **options: Unpack[SendOptions]
     ) -> None:
         #: The name of the topic, queue or event that receives the message.
         self.topic: str = topic if isinstance(topic, str) else getattr(topic, "name", "")
@@ -288,7 +300,7 @@ class Step:
         default=None, repr=False, compare=False
     )
 
-    def send(self, topic: "Destination[Sent]", value: Sent, **options: Unpack[SendOptions]) -> None:
+    def send(self, topic: Destination[Sent], value: Sent, **options: Unpack[SendOptions]) -> None:
         """Sends a message exactly once, when this step is stored.
 
         Unlike `job.send`, it also knows its step in a thread pool, a limiter or a callback.

@@ -115,6 +115,7 @@ export function failingCalls({ client, options, queue, event, subscription }) {
     ["Client.transaction", 30, 30, () => client.transaction(produce)],
     ["PartitionReader.next", 31, 31, () => reader().next()],
     ["PartitionReader[Symbol.asyncIterator]", 31, 31, () => first(reader())],
+    ["Consumer.each", WAITS, WAITS, () => consumer().each(() => {})],
     ["Consumer.next", WAITS, WAITS, () => consumer().next()],
     ["Consumer.nextBatch", WAITS, WAITS, () => consumer().nextBatch()],
     ["Consumer.batches", WAITS, WAITS, () => first(consumer().batches())],
