@@ -4,6 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { FIFTH_LEVEL } from "../../../lib/base/levels.ts";
 import { CHILD_CHECK_MS } from "../../../lib/queue/coordinator/work_groups/steps/child_checks.ts";
 import { runJob } from "../../../lib/queue/testing/run_job.ts";
+import { World } from "../../cli/backup/world.ts";
 import { scenario, smallScenario } from "../results/scenario.ts";
 
 const QUIET = { onError() {} };
@@ -58,6 +59,22 @@ Deno.test("the cancellation, the expiry or the timeout of a dead child ends the 
     assertEquals((await labels.list({ state: "dead" })).jobs.length, 1);
     assertEquals(await expired.result({ timeoutMs: 200_000 }), "dead: down");
   }));
+
+Deno.test("a dead child can still be repaired after a restore", async () => {
+  const world = await World.start(1);
+  const before = shop(world.client);
+  await world.settle(before.orders.add({}, { id: "a" }));
+  await world.cluster.run(3_000);
+  await world.settle(before[Symbol.asyncDispose]());
+  const restored = await World.restored(await world.backUp());
+  const after = shop(restored.client);
+  const order = after.orders.job({ id: "a" });
+  const { address, awaitsRetry } = await restored.settle(childOf(order));
+  after.carrier.isDown = false;
+  await restored.settle(after.labels.retry(address));
+  assertEquals([awaitsRetry, await restored.settle(order.result())], [true, "done: printed"]);
+  await restored.settle(after[Symbol.asyncDispose]());
+});
 
 Deno.test("without a server, a dead repairable child suspends its parent until a timeout", async () => {
   let app;

@@ -20,6 +20,7 @@ import { history } from "./workloads/history/mod.ts";
 import { jobs } from "./workloads/jobs/mod.ts";
 import { locks } from "./workloads/locks/mod.ts";
 import { relay } from "./workloads/relay/mod.ts";
+import { repairs } from "./workloads/repairs/mod.ts";
 import { tenants } from "./workloads/tenants/mod.ts";
 import { schedules } from "./workloads/schedules/mod.ts";
 import { sqs } from "./workloads/sqs/mod.ts";
@@ -51,6 +52,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   events,
   history,
   traffic,
+  repairs,
 ];
 
 export const SHARED_ACTIONS: Readonly<Record<string, AnyAction>> = {
