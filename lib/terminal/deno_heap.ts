@@ -14,6 +14,7 @@
 import process from "node:process";
 import { emptyBufferPool } from "../base/buffer_pool.ts";
 import type { Clock, Timer } from "../base/clock.ts";
+import type { EventLoopDelay } from "../base/event_loop_delay.ts";
 import { every } from "../base/periodic.ts";
 
 /** The work that the process has done since its start. */
@@ -71,7 +72,12 @@ const FULL_COLLECTION_RULES = [
  */
 const SHRINK_RULE = { collections: 6, growthBytes: 16 * MIB, maxBytes: 40 * MIB };
 
-export function keepHeapSmall(clock: Pick<Clock, "after" | "sharedDelay">, heap: Heap): Timer {
+/** Under a quota, a saturated server stays below `IDLE_LIMITS`, and only `loopDelay` shows its load. */
+export function keepHeapSmall(
+  clock: Pick<Clock, "after" | "sharedDelay">,
+  heap: Heap,
+  loopDelay: Pick<EventLoopDelay, "isLate">,
+): Timer {
   let idleCollections = 0;
   let minUsedBytes = Infinity;
   let idleCollectionsSinceShrink = 0;
@@ -82,7 +88,7 @@ export function keepHeapSmall(clock: Pick<Clock, "after" | "sharedDelay">, heap:
     heap.collectYoung();
     const usedBytes = heap.usedBytes();
     const work = heap.work();
-    const isIdle = beforeBytes - usedBytes < IDLE_LIMITS.garbageBytes &&
+    const isIdle = !loopDelay.isLate && beforeBytes - usedBytes < IDLE_LIMITS.garbageBytes &&
       work.processorMs - lastWork.processorMs < IDLE_LIMITS.processorMs &&
       work.writtenBytes - lastWork.writtenBytes < IDLE_LIMITS.writtenBytes;
     lastWork = work;

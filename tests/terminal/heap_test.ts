@@ -32,7 +32,7 @@ async function collections(live: number, young: number, old: number): Promise<nu
     shrink: () => fail("the heap was shrunk although the process has not grown"),
     collectYoung: () => Object.assign(heap, { young: 0, old: heap.old + old }),
     collectAll: () => Object.assign(heap, { young: 0, old: 0, whole: heap.whole + 1 }),
-  });
+  }, { isLate: false });
   await clock.run(600_000);
   timer.cancel();
   return heap.whole;
@@ -74,7 +74,7 @@ async function shrinkCounts(live: number, garbage: readonly number[]): Promise<n
     },
     collectAll: () => {},
     shrink: () => heap.shrinks += 1,
-  });
+  }, { isLate: false });
   const counts: number[] = [];
   for (heap.garbage of garbage) {
     await clock.run(60_000);
@@ -90,7 +90,11 @@ Deno.test("the heap is shrunk once after each burst that has enlarged the proces
 });
 
 /** Returns the kinds of pause of a growing process whose young collections find no garbage. */
-async function pauses(shareOfCore: number, mibPerSecond: number): Promise<string[]> {
+async function pauses(
+  shareOfCore: number,
+  mibPerSecond: number,
+  isLate = false,
+): Promise<string[]> {
   const clock = new VirtualClock();
   const kinds = new Set<string>();
   const timer = keepHeapSmall(clock, {
@@ -100,7 +104,7 @@ async function pauses(shareOfCore: number, mibPerSecond: number): Promise<string
     collectYoung: () => {},
     collectAll: () => kinds.add("collect"),
     shrink: () => kinds.add("shrink"),
-  });
+  }, { isLate });
   await clock.run(120_000);
   timer.cancel();
   return [...kinds].sort();
@@ -109,6 +113,10 @@ async function pauses(shareOfCore: number, mibPerSecond: number): Promise<string
 Deno.test("a server that moves messages without garbage is not paused, even if it gets little of a core", async () => {
   assertEquals(await pauses(0.3, 0), []);
   assertEquals(await pauses(0.05, 10), []);
+});
+
+Deno.test("a server that has used up a small quota is not paused", async () => {
+  assertEquals(await pauses(0.1, 0.1, true), []);
 });
 
 Deno.test("the timers of thousands of idle partitions do not keep a heap from shrinking", async () => {

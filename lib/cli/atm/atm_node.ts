@@ -45,6 +45,7 @@ export async function runAtm(context: AtmContext): Promise<number> {
     const page = serveGroup(node, { ...options, onFatal });
     return {
       address: node.address,
+      loopDelay: node.process.loopDelay,
       ...prompt.serving(node, (own) => replOf(context, new LocalBackend(node), history, own)),
       async stop() {
         prompt.stop();

@@ -60,7 +60,7 @@ export async function runNode(context: KvContext): Promise<number> {
     const serving = prompt?.serving(node, (own) => {
       return replOf(context, new PromptBackend(node), history, own);
     });
-    return { address: node.address, stop, ...serving };
+    return { address: node.address, loopDelay: node.process.loopDelay, stop, ...serving };
   });
 }
 

@@ -88,6 +88,7 @@ export function runBroker(
     parentExited(terminal).then(() => onFatal(new TrilogError("cancelled", PARENT_EXITED)));
     return {
       address: broker.address,
+      loopDelay: broker.process.loopDelay,
       async stop() {
         await http?.stop();
         await broker.stop();

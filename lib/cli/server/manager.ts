@@ -55,6 +55,7 @@ export function runManager(
     });
     return {
       address: node.address,
+      loopDelay: node.process.loopDelay,
       async stop() {
         await http?.stop();
         await stop();

@@ -151,7 +151,7 @@ export function runServer(
     parentExited(terminal).then(() => onFatal(new TrilogError("cancelled", PARENT_EXITED)));
     options.tls?.onRenewal(() => cores.reload());
     if (json) void printAddress(terminal, address, join.length > 0 ? null : broker.registering);
-    return { address, stop: () => cores.stop().then(stop) };
+    return { address, loopDelay: broker.process.loopDelay, stop: () => cores.stop().then(stop) };
   });
 }
 

@@ -3,6 +3,7 @@
 import { unlessAborted } from "../../base/abort.ts";
 import { setCrc32cFold } from "../../base/crc32c.ts";
 import { webAssemblyFold } from "../../base/crc32c_fold.ts";
+import type { EventLoopDelay } from "../../base/event_loop_delay.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { denoHeap, keepHeapSmall } from "../../terminal/deno_heap.ts";
 import { exitStatus } from "../../terminal/program.ts";
@@ -10,6 +11,7 @@ import { printError, type Terminal } from "../../terminal/terminal.ts";
 
 interface RunningServer {
   readonly address: string;
+  readonly loopDelay: EventLoopDelay;
   stop(): Promise<void>;
   /**
    * Runs the server's interactive terminal, if it has one. When the terminal session ends, the
@@ -33,7 +35,7 @@ export async function serve(
   printError(terminal, `listening on ${server.address}`);
   const ended = server.terminal === undefined ? failed : Promise.race([failed, server.terminal()]);
   const heap = denoHeap();
-  const collectionTimer = heap && keepHeapSmall(systemClock, heap);
+  const collectionTimer = heap && keepHeapSmall(systemClock, heap, server.loopDelay);
   const status = await unlessAborted(ended, signal).finally(() => collectionTimer?.cancel());
   await server.stop();
   return status ?? exitStatus.done;
