@@ -9,10 +9,9 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { existsSync } from "@std/fs";
-import { basename, resolve, toFileUrl } from "@std/path";
-import { Client } from "../../lib/queue/client/mod.ts";
-import { binary, Harness } from "../../tests/e2e/harness.ts";
+import type { Client } from "../../lib/queue/client/mod.ts";
+import { Harness } from "../../tests/e2e/harness.ts";
+import { type Build, buildIn, thisBuild } from "./checkouts.ts";
 import { formatInteger, median, refuse, report } from "./figures.ts";
 import { trilogJobs } from "./job_queues.ts";
 import { SteadyClient } from "./peers/steady_client.ts";
@@ -26,12 +25,6 @@ const STEADY_ROUND = { leadInMs: 200, measuredMs: 1_300 };
 const CONCURRENCY = 100;
 /** The rounds in which V8 compiles the code of a load. */
 const WARM_UPS = 3;
-
-interface Build {
-  readonly title: string;
-  readonly program: string;
-  readonly library: typeof Client;
-}
 
 /** Runs one round, and returns a figure for each row. */
 type Round = () => Promise<readonly number[]>;
@@ -89,13 +82,6 @@ function jobsPerSecond(elapsedMs: number): number {
   return JOBS / elapsedMs * 1_000;
 }
 
-async function buildIn(folder: string): Promise<Build> {
-  const program = resolve(folder, "dist/trilog");
-  if (!existsSync(program)) refuse(`there is no file ${program}. Run \`deno task compile\` there`);
-  const library = await import(toFileUrl(resolve(folder, "lib/queue/client/mod.ts")).href);
-  return { title: basename(resolve(folder)), program, library: library.Client };
-}
-
 /** Returns the figures of each build by round. The builds take turns, in alternating order. */
 async function measure(builds: readonly Build[], load: Load, rounds: number) {
   const { start, warmUps = WARM_UPS } = load;
@@ -136,7 +122,7 @@ if (![starts, rounds].every((count) => Number.isInteger(count) && count >= 1)) {
 }
 if (flags._.length === 0) refuse("name the folder of an earlier build");
 const others = await Promise.all(flags._.map((folder: unknown) => buildIn(String(folder))));
-const builds = [{ title: "this build", program: await binary(), library: Client }, ...others];
+const builds = [await thisBuild(), ...others];
 const rows: string[][] = [];
 for (const load of names.map((name) => LOADS[name])) {
   // Two starts of one build can differ by a tenth, with the places of leaders and V8's choices.

@@ -4,7 +4,7 @@ import { join } from "@std/path";
 import type { Harness } from "../../tests/e2e/harness.ts";
 import { markdownTable, writeReadmeTable } from "../../tests/support/readme_table.ts";
 
-const PAGES = ["figures.md", "figures/capacity.md"]
+const PAGES = ["figures.md", "figures/capacity.md", "figures/overload.md"]
   .map((page) => join(import.meta.dirname!, "../../docs", page));
 /** The time limit for one measurement, which allows for a busy machine. */
 const TIMEOUT_MS = 600_000;

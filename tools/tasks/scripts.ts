@@ -84,6 +84,12 @@ export const BENCHMARKS: Scripts = {
     needsBinary: true,
     description: "compare the jobs a second and the memory of a queue with and without a history",
   },
+  overload: {
+    script: "tools/bench/overload/run.ts",
+    needsBinary: true,
+    description: "judge throttled servers under surges, and slow disks, beside an earlier build " +
+      "([FOLDER] --only PART,...); writes docs/figures/overload.md",
+  },
   "small-machine": {
     script: "tools/bench/small_machine.ts",
     needsBinary: true,
