@@ -148,6 +148,20 @@ groups:
             The syncs of a server's disk often take over 250 ms, so other servers do its work as a
             leader. Check the disk, its throughput limit, and what else writes to it.
 
+      - alert: TrilogServerIsOverloaded
+        expr: |
+          max by (job, server) (trilog_event_loop_delay_seconds or
+          label_replace(max without (server) (trilog_peer_event_loop_delay_seconds),
+          "server", "$1", "peer", "(.*)")) > 0.1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Server {{ $labels.server }} is short of processor time"
+          description: >-
+            A server answers slowly, and may refuse new messages. Raise its processor limit, stop
+            other programs on its machine, or send less. A restart does not help.
+
       - alert: TrilogMemoryIsNearlyFull
         expr: |
           max by (job, server, share) (trilog_memory_fill_ratio) >= 0.85

@@ -88,6 +88,8 @@ spec:
           # The server keeps within this limit. docs/operations/memory.md has a table of sizes.
           resources:
             requests:
+              # Without a request, other pods can starve the server. A limit would pause it.
+              cpu: 500m
               memory: 2Gi
             limits:
               memory: 2Gi

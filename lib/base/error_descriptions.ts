@@ -52,8 +52,8 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "`trilog explain` that a leader exists.",
     ],
     overloaded: [
-      "The server has too many requests, connections or unwritten bytes, or one of its tables " +
-      "is full. The message says which.",
+      "The server is short of processor time, has too many requests, connections or unwritten " +
+      "bytes, or one of its tables is full. The message says which.",
       "Wait and retry, and send fewer requests at a time. If the message names a " +
       "[limit](limits.md), remove what you no longer need.",
     ],

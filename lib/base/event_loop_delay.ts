@@ -37,7 +37,7 @@ export class EventLoopDelay {
     this.weightedSum += Math.max(0, nowMs - dueMs) * (nowMs - this.lastMs);
     this.lastMs = nowMs;
     if (nowMs - this.intervalStartMs < INTERVAL_MS) return;
-    this.means.unshift(this.weightedSum / (nowMs - this.intervalStartMs));
+    this.means.unshift(Math.round(this.weightedSum / (nowMs - this.intervalStartMs)));
     this.means.pop();
     this.wasLate = this.means.slice(0, RECENT_INTERVALS).some((mean) => mean >= LATE_MS);
     this.intervalStartMs = nowMs;

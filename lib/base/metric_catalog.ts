@@ -87,6 +87,16 @@ const SERVER_METRICS = {
       "a broken link, a full disk or a slow disk. Otherwise 0.",
   ),
   trilog_connections: gauge("Open connections."),
+  trilog_event_loop_delay_seconds: gauge(
+    "How long events wait for the server's event loop, as the median of the last 15 seconds.",
+  ),
+  trilog_peer_event_loop_delay_seconds: gauge(
+    "The same delay of an overloaded peer, which may be too slow to return its own metrics.",
+    "peer",
+  ),
+  trilog_overload_refusals_total: counter(
+    "The requests with new messages that were refused for lack of processor time.",
+  ),
   trilog_running_calls: gauge("Requests of trilog's own protocol that are in progress."),
   trilog_received_bytes_total: counter("Bytes received from the network."),
   trilog_sent_bytes_total: counter("Bytes sent to the network."),

@@ -11,6 +11,7 @@ import { requireKnownState } from "../queue/broker/replicas/replica_start.ts";
 import { KafkaGateway } from "../queue/kafka/gateway.ts";
 import type { KafkaHost } from "../queue/kafka/host.ts";
 import { PartitionMachine } from "../queue/partition/machine.ts";
+import { queueClientAppends } from "./append_admission.ts";
 import { describeEntry, MANAGERS_GROUP } from "./stored_commands.ts";
 import { requireKnownStoreState, storeHosting } from "./store_partition.ts";
 import { serveStore } from "./store_service.ts";
@@ -39,6 +40,7 @@ export type KafkaSettings = Pick<KafkaHost, "autoCreatesTopics" | "logDirectory"
 
 export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
   const broker = Broker.start({ ...options, keyValueStore: storeHosting(options) });
+  queueClientAppends(broker.process);
   serveStore(broker, options.clock);
   serveHttpConsumers(broker);
   const { mux, peers, host, directory, portIdentity } = broker.process;
@@ -47,6 +49,7 @@ export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
       ...options,
       clock: broker.process.calendar,
       addresses: () => ({ address: broker.address, publicAddress: options.publicAddress }),
+      appends: broker.process.appends,
       clientsBufferBytes: mux.clients.maxBytes,
       managers: broker.queue.managers,
       // The data directory's feature level is a lower bound even while no manager responds.

@@ -4,6 +4,7 @@
  */
 
 import { sleep, type Timer } from "../base/clock.ts";
+import type { TrilogError } from "../base/errors.ts";
 import { copySigningKey, signingKeyOf } from "../queue/manager/stored_signing_key.ts";
 import { signingKeyMethod } from "../queue/protocol/users.ts";
 import { clientToken, tokenCredential } from "../consensus/net/keys.ts";
@@ -15,14 +16,23 @@ import { TopicDirectory } from "../queue/client/connection/topic_directory.ts";
 import { Managers } from "../queue/client/connection/managers.ts";
 import { Admission } from "../queue/http/admission.ts";
 import { HttpApi } from "../queue/http/api.ts";
-import type { BodyRules, HttpRequest, HttpResponse, RequestHead } from "../queue/http/message.ts";
+import {
+  type BodyRules,
+  type EntryRefusal,
+  failure,
+  type HttpRequest,
+  type HttpResponse,
+  MESSAGES_PATH,
+  type RequestHead,
+} from "../queue/http/message.ts";
 import { sessionKeyOf } from "../queue/http/sessions.ts";
 import { metadataMethod, metricsMethod } from "../queue/protocol/mod.ts";
 import { ACTIONS } from "../queue/sqs/actions/mod.ts";
-import { isSqsRequest } from "../queue/sqs/recognition.ts";
+import { isSqsRequest, isSqsSend } from "../queue/sqs/recognition.ts";
 import { SqsService } from "../queue/sqs/service.ts";
 import { dashboardRoutes } from "../monitor/dashboard/mod.ts";
 import { clusterStorePageRoutes } from "../monitor/dashboard/store_page.ts";
+import { HTTP_CLIENT_NAME } from "./append_admission.ts";
 import { MANAGERS_GROUP } from "./stored_commands.ts";
 import { registrationHandlers } from "../queue/registrations/routes.ts";
 
@@ -77,7 +87,7 @@ export class ClusterApi {
     this.client = Client.unconnected({
       bootstrap: managers,
       credential: tokenCredential(token),
-      name: "http",
+      name: HTTP_CLIENT_NAME,
       clock,
       random,
       newRequestId: newIdentity,
@@ -116,7 +126,23 @@ export class ClusterApi {
     if (this.mustAwaitClocks(request) || this.mustAwaitUsers(request)) {
       return sleep(this.options.process.calendar, STARTUP_POLL_MS).then(() => this.handle(request));
     }
-    return isSqsRequest(request) ? this.sqs.handle(request) : this.api.handle(request);
+    const { appends } = this.options.process;
+    const start = () => isSqsRequest(request) ? this.sqs.handle(request) : this.api.handle(request);
+    if (!appends.isLimiting || !isAppend(request, request.body)) return start();
+    const refusal = this.refuseAtEntry(request, request.body);
+    if (refusal !== null) return refusal.turn().then(() => refusal.response);
+    return appends.run({
+      start,
+      refuse: (error) => Promise.resolve(this.refusalOf(request, error)),
+      isAbandoned: () => request.signal.aborted,
+    });
+  }
+
+  /** See `HttpServerOptions.refuseAtEntry`. */
+  refuseAtEntry(head: RequestHead, body?: Uint8Array): EntryRefusal | null {
+    const { appends } = this.options.process;
+    const error = appends.isLimiting && isAppend(head, body) ? appends.refuseAtEntry() : null;
+    return error && { response: this.refusalOf(head, error), turn: () => appends.refusals.turn() };
   }
 
   /** See `HttpServerOptions.bodyRules`. */
@@ -129,6 +155,10 @@ export class ClusterApi {
     this.sqsClient.close();
     if (this.topics !== this.options.topics) this.topics.stop();
     this.keyTimer?.cancel();
+  }
+
+  private refusalOf(head: RequestHead, error: TrilogError): HttpResponse {
+    return this.sqs.bodyRules(head)?.refuse(error) ?? failure(error);
   }
 
   /** A server that has just started has only its own clock, and a job would keep a wrong due time. */
@@ -151,6 +181,10 @@ export class ClusterApi {
     return !signal.aborted && !isServerStopping?.() &&
       calendar.monotonicMs() - this.startedAtMs < sinceStartMs;
   }
+}
+
+function isAppend(head: RequestHead, body?: Uint8Array): boolean {
+  return (head.method === "POST" && MESSAGES_PATH.test(head.path)) || isSqsSend(head, body);
 }
 
 /** Returns what both APIs need. */

@@ -32,16 +32,17 @@ export class ClusterHttp {
     const api = this.api = new ClusterApi(options);
     const handle = api.handle.bind(api);
     const bodyRules = api.bodyRules.bind(api);
+    const refuseAtEntry = api.refuseAtEntry.bind(api);
+    const entry = { bodyRules, refuseAtEntry, maxBodiesBytes };
     this.service = listen === undefined
       ? null
-      : new HttpService({ ...options, listen, logger, onFatal, bodyRules, maxBodiesBytes }, handle);
+      : new HttpService({ ...options, ...entry, listen, logger, onFatal }, handle);
     this.shared = isShared
       ? HttpServer.withoutListener({
         clock: systemClock,
         handle,
-        bodyRules,
+        ...entry,
         maxConnections,
-        maxBodiesBytes,
         makeRoomForBody,
       })
       : null;

@@ -20,7 +20,7 @@ export interface ServedCertificate {
 }
 
 export interface HttpServiceOptions
-  extends Pick<HttpServerOptions, "bodyRules" | "makeRoomForBody"> {
+  extends Pick<HttpServerOptions, "bodyRules" | "refuseAtEntry" | "makeRoomForBody"> {
   /** The `host:port` to bind. Port 0 selects a free port. */
   readonly listen: string;
   /** The TLS certificate, or null for plain HTTP. */
@@ -56,31 +56,14 @@ export class HttpService {
   private async listen(
     handle: (request: HttpRequest) => Promise<HttpResponse>,
   ): Promise<HttpServer | MixedHttpServer | null> {
-    const {
-      listen,
-      logger,
-      maxConnections,
-      maxBodiesBytes,
-      tls,
-      onFatal,
-      bodyRules,
-      makeRoomForBody,
-    } = this.options;
+    const { listen, logger, tls, onFatal } = this.options;
     try {
       const host = hostOf(listen).replace(/^\[(.*)\]$/, "$1");
       const port = Number(listen.slice(listen.lastIndexOf(":") + 1));
-      const certificate = tls?.certificate;
-      const options = { host, port, clock: systemClock, handle, maxConnections, certificate };
+      const options = { ...this.options, clock: systemClock, handle };
       const server = tls?.mixed
-        ? new MixedHttpServer(tls.mixed, listen, {
-          clock: systemClock,
-          handle,
-          maxConnections,
-          maxBodiesBytes,
-          makeRoomForBody,
-          bodyRules,
-        })
-        : await HttpServer.listen({ ...options, maxBodiesBytes, makeRoomForBody, bodyRules });
+        ? new MixedHttpServer(tls.mixed, listen, options)
+        : await HttpServer.listen({ ...options, host, port, certificate: tls?.certificate });
       if (server instanceof HttpServer) {
         tls?.onRenewal((certificate) => server.renewCertificate(certificate));
       }

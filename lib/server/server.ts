@@ -151,6 +151,7 @@ const SHARED_METRICS = [
   "trilog_clock_offset_seconds",
   "trilog_build_info",
   "trilog_disk_free_bytes",
+  "trilog_peer_event_loop_delay_seconds",
 ];
 
 /** The metrics that are 1 for a server if they are 1 for its manager or its broker. */

@@ -212,6 +212,13 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     `${SERVER},share="process"`,
   ),
   TrilogDiskIsSlow: lasting("trilog_disk_slow", 1, 0, SERVER),
+  TrilogServerIsOverloaded: {
+    ...lasting("trilog_event_loop_delay_seconds", 0.3, 0.02, SERVER),
+    alsoFires: [{
+      'trilog_peer_event_loop_delay_seconds{server="s2",peer="s1"}': always(0.3),
+      'trilog_peer_event_loop_delay_seconds{server="s3",peer="s1"}': always(0.3),
+    }],
+  },
   TrilogLinkIsBroken: lasting('trilog_link_broken{peer="s2"}', 1, 0, `${SERVER},peer="s2"`),
   TrilogCompactionLacksSpace: lasting(
     "trilog_partition_compaction_missing_bytes",

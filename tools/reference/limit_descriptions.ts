@@ -619,6 +619,18 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "Further requests are refused with `overloaded`.",
     ],
     [
+      "Appends that wait in a server that is short of processor time",
+      `${count(limits.waitingAppends)} for ${time(limits.appendWaitMs)}, with ` +
+      `${size(limits.waitingAppendBytes)} in trilog's protocol`,
+      "They are [refused](../operations/overload.md) with `overloaded`, over HTTP up to " +
+      `${time(limits.refusalDelayMs)} later. Kafka's are only delayed.`,
+    ],
+    [
+      "Sustained delay of a server's event loop",
+      time(limits.overloadedLoopMs),
+      "`trilog explain` reports `server_overloaded`.",
+    ],
+    [
       "Uncommitted writes of one partition",
       size(limits.uncommittedBytes),
       "Further writes get `overloaded`, and producers retry them.",

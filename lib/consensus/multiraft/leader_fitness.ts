@@ -6,8 +6,9 @@
 
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { EventLoopDelay } from "../../base/event_loop_delay.ts";
+import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
-import { labelledMetric, metric } from "../../base/metric_catalog.ts";
+import { labelledMetric, metric, type Series } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
 import { every } from "../../base/periodic.ts";
 import {
@@ -38,6 +39,8 @@ const MAX_TRANSFERS_PER_CHECK = 256;
 const TRANSFER_RETRY_MS = 5_000;
 /** The time for which a link that another process has reported counts as broken. */
 const REPORTED_LINK_MS = 10_000;
+/** A starved process pings rarely, and one that stays silent for longer has probably stopped. */
+const REPORTED_DELAY_MS = 10_000;
 
 const HEALTHY: FitnessReport = {
   penalty: 0,
@@ -46,6 +49,7 @@ const HEALTHY: FitnessReport = {
   linkEnds: [],
   hasSlowSyncs: false,
   isLate: false,
+  loopDelayMs: 0,
 };
 
 /** What the role of a process contributes. */
@@ -66,7 +70,7 @@ export interface LeaderFitnessOptions extends FitnessHooks {
   readonly replicas: () => Iterable<Replica>;
   readonly diskReport: () => DiskReport;
   readonly syncTimes: SyncTimes | undefined;
-  readonly loopDelay: Pick<EventLoopDelay, "isLate">;
+  readonly loopDelay: EventLoopDelay;
   /** See `Host.pausedMs`. */
   readonly pausedMs: () => number;
   readonly clock: Clock;
@@ -127,6 +131,7 @@ export class LeaderFitness {
 
   /** Returns whether a peer would keep a leadership, instead of giving it away again. */
   mayTransferTo(peer: ReplicaId): boolean {
+    if (this.options.peers.linkState(peer)?.report?.isLate && !this.latest.isLate) return false;
     if (this.options.peers.diskOf(peer).memory?.usedUp.includes(WHOLE_PROCESS)) return false;
     const { hasSlowSyncs, penalty } = this.options.peers.linkState(peer)?.report ?? HEALTHY;
     // Between two slow disks, the election would stop the group's writes for seconds.
@@ -159,7 +164,16 @@ export class LeaderFitness {
       labelledMetric("trilog_link_broken", [...names].map((name) => [[name], 1])),
       metric("trilog_disk_slow", Number(this.disk?.isSlow ?? false)),
       metric("trilog_avoids_leadership", Number(this.latest.penalty > 0)),
+      labelledMetric("trilog_peer_event_loop_delay_seconds", this.overloadedPeers()),
     ];
+  }
+
+  private overloadedPeers(): Series<[string]>[] {
+    const { peers, clock, nameOf } = this.options;
+    return peers.linkStates().filter(({ report, reportedAtMs }) =>
+      report !== null && report.loopDelayMs > limits.overloadedLoopMs &&
+      clock.monotonicMs() - reportedAtMs < REPORTED_DELAY_MS
+    ).map(({ peer, report }) => [[nameOf(peer)], report!.loopDelayMs / 1_000]);
   }
 
   /** The processes whose faults count for this one. */
@@ -181,7 +195,8 @@ export class LeaderFitness {
     const previous = this.latest.penalty;
     const penalty = Math.max(this.nextPenalty(), this.sibling?.latest.penalty ?? 0);
     const hasSlowSyncs = this.parts.some(({ disk }) => disk?.isSuspected);
-    this.latest = { ...links, penalty, hasSlowSyncs, isLate: this.options.loopDelay.isLate };
+    const { isLate, sustainedMs: loopDelayMs } = this.options.loopDelay;
+    this.latest = { ...links, penalty, hasSlowSyncs, isLate, loopDelayMs };
     if (penalty !== previous) peers.pingAll();
     if (penalty > 0 && previous === 0) {
       logger.warn("giving leaderships to healthier servers, if there are any", {

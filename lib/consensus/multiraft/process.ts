@@ -6,6 +6,7 @@
  */
 
 import type { StoredKey } from "../net/keys.ts";
+import { AppendQueue } from "../../base/append_queue.ts";
 import { type Clock, sleep, type Timer, withWallTime } from "../../base/clock.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { EventLoopDelay } from "../../base/event_loop_delay.ts";
@@ -154,8 +155,9 @@ export class ServerProcess {
   readonly settledClock: Clock;
   readonly mux: Mux;
   readonly host: Host;
-  /** A process and its neighbour share one event loop. */
+  /** A process and its neighbour share one event loop, and therefore one queue of appends. */
   readonly loopDelay: EventLoopDelay;
+  readonly appends: AppendQueue;
   /** It is null for the nodes of a bank or a separate key-value store. */
   readonly fitness: LeaderFitness | null;
   readonly counters: NetCounters = newCounters();
@@ -189,6 +191,7 @@ export class ServerProcess {
     const policy = this.policy(random.below(START_NONCES), keys);
     const { counters } = this;
     this.loopDelay = options.neighbour?.loopDelay ?? new EventLoopDelay(clock.monotonicMs());
+    this.appends = options.neighbour?.appends ?? new AppendQueue(clock, this.loopDelay);
     this.rpc = new RpcServer({ clock, logger });
     this.caller = new RpcClient({ policy, clock, random, counters, sockets });
     const time = this.time = new ClusterTime(

@@ -58,6 +58,14 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
     metric("trilog_dropped_frames_total", counters.dropped),
     metric("trilog_refused_connections_total", counters.refused + counters.malformed),
     // A process and its neighbour belong to one program, which is reported once.
-    ...options.neighbour === undefined ? options.programMetrics?.() ?? [] : [],
+    ...options.neighbour === undefined ? programFamilies(process) : [],
+  ];
+}
+
+function programFamilies({ loopDelay, appends, options }: ServerProcess): MetricFamily[] {
+  return [
+    metric("trilog_event_loop_delay_seconds", loopDelay.sustainedMs / 1_000),
+    metric("trilog_overload_refusals_total", appends.refusedCount),
+    ...options.programMetrics?.() ?? [],
   ];
 }

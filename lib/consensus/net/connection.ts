@@ -39,6 +39,8 @@ const MAX_CHUNK_BYTES = 256 * 1024;
  * number.
  */
 const CHUNK_FREE_SPACE_DIVISOR = 4;
+/** It is shared, because a stack trace would add much to the cost of each HTTP connection. */
+const OTHER_PROTOCOL = connectionClosedError("it speaks another protocol");
 
 /** The number of frames that are handled between two checks of the time slice. */
 const CLOCK_CHECK_FRAMES = 8;
@@ -297,7 +299,7 @@ export class Connection {
     const { socket, takeOver } = this.options;
     if (protocol === "other" && takeOver!(socket, firstBytes)) {
       this.socketClosed = true;
-      this.closeReason = connectionClosedError("it speaks another protocol");
+      this.closeReason = OTHER_PROTOCOL;
       this.socketEnded.resolve();
       return false;
     }

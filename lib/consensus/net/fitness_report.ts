@@ -20,17 +20,21 @@ export interface FitnessReport {
   readonly hasSlowSyncs: boolean;
   /** Whether the event loop has been late recently. Releases up to 0.6.0 do not report it. */
   readonly isLate: boolean;
+  /** The sustained delay of the event loop in whole milliseconds, or 0 from those releases. */
+  readonly loopDelayMs: number;
 }
 
 export function encodeFitnessReport(report: FitnessReport): Packable {
-  const { penalty, missing, reached, linkEnds, hasSlowSyncs, isLate } = report;
-  return [penalty, missing, reached, linkEnds, hasSlowSyncs, isLate];
+  const { penalty, missing, reached, linkEnds, hasSlowSyncs, isLate, loopDelayMs } = report;
+  return [penalty, missing, reached, linkEnds, hasSlowSyncs, isLate, loopDelayMs];
 }
 
 /** Throws `malformed`. Further fields are ignored, so that a later release can add some. */
 export function decodeFitnessReport(packed: Packable | undefined): FitnessReport | null {
   if (packed === undefined) return null;
-  const [penalty, missing, reached, linkEnds, hasSlowSyncs, isLate] = asFrame(packed);
+  const [penalty, missing, reached, linkEnds, hasSlowSyncs, isLate, loopDelayMs = 0] = asFrame(
+    packed,
+  );
   return {
     penalty: asCount(penalty),
     missing: asFrame(missing).map(asText),
@@ -38,5 +42,6 @@ export function decodeFitnessReport(packed: Packable | undefined): FitnessReport
     linkEnds: asFrame(linkEnds).map(asText),
     hasSlowSyncs: hasSlowSyncs === true,
     isLate: isLate === true,
+    loopDelayMs: asCount(loopDelayMs),
   };
 }

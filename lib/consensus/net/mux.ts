@@ -5,7 +5,7 @@
  */
 
 import { AssertionError } from "../../base/assert.ts";
-import { type Clock, sleep, type Timer } from "../../base/clock.ts";
+import { type Clock, sleep, type Timer, yieldToEventLoop } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { LARGE_BATCHES_LEVEL, levelOf } from "../../base/levels.ts";
 import { ByteReservations, type Release } from "../../base/byte_reservations.ts";
@@ -69,6 +69,8 @@ export interface MuxOptions extends PortIdentity {
 
 /** The delay after a failed accept, which usually means that no file descriptors are left. */
 const ACCEPT_RETRY_MS = 50;
+/** While connections keep arriving, the runtime would read nothing from the open ones. */
+const ACCEPTS_PER_TURN = 32;
 /** A peer's connection is closed after this long without a ping. Peers ping once per second. */
 const PING_TIMEOUT_MS = 10_000;
 /** The runtime's error text when a client connects to a TLS port without TLS. */
@@ -225,12 +227,13 @@ export class Mux {
   }
 
   private async acceptLoop(listener: Listener): Promise<void> {
-    while (!this.closing) {
+    for (let count = 1; !this.closing; count += 1) {
       try {
         // At the connection limit, yield to the event loop before the next accept, because closed
         // sockets keep their descriptors until their pending reads have ended.
         const outcome = this.handleAccepted(await listener.accept(), listener);
         if (outcome === "full") await sleep(this.options.clock, 0);
+        else if (count % ACCEPTS_PER_TURN === 0) await yieldToEventLoop(this.options.clock);
       } catch (thrown) {
         if (this.closing) return;
         if (isReset(thrown)) continue;

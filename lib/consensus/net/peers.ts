@@ -53,6 +53,7 @@ export interface LinkState {
   readonly isHeard: boolean;
   /** The report in the peer's last ping, or null if it had none, as in releases up to 0.5.0. */
   readonly report: FitnessReport | null;
+  readonly reportedAtMs: number;
 }
 
 /**
@@ -213,6 +214,7 @@ class PeerLink extends Link<PeersOptions> {
   inboundCount = 0;
   disk = NO_DISK_REPORT;
   private report: FitnessReport | null = null;
+  private reportedAtMs = -Infinity;
   /** The time of the last ping or pong since this side's connection last ended. */
   private heardAtMs = -Infinity;
   /** Whether the peer's last pong said that it has no connection to this process. */
@@ -280,14 +282,14 @@ class PeerLink extends Link<PeersOptions> {
   recordPing(disk: DiskReport, report: FitnessReport | null): void {
     this.disk = disk;
     this.report = report;
-    this.heardAtMs = this.options.clock.monotonicMs();
+    this.heardAtMs = this.reportedAtMs = this.options.clock.monotonicMs();
     this.isOneWay = false;
   }
 
   state(): LinkState {
-    const { peer, report, connection, isOneWay } = this;
+    const { peer, report, reportedAtMs, connection, isOneWay } = this;
     const isHeard = this.options.clock.monotonicMs() - this.heardAtMs < HEARD_MS;
-    return { peer, isWorking: connection !== null && !isOneWay, isHeard, report };
+    return { peer, isWorking: connection !== null && !isOneWay, isHeard, report, reportedAtMs };
   }
 
   inboundChanged(): void {

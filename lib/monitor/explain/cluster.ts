@@ -38,6 +38,7 @@ import { bySeverity, type Evidence, type Finding, orHealthy } from "./evidence.t
 import { brokenLinksOf } from "./fitness_findings.ts";
 import { growthOf, isPartOfServer } from "./growth.ts";
 import { absenceOf, hasEnded, type Outage, outageOf, partitionsAtRisk } from "./outage.ts";
+import { OVERLOAD_ADVICE, overloadOf } from "./overload_findings.ts";
 import { mergeServerFindings, remainingManagers } from "./server_findings.ts";
 import { explainStore, STORE_NAME } from "./store_findings.ts";
 import { certificateAdvice } from "./tls_findings.ts";
@@ -58,8 +59,9 @@ const REPLICATION_ADVICE: Readonly<Record<number, string>> = {
 };
 
 const UNRESPONSIVE_ADVICE =
-  "Its process is suspended or hung, or its machine is unreachable. End a hung process and " +
-  "restart it with its data directory. To resume a suspended process, run this on its machine";
+  "Its process is suspended or hung, or its machine is unreachable or overloaded. End a hung " +
+  "process and restart it with its data directory, but give a busy one more processor time. " +
+  "To resume a suspended process, run this on its machine";
 
 /** The maximum number of partitions that a finding lists by name. The rest are only counted. */
 const MAX_LISTED_NAMES = 4;
@@ -289,8 +291,9 @@ export function explainServers(
     describeImpact(absent, evidence.status, consequences);
   // The dashboard at one end of a broken link gets no answer from the other, which needs no restart.
   const linkEnds = brokenLinksOf(evidence).flatMap(({ ends }) => ends);
+  const isExplained = (id: string) => linkEnds.includes(id) || overloadOf(id, evidence) !== null;
   return mergeServerFindings(parts, evidence, impactOf)
-    .filter(({ code, subject }) => code !== "server_unresponsive" || !linkEnds.includes(subject));
+    .filter(({ code, subject }) => code !== "server_unresponsive" || !isExplained(subject));
 }
 
 export function explainManager(manager: ManagerStatus, evidence: Evidence): Finding[] {
@@ -325,6 +328,7 @@ export function explainManager(manager: ManagerStatus, evidence: Evidence): Find
 
 /** Returns the remedy for a server that is known to be running, or null for any other. */
 function connectionRemedy(id: string, evidence: Evidence): [advice: string, command: null] | null {
+  if (overloadOf(id, evidence) !== null) return [OVERLOAD_ADVICE, null];
   const isRunning = evidence.contacts.get(id)?.failure === null;
   const advice = certificateAdvice(id, evidence) ?? (isRunning ? CHECK_NETWORK_ADVICE : null);
   return advice === null ? null : [advice, null];

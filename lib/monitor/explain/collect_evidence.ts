@@ -24,6 +24,7 @@ import { jobReportsIn } from "./job_reports.ts";
 import { lagsIn } from "./lagging.ts";
 import { droppedLinesIn } from "./log_findings.ts";
 import { groupsMissingMessagesOf } from "./missed_messages.ts";
+import { loopDelaysIn } from "./overload_findings.ts";
 import { storeUsageIn } from "./store_findings.ts";
 import { timeReportsIn } from "./time_findings.ts";
 import { REJECTED_CERTIFICATE, tlsReportIn } from "./tls_findings.ts";
@@ -97,6 +98,7 @@ export async function readContacts(
     address,
     callServer(address, metricsMethod, { asker: "explain" }, metricsDeadlineMs),
   ]));
+  const leaderAddress = managers.find(({ role }) => role === "leader")?.address;
   const contact = async ({ id, address }: Server, probe: Promise<unknown>) => {
     // Metrics are expensive with thousands of partitions, so a server that is slow to return them
     // still counts as reachable.
@@ -104,7 +106,10 @@ export async function readContacts(
       ({ families }) => reportsIn(id, families),
       () => ({ freeBytes: null, lacksMetrics: true }),
     );
-    const failure = await probe.then(() => null, contactFailure);
+    const probeFailure = await probe.then(() => null, contactFailure);
+    // The managers' leader has just returned the status, so it is probably only slow.
+    const isOnlySlow = address === leaderAddress && !("lacksMetrics" in await metrics);
+    const failure = isOnlySlow ? null : probeFailure;
     const reportedMetrics = failure === null ? await metrics : { freeBytes: null };
     return [id, { failure, ageMs: 0, ...reportedMetrics }] as const;
   };
@@ -142,6 +147,7 @@ export function reportsIn(
     tls: tlsReportIn(families),
     corruptGroups: corruptGroupsIn(families),
     droppedLines: droppedLinesIn(families),
+    loopDelays: loopDelaysIn(id, families),
     ...timeReportsIn(families),
     ...fitnessReportsIn(families),
   };

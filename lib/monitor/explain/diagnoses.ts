@@ -6,6 +6,7 @@
 import { explainBlockedCompactions, explainDisks } from "./disk_findings.ts";
 import type { Evidence, Finding } from "./evidence.ts";
 import { explainLinks, explainSlowDisks } from "./fitness_findings.ts";
+import { explainOverloads } from "./overload_findings.ts";
 import { explainJobs } from "./job_findings.ts";
 import { explainBacklogs, explainLags } from "./lagging.ts";
 import { explainLogs } from "./log_findings.ts";
@@ -20,6 +21,7 @@ const SERVER_DIAGNOSES: readonly ((evidence: Evidence) => Finding[])[] = [
   explainDisks,
   explainMemory,
   explainSlowDisks,
+  explainOverloads,
   explainCorruption,
   explainClocks,
   explainTls,

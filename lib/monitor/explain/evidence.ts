@@ -29,6 +29,10 @@ export interface Contact {
   readonly disk?: DiskUsage;
   readonly memory?: MemoryUsage | undefined;
   readonly hasSlowDisk?: boolean;
+  /** The delay of the server's event loop, and those of its overloaded peers. */
+  readonly loopDelays?:
+    | readonly { readonly server: string; readonly delayMs: number }[]
+    | undefined;
   /** The names of the running servers to which this server has no working link. */
   readonly brokenLinks?: readonly string[];
   /** The server's data directory and a manager's HTTP address, if the server reported them. */

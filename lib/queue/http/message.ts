@@ -55,10 +55,20 @@ export interface HttpRequest {
 /** The part of a request that arrives before its body. */
 export type RequestHead = Pick<HttpRequest, "method" | "path" | "query" | "headers">;
 
+/** The paths of the routes that send messages, which may be large. */
+export const MESSAGES_PATH = /^\/(topics\/[^/]+\/messages|producer\/produce)\/?$/;
+
 /** How the body of a request is limited, and how a body that cannot be read is refused. */
 export interface BodyRules {
   readonly maxBytes: number;
   refuse(error: TrilogError): HttpResponse;
+}
+
+/** The refusal of a request that an overloaded server does not parse. */
+export interface EntryRefusal {
+  readonly response: HttpResponse;
+  /** Resolves when the server has time for the next request of the same connection. */
+  turn(): Promise<void>;
 }
 
 export interface HttpResponse {

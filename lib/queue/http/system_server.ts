@@ -21,9 +21,11 @@ import { limitHandshakes } from "../../consensus/net/tls_handshakes.ts";
 import { type Closable, Connections } from "./connections.ts";
 import {
   type BodyRules,
+  type EntryRefusal,
   failure,
   type HttpRequest,
   type HttpResponse,
+  MESSAGES_PATH,
   type RequestHead,
   unreadableRequestError,
 } from "./message.ts";
@@ -39,8 +41,6 @@ const MAX_HANDSHAKES = 256;
 
 const DEFAULT_BODY_RULES: BodyRules = { maxBytes: limits.httpBodyBytes, refuse: failure };
 const MESSAGES_BODY_RULES: BodyRules = { maxBytes: limits.httpMessagesBodyBytes, refuse: failure };
-/** The paths of the routes that send messages, which may be large. */
-const MESSAGES_PATH = /^\/(topics\/[^/]+\/messages|producer\/produce)\/?$/;
 /**
  * Larger bodies and responses wait for each other. Otherwise a few of them would exhaust the memory
  * of all requests, and would cause each other's failure.
@@ -77,6 +77,8 @@ export interface HttpServerOptions {
   readonly handle: (request: HttpRequest) => Promise<HttpResponse>;
   /** Returns the rules for a request of another API on this port, or null for the usual ones. */
   readonly bodyRules?: ((head: RequestHead) => BodyRules | null) | undefined;
+  /** Is asked before the body of a request is read. A result of null lets the request in. */
+  readonly refuseAtEntry?: ((head: RequestHead) => EntryRefusal | null) | undefined;
   /**
    * The maximum number of open connections. Defaults to `limits.httpConnections`. See
    * {@link Connections}.
@@ -112,6 +114,7 @@ export class HttpServer {
   private readonly adoptedConnections = new Map<Duplex & Closable, AdoptedConnection>();
   /** The maximum number of concurrent TLS handshakes, or 0 without TLS. */
   private readonly maxHandshakes: number;
+  private readonly usedSockets = new WeakSet<Socket>();
   private closing = false;
   /** The controllers that end the streaming responses. */
   private readonly streams = new Set<AbortController>();
@@ -222,7 +225,7 @@ export class HttpServer {
       limitHandshakes(server, this.maxHandshakes);
       server.on("secureConnection", onConnection);
     }
-    server.on("request", (request, response) => void this.serve(request, response));
+    server.on("request", (request, response) => this.receive(request, response));
     server.on("clientError", refuseInvalidInput);
     return server;
   }
@@ -301,11 +304,33 @@ export class HttpServer {
     for (const stream of this.adoptedConnections.keys()) stream.destroy();
   }
 
-  /** Reads a request immediately, and answers it after all earlier requests on its connection. */
-  private async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  private receive(request: IncomingMessage, response: ServerResponse): void {
     if (!this.connections.acceptsRequest(request.socket)) return;
     const adopted = this.adoptedConnections.get(request.socket);
     if (adopted !== undefined) adopted.idleSinceMs = null;
+    const isReused = this.usedSockets.has(request.socket);
+    this.usedSockets.add(request.socket);
+    const head = headOf(request);
+    // The shortcut bypasses the limits on bodies and on unread responses, so it must need neither.
+    const isSimple = Number(request.headers["content-length"]) <= UNTHROTTLED_BYTES &&
+      response.socket !== null && response.shouldKeepAlive && !this.closing;
+    const refusal = isSimple ? this.options.refuseAtEntry?.(head) : null;
+    if (!refusal) return void this.serve(request, head, response);
+    const { status, headers, body } = refusal.response;
+    const allHeaders = { ...headers, "content-length": Buffer.byteLength(body) };
+    const send = () => response.writeHead(status, allHeaders).end(body);
+    request.resume();
+    // A new connection may already have waited for seconds before it was accepted.
+    if (isReused) void refusal.turn().then(send);
+    else send();
+  }
+
+  /** Reads a request immediately, and answers it after all earlier requests on its connection. */
+  private async serve(
+    request: IncomingMessage,
+    head: RequestHead,
+    response: ServerResponse,
+  ): Promise<void> {
     const disconnected = new AbortController();
     const { promise: ended, resolve } = Promise.withResolvers<void>();
     const end = () => {
@@ -323,7 +348,6 @@ export class HttpServer {
       reservedBytes = 0;
       return false;
     };
-    const head = headOf(request);
     const rules = this.options.bodyRules?.(head) ??
       (MESSAGES_PATH.test(head.path) ? MESSAGES_BODY_RULES : DEFAULT_BODY_RULES);
     const declaredBytes = Number(request.headers["content-length"] ?? 0);

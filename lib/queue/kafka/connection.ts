@@ -5,6 +5,7 @@
  * connection holds at most one large response in memory.
  */
 
+import type { AppendQueue } from "../../base/append_queue.ts";
 import type { Release } from "../../base/byte_reservations.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
@@ -38,6 +39,8 @@ const LARGE_REQUEST_BYTES = 64 * 1024;
 const PARSED_SIZE_FACTOR = 16;
 /** The first version of ApiVersions that contains the name of the client software (KIP-511). */
 const CLIENT_NAME_MIN_VERSION = 3;
+/** A connection's later requests, which may be heartbeats, wait behind a delayed Produce request. */
+const MAX_PRODUCE_DELAY_MS = 500;
 
 export interface KafkaConnectionOptions {
   readonly socket: Pick<Socket, "read" | "write">;
@@ -53,6 +56,7 @@ export interface KafkaConnectionOptions {
   readonly reserve?: Reserve;
   /** Waits until a small server may read a request. A result of null closes the connection. */
   readonly waitForTurn?: Reserve | null;
+  readonly appends?: AppendQueue | undefined;
 }
 
 /** A response frame, or null if the client expects none. */
@@ -161,12 +165,30 @@ export class KafkaConnection {
   private handleRequest(frame: Uint8Array): Promise<void> | null {
     const tickets = this.tickets.forNextRequest();
     if (isProduce(frame)) {
-      const { dispatcher, peer } = this.options;
+      const { dispatcher, peer, appends } = this.options;
+      if (appends?.isLimiting) return this.produceInTurn(appends, frame, tickets);
       this.respondInOrder(frame.length, dispatcher.respond(frame, peer, tickets));
       return peer.order.allStarted && this.holdUntilStarted(frame.length);
     }
     this.queueRequest(frame, tickets);
     return null;
+  }
+
+  /** A refusal could let a later batch overtake this one, so the connection pauses instead. */
+  private async produceInTurn(
+    appends: AppendQueue,
+    frame: Uint8Array,
+    tickets: RequestTickets,
+  ): Promise<void> {
+    const { dispatcher, peer } = this.options;
+    const started = deferred<void>();
+    const start = () => {
+      started.resolve();
+      return dispatcher.respond(frame, peer, tickets);
+    };
+    this.respondInOrder(frame.length, appends.run({ start, maxWaitMs: MAX_PRODUCE_DELAY_MS }));
+    await started.promise;
+    await this.holdUntilStarted(frame.length);
   }
 
   private queueRequest(frame: Uint8Array, tickets: RequestTickets): void {

@@ -1,5 +1,6 @@
 /** This module defines what the Kafka gateway needs from the broker in which it runs. */
 
+import type { AppendQueue } from "../../base/append_queue.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Random } from "../../base/prng.ts";
@@ -52,6 +53,8 @@ export interface KafkaHost {
    */
   managersLog(): Promise<{ readonly last: number; readonly commit: number } | null>;
   readonly clock: Clock;
+  /** Delays Produce requests while the server is short of processor time. */
+  readonly appends?: AppendQueue;
   readonly random: Random;
   readonly logger: Logger;
   readonly managers: Pick<Managers, "request">;

@@ -6,6 +6,8 @@ import type { HttpRequest, RequestHead } from "../http/message.ts";
 const QUEUE_PATH = /^\/\d+\/[^/]+\/?$/;
 const PRESIGNED = /(?:^|&)X-Amz-Credential=[^&]*(?:\/|%2F)sqs(?:\/|%2F)aws4_request/i;
 const ACTION = /(?:^|&)Action=/;
+/** It also matches SendMessageBatch. */
+const SEND_ACTION = /(?:^|&)Action=SendMessage/;
 
 /** Returns whether a path has the form `/ACCOUNT/NAME`, which no route of the HTTP API has. */
 export function isQueuePath(path: string): boolean {
@@ -21,6 +23,13 @@ export function isSqsRequest(request: HttpRequest): boolean {
 export function mayBeSqsRequest(head: RequestHead): boolean {
   return hasSqsHead(head) ||
     (isPostToRoot(head) && (head.headers["content-type"] ?? "").includes("form-urlencoded"));
+}
+
+/** Returns whether a request is known to send messages. A form names its action in its `body`. */
+export function isSqsSend(head: RequestHead, body?: Uint8Array): boolean {
+  if (!mayBeSqsRequest(head)) return false;
+  return head.headers["x-amz-target"]?.includes(".SendMessage") ??
+    (SEND_ACTION.test(head.query) || (body !== undefined && SEND_ACTION.test(displayText(body))));
 }
 
 function hasSqsHead({ method, path, query, headers }: RequestHead): boolean {

@@ -1,8 +1,8 @@
 /** These tests check HTTP on a port that is shared with other protocols. */
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertStringIncludes, fail } from "@std/assert";
 import { displayText, utf8 } from "../../../lib/base/bytes.ts";
-import type { Clock } from "../../../lib/base/clock.ts";
+import { type Clock, sleep } from "../../../lib/base/clock.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { parseAddress } from "../../../lib/consensus/net/address.ts";
@@ -19,11 +19,20 @@ function nodeWithHttp(arrivalMs = 60_000, clock: Clock = systemClock) {
     seen.push(request);
     return Promise.resolve(success({ path: request.path, body: displayText(request.body) }));
   };
+  const refusal = {
+    response: { status: 503, headers: {}, body: "busy" },
+    turns: 0,
+    turn() {
+      this.turns += 1;
+      return sleep(clock, 1);
+    },
+  };
+  const refuseAtEntry = ({ path }) => path === "/refused" ? refusal : null;
   const node = new TestNode();
-  const server = HttpServer.withoutListener({ clock, handle, arrivalMs });
+  const server = HttpServer.withoutListener({ clock, handle, arrivalMs, refuseAtEntry });
   node.mux.register(new HttpAdapter(server));
   const close = () => server.close().then(() => node.close());
-  return { node, seen, server, [Symbol.asyncDispose]: close };
+  return { node, seen, server, refusal, [Symbol.asyncDispose]: close };
 }
 
 Deno.test("HTTP and our own protocol share a port", async () => {
@@ -37,6 +46,29 @@ Deno.test("HTTP and our own protocol share a port", async () => {
   assert(seen[0].from.startsWith("127.0.0.1:"), seen[0].from);
   using client = newClient();
   assertEquals(await client.call(node.address, "echo", 1, { deadlineMs: 5_000 }), 1);
+});
+
+Deno.test("a refusal at entry skips the body, and keeps the connection and its order", async () => {
+  await using door = nodeWithHttp();
+  using socket = await Deno.connect(parseAddress(door.node.address));
+  const body = "GET /body HTTP/1.1\r\nHost: a\r\n\r\n";
+  const head = (path: string) =>
+    `POST ${path} HTTP/1.1\r\nHost: a\r\nContent-Length: ${body.length}\r\n\r\n`;
+  const exchange = async (sent: string, end: string) => {
+    await socket.write(utf8(sent));
+    const buffer = new Uint8Array(4_096);
+    let text = "";
+    while (!text.endsWith(end)) {
+      text += displayText(buffer.subarray(0, await socket.read(buffer) ?? fail(text)));
+    }
+    return text.match(/(?<=HTTP\/1.1 )\d+/g);
+  };
+  assertEquals([await exchange(head("/refused"), "busy"), door.refusal.turns], [["503"], 0]);
+  assertEquals(await exchange(body + head("/refused") + body + head("/next") + body, "}\n"), [
+    "503",
+    "200",
+  ]);
+  assertEquals([door.seen.map(({ path }) => path), door.refusal.turns], [["/next"], 1]);
 });
 
 Deno.test("a connection stays open between requests, until it has been idle for long", async () => {

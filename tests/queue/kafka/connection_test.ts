@@ -4,6 +4,7 @@
  */
 
 import { assertEquals, assertRejects } from "@std/assert";
+import { AppendQueue } from "../../../lib/base/append_queue.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { KafkaConnection } from "../../../lib/queue/kafka/connection.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
@@ -65,7 +66,10 @@ function connect(
     },
     write: () => NEVER,
   };
+  const loop = { isLate: false };
+  const appends = new AppendQueue(clock, loop);
   const connection = new KafkaConnection({
+    appends,
     socket,
     firstBytes: new Uint8Array(0),
     clock,
@@ -74,7 +78,14 @@ function connect(
     unreadResponses: new UnreadResponses(),
     hold: (bytes) => heldBytes = bytes,
   });
-  return { clock, served: connection.serve(), begun: () => begun, heldBytes: () => heldBytes };
+  return {
+    clock,
+    loop,
+    appends,
+    served: connection.serve(),
+    begun: () => begun,
+    heldBytes: () => heldBytes,
+  };
 }
 
 Deno.test("a client that sends no request for ten minutes is disconnected", async () => {
@@ -88,6 +99,16 @@ Deno.test("no more requests are read while 64 requests of a connection are pendi
   const { begun } = connect(100);
   await sleep(20);
   assertEquals(begun(), 64);
+});
+
+Deno.test("an overloaded server delays Produce requests one by one, and refuses none", async () => {
+  const { clock, loop, appends, begun } = connect(3);
+  loop.isLate = true;
+  while (appends.refuseAtEntry() === null) appends.run({ start: () => NEVER });
+  for (const count of [0, 1, 2, 3]) {
+    await clock.run(450);
+    assertEquals(begun(), count);
+  }
 });
 
 Deno.test("no more is read while the batches of a request are waiting to start", async () => {

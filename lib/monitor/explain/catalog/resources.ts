@@ -90,6 +90,24 @@ export const RESOURCE_FINDINGS = {
         "writes to it.",
     },
   },
+  server_overloaded: {
+    level: "suspect",
+    meaning:
+      `A server is short of processor time: its event loop is over ${limits.overloadedLoopMs} ms late.`,
+    alert: {
+      name: "TrilogServerIsOverloaded",
+      expression: [
+        "max by (job, server) (trilog_event_loop_delay_seconds or",
+        "label_replace(max without (server) (trilog_peer_event_loop_delay_seconds),",
+        `"server", "$1", "peer", "(.*)")) > ${limits.overloadedLoopMs / 1_000}`,
+      ],
+      duration: "5m",
+      severity: "warning",
+      summary: "Server {{ $labels.server }} is short of processor time",
+      description: "A server answers slowly, and may refuse new messages. Raise its processor " +
+        "limit, stop other programs on its machine, or send less. A restart does not help.",
+    },
+  },
   memory_nearly_full: {
     level: "warning",
     meaning: `A broker has reached ${
