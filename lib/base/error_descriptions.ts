@@ -43,7 +43,7 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "The caller gave up the request, for example with Ctrl-C or an `AbortSignal`. As the " +
       "reason of a job's `signal`, it means that the worker has stopped.",
       "Nothing, if you intended it. Check whether a cancelled write took effect before you " +
-      "repeat it.",
+      "repeat it. Only `add`, `publish` and `enqueue` have certainly stored nothing.",
     ],
     not_leader: [
       "The server is not the leader of the partition or Raft group, or has just stopped being " +

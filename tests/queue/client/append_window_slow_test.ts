@@ -2,32 +2,11 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import { withTimeout } from "../../../lib/base/retry.ts";
 import { JobBacklog } from "../../../lib/queue/client/jobs/job_backlog.ts";
-import { TrilogError } from "../../../lib/queue/client/mod.ts";
 import { ClientProcess, readAll } from "../../../lib/verify/sim/deployment/clients.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { failure, smallScenario } from "../results/scenario.ts";
-
-const errorOf = (code) => new TrilogError(code, "Cannot produce: a test says so");
-const outcomeOf = (call) => call.then(() => "added", ({ code }) => code);
-const WAYS = {
-  "without ids": (queue, data, _id, options?) => queue.add(data, options),
-  "with ids": (queue, data, id, options?) => queue.add(data, { id, ...options }),
-  "with addMany": (queue, data, _id, options?) => queue.addMany([{ data }], options),
-};
-
-/** Passes each attempt to append through `link`, which may deliver it after its timeout. */
-function intercept(client, link): void {
-  const askLeader = Object.getPrototypeOf(client).askLeader.bind(client);
-  client.askLeader = (route, method, request, timeoutMs) => {
-    if (!("batch" in request)) return askLeader(route, method, request, timeoutMs);
-    const copy = structuredClone(request);
-    const bytes = [copy, ...copy.following ?? []].reduce((sum, one) => sum + one.batch.length, 0);
-    const sent = link(() => askLeader(route, method, copy, 3_000), bytes, route);
-    return withTimeout(client.clock, timeoutMs, sent, () => errorOf("deadline_exceeded"));
-  };
-}
+import { errorOf, intercept, outcomeOf, WAYS } from "./appends.ts";
 
 for (const [way, add] of Object.entries(WAYS)) {
   Deno.test(`a thin link stays useful during a surge of adds ${way}, and after it`, () =>

@@ -83,7 +83,7 @@ export class AppendWindow {
       });
       pending.sender = this;
       const start = () => {
-        const isLate = this.waiting.size > 0 && deadline.isNear;
+        const isLate = this.waiting.size > 0 && this.congestion.isTooLate(deadline);
         if (isLate || options.signal?.aborted) return pending.giveUp();
         const attempts = new AppendAttempts(this, [pending], this.newBackoff());
         this.occupy(size, () =>

@@ -18,11 +18,8 @@ const MAX_WINDOW_BYTES = 8 * 1024 * 1024;
 /** The window grows below the first latency, and shrinks above the second. */
 const FAST_MS = 500;
 const SLOW_MS = 1_500;
-
-/** Returns the time that an append from a backlog must have left to be sent at all. */
-export function reserveMsOf(timeoutMs: number): number {
-  return Math.min(timeoutMs / 2, ATTEMPT_TIMEOUT_MS);
-}
+/** An append from a backlog needs time for this many attempts like the recent ones. */
+const RESERVED_ATTEMPTS = 4;
 
 export class Congestion {
   /** The timeout of the next attempt. */
@@ -31,10 +28,19 @@ export class Congestion {
   windowBytes = FIRST_WINDOW_BYTES;
   /** Whether the last attempt was answered, but slowly. */
   isSlow = false;
+  /** The duration of recent attempts. It rises at once, and falls gradually. */
+  private recentMs = 0;
+
+  /** Whether an append from a backlog would probably get no response before its deadline. */
+  isTooLate({ remainingMs, timeoutMs }: { remainingMs: number; timeoutMs: number }): boolean {
+    return remainingMs <
+      Math.min(RESERVED_ATTEMPTS * this.recentMs, timeoutMs / 2, ATTEMPT_TIMEOUT_MS);
+  }
 
   /** `bytes` were in flight when the attempt began, including its own. */
   recordLatency(tookMs: number, bytes: number): void {
     this.isSlow = tookMs >= FAST_MS;
+    this.recentMs = Math.max(tookMs, (tookMs + this.recentMs) / 2);
     this.attemptMs = Math.min(MAX_ATTEMPT_TIMEOUT_MS, Math.max(ATTEMPT_TIMEOUT_MS, 2 * tookMs));
     if (tookMs < FAST_MS) {
       this.windowBytes = Math.min(MAX_WINDOW_BYTES, Math.max(this.windowBytes, 2 * bytes));
@@ -47,6 +53,7 @@ export class Congestion {
   recordFailure({ code }: TrilogError, tookMs: number, bytes: number): boolean {
     const isTimeout = code === "deadline_exceeded" && tookMs > ATTEMPT_TIMEOUT_MS - FAST_MS;
     if (isTimeout) this.recordLatency(tookMs, bytes);
+    this.recentMs = Math.max(tookMs, this.recentMs);
     this.isSlow = false;
     return isTimeout || code === "overloaded";
   }

@@ -3,14 +3,13 @@
 import { type Clock, sleep } from "../../../base/clock.ts";
 import { isCausedByClosedClient, TrilogError } from "../../../base/errors.ts";
 import { retriesExhaustedError } from "../../../base/retry.ts";
-import { reserveMsOf } from "./congestion.ts";
 import type { Managers } from "./managers.ts";
 
 const SETUP_RETRY_MS = 100;
 export const NO_ANSWER = "the cluster has not answered";
 
 /** Each signal has one listener, because Node.js warns about more than ten. */
-const abortCallbacks = new WeakMap<AbortSignal, Set<() => void>>();
+const abortListeners = new WeakMap<AbortSignal, { callbacks: Set<() => void>; listener(): void }>();
 
 export class Deadline {
   /** The monotonic time at which the call gives up. */
@@ -22,7 +21,7 @@ export class Deadline {
    */
   constructor(
     readonly clock: Clock,
-    private readonly timeoutMs: number,
+    readonly timeoutMs: number,
     readonly signal?: AbortSignal,
     readonly isDefault = false,
   ) {
@@ -43,20 +42,15 @@ export class Deadline {
     return this.signal?.aborted === true || this.remainingMs <= 0;
   }
 
-  /** Whether a busy server would probably not answer a request in the remaining time. */
-  get isNear(): boolean {
-    return this.remainingMs < reserveMsOf(this.timeoutMs);
-  }
-
   /** Calls `end` when the time is up and when the signal aborts, until the result is called. */
   watch(end: () => void): () => void {
     const { clock, signal } = this;
     const delayMs = signal?.aborted ? 0 : Math.max(0, this.remainingMs);
     const timer = delayMs < Infinity ? clock.after(delayMs, end) : null;
-    const callbacks = signal && callbacksOf(signal).add(end);
+    const unlisten = signal && onAbort(signal, end);
     return () => {
       timer?.cancel();
-      callbacks?.delete(end);
+      unlisten?.();
     };
   }
 
@@ -107,11 +101,17 @@ export function setUpWithin<T>(
   return deadline.race(repeat, () => client.managers?.silence ?? NO_ANSWER);
 }
 
-function callbacksOf(signal: AbortSignal): Set<() => void> {
-  const known = abortCallbacks.get(signal);
-  if (known !== undefined) return known;
-  const callbacks = new Set<() => void>();
-  abortCallbacks.set(signal, callbacks);
-  signal.addEventListener("abort", () => callbacks.forEach((end) => end()), { once: true });
-  return callbacks;
+function onAbort(signal: AbortSignal, callback: () => void): () => void {
+  if (!abortListeners.has(signal)) {
+    const callbacks = new Set<() => void>();
+    abortListeners.set(signal, { callbacks, listener: () => callbacks.forEach((end) => end()) });
+  }
+  const { callbacks, listener } = abortListeners.get(signal)!;
+  if (callbacks.size === 0) signal.addEventListener("abort", listener);
+  callbacks.add(callback);
+  return () => {
+    callbacks.delete(callback);
+    // Node.js never frees a result of `AbortSignal.any` that has a listener.
+    if (callbacks.size === 0) signal.removeEventListener("abort", listener);
+  };
 }

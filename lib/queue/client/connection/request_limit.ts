@@ -45,6 +45,8 @@ export function endingAt<Access extends object>(
   if (deadline === undefined) return access;
   const client = access as Access & LimitedClient;
   const reason = () => client.managers.silence ?? NO_ANSWER;
+  const within = <T>(send: () => Promise<T>, isRead = false) =>
+    isRead ? setUpWithin(deadline, client, send) : deadline.race(send, reason, true);
   const requests: Omit<Requests, "pinned"> = {
     ...lookupsOf(client, (work) => setUpWithin(deadline, client, work)),
     managers: {
@@ -52,12 +54,12 @@ export function endingAt<Access extends object>(
         return client.managers.silence;
       },
       request: (method, ...rest) =>
-        deadline.race(() => client.managers.request(method, ...rest), reason, !method.isRead),
+        within(() => client.managers.request(method, ...rest), method.isRead),
     },
     partitionRequest(topic, partition, method, request, options) {
       const send = () =>
         client.partitionRequest(topic, partition, method, request, { ...options, deadline });
-      return options.append === undefined ? deadline.race(send, reason, !method.isRead) : send();
+      return options.append === undefined ? within(send, method.isRead) : send();
     },
   };
   return Object.assign(Object.create(client), requests);

@@ -89,7 +89,7 @@ export class UniqueBatcher {
   private awaitSlot(): void {
     const window = this.window = this.currentWindow();
     window.wait(() => {
-      const { entries, bytes } = this.takeRequest();
+      const { entries, bytes } = this.takeRequest(window);
       if (entries.length > 0) {
         window.occupy({ entries: entries.length, bytes }, () => this.send(window, entries));
       }
@@ -99,7 +99,7 @@ export class UniqueBatcher {
     });
   }
 
-  private takeRequest(): { entries: Entry[]; bytes: number } {
+  private takeRequest({ congestion }: AppendWindow): { entries: Entry[]; bytes: number } {
     const firstIdentity = identityOf(this.access.newRequestId());
     const entries: Entry[] = [];
     let bytes = 0;
@@ -107,7 +107,7 @@ export class UniqueBatcher {
       const { job, pending } = entry;
       if (bytes > 0 && bytes + job.message.sizeBytes > REQUEST_BYTES) break;
       this.remove(entry);
-      if (this.hasFullRequest && pending.deadline.isNear) {
+      if (this.hasFullRequest && congestion.isTooLate(pending.deadline)) {
         pending.giveUp();
         continue;
       }

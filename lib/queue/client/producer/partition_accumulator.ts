@@ -26,7 +26,8 @@ import { renumberBatch } from "../../batch/batch_header.ts";
 import { recordsOf } from "../../batch/batch_reader.ts";
 import { BatchBuilder } from "../../batch/batch_writer.ts";
 import type { PartitionAccess } from "../connection/access.ts";
-import { Congestion, CONGESTION_BACKOFF, reserveMsOf } from "../connection/congestion.ts";
+import { Congestion, CONGESTION_BACKOFF } from "../connection/congestion.ts";
+import { obstacleOf } from "../connection/deadline.ts";
 import type { PendingAppend } from "../connection/pending_append.ts";
 import type { EncodedMessage } from "./outgoing.ts";
 import type { Pacing } from "./pacing.ts";
@@ -345,7 +346,7 @@ export class PartitionAccumulator {
       if (this.sentCount > 0 && (batch.isLarge || this.queue[0].isLarge)) return;
       if (this.inFlightBytes >= this.congestion.windowBytes) return;
       if (batch.firstSentMs === null && this.dropIfLate(batch)) continue;
-      if (batch.response === null && !batch.mayBeStored && batch.appends.some(hasEnded)) {
+      if (needsWithdrawal(batch)) {
         // A new producer id has to wait until the earlier batches are acknowledged.
         if (batch.firstSentMs !== null && this.sentCount > 0) return;
         this.withdrawFrom(batch);
@@ -364,13 +365,15 @@ export class PartitionAccumulator {
    * is gone. In a lasting backlog, every batch would otherwise be sent just before its deadline.
    */
   private dropIfLate(batch: Batch): boolean {
-    const hasBacklog = this.queue.length > limits.producerInflight || this.congestion.isSlow;
+    const { congestion, settings } = this;
+    const hasBacklog = this.queue.length > limits.producerInflight || congestion.isSlow;
     for (const append of batch.appends) {
-      if (append.deadline.isOver || (hasBacklog && append.deadline.isNear)) append.giveUp();
+      const { deadline } = append;
+      if (deadline.isOver || (hasBacklog && congestion.isTooLate(deadline))) append.giveUp();
     }
     if (!hasBacklog) return false;
     const remainingMs = batch.deadlineMs - this.client.clock.monotonicMs();
-    if (remainingMs >= reserveMsOf(this.settings.deliveryMs)) return false;
+    if (!congestion.isTooLate({ remainingMs, timeoutMs: settings.deliveryMs })) return false;
     const error = retriesExhaustedError(this.timeoutError(), false);
     this.remove(batch);
     this.numberFrom(batch.baseSequence, this.queue.slice(this.sentCount));
@@ -425,7 +428,7 @@ export class PartitionAccumulator {
     const startMs = clock.monotonicMs();
     const bytes = this.inFlightBytes += batch.bytes.length;
     batch.firstSentMs ??= startMs;
-    for (const append of batch.appends) append.attemptStarted(startMs);
+    for (const append of batch.appends) append.hasSlot = true;
     try {
       batch.response = await this.sendProduce(batch);
       this.lastError = null;
@@ -453,6 +456,9 @@ export class PartitionAccumulator {
     const route = await this.findRoute();
     this.checkTopicReplaced(route.raftGroupId);
     const remainingMs = this.timeLeftMs(batch);
+    if (needsWithdrawal(batch)) throw obstacleOf("the partition's leader was not found in time");
+    const nowMs = this.client.clock.monotonicMs();
+    for (const append of batch.appends) append.attemptStarted(nowMs);
     const request = { batch: batch.bytes, acks: this.settings.acks };
     try {
       const attemptMs = Math.min(
@@ -491,8 +497,11 @@ export class PartitionAccumulator {
     try {
       return await this.client.route(this.topic, this.partition);
     } catch (thrown) {
-      if (toTrilogError(thrown).retryable) this.delayRetry(ROUTE_RETRY_DELAY_MS);
-      throw thrown;
+      const error = toTrilogError(thrown);
+      if (!error.retryable) throw error;
+      this.delayRetry(ROUTE_RETRY_DELAY_MS);
+      // A lost lookup has stored nothing.
+      throw error.outcomeUnknown ? retriesExhaustedError(error, false) : error;
     }
   }
 
@@ -641,8 +650,8 @@ export class PartitionAccumulator {
   }
 }
 
-function hasEnded(append: PendingAppend): boolean {
-  return append.hasEnded;
+function needsWithdrawal({ response, mayBeStored, appends }: Batch): boolean {
+  return response === null && !mayBeStored && appends.some(({ hasEnded }) => hasEnded);
 }
 
 function hasNoCaller({ callbacks }: Batch): boolean {
