@@ -1,20 +1,22 @@
-"""These tests make every public call while its server is dead, silent or overloaded.
-
-They replace the network below urllib3 and aiohttp's session, and run on virtual time.
-"""
+"""These tests make every public call while its server is dead, silent or overloaded."""
 
 import asyncio
 import contextlib
+import functools
 import inspect
 import json
+import socket
+import sqlite3
+from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
-import aiohttp
 import pytest
 import urllib3
+from outages import Outage
+from processes import PATIENCE, eventually, fails_with
 
 import trilog
-from trilog import _async_transport, _handle, _requests, _transport
+from trilog import outbox
 
 JOB = "mail/0/0"
 #: These send no request. Every other public method is called, so a new one cannot be forgotten.
@@ -34,55 +36,11 @@ OPTIONS = {
 }
 #: A server may work on these for so many seconds without a sign of life.
 LENGTHY = {"search": 35, "search_jobs": 35, "history": 35, "retry": 65, "cancel": 65, "rerun": 65}
-OVERLOADED = json.dumps({"status": "failure", "code": "overloaded", "message": "Busy"}).encode()
-
-
-class Outage:
-    def __init__(self, kind):
-        self.kind, self.now, self.attempts = kind, 0.0, 0
-
-    def monotonic(self):
-        return self.now
-
-    def sleep(self, seconds):
-        self.now += seconds
-
-    async def async_sleep(self, seconds):
-        self.sleep(seconds)
-
-    def attempt(self, limit, refusal, silence):
-        self.attempts += 1
-        self.sleep(limit if self.kind == "silent" else 0.001)
-        if self.kind != "overloaded":
-            raise silence if self.kind == "silent" else refusal
-
-    def urlopen(self, method, url, *, timeout, **options):
-        refusal = urllib3.exceptions.NewConnectionError(None, "refused")
-        self.attempt(
-            timeout.read_timeout, refusal, urllib3.exceptions.ReadTimeoutError(None, url, "")
-        )
-        return SimpleNamespace(status=503, data=OVERLOADED, headers={})
-
-    @contextlib.asynccontextmanager
-    async def request(self, method, url, *, timeout, **options):
-        async def read():
-            return OVERLOADED
-
-        key = SimpleNamespace(host="127.0.0.1", port=1, ssl=True)
-        refusal = aiohttp.ClientConnectorError(key, ConnectionRefusedError())
-        self.attempt(timeout.sock_read, refusal, aiohttp.SocketTimeoutError())
-        yield SimpleNamespace(status=503, read=read, headers={})
 
 
 @pytest.fixture(params=["dead", "silent", "overloaded"])
 def outage(request, monkeypatch):
-    outage = Outage(request.param)
-    for module in (_async_transport, _handle, _requests, _transport):
-        monkeypatch.setattr(module, "time", outage)
-    monkeypatch.setattr(asyncio, "sleep", outage.async_sleep)
-    monkeypatch.setattr(urllib3.PoolManager, "urlopen", outage.urlopen)
-    monkeypatch.setattr(aiohttp.ClientSession, "request", outage.request)
-    return outage
+    return Outage(request.param).install(monkeypatch)
 
 
 def objects_of(client, is_created=False):
@@ -99,11 +57,11 @@ def methods_of(kind):
     return {name for name, _ in functions if not name.startswith("_")} - LOCAL
 
 
-async def error_of(method):
+async def error_of(method, **more):
     parameters = inspect.signature(method).parameters
     options = OPTIONS.get(method.__name__, {"address": JOB} if "address" in parameters else {})
     with pytest.raises(trilog.TrilogError) as caught:
-        result = method(*[VALUES[name] for name in parameters if name in VALUES], **options)
+        result = method(*[VALUES[name] for name in parameters if name in VALUES], **options, **more)
         if inspect.isgenerator(result):
             next(result)
         await (anext(result) if inspect.isasyncgen(result) else result)
@@ -120,7 +78,7 @@ def test_every_class_that_sends_requests_is_covered():
         if inspect.isclass(kind)
         and methods_of(kind) - {m for c in covered if issubclass(kind, c) for m in methods_of(c)}
     }
-    # A worker and the calls of its handlers wait for as long as an outage lasts.
+    # Workers and jobs have their own tests below, and the others send no requests.
     assert others == {"Worker", "Job", "AsyncJob", "Step", "JobLogFilter", "JobLogHandler"}
 
 
@@ -145,3 +103,82 @@ def test_every_call_ends_in_time(outage, kind, options, is_created):
         return faults
 
     assert asyncio.run(call_all()) == []
+
+
+@pytest.mark.parametrize("kind", [trilog.Client, trilog.AsyncClient])
+@pytest.mark.parametrize("timeout", [0.2, 20, 200])
+@pytest.mark.parametrize("is_created", [False, True])
+def test_the_timeout_of_a_call_replaces_that_of_its_client(outage, kind, timeout, is_created):
+    _, queue, event, *_ = objects_of(kind("127.0.0.1:1", timeout=2), is_created)
+    is_sent = outage.kind == "silent" and is_created
+    for method in (queue.add, queue.add_many, queue.rerun, queue.schedules.run_now, event.publish):
+        outage.now = 0
+        error = asyncio.run(error_of(method, timeout=timeout))
+        assert error.code == ("outcome_unknown" if is_sent else "unavailable")
+        if is_sent and timeout > 60:
+            assert 45 <= outage.now <= LENGTHY.get(method.__name__, 60)
+        else:
+            assert 0.7 * timeout < round(outage.now, 6) <= timeout
+        assert asyncio.run(error_of(method, timeout=0)).code == "invalid_argument"
+
+
+@pytest.mark.parametrize("outage", ["silent"], indirect=True)
+def test_the_requests_of_a_call_share_its_timeout(outage, monkeypatch):
+    def store_slowly(manager, method, url, *, body, **options):
+        outage.sleep(1)
+        stored = {"status": "success", "address": JOB, "duplicate": False}
+        fields = {"status": "success", "results": [stored] * len(json.loads(body)["messages"])}
+        return SimpleNamespace(status=200, data=json.dumps(fields), headers={})
+
+    monkeypatch.setattr(urllib3.PoolManager, "urlopen", store_slowly)
+    _, queue, *_ = objects_of(trilog.Client("127.0.0.1:1"), is_created=True)
+    with pytest.raises(trilog.AddManyError) as caught:
+        queue.add_many(["x" * 600_000] * 3, timeout=2)
+    assert caught.value.code == "unavailable"
+    assert [job is not None for job in caught.value.added] == [True, True, False]
+
+
+def test_the_outbox_keeps_its_rows_and_its_relay_ends_in_time(outage, tmp_path, caplog):
+    assert methods_of(outbox.Relay) == {"start", "wake", "flush", "stop"}
+    _, queue, *_ = objects_of(trilog.Client("127.0.0.1:1"), is_created=True)
+    connect = functools.partial(sqlite3.connect, tmp_path / "app.db", isolation_level=None)
+    with contextlib.closing(connect()) as db:
+        for statement in outbox.schema("sqlite"):
+            db.execute(statement)
+        outbox.add(db, queue, 1)
+        assert outage.attempts == 0
+        relay = outbox.Relay(connect, [queue])
+        with fails_with("outcome_unknown" if outage.kind == "silent" else "unavailable"):
+            relay.flush()
+        assert outage.now <= 8
+        with relay:
+            relay.wake()
+            eventually(lambda: "will try again" in caplog.text)
+        assert db.execute("SELECT count(*) FROM trilog_outbox").fetchone() == (1,)
+
+
+@pytest.mark.parametrize("is_silent", [False, True])
+def test_a_worker_waits_for_its_server_until_it_is_stopped(is_silent, caplog):
+    """Its supervisor is another process, so the socket and the time are real."""
+    assert methods_of(trilog.Worker) == {"run", "run_async", "stop"}
+    with socket.socket() as server, contextlib.ExitStack() as stack:
+        server.bind(("127.0.0.1", 0))
+        server.settimeout(PATIENCE)
+        if is_silent:
+            server.listen()
+        queue = trilog.Client(f"127.0.0.1:{server.getsockname()[1]}").queue("mail")
+        queue.handler(lambda job: None)
+        workers = trilog.Worker(queue), trilog.Worker(queue)
+        threads = stack.enter_context(ThreadPoolExecutor())
+        runs = threads.submit(workers[0].run), threads.submit(asyncio.run, workers[1].run_async())
+        try:
+            if is_silent:
+                for _ in workers:
+                    stack.enter_context(server.accept()[0])
+            else:
+                eventually(lambda: caplog.text.count("waits for the cluster") >= 2)
+            assert not any(run.done() for run in runs)
+        finally:
+            for worker in workers:
+                worker.stop(0)
+        assert [run.result(PATIENCE) for run in runs] == [None, None]

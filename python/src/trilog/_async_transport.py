@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 #: A server that reads a body more slowly than this counts as silent.
 _MIN_BYTES_PER_SECOND = 500_000
+#: The timeout for connecting must end first, because only its error shows that nothing was sent.
+_CONNECT_LEAD_SECONDS = 0.05
 
 
 @dataclass(frozen=True)
@@ -114,11 +116,19 @@ class AsyncTransport:
 
         from ._async_body import Body
 
+        remaining = attempts.begin()
         payload = Body(attempts.body) if attempts.body else None
-        limit = attempts.response_timeout
+        limit = min(attempts.response_timeout, remaining)
         connect = min(limit, CONNECT_TIMEOUT)
         # The time for reading begins only when the body has been sent, which may never happen.
         total = connect + len(attempts.body or b"") / _MIN_BYTES_PER_SECOND + limit
+        timeout = aiohttp.ClientTimeout(
+            total=min(total, remaining + _CONNECT_LEAD_SECONDS),
+            connect=connect,
+            sock_read=limit,
+            # By default, aiohttp rounds long timeouts up to whole seconds.
+            ceil_threshold=math.inf,
+        )
         try:
             async with (await self._pool()).session.request(
                 request.method,
@@ -126,7 +136,7 @@ class AsyncTransport:
                 data=payload,
                 headers=attempts.headers,
                 allow_redirects=False,
-                timeout=aiohttp.ClientTimeout(total=total, connect=connect, sock_read=limit),
+                timeout=timeout,
             ) as response:
                 body = await response.read()
         except aiohttp.ClientConnectorCertificateError as error:

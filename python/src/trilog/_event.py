@@ -8,6 +8,7 @@ from typing import Any, Generic, Literal, TypeVar, overload
 from typing_extensions import TypeForm, Unpack
 
 from ._async_transport import AsyncTransport
+from ._deadline import within
 from ._definition import Definition, require_no_queue, topics_of_group
 from ._errors import TrilogError, invalid
 from ._invalid_input import InvalidInputGrace
@@ -320,12 +321,14 @@ class Event(BaseEvent[Input]):
         """
         self._transport.run(self._create())
 
-    def publish(self, data: Input, **options: Unpack[AddOptions]) -> Published:
+    def publish(
+        self, data: Input, *, timeout: Duration | None = None, **options: Unpack[AddOptions]
+    ) -> Published:
         """Stores an event once for all subscriptions, and returns when it is durable.
 
         It first creates the subscriptions that this client has declared.
         """
-        return self._transport.run(self._publish(data, options))
+        return self._transport.run(within(timeout, self._publish(data, options)))
 
 
 class AsyncEvent(BaseEvent[Input]):
@@ -358,6 +361,8 @@ class AsyncEvent(BaseEvent[Input]):
         """See `Event.create`."""
         await self._transport.run(self._create())
 
-    async def publish(self, data: Input, **options: Unpack[AddOptions]) -> Published:
+    async def publish(
+        self, data: Input, *, timeout: Duration | None = None, **options: Unpack[AddOptions]
+    ) -> Published:
         """See `Event.publish`."""
-        return await self._transport.run(self._publish(data, options))
+        return await self._transport.run(within(timeout, self._publish(data, options)))

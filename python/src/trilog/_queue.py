@@ -10,6 +10,7 @@ from typing_extensions import TypedDict, Unpack
 from ._async_transport import AsyncTransport
 from ._batches import batches
 from ._cluster import cluster_of
+from ._deadline import within
 from ._definition import Definition, topic_exists
 from ._errors import TrilogError, invalid
 from ._handle import AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle, reference_of
@@ -18,6 +19,7 @@ from ._json import convert
 from ._middleware import DeclaredMiddleware, declare_middleware
 from ._options import (
     AddOptions,
+    Duration,
     Fields,
     SendOptions,
     Settings,
@@ -462,14 +464,33 @@ class ManagedQueue(BaseQueue[Input, Output]):
 
     @overload
     def rerun(
-        self, address: str, /, *, tag: str | None = None, **where: Unpack[SearchFilter]
+        self,
+        address: str,
+        /,
+        *,
+        tag: str | None = None,
+        timeout: Duration | None = None,
+        **where: Unpack[SearchFilter],
     ) -> AddedJob[Output]: ...
     @overload
     def rerun(
-        self, /, *, id: str, tag: str | None = None, **where: Unpack[SearchFilter]
+        self,
+        /,
+        *,
+        id: str,
+        tag: str | None = None,
+        timeout: Duration | None = None,
+        **where: Unpack[SearchFilter],
     ) -> AddedJob[Output]: ...
     @overload
-    def rerun(self, /, *, tag: str | None = None, **where: Unpack[SearchFilter]) -> RerunReport: ...
+    def rerun(
+        self,
+        /,
+        *,
+        tag: str | None = None,
+        timeout: Duration | None = None,
+        **where: Unpack[SearchFilter],
+    ) -> RerunReport: ...
     def rerun(
         self,
         job: str | None = None,
@@ -477,6 +498,7 @@ class ManagedQueue(BaseQueue[Input, Output]):
         *,
         id: str | None = None,
         tag: str | None = None,
+        timeout: Duration | None = None,
         **where: Any,
     ) -> Any:
         """Adds a new job with the input of a finished or dead one, and the id `ID~rerun-TAG`.
@@ -488,7 +510,7 @@ class ManagedQueue(BaseQueue[Input, Output]):
         A dead original is cancelled, or else the report or a warning says why not. A job that you
         name must meet any conditions, such as `state="dead"`, or the call raises `no_such_job`.
         """
-        done = self._run(self._rerun(job, id, tag, where))
+        done = self._run(within(timeout, self._rerun(job, id, tag, where)))
         return done if isinstance(done, RerunReport) else self._added(done)
 
     def cancel(self, **where: Unpack[Cancellation]) -> int:
@@ -519,13 +541,21 @@ class Queue(ManagedQueue[Input, Output], AddableQueue[Input, Output]):
         #: The schedules that add jobs to this queue.
         self.schedules: Schedules[Input] = Schedules(transport, definition)
 
-    def add(self, data: Input, **options: Unpack[AddOptions]) -> AddedJob[Output]:
-        """Adds a job, and returns when it is durable."""
-        return self._added(self._run(self._add(NewJob(data, **options))))
+    def add(
+        self, data: Input, *, timeout: Duration | None = None, **options: Unpack[AddOptions]
+    ) -> AddedJob[Output]:
+        """Adds a job, and returns when it is durable.
 
-    def add_many(self, jobs: Iterable[Input | NewJob[Input]]) -> builtins.list[AddedJob[Output]]:
+        `timeout` limits this call, with the creation of the queue and all retries. It does not
+        limit how long the job runs.
+        """
+        return self._added(self._run(within(timeout, self._add(NewJob(data, **options)))))
+
+    def add_many(
+        self, jobs: Iterable[Input | NewJob[Input]], *, timeout: Duration | None = None
+    ) -> builtins.list[AddedJob[Output]]:
         """Adds jobs in few requests. If only some are stored, it raises `AddManyError`."""
-        return self._run(self._add_many(jobs, self._added))
+        return self._run(within(timeout, self._add_many(jobs, self._added)))
 
     def delete(self) -> bool:
         """Deletes the queue with its jobs, results and schedules. Returns whether it existed.
@@ -594,15 +624,32 @@ class AsyncManagedQueue(BaseQueue[Input, Output]):
 
     @overload
     async def rerun(
-        self, address: str, /, *, tag: str | None = None, **where: Unpack[SearchFilter]
+        self,
+        address: str,
+        /,
+        *,
+        tag: str | None = None,
+        timeout: Duration | None = None,
+        **where: Unpack[SearchFilter],
     ) -> AsyncAddedJob[Output]: ...
     @overload
     async def rerun(
-        self, /, *, id: str, tag: str | None = None, **where: Unpack[SearchFilter]
+        self,
+        /,
+        *,
+        id: str,
+        tag: str | None = None,
+        timeout: Duration | None = None,
+        **where: Unpack[SearchFilter],
     ) -> AsyncAddedJob[Output]: ...
     @overload
     async def rerun(
-        self, /, *, tag: str | None = None, **where: Unpack[SearchFilter]
+        self,
+        /,
+        *,
+        tag: str | None = None,
+        timeout: Duration | None = None,
+        **where: Unpack[SearchFilter],
     ) -> RerunReport: ...
     async def rerun(
         self,
@@ -611,10 +658,11 @@ class AsyncManagedQueue(BaseQueue[Input, Output]):
         *,
         id: str | None = None,
         tag: str | None = None,
+        timeout: Duration | None = None,
         **where: Any,
     ) -> Any:
         """See `Queue.rerun`."""
-        done = await self._run(self._rerun(job, id, tag, where))
+        done = await self._run(within(timeout, self._rerun(job, id, tag, where)))
         return done if isinstance(done, RerunReport) else self._added(done)
 
     async def cancel(self, **where: Unpack[Cancellation]) -> int:
@@ -645,15 +693,17 @@ class AsyncQueue(AsyncManagedQueue[Input, Output], AddableQueue[Input, Output]):
         #: The schedules that add jobs to this queue.
         self.schedules: AsyncSchedules[Input] = AsyncSchedules(transport, definition)
 
-    async def add(self, data: Input, **options: Unpack[AddOptions]) -> AsyncAddedJob[Output]:
+    async def add(
+        self, data: Input, *, timeout: Duration | None = None, **options: Unpack[AddOptions]
+    ) -> AsyncAddedJob[Output]:
         """See `Queue.add`."""
-        return self._added(await self._run(self._add(NewJob(data, **options))))
+        return self._added(await self._run(within(timeout, self._add(NewJob(data, **options)))))
 
     async def add_many(
-        self, jobs: Iterable[Input | NewJob[Input]]
+        self, jobs: Iterable[Input | NewJob[Input]], *, timeout: Duration | None = None
     ) -> builtins.list[AsyncAddedJob[Output]]:
         """See `Queue.add_many`."""
-        return await self._run(self._add_many(jobs, self._added))
+        return await self._run(within(timeout, self._add_many(jobs, self._added)))
 
     async def delete(self) -> bool:
         """See `Queue.delete`."""

@@ -6,6 +6,7 @@ blocking transport and the asyncio transport run the same operations.
 
 import itertools
 import json
+import math
 import random
 import time
 import uuid
@@ -16,7 +17,7 @@ from urllib.parse import quote, urlencode
 
 from . import _redirection
 from ._cluster import CLUSTER_HEADER, Response
-from ._connection import Connection
+from ._connection import MAX_TIMEOUT, Connection
 from ._errors import TrilogError, invalid
 from ._json import dumps
 from ._options import Fields
@@ -42,6 +43,15 @@ _TOO_LARGE_STATUSES = (413, 414, 431)
 _FILTER_STATUSES = (400, 403)
 
 
+class Deadline:
+    """The monotonic times at which a call with its own timeout gives up."""
+
+    def __init__(self, timeout: float) -> None:
+        self.end = time.monotonic() + timeout
+        #: No request waits or is repeated beyond this time, so that its response can still arrive.
+        self.last_start = self.end - min(timeout / 4, _MIN_RESPONSE_TIMEOUT)
+
+
 @dataclass(frozen=True)
 class Request:
     method: str
@@ -63,6 +73,8 @@ class Request:
     waiting_since: float | None = None
     #: The only cluster that may serve the request. The default is the client's present one.
     cluster: str | None = None
+    #: It replaces `timeout`, and also ends an attempt.
+    deadline: Deadline | None = None
 
 
 @dataclass(frozen=True)
@@ -107,11 +119,15 @@ class Attempts:
         self._expected = request.cluster
         self._request = request
         timeout = servers.connection.timeout if request.timeout is None else request.timeout
-        self._deadline = time.monotonic() + timeout
+        self._attempted_at = time.monotonic()
+        self._deadline, self._end = self._attempted_at + timeout, math.inf
+        if request.deadline is not None:
+            self._deadline, self._end = request.deadline.last_start, request.deadline.end
         # A timeout of 0 asks for one whole attempt. Searches and bulk changes need their own time.
         self._is_patient = (
             servers.connection.is_patient
             or timeout == 0
+            or request.deadline is not None
             or request.response_timeout > RESPONSE_TIMEOUT
         )
         self._failures = 0
@@ -140,13 +156,21 @@ class Attempts:
     def patience(self) -> float:
         """How long the next attempt may wait for other requests of its client."""
         remaining = max(0, self._deadline - time.monotonic())
-        return remaining if self._failures else max(remaining, self.response_timeout)
+        is_strict = self._failures or self._request.deadline
+        return remaining if is_strict else max(remaining, self.response_timeout)
 
     @property
     def response_timeout(self) -> float:
         """How long the next attempt waits for a silent server."""
         limit, remaining = self._request.response_timeout, self._deadline - time.monotonic()
         return limit if self._is_patient else min(limit, max(remaining, _MIN_RESPONSE_TIMEOUT))
+
+    def begin(self) -> float:
+        """Returns the time until the caller's deadline, or raises if that has passed."""
+        self._attempted_at = time.monotonic()
+        if self._attempted_at >= self._end:
+            raise self._last_error("the timeout of the call has passed")
+        return self._end - self._attempted_at
 
     def next_url(self) -> str:
         self._server = self._servers.current
@@ -224,6 +248,9 @@ class Attempts:
         """Returns the pause before the attempt on the next server, or raises after the last."""
         request, count = self._request, len(self._servers.connection.urls)
         self._may_have_effect |= was_sent and request.method != "GET"
+        if self._may_have_effect and request.deadline is not None:
+            # The cluster might not recognise a later repetition.
+            self._deadline = min(self._deadline, self._attempted_at + MAX_TIMEOUT)
         self._failures += 1
         self._cluster.require_present(self._servers.connection.urls, self._expected)
         if self._servers.current == self._server:

@@ -8,10 +8,11 @@ from zoneinfo import ZoneInfo
 from typing_extensions import TypedDict, Unpack
 
 from ._async_transport import AsyncTransport
+from ._deadline import within
 from ._definition import Definition
 from ._errors import TrilogError, invalid
 from ._json import convert
-from ._options import Fields, Priority, fields_of
+from ._options import Duration, Fields, Priority, fields_of
 from ._records import Input, Schedule
 from ._requests import Operation, Request, request_id
 from ._transport import Transport
@@ -97,9 +98,9 @@ class Schedules(_Schedules, Generic[Input]):
         """Returns all schedules, sorted by name."""
         return self._run(self._list())
 
-    def run_now(self, name: str) -> str:
+    def run_now(self, name: str, *, timeout: Duration | None = None) -> str:
         """Adds the job of a schedule now, and returns its address."""
-        return self._run(self._run_now(name))
+        return self._run(within(timeout, self._run_now(name)))
 
     def delete(self, name: str) -> bool:
         """Deletes a schedule, and returns whether it existed."""
@@ -127,9 +128,9 @@ class AsyncSchedules(_Schedules, Generic[Input]):
         """See `Schedules.list`."""
         return await self._run(self._list())
 
-    async def run_now(self, name: str) -> str:
+    async def run_now(self, name: str, *, timeout: Duration | None = None) -> str:
         """See `Schedules.run_now`."""
-        return await self._run(self._run_now(name))
+        return await self._run(within(timeout, self._run_now(name)))
 
     async def delete(self, name: str) -> bool:
         """See `Schedules.delete`."""

@@ -101,7 +101,9 @@ class Transport:
         import urllib3
         from urllib3 import exceptions
 
-        limit = attempts.response_timeout
+        remaining = attempts.begin()
+        limit = min(attempts.response_timeout, remaining)
+        total = None if request.deadline is None else remaining
         try:
             response = self._pool().manager.urlopen(
                 request.method,
@@ -110,7 +112,7 @@ class Transport:
                 headers=attempts.headers,
                 redirect=False,
                 retries=False,
-                timeout=urllib3.Timeout(connect=min(limit, CONNECT_TIMEOUT), read=limit),
+                timeout=urllib3.Timeout(total, connect=min(limit, CONNECT_TIMEOUT), read=limit),
             )
         except exceptions.HTTPError as error:
             cause = error.args[0] if error.args else None

@@ -22,6 +22,7 @@ from django.db import connection, transaction
 from django.test import TestCase, override_settings
 from django.test.utils import setup_test_environment, teardown_test_environment
 from django.utils import timezone
+from outages import Outage
 from processes import BINARY, PATIENCE, Process, eventually, fails_with
 
 import trilog
@@ -283,6 +284,32 @@ def test_only_the_outbox_outlasts_an_outage_of_the_cluster(tasks, refusing_addre
         with TestCase.captureOnCommitCallbacks() as callbacks:
             tasks.increment.enqueue(1)
         assert len(callbacks) == 1
+
+
+@pytest.mark.parametrize("kind", ["dead", "silent"])
+def test_every_call_ends_in_time_during_an_outage(tasks, kind, monkeypatch):
+    task, outage = tasks.increment, Outage(kind).install(monkeypatch)
+    with backend_with(outbox="default"), transaction.atomic():
+        result = task.enqueue(1)
+        transaction.set_rollback(True)
+    assert outage.attempts == 0
+    calls = [
+        lambda: task.enqueue(1),
+        lambda: async_to_sync(task.aenqueue)(1),
+        lambda: task.get_result(result.id),
+        lambda: async_to_sync(task.aget_result)(result.id),
+        result.refresh,
+        async_to_sync(result.arefresh),
+        lambda: task_queue().counts(),
+    ]
+    with backend_with():
+        for call in calls:
+            outage.now = 0
+            with fails_with("unavailable"):
+                call()
+            assert 5 <= outage.now <= 6
+        with pytest.raises(CommandError, match="Cannot get a response"):
+            call_command("trilog_setup")
 
 
 def test_a_job_in_a_test_keeps_the_transaction_of_that_test(tasks):

@@ -29,8 +29,8 @@ def add(
     """Inserts a job that exists only if the transaction commits, and returns the job's id.
 
     `connection` is a connection of DB-API or Django, or a session or connection of SQLAlchemy. The
-    call neither commits nor contacts the cluster. The options are those of `Queue.add`. With an
-    event instead of a queue, the relay publishes the data.
+    call neither commits nor contacts the cluster. The options are those of `Queue.add` except
+    `timeout`. With an event instead of a queue, the relay publishes the data.
     """
     if not isinstance(queue, AddableQueue | BaseEvent):
         raise invalid("add a job to the outbox", "pass a queue or an event of a client")
