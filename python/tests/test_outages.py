@@ -8,7 +8,9 @@ import json
 import socket
 import sqlite3
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timezone
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 import urllib3
@@ -17,6 +19,7 @@ from processes import PATIENCE, eventually, fails_with
 
 import trilog
 from trilog import outbox
+from trilog._attempt import Attempt
 
 JOB = "mail/0/0"
 #: These send no request. Every other public method is called, so a new one cannot be forgotten.
@@ -182,3 +185,50 @@ def test_a_worker_waits_for_its_server_until_it_is_stopped(is_silent, caplog):
             for worker in workers:
                 worker.stop(0)
         assert [run.result(PATIENCE) for run in runs] == [None, None]
+
+
+#: Each gets a job, and a queue that the process has not used yet.
+HANDLERS = {
+    "step": lambda job, new: job.step("a", lambda step: 1),
+    "step with a message": lambda job, new: job.step("a", lambda step: step.send(new, 1)),
+    "save": lambda job, new: job.save("a", 1),
+    "send": lambda job, new: job.send(new, 1),
+    "sleep": lambda job, new: job.sleep("a", 1),
+    "sleep_until": lambda job, new: job.sleep_until("a", datetime.now(timezone.utc)),
+    "wait_for": lambda job, new: job.wait_for("a"),
+    "children": lambda job, new: job.children("a", [new.child(1)]),
+}
+
+
+@pytest.mark.parametrize("kind", [trilog.Job, trilog.AsyncJob])
+@pytest.mark.parametrize("call", HANDLERS)
+def test_the_calls_of_a_handler_wait_until_its_attempt_ends(outage, kind, call, monkeypatch):
+    assert methods_of(kind) - HANDLERS.keys() == {"is_final_failure", "log", "progress", "saved"}
+    client = (trilog.Client if kind is trilog.Job else trilog.AsyncClient)("127.0.0.1:1", timeout=2)
+    queue, new = client.queue("mail", steps=True), client.queue("new", steps=True)
+    names = {"job": JOB, "address": JOB, "id": None, "key": None, "idempotency_key": "key"}
+    fields = {**names, "attempt": 1, "last_attempt": False, "steps": []}
+    attempt = Attempt(mock.Mock(), queue._definition, fields, {})
+
+    def sleep(seconds):
+        outage.now += seconds
+        if outage.now > 60:
+            attempt.end(None, {}, trilog.TrilogError("fenced", "Cannot continue: a test says so"))
+
+    def handle(job):
+        return HANDLERS[call](job, new)
+
+    async def handle_async(job):
+        if pending := handle(job):
+            await pending
+
+    def run(handler):
+        return kind(client._transport, attempt, None)._call(handler)
+
+    async def run_async():
+        await run(handle_async)
+
+    monkeypatch.setattr(outage, "sleep", sleep)
+    with fails_with("fenced"):
+        run(handle) if kind is trilog.Job else asyncio.run(run_async())
+    assert outage.now < 70

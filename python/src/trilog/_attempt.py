@@ -8,10 +8,12 @@ from ._attempt_log import AttemptLog, Line
 from ._definition import Definition, topic_exists
 from ._errors import TrilogError
 from ._options import Fields
-from ._requests import Operation
+from ._requests import Operation, Pause, is_outage
 
 if TYPE_CHECKING:
     from ._tracing import AttemptTrace
+
+_RETRY_SECONDS = 0.5
 
 
 class Reporter(Protocol):
@@ -119,13 +121,28 @@ class Attempt:
 
     def prepare_child(self, queue: Definition) -> Operation[None]:
         """A job that a test runs without a server creates no queue."""
-        return queue.create()
+        return self._patiently(queue.create)
 
     def prepare_recipient(self, recipient: Definition) -> Operation[None]:
         """Creates a queue or an event. A failed attempt may have met a deleted topic."""
-        if self.number > 1 and not (yield from topic_exists(recipient.topic)):
-            recipient.reset()
-        yield from recipient.create()
+
+        def create() -> Operation[None]:
+            if self.number > 1 and not (yield from topic_exists(recipient.topic)):
+                recipient.reset()
+            yield from recipient.create()
+
+        return self._patiently(create)
+
+    def _patiently(self, create: Callable[[], Operation[None]]) -> Operation[None]:
+        """The worker keeps its jobs during an outage, so a creation must not fail the attempt."""
+        while True:
+            try:
+                return (yield from create())
+            except TrilogError as error:
+                if not is_outage(error):
+                    raise
+            self.require_running()
+            yield Pause(_RETRY_SECONDS)
 
     def require_running(self) -> None:
         if self.end_reason is not None:

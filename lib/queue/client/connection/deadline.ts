@@ -1,6 +1,6 @@
 /** This module defines when a call gives up, which is at a time or when its signal aborts. */
 
-import { type Clock, sleep } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/clock.ts";
 import { isCausedByClosedClient, TrilogError } from "../../../base/errors.ts";
 import { retriesExhaustedError } from "../../../base/retry.ts";
 import type { Managers } from "./managers.ts";
@@ -90,15 +90,27 @@ export function setUpWithin<T>(
   step: () => Promise<T>,
 ): Promise<T> {
   if (deadline === undefined) return step();
-  const repeat = (): Promise<T> =>
-    step().catch(async (thrown) => {
-      const isOutage = thrown instanceof TrilogError && thrown.code === "unavailable" &&
-        !isCausedByClosedClient(thrown);
-      if (!isOutage || deadline.endMs === Infinity || deadline.isOver) throw thrown;
-      await sleep(client.clock, SETUP_RETRY_MS);
-      return await repeat();
-    });
+  const hasTime = () => deadline.endMs < Infinity && !deadline.isOver;
+  const repeat = () => repeatDuringOutage(client.clock, hasTime, step);
   return deadline.race(repeat, () => client.managers?.silence ?? NO_ANSWER);
+}
+
+/** Repeats an idempotent step for as long as the cluster is unavailable and the step `isNeeded`. */
+export async function repeatDuringOutage<T>(
+  clock: Pick<Clock, "after">,
+  isNeeded: () => boolean,
+  step: () => T | Promise<T>,
+): Promise<T> {
+  for (;;) {
+    try {
+      return await step();
+    } catch (thrown) {
+      const isOutage = thrown instanceof TrilogError &&
+        (thrown.code === "unavailable" || thrown.code === "outcome_unknown");
+      if (!isOutage || isCausedByClosedClient(thrown) || !isNeeded()) throw thrown;
+    }
+    await new Promise<void>((resolve) => clock.after(SETUP_RETRY_MS, resolve));
+  }
 }
 
 function onAbort(signal: AbortSignal, callback: () => void): () => void {

@@ -9,6 +9,7 @@ import { visible } from "../../../base/visible.ts";
 import type { SentMessage } from "../../protocol/job_messages.ts";
 import { MAX_RESULT_BYTES } from "../../protocol/job_results.ts";
 import type { StepKind, StepResponse } from "../../protocol/job_steps.ts";
+import { repeatDuringOutage } from "../connection/deadline.ts";
 import { jsonOf, parsedJson } from "../jobs/job_json.ts";
 import { requireKnownOptions } from "../options.ts";
 import { tolerateUnhandled } from "../system_rejections.ts";
@@ -373,7 +374,7 @@ export class JobSteps {
     const messages = await Promise.all(sources.map(async (source) => {
       const { queue, encode, create, options } = source;
       const text = await encode();
-      await (this.host.prepareChild ?? create)(source);
+      await this.patiently(() => (this.host.prepareChild ?? create)(source));
       return {
         ...this.checked(() => messageOf(this.host, queue, text, options)),
         childGroup: queue,
@@ -475,7 +476,13 @@ export class JobSteps {
 
   private async prepare(list: MessageList): Promise<void> {
     await list.validate();
-    await this.prepareTopics?.(list);
+    await this.patiently(() => this.prepareTopics?.(list));
+  }
+
+  /** The worker keeps its jobs during an outage, so creating a topic must not fail an attempt. */
+  private patiently(create: () => unknown): Promise<unknown> {
+    const { clock, job } = this.host;
+    return repeatDuringOutage(clock, () => job.endReason === null, create);
   }
 
   /** Returns the stored value, which is an earlier one if the step was stored before. */

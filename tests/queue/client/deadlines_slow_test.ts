@@ -99,3 +99,31 @@ Deno.test("a rerun that is aborted at any of its requests reports that", () =>
       }
     }
   }));
+
+const FIRST_USES = {
+  children: (job, client) =>
+    job.children("a", [client.queue("new", { steps: true }).child(1)], { timeoutMs: 1 }),
+  "a step's event": (job, client) => job.step("a", ({ send }) => send(client.event("new").name, 1)),
+  "the result's event": (job, client) => job.send(client.event("new").name, 1),
+};
+
+for (const [name, use] of Object.entries(FIRST_USES)) {
+  Deno.test(`an outage during the first use of ${name} costs no attempt`, () =>
+    smallScenario(async (scenario) => {
+      const { deployment } = scenario.world.cluster;
+      const { client } = new ClientProcess(deployment, "app", new Prng(1), { timeoutMs: 1_000 });
+      const queue = client.queue("mail", { steps: true, retries: 0 });
+      const [started, down] = [Promise.withResolvers(), Promise.withResolvers()];
+      const worker = queue.process(async (job) => {
+        started.resolve();
+        await down.promise;
+        await use(job, client);
+        return "done";
+      }, { onError() {} });
+      const job = await queue.add(1);
+      await started.promise;
+      await outage(scenario, 3_000, down.resolve);
+      assertEquals(await job.result(), "done");
+      await worker.stop();
+    }));
+}
