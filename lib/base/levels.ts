@@ -194,6 +194,10 @@ export const RETIRED_JOBS_LEVEL = SIXTH_LEVEL;
 
 /** A message that a job sends to a queue object or an event object keeps its key in every group. */
 export const STABLE_SENT_KEYS_LEVEL = SIXTH_LEVEL;
+/** A restore gives the cluster a new range of offsets, in which its later queues begin too. */
+export const OFFSET_RANGES_LEVEL = SIXTH_LEVEL;
+/** A backup holds the job ids that partitions remember. */
+export const RESTORED_IDS_LEVEL = SIXTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 6;

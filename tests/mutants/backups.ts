@@ -70,7 +70,7 @@ export const backupMutants: readonly Mutant[] = [
   {
     name: "restore-reuses-addresses",
     file: "lib/cli/backup/restore_plan.ts",
-    find: "nextEpochOffset(end, end)",
+    find: "protocol.movedToRange(end, range)",
     put: "end",
     breaks: "After a restore, a stored address reads, signals or cancels another job.",
     killers: ["tests/cli/backup/running_application_test.ts"],

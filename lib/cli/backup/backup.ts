@@ -12,6 +12,7 @@ import {
   JOB_HISTORY_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
+  OFFSET_RANGES_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
   SCHEDULES_LEVEL,
   STORE_LEVEL,
@@ -64,7 +65,10 @@ type BackupFlags = QueueFlags & {
   readonly maxDelay: number | undefined;
 };
 
-type Header = Pick<Extract<Part, { kind: "cluster" }>, "withData" | "routineEveryMs">;
+type Header = Pick<
+  Extract<Part, { kind: "cluster" }>,
+  "withData" | "routineEveryMs" | "offsetRange"
+>;
 
 export interface BackupOptions extends Pick<BackupContext, "progress" | "warn"> {
   readonly withData: boolean;
@@ -147,10 +151,13 @@ export async function backUp(
   const formatLevel = Math.min(level, maxLevel);
   if (options.isRoutine) await beginRoutineBackup(client, level);
   const routineEveryMs = withData ? await intervalToSave(context, level, formatLevel) : null;
-  const header = { withData, routineEveryMs };
+  const { offsetRange } = formatLevel < OFFSET_RANGES_LEVEL
+    ? { offsetRange: 0 }
+    : await client.managers.request(restoredTopicsMethod, {}, REQUEST_MS);
+  const header = { withData, routineEveryMs, offsetRange };
   const readMetadata = metadataReader(context, level);
   const consistentBackup = withData && level >= CONSISTENT_BACKUPS_LEVEL
-    ? new ConsistentBackup(context, readMetadata, level)
+    ? new ConsistentBackup(context, readMetadata, level, formatLevel)
     : null;
   let topics: number;
   try {

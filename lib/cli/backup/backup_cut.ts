@@ -16,7 +16,7 @@
 import { sleep, type Timer } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/failures.ts";
-import { JOB_STEPS_LEVEL } from "../../base/levels.ts";
+import { JOB_STEPS_LEVEL, RESTORED_IDS_LEVEL } from "../../base/levels.ts";
 import { every } from "../../base/periodic.ts";
 import { clearTransactional, emptyBatch, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
@@ -24,6 +24,7 @@ import type { PartitionRequest } from "../../queue/client/connection/access.ts";
 import { awaitStore } from "../../queue/client/store/store_backup.ts";
 import {
   backupFetchMethod,
+  backupIdsMethod,
   type ClusterMetadata,
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,
@@ -85,12 +86,14 @@ export class ConsistentBackup {
   private readonly pinned = new Map<string, PartitionRef>();
   private readonly renewalTimer: Timer;
   private cutCount = 0;
+  private hasOmittedIds = false;
 
   /** `readMetadata` returns the current metadata of the topics that belong in the backup. */
   constructor(
     private readonly context: BackupContext,
     private readonly readMetadata: () => Promise<ClusterMetadata>,
     private readonly level: number,
+    private readonly formatLevel: number,
   ) {
     const { client, limits: { pinMs } } = context;
     this.backupId = client.newRequestId();
@@ -298,6 +301,8 @@ export class ConsistentBackup {
     const { topic, partition } = topicPartition;
     const { endOffset } = cut;
     let { startOffset } = cut;
+    // The ids are read first, because an id that is freed after the cut is missing from then on.
+    const idPages = cut.hasIds ? await this.readIds(topicPartition, endOffset) : [];
     for (let offset = startOffset; offset < endOffset;) {
       const request = { backupId: this.backupId, offset, maxBytes };
       const fetched = await this.callPartition(
@@ -327,6 +332,27 @@ export class ConsistentBackup {
       );
     }
     writer.add({ kind: "partition", topic, partition, startOffset, endOffset });
+    for (const ids of idPages) writer.add({ kind: "ids", topic, partition, ids });
+  }
+
+  /** The id of a job beyond the cut would keep that lost job from being added again. */
+  private async readIds(topicPartition: PartitionRef, to: number): Promise<Uint8Array[]> {
+    const { warn, limits: { pageItems: limit } } = this.context;
+    if (this.formatLevel < RESTORED_IDS_LEVEL) {
+      const reason = `they need feature level ${RESTORED_IDS_LEVEL}`;
+      if (!this.hasOmittedIds) warn(`the job ids are omitted because ${reason}`);
+      this.hasOmittedIds = true;
+      return [];
+    }
+    const read = (from: number) =>
+      this.callPartition(topicPartition, backupIdsMethod, { from, to, limit }, REQUEST_MS);
+    const pages = [];
+    for (let from: number | null = 0; from !== null;) {
+      const { ids, next } = await read(from);
+      if (ids.length > 0) pages.push(ids);
+      from = next;
+    }
+    return pages;
   }
 
   private async renewAll(pinMs: number): Promise<void> {

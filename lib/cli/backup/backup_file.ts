@@ -14,7 +14,8 @@
  * - One `cluster` part.
  * - One `store` part if the cluster has a key-value store, and its keys in `keys` parts (data).
  * - One `topic` part per topic. Each partition of the topic follows, as `batch` parts that hold the
- *   stored record batches and a `partition` part that holds the offset range (data).
+ *   stored record batches, a `partition` part that holds the offset range, and `ids` parts that hold
+ *   its job ids (data).
  * - If the cluster has a backup routine, an `origin` part after each topic (data).
  * - One `position` part per committed offset of a consumer group (data).
  * - One `work_group` part per work group. The group's job states in each partition follow in a
@@ -47,8 +48,10 @@ import {
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
   LARGE_BATCHES_LEVEL,
+  OFFSET_RANGES_LEVEL,
   REPAIRABLE_CHILDREN_LEVEL,
   RESTORE_ORIGINS_LEVEL,
+  RESTORED_IDS_LEVEL,
   SCHEDULES_LEVEL,
   STORE_LEVEL,
   TOPIC_OPTIONS_LEVEL,
@@ -89,6 +92,8 @@ const partCodecs = {
     brokers: t.list(t.name),
     /** The interval of the cluster's backup routine, or null if it has none (data). */
     routineEveryMs: t.since(BACKUP_ROUTINE_LEVEL, t.nullable(t.whole), null),
+    /** The range of offsets in which the cluster's new queues begin. */
+    offsetRange: t.since(OFFSET_RANGES_LEVEL, t.whole, 0),
   }),
   store: t.record({ revision: t.whole, keys: t.whole }),
   keys: t.record({ entries: t.list(keyValue) }),
@@ -107,6 +112,7 @@ const partCodecs = {
     startOffset: t.whole,
     endOffset: t.whole,
   }),
+  ids: t.record({ topic: t.name, partition: t.whole, ids: t.binary }),
   origin: t.record({ topic: t.name, raftGroupIds: t.list(t.token) }),
   position: t.record({
     group: t.name,
@@ -131,6 +137,8 @@ type Kind = keyof typeof partCodecs;
 
 /** Returns the feature level that a cluster needs to restore a part. */
 export function levelFor(part: Part): number {
+  if (part.kind === "ids") return RESTORED_IDS_LEVEL;
+  if (part.kind === "cluster" && part.offsetRange > 0) return OFFSET_RANGES_LEVEL;
   if (part.kind === "cluster") return part.routineEveryMs ? BACKUP_ROUTINE_LEVEL : FIRST_LEVEL;
   if (part.kind === "origin") return RESTORE_ORIGINS_LEVEL;
   if (part.kind === "schedule") return SCHEDULES_LEVEL;

@@ -20,8 +20,8 @@ export type SavedOffset = Omit<Extract<Part, { kind: "position" }>, "kind">;
 export interface BackupLimits {
   readonly fetchBytes: number;
   /**
-   * The maximum number of job spans or committed offsets in one response. A job span is a range of
-   * consecutive jobs that have the same state.
+   * The maximum number of job spans, ids or committed offsets in one response. A job span is a
+   * range of consecutive jobs that have the same state.
    */
   readonly pageItems: number;
   /** How long the cut may take if it delays no request. There is one value per attempt. */

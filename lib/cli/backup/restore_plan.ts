@@ -19,7 +19,6 @@ import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
 import type { PartitionRequest } from "../../queue/client/connection/access.ts";
 import { problemOfPage } from "../../queue/coordinator/work_groups/steps/saved_steps.ts";
 import { isClusterAdmin } from "../../queue/metadata/users.ts";
-import { nextEpochOffset } from "../../queue/protocol/epoch_offsets.ts";
 import * as protocol from "../../queue/protocol/mod.ts";
 import type {
   RequestOf,
@@ -30,11 +29,12 @@ import type {
 import { MAX_SKIPPED_REVISION, restoreKeysMethod } from "../../queue/protocol/store_backups.ts";
 import { counted, groupedNumber } from "../../base/units.ts";
 import { clipBatch } from "./backup_batches.ts";
-import { type BackupFile, type Part, readBackup } from "./backup_file.ts";
+import { type BackedUpTopic, type BackupFile, type Part, readBackup } from "./backup_file.ts";
 import type { SavedOffset } from "./backup_source.ts";
 import { pagesOfKeys } from "./backup_store.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 import { type BackupSummary, readSummary, restoreIdOf } from "./restore_summary.ts";
+import { jumpingTopicsOf } from "./restore_range.ts";
 
 /** The size limits of one restore request. Tests use smaller values. */
 export interface RestoreLimits {
@@ -61,14 +61,15 @@ const ENVELOPE = { bytes: 4_096, values: 64 };
 type Routed<Method> = Omit<RequestOf<Method>, keyof PartitionRequest>;
 
 /**
- * One step of a restore. Steps are grouped by kind, and the kinds run in the order listed here. A
- * `positions` step restores committed offsets, and the `open` step makes the restored topics
- * available to clients.
+ * One step of a restore. Steps are grouped by kind, and the kinds run in the order listed here,
+ * except that the ids of each partition follow its batches. A `positions` step restores committed
+ * offsets, and the `open` step makes the restored topics available to clients.
  */
 export type Step =
   | { readonly kind: "topic"; readonly request: RequestOf<typeof protocol.createClosedTopicMethod> }
   | { readonly kind: "origin"; readonly request: RequestOf<typeof protocol.recordOriginMethod> }
   | BatchesStep
+  | Extract<Part, { kind: "ids" }>
   | { readonly kind: "jobs"; readonly request: Routed<typeof protocol.restoreJobsMethod> }
   | { readonly kind: "failures"; readonly request: Routed<typeof protocol.restoreFailuresMethod> }
   | { readonly kind: "results"; readonly request: Routed<typeof protocol.restoreResultsMethod> }
@@ -114,16 +115,18 @@ export function checkRestorable(file: BackupFile, sizes = RESTORE_LIMITS): Check
   };
   refuse(whyTooLarge(summary, partitions) ?? whyStoreIsRejected(summary));
   let messages = 0;
-  for (const step of planRestore(summary, sizes, (text) => warnings.add(text))) {
+  for (const step of planRestore(summary, sizes, 0, (text) => warnings.add(text))) {
     refuse(whyRejected(step));
     if (step.kind === "batches") messages += step.messages;
   }
   return { ...summary, messages, warnings: [...warnings] };
 }
 
+/** The queues continue in `offsetRange`, or at their ends if that is 0. */
 export function* planRestore(
   summary: BackupSummary,
   sizes: RestoreLimits,
+  offsetRange = 0,
   warn: (text: string) => void = () => {},
 ): Generator<Step, void, undefined> {
   const restoreId = restoreIdOf(summary.cluster);
@@ -141,9 +144,9 @@ export function* planRestore(
   const failureSteps: Step[] = [];
   const resultSteps: Step[] = [];
   const stepPages: Step[] = [];
-  for (const saved of restorableParts(summary, warn)) {
-    const part = withOffsetGap(summary, saved);
+  for (const part of withJumps(summary, restorableParts(summary, warn), offsetRange)) {
     yield* packer.addPart(part);
+    if (part.kind === "ids") yield part;
     if (part.kind === "position") committedOffsets.push(part);
     if (part.kind === "schedule") {
       schedules.push({ kind: "schedule", request: { ...part, isRestore: true } });
@@ -182,22 +185,41 @@ export function* planRestore(
   const routine = everyMs ? { everyMs, takenAtMs, clusterId } : null;
   yield {
     kind: "open",
-    request: { restoreId, topics: topics.length, users: users.length, routine },
+    request: { restoreId, topics: topics.length, users: users.length, routine, offsetRange },
   };
 }
 
-/**
- * Makes the topics of jobs continue in a new range of offsets if the cluster had a backup routine, so
- * that no new job gets the address of a lost one. A consumer group at the end starts behind the gap.
- */
-function withOffsetGap({ cluster, jobTopics, offsets }: BackupSummary, part: Part): Part {
-  if (part.kind !== "partition" && part.kind !== "position") return part;
-  if (!cluster.routineEveryMs || !jobTopics.has(part.topic)) return part;
-  const end = offsets.get(partitionLabel(part))?.end;
-  if (end === undefined) return part;
-  const next = nextEpochOffset(end, end);
-  if (part.kind === "partition") return { ...part, endOffset: next };
-  return part.offset === end ? { ...part, offset: next } : part;
+/** Moves the ends of the jumping topics to `range`, and with them the consumer groups that are there. */
+function* withJumps(
+  summary: BackupSummary,
+  parts: Iterable<Part>,
+  range: number,
+): Generator<Part, void, undefined> {
+  const topics = new Set(range === 0 ? [] : jumpingTopicsOf(summary).map(({ topic }) => topic));
+  for (const part of parts) {
+    if (!("topic" in part) || !topics.has(part.topic)) yield part;
+    else if (part.kind === "partition" || part.kind === "position") {
+      const end = summary.offsets.get(partitionLabel(part))?.end ?? 0;
+      const next = protocol.movedToRange(end, range);
+      if (part.kind === "partition") yield { ...part, endOffset: next };
+      else yield part.offset === end ? { ...part, offset: next } : part;
+    } else {
+      yield part;
+      if (part.kind === "topic") yield* emptyPartitionsOf(summary, part, range);
+    }
+  }
+}
+
+/** Returns the parts for the partitions that the file lacks, such as all in a backup without data. */
+function emptyPartitionsOf(
+  { offsets }: BackupSummary,
+  { topic, partitions: length }: BackedUpTopic,
+  range: number,
+): Part[] {
+  const bounds = { startOffset: 0, endOffset: protocol.movedToRange(0, range) };
+  return Array.from({ length }, (_, partition) => ({ topic, partition }))
+    .filter((one) => !offsets.has(partitionLabel(one)))
+    .map((one) => ({ kind: "partition", ...one, ...bounds }));
 }
 
 function originSteps({ origins, offsets, cluster }: BackupSummary, restoreId: string): Step[] {
@@ -222,7 +244,10 @@ export function* restorableParts(
 ): Generator<Part, void, undefined> {
   const nextOffsets = new Map<string, number>();
   for (const part of readBackup(file)) {
-    if (!("partition" in part) || part.kind === "partition" || part.kind === "work_failures") {
+    if (
+      !("partition" in part) || part.kind === "partition" || part.kind === "work_failures" ||
+      part.kind === "ids"
+    ) {
       yield part;
       continue;
     }
@@ -360,6 +385,8 @@ function whyRejected(step: Step): string | null {
       const request = { ...route, ...step.request };
       return whyOversized(protocol.restoreBatchesMethod, request, limits.largeFrameBytes);
     }
+    case "ids":
+      return whyOversized(protocol.restoreIdsMethod, { ...route, ...step });
     case "jobs":
       return whyOversized(protocol.restoreJobsMethod, { ...route, ...step.request });
     case "failures":

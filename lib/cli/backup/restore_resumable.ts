@@ -7,7 +7,12 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { levelTooLowError, RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
+import {
+  FIRST_LEVEL,
+  levelTooLowError,
+  OFFSET_RANGES_LEVEL,
+  RESTORE_ORIGINS_LEVEL,
+} from "../../base/levels.ts";
 import { listed } from "../../base/listed.ts";
 import { counted } from "../../base/units.ts";
 import type { Client } from "../../queue/client/client.ts";
@@ -24,6 +29,7 @@ import { mapConcurrently, Pipeline } from "./concurrency.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 import { type BatchesStep, planRestore, RESTORE_LIMITS, type Step } from "./restore_plan.ts";
 import { type BackupSummary, restoreIdOf } from "./restore_summary.ts";
+import { drawRange } from "./restore_range.ts";
 
 const MANAGER_TIMEOUT_MS = 30_000;
 /**
@@ -67,6 +73,8 @@ export class ResumableRestore {
   /** The end offset that each partition's leader last reported, by `TOPIC/PARTITION`. */
   private readonly endOffsets = new Map<string, number>();
   private readonly groupSettings = new Map<string, protocol.WorkSettings>();
+  private level = FIRST_LEVEL;
+  private isResumed = false;
 
   constructor(
     private readonly client: Client,
@@ -82,7 +90,8 @@ export class ResumableRestore {
   async run(): Promise<void> {
     await this.requireLevel();
     const { client, summary } = this;
-    const topicsOfAllRestores = await restoredTopics(client);
+    const { topics: topicsOfAllRestores, offsetRange } = await client.managers
+      .request(protocol.restoredTopicsMethod, {}, MANAGER_TIMEOUT_MS);
     const restoreTopics = topicsOfAllRestores.filter(({ restoreId }) =>
       restoreId === this.restoreId
     );
@@ -95,23 +104,25 @@ export class ResumableRestore {
       return;
     }
     await refuseExisting(client, summary, closedTopics, closedAmong(topicsOfAllRestores));
-    await this.store.begin(summary.store, restoreTopics.length > 0);
+    const range = this.chooseRange(offsetRange);
+    this.isResumed = restoreTopics.length > 0;
+    await this.store.begin(summary.store, this.isResumed);
     if (this.store.state?.phase === "done") {
       this.warnings.push(
         "the keys of this backup were restored earlier, so the store is unchanged",
       );
     }
-    let isStarted = restoreTopics.length > 0 || this.store.state !== null;
+    let isStarted = this.isResumed || this.store.state !== null;
     let kind: Step["kind"] | null = null;
     try {
       const pipeline = new Pipeline(CONCURRENT_STEPS);
-      for (const step of planRestore(summary, this.sizes)) {
-        if (step.kind !== kind) {
+      for (const step of planRestore(summary, this.sizes, range)) {
+        if (step.kind !== kind && step.kind !== "ids") {
           await pipeline.drain();
           if (OVERWRITING_STEPS.includes(step.kind) && await this.hasEndedElsewhere()) break;
           await this.prepareFor(step);
+          kind = step.kind;
         }
-        kind = step.kind;
         await pipeline.add(keyOf(step), async () => {
           await this.send(step);
           isStarted = true;
@@ -158,9 +169,20 @@ export class ResumableRestore {
   private async requireLevel(): Promise<void> {
     const { file } = this.summary;
     const needed = levelOfBackup(file);
-    if (needed <= RESUMABLE_RESTORES_LEVEL) return;
-    const level = await clusterLevel(this.client.managers);
+    const level = this.level = await clusterLevel(this.client.managers);
     if (level < needed) throw levelTooLowError(`restore ${file}`, needed, level, "its content");
+  }
+
+  private chooseRange(offsetRange: number): number {
+    // The servers of earlier releases would count the skipped offsets as jobs.
+    if (this.level < RESTORE_ORIGINS_LEVEL) return 0;
+    const range = drawRange(this.summary, { clusterId: this.client.clusterId!, offsetRange });
+    if (range === 0) {
+      this.warnings.push(
+        "no range of offsets is left, so new jobs may get the addresses of lost ones",
+      );
+    }
+    return range;
   }
 
   /**
@@ -211,6 +233,8 @@ export class ResumableRestore {
         return client.managers.request(protocol.recordOriginMethod, step.request, LONG_TIMEOUT_MS);
       case "batches":
         return this.sendBatches(step);
+      case "ids":
+        return this.sendIds(step);
       case "jobs": {
         const { request } = step;
         this.groupSettings.set(request.group, request.settings);
@@ -247,26 +271,51 @@ export class ResumableRestore {
       case "users":
         return client.managers.request(protocol.stageUsersMethod, step.request, MANAGER_TIMEOUT_MS);
       case "open":
-        if (step.request.topics + step.request.users === 0 && step.request.routine === null) {
-          return Promise.resolve();
-        }
-        return client.managers.request(
-          protocol.openRestoreMethod,
-          step.request,
-          MANAGER_TIMEOUT_MS,
-        );
+        return this.open(step.request);
     }
+  }
+
+  private async open(
+    request: protocol.RequestOf<typeof protocol.openRestoreMethod>,
+  ): Promise<void> {
+    const offsetRange = this.level < OFFSET_RANGES_LEVEL ? 0 : request.offsetRange;
+    if (request.topics + request.users + offsetRange === 0 && request.routine === null) return;
+    await this.client.managers.request(
+      protocol.openRestoreMethod,
+      { ...request, offsetRange },
+      MANAGER_TIMEOUT_MS,
+    );
   }
 
   private async sendBatches(step: BatchesStep): Promise<void> {
     const { topic, partition, request } = step;
-    if (request.endOffset > (this.endOffsets.get(partitionLabel(step)) ?? 0)) {
+    const label = partitionLabel(step);
+    const send = async (fields: BatchesStep["request"]) => {
       const method = protocol.restoreBatchesMethod;
       const { endOffset } = await this.client
-        .partitionRequest(topic, partition, method, request, { deadlineMs: LONG_TIMEOUT_MS });
-      this.endOffsets.set(partitionLabel(step), endOffset);
+        .partitionRequest(topic, partition, method, fields, { deadlineMs: LONG_TIMEOUT_MS });
+      this.endOffsets.set(label, endOffset);
+    };
+    if (this.isResumed && !this.endOffsets.has(label)) {
+      await send({ after: 0, batches: [], endOffset: 0 });
+    }
+    const end = this.endOffsets.get(label) ?? 0;
+    // An earlier run has jumped to a lower range if it was of an earlier release, or if another
+    // restore has finished since.
+    const hasJumped = end > (this.summary.offsets.get(label)?.end ?? 0);
+    if (request.endOffset > end) {
+      await send(hasJumped ? { ...request, after: end, batches: [] } : request);
     }
     this.progress.add(step.messages, step.bytes);
+  }
+
+  private async sendIds({ topic, partition, ids }: Extract<Step, { kind: "ids" }>): Promise<void> {
+    const method = protocol.restoreIdsMethod;
+    const { omitted } = await this.client
+      .partitionRequest(topic, partition, method, { ids }, { deadlineMs: LONG_TIMEOUT_MS });
+    const warning = `some job ids of ${topic} are omitted because the servers have too little ` +
+      "memory, so their jobs can be added again";
+    if (omitted > 0 && !this.warnings.includes(warning)) this.warnings.push(warning);
   }
 
   /**
@@ -372,7 +421,7 @@ function closedAmong(topics: readonly protocol.RestoredTopic[]): Set<string> {
 
 /** Returns a step's pipeline key. Steps with the same key must reach the cluster in order. */
 function keyOf(step: Step): string {
-  if (step.kind === "batches") return partitionLabel(step);
+  if (step.kind === "batches" || step.kind === "ids") return partitionLabel(step);
   if (step.kind === "origin") return step.request.origin.topic;
   if (step.kind === "schedule") return `${step.request.topic} ${step.request.name}`;
   if (step.kind === "steps") return step.request.page.group;

@@ -18,6 +18,7 @@ import {
   throwCorrupt,
 } from "./backup_file.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import { decodeIdPage } from "../../queue/partition/id_table.ts";
 
 type PartOf<Kind> = Extract<Part, { kind: Kind }>;
 
@@ -98,6 +99,8 @@ class SummaryReader {
   readonly jobTopics = new Set<string>();
   maxSpans = 0;
   private messages = 0;
+  /** The offset after that of the last job id in each partition. */
+  private readonly idEnds = new Map<string, number>();
   readonly workGroups = new Set<string>();
   /** The work group and partition of the last page of jobs, and where that page ended. */
   private jobs = { key: "", end: 0, spans: 0 };
@@ -136,6 +139,8 @@ class SummaryReader {
           end,
         });
       }
+      case "ids":
+        return this.addIds(part);
       case "origin":
         if (part.raftGroupIds.length !== topics.get(part.topic)?.partitions) {
           throwCorrupt(file, `its origin of topic ${part.topic} does not match the topic`);
@@ -185,6 +190,18 @@ class SummaryReader {
         this.file,
         `a batch of ${partitionLabel(part)} is invalid: ${errorReason(thrown)}`,
       );
+    }
+  }
+
+  private addIds(part: PartOf<"ids">): void {
+    const label = partitionLabel(part);
+    try {
+      const from = this.idEnds.get(label) ?? 0;
+      const last = decodeIdPage(part.ids, from, this.offsets.get(label)?.end ?? 0).at(-1);
+      if (last !== undefined) this.idEnds.set(label, last.offset + 1);
+    } catch (thrown) {
+      if (!(thrown instanceof TrilogError)) throw thrown;
+      throwCorrupt(this.file, `the job ids of ${label} are invalid: ${errorReason(thrown)}`);
     }
   }
 

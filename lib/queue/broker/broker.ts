@@ -24,6 +24,7 @@ import {
   appendUniqueMethod,
   type Assignments,
   backupFetchMethod,
+  backupIdsMethod,
   closeTransactionsMethod,
   committedOffsetMethod,
   compactedMethod,
@@ -51,6 +52,7 @@ import {
   renewPinMethod,
   type RequestOf,
   restoreBatchesMethod,
+  restoreIdsMethod,
   restoreMethod,
   STORE_PARTITION,
   surveyMethod,
@@ -539,6 +541,8 @@ export class Broker {
       "admin",
       (partition, request) => backups.restore(partition, request),
     );
+    this.handle(backupIdsMethod, "admin", backups.readIds.bind(backups));
+    this.handle(restoreIdsMethod, "admin", backups.restoreIds.bind(backups));
     this.handle(restoreMethod, "admin", async (partition, request) => {
       partition.requireLeader("restore");
       await requireLevel(partition, COORDINATOR_LEVEL, this.coordinatorLink, "use");

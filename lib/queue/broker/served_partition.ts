@@ -82,9 +82,11 @@ export class ServedPartition extends ServedReplica {
   readonly producerOwners = new ProducerOwners(this);
   readonly largeBatches: LargeBatches;
   readonly firstBatches: FirstBatches;
+  private readonly firstOffset: number;
+  private isAdvancing = false;
 
   constructor(
-    identity: PartitionIdentity,
+    identity: PartitionIdentity & { readonly firstOffset?: number },
     readonly machine: PartitionMachine,
     replica: Replica,
     clock: Clock,
@@ -96,6 +98,8 @@ export class ServedPartition extends ServedReplica {
     this.batchTickets = new BatchTickets(this, clock);
     this.largeBatches = new LargeBatches(this, clock);
     this.firstBatches = new FirstBatches(this, clock);
+    this.firstOffset = identity.firstOffset ?? 0;
+    if (this.firstOffset > 0) replica.onApplied(() => this.advanceToFirstOffset());
     const storedIndex = replica.store.lastIndex();
     let isReplaying = true;
     replica.onApplied((applied) => {
@@ -152,11 +156,25 @@ export class ServedPartition extends ServedReplica {
     return this.machine.missingOffsets.filter(({ from }) => from > 0 || this.epoch > 1);
   }
 
-  /** Throws `unavailable` while a restore is writing to the topic. */
+  /** Throws `unavailable` before the first offset is set, and while a restore writes to the topic. */
   requireOpen(action: string): void {
+    if (this.machine.endOffset < this.firstOffset) {
+      this.advanceToFirstOffset();
+      throw new TrilogError("unavailable", `Cannot ${action} ${this.label}: it is still starting`);
+    }
     if (!this.isRestoring()) return;
     const reason = "its topic is closed until `trilog cluster restore` has finished";
     throw new TrilogError("unavailable", `Cannot ${action} ${this.label}: ${reason}`);
+  }
+
+  /** If the proposal fails, the next request or the next leader repeats it. */
+  private advanceToFirstOffset(): void {
+    const { firstOffset: offset, machine } = this;
+    if (machine.endOffset >= offset || this.isAdvancing || !this.isCurrentLeader) return;
+    this.isAdvancing = true;
+    proposeBoundsCommand(this, { kind: "advance", offset }).catch(() => {}).finally(() =>
+      this.isAdvancing = false
+    );
   }
 }
 

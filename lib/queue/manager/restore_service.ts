@@ -67,9 +67,13 @@ export function serveRestores(context: GatedContext): void {
     gate.cluster(request, call);
     for (const { verifiers } of request.users) refuseCostlyVerifiers(verifiers);
   });
-  serveChange(protocol.openRestoreMethod, openRestore, (request, call) => {
+  serve(rpc, protocol.openRestoreMethod, async (request, call) => {
+    await leadership.barrier(call);
     if (request.users > 0 || request.routine !== null) gate.cluster(request, call);
     requireRestore(request.restoreId, call);
+    // The administrator of some topics must not move the offsets of everyone's later queues.
+    const offsetRange = gate.allows(call, "admin", CLUSTER) ? request.offsetRange : 0;
+    return await leadership.run(openRestore, { ...request, offsetRange }, "", call);
   });
   serveChange(
     protocol.endRestoreMethod,
@@ -91,6 +95,7 @@ function serveReads({ rpc, machine, leadership }: GatedContext): void {
   });
   serve(rpc, protocol.restoredTopicsMethod, async (_, call) => {
     await leadership.barrier(call);
-    return { topics: sortedValues(machine.state.restoredTopics) };
+    const { restoredTopics, offsetRange } = machine.state;
+    return { topics: sortedValues(restoredTopics), offsetRange };
   });
 }

@@ -208,8 +208,9 @@ export class MetadataMachine implements StateMachine {
     const { version, placementVersion, counters, brokers, topics, groups, users } = this.current;
     const numbers = [...counters.keys()].sort().map((purpose) => counters.get(purpose)!);
     const sizes = [brokers, topics, groups, users].map(({ size }) => size);
-    const { backupRoutine, topicOrigins } = this.current;
+    const { backupRoutine, topicOrigins, offsetRange, firstOffsets } = this.current;
     if (topicOrigins.size > 0) sizes.push(topicOrigins.size);
+    if (offsetRange > 0) sizes.push(offsetRange, firstOffsets.size);
     const routine = backupRoutine ? [backupRoutine.everyMs, backupRoutine.storedAtMs ?? 0] : [];
     return mixOf(version, placementVersion, ...numbers, ...sizes, ...routine);
   }

@@ -18,9 +18,10 @@ import {
 import { recordOriginMethod } from "../protocol/restore_origins.ts";
 import { change } from "./command.ts";
 import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
-import { createConfiguredTopic } from "./topic_options.ts";
+import { addTopic } from "./topic_options.ts";
 import { deleteTopic } from "./topics.ts";
 import { detachedUser, isClusterAdmin, USERS } from "./users.ts";
+import { LAST_RANGE } from "../protocol/epoch_offsets.ts";
 
 export const createClosedTopic = change({
   name: "restores.create_topic",
@@ -29,7 +30,7 @@ export const createClosedTopic = change({
   audit: ({ name, partitions }) => `restore topic ${name}, partitions: ${partitions}`,
   apply(state, { restoreId, ...topic }, context) {
     if (state.restoredTopics.get(topic.name)?.restoreId === restoreId) return;
-    createConfiguredTopic.apply(state, topic, context);
+    addTopic(state, topic, context);
     state.restoredTopics.set(topic.name, { topic: topic.name, restoreId, isOpen: false });
   },
 });
@@ -71,7 +72,8 @@ export const openRestore = change({
   fields: openRestoreMethod.request,
   audit: ({ restoreId, topics, users }) =>
     `finish restore of ${restoreId}, topics: ${topics}, users: ${users}`,
-  apply(state, { restoreId, routine, ...expected }) {
+  apply(state, { restoreId, routine, offsetRange, ...expected }) {
+    if (offsetRange > LAST_RANGE) throw refusal("its offsets are too high");
     const topics = topicsOfRestore(state, restoreId);
     if (topics.some(({ isOpen }) => isOpen)) return;
     const staged = sortedValues(state.stagedUsers).filter((one) => one.restoreId === restoreId);
@@ -89,6 +91,7 @@ export const openRestore = change({
     for (const topic of topics) state.restoredTopics.set(topic.topic, { ...topic, isOpen: true });
     for (const user of added) state.users.set(user.name, user);
     if (added.length > 0) state.nextNumber(USERS);
+    state.offsetRange = Math.max(state.offsetRange, offsetRange);
     if (routine) {
       // The file is the last stored backup of what this cluster now holds.
       const { everyMs, takenAtMs: storedAtMs } = routine;

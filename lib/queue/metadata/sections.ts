@@ -109,6 +109,11 @@ export const sections: readonly Section[] = [
     add: (state, clusterId) => state.restoredFrom = clusterId,
   })),
   optional(recordSection("topic_origins", topicOrigin, "topic", (state) => state.topicOrigins)),
+  optional(listSection("offset_range", t.whole, {
+    all: ({ offsetRange }) => offsetRange === 0 ? [] : [offsetRange],
+    add: (state, range) => state.offsetRange = range,
+  })),
+  optional(valueSection("first_offsets", t.token, t.whole, (state) => state.firstOffsets)),
   optional(listSection("history", historySample, {
     all: (state) => state.history.list,
     add: (state, sample) => state.history.add(sample),

@@ -287,6 +287,10 @@ export class MetadataState extends LevelOneGroupState {
   /** The id of the cluster whose clients may continue with this one; see `restores.ts`. */
   restoredFrom: string | null = null;
   readonly topicOrigins = new Map<string, TopicOrigin>();
+  /** The highest range of offsets that a finished restore has chosen, or 0. */
+  offsetRange = 0;
+  /** The first offsets other than 0, by Raft group id; see `first_offsets.ts`. */
+  readonly firstOffsets = new Map<string, number>();
   /**
    * The log timestamps of the topic deletions that this manager has applied, by topic name. They
    * are not stored in snapshots.
@@ -394,6 +398,7 @@ export class MetadataState extends LevelOneGroupState {
       this.addLoad(topic, partition, -1);
       this.pinned.delete(raftGroupId);
       this.recoveries.delete(raftGroupId);
+      this.firstOffsets.delete(raftGroupId);
     }
     for (const registered of [this.producers, this.consumers]) {
       for (const { id, topicNumber } of registered.values()) {

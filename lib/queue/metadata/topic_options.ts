@@ -3,9 +3,11 @@
  * see `../protocol/topic_options.ts`.
  */
 
+import type { Decoded } from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { TOPIC_OPTIONS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
+import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import {
   configureTopicMethod,
   createConfiguredTopicMethod,
@@ -14,20 +16,31 @@ import {
 import { change } from "./command.ts";
 import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
 import { alterTopic, createTopic } from "./topics.ts";
+import { setFirstOffsets } from "./first_offsets.ts";
 
 export const createConfiguredTopic = change({
   name: "topics.create_configured",
   since: TOPIC_OPTIONS_LEVEL,
   audit: (fields, state) => createTopic.audit?.(fields, state) ?? null,
   fields: createConfiguredTopicMethod.fields,
-  apply(state, { options, ...fields }, context) {
-    const { name } = fields;
-    const retainedOptions = state.topicOptions.get(name) ?? [];
-    refuseTooMany(`create topic ${name}`, options);
-    createTopic.apply(state, fields, context);
-    setOptions(state, name, [...retainedOptions, ...options]);
+  apply(state, fields, context) {
+    addTopic(state, fields, context);
+    setFirstOffsets(state, fields.name, 0);
   },
 });
+
+/** Creates a topic whose partitions begin at offset 0. */
+export function addTopic(
+  state: MetadataState,
+  { options, ...fields }: Decoded<typeof createConfiguredTopicMethod.fields>,
+  context: ApplyContext,
+): void {
+  const { name } = fields;
+  const retainedOptions = state.topicOptions.get(name) ?? [];
+  refuseTooMany(`create topic ${name}`, options);
+  createTopic.apply(state, fields, context);
+  setOptions(state, name, [...retainedOptions, ...options]);
+}
 
 export const configureTopic = change({
   name: "topics.configure",

@@ -26,6 +26,7 @@ import {
   type PartitionKind,
   type Topic,
 } from "./state.ts";
+import { setFirstOffsets } from "./first_offsets.ts";
 
 export const createTopic = change({
   name: "topics.create",
@@ -79,6 +80,7 @@ export const alterTopic = change({
     state.touch(true);
     const added = newPartitions(state, topic, currentCount, newCount - currentCount);
     state.setTopic({ ...topic, settings, partitions: [...topic.partitions, ...added] });
+    setFirstOffsets(state, topic.name, currentCount);
   },
 });
 

@@ -86,7 +86,7 @@ export function assignmentsView(state: MetadataView, replicaId: string): Assignm
 }
 
 function assignedReplicasOf(
-  { recoveries, topicOptions, restoredTopics }: MetadataView,
+  { recoveries, topicOptions, restoredTopics, firstOffsets }: MetadataView,
   topic: Topic,
   replicaId: string,
 ): Assignments["replicas"][number][] {
@@ -123,6 +123,7 @@ function assignedReplicasOf(
       isRestoring: restoredTopics.get(topic.name)?.isOpen === false,
       maxMessageBytes,
       produceOptions,
+      firstOffset: firstOffsets.get(raftGroupId) ?? 0,
     }];
   });
 }

@@ -24,6 +24,7 @@ import {
   LARGE_BATCHES_LEVEL,
   LOST_OFFSETS_LEVEL,
   MEMORY_BOUNDS_LEVEL,
+  RESTORED_IDS_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
   SCHEDULES_LEVEL,
   TICK_GAPS_LEVEL,
@@ -181,6 +182,8 @@ const definitions = {
     offset: t.whole,
     batch: t.nullable(t.binary),
   }, RESUMABLE_RESTORES_LEVEL),
+  /** Adds a page of job ids from a backup, unless a client has written to the partition. */
+  restore_ids: defineCommand(42, { ids: t.binary }, RESTORED_IDS_LEVEL),
   /**
    * Pins the partition for `pinMs`, which protects its messages from compaction during a backup.
    * Releases the pin if `pinMs` is 0. See `backup_state.ts`.

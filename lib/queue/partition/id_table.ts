@@ -27,12 +27,12 @@ export const MAX_ID_EXPIRY_MS = 2 ** 50;
 
 type IdLimits = Pick<ServerLimits, "jobIds" | "tickHistories">;
 
-export interface RememberedId {
+export interface RememberedId<Time extends number = LogMs> {
   /** The hash, with one character per byte. */
   readonly key: string;
   readonly offset: number;
-  /** The first log append time at which the id no longer counts. */
-  readonly expiresAtMs: LogMs;
+  /** The first time at which the id no longer counts. It is a date in a backup. */
+  readonly expiresAtMs: Time;
 }
 
 const storedGaps = t.since(TICK_GAPS_LEVEL, t.nullable(t.list(tickGap)), null);
@@ -111,6 +111,30 @@ export class IdTable {
     this.add({ key, offset, expiresAtMs });
   }
 
+  /** Returns the first `limit` ids of the offsets in [from, to) that have not expired. */
+  page(from: number, to: number, limit: number, timeMs: LogMs): RememberedId[] {
+    const page = [];
+    for (const id of this.ids.values()) {
+      if (id.offset >= to || page.length === limit) break;
+      if (id.offset >= from && timeMs < id.expiresAtMs) page.push(id);
+    }
+    return page;
+  }
+
+  /** Returns the ids of a page that are neither in the table nor expired. */
+  missingAmong(page: readonly RememberedId[], timeMs: LogMs): RememberedId[] {
+    return page.filter(({ key, expiresAtMs }) => timeMs < expiresAtMs && !this.ids.has(key));
+  }
+
+  /** Adds the ids of a page that follow all others, as far as they fit. */
+  load(page: readonly RememberedId[]): void {
+    let lastOffset = -1;
+    for (const { offset } of this.ids.values()) lastOffset = offset;
+    for (const id of page) {
+      if (id.offset > lastOffset && this.room > 0 && !this.ids.has(id.key)) this.add(id);
+    }
+  }
+
   /** Removes up to `limit` expired ids, so that a burst of expiries cannot stall the broker. */
   removeExpired(timeMs: LogMs, limit: number): void {
     for (let count = 0; count < limit && this.hasExpired(timeMs); count += 1) {
@@ -168,17 +192,7 @@ export class IdTable {
     return mixOf(this.sum, checksumOf(this.evictedTicks));
   }
 
-  /** Encodes the ids as one byte array, because there may be hundreds of thousands. */
   store(): Packable {
-    const bytes = new Uint8Array(this.ids.size * STORED_ID_BYTES);
-    let at = 0;
-    let previous = { offset: 0, expiresAtMs: 0 };
-    for (const id of this.ids.values()) {
-      writeKey(bytes, at, id.key);
-      at = writeVarlong(bytes, at + ID_HASH_BYTES, id.offset - previous.offset);
-      at = writeVarlong(bytes, at, id.expiresAtMs - previous.expiresAtMs);
-      previous = id;
-    }
     const ticks = [...this.ticks].map(([key, history]) => {
       const idHash = new Uint8Array(ID_HASH_BYTES);
       writeKey(idHash, 0, key);
@@ -186,21 +200,14 @@ export class IdTable {
     });
     const { evictedTicks } = this;
     const evicted = { evictedTickMs: evictedTicks.lastMs, evictedGaps: storedGapsOf(evictedTicks) };
-    return storedTable.encode({ ids: bytes.subarray(0, at), ticks, ...evicted });
+    return storedTable.encode({ ids: encodeIds([...this.ids.values()]), ticks, ...evicted });
   }
 
   /** Decodes the result of `store`. Throws `malformed`. */
   static restore(packed: Packable, limits: IdLimits = DEFAULT_LIMITS): IdTable {
     const { ids: bytes, ticks, evictedTickMs, evictedGaps } = storedTable.decode(packed, "job ids");
     const table = new IdTable(limits);
-    const reader = new VarintReader(bytes, 0, bytes.length);
-    let [offset, expiresAtMs] = [0, 0];
-    while (reader.at < bytes.length) {
-      const key = keyOf(bytes.subarray(reader.at, reader.at += ID_HASH_BYTES));
-      offset += reader.varlong();
-      expiresAtMs += reader.varlong();
-      table.add({ key, offset, expiresAtMs });
-    }
+    for (const id of decodeIds(bytes)) table.add(id);
     for (const { idHash, tickMs, gaps } of ticks) {
       table.rememberTicks(idHash, { lastMs: tickMs, gaps: gaps ?? [] });
     }
@@ -237,6 +244,45 @@ export class IdTable {
   private addToSum(key: string, sign: 1 | -1, value: number): void {
     this.sum = (this.sum + sign * mixOf(key.charCodeAt(0), key.charCodeAt(1), value)) >>> 0;
   }
+}
+
+/** Encodes ids as one byte array, because there may be hundreds of thousands. */
+export function encodeIds(ids: readonly RememberedId<number>[]): Uint8Array {
+  const bytes = new Uint8Array(ids.length * STORED_ID_BYTES);
+  let at = 0;
+  let previous = { offset: 0, expiresAtMs: 0 };
+  for (const id of ids) {
+    writeKey(bytes, at, id.key);
+    at = writeVarlong(bytes, at + ID_HASH_BYTES, id.offset - previous.offset);
+    at = writeVarlong(bytes, at, id.expiresAtMs - previous.expiresAtMs);
+    previous = id;
+  }
+  return bytes.subarray(0, at);
+}
+
+/** Throws a `TrilogError` if the bytes end within an id. */
+export function decodeIds(bytes: Uint8Array): RememberedId<number>[] {
+  const ids = [];
+  const reader = new VarintReader(bytes, 0, bytes.length);
+  let [offset, expiresAtMs] = [0, 0];
+  while (reader.at < bytes.length) {
+    const key = keyOf(bytes.subarray(reader.at, reader.at += ID_HASH_BYTES));
+    offset += reader.varlong();
+    expiresAtMs += reader.varlong();
+    ids.push({ key, offset, expiresAtMs });
+  }
+  return ids;
+}
+
+/** Decodes a page of a backup. Throws `malformed` unless its offsets ascend within [from, to). */
+export function decodeIdPage(bytes: Uint8Array, from: number, to: number): RememberedId<number>[] {
+  const ids = decodeIds(bytes);
+  const areValid = ids.every(({ offset, expiresAtMs }, at) =>
+    offset > (ids[at - 1]?.offset ?? from - 1) && offset < to && expiresAtMs >= 0 &&
+    expiresAtMs <= MAX_ID_EXPIRY_MS
+  );
+  if (areValid) return ids;
+  throw new TrilogError("malformed", "Cannot decode job ids: an offset or a time is out of range");
 }
 
 /** A history without gaps has the stored form and the checksum of feature level 3. */

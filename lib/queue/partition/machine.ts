@@ -43,7 +43,7 @@ import {
   type ProduceResult,
   summaryResponse,
 } from "./commands.ts";
-import { IdTable, MAX_ID_EXPIRY_MS } from "./id_table.ts";
+import { decodeIdPage, IdTable, MAX_ID_EXPIRY_MS } from "./id_table.ts";
 import { type EntryRange, type Location, OffsetIndex } from "./offset_index.ts";
 import { OutboxMarks } from "./outbox_marks.ts";
 import {
@@ -594,6 +594,8 @@ export class PartitionMachine implements StateMachine {
         return this.restoreBatch(command.batch, context);
       case "restore_at":
         return this.restoreAt(command, context);
+      case "restore_ids":
+        return this.ids.load(decodeIdPage(command.ids, 0, this.restoredEnd()));
       case "pin":
         return this.backups.pin(command, context.timeMs);
       case "lose":

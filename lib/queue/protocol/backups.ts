@@ -13,6 +13,8 @@ import {
   BACKUP_ROUTINE_LEVEL,
   CONSISTENT_BACKUPS_LEVEL,
   JOB_STEPS_LEVEL,
+  OFFSET_RANGES_LEVEL,
+  RESTORED_IDS_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
 } from "../../base/levels.ts";
 import {
@@ -176,6 +178,7 @@ export const cutPartitionMethod = withConclusive(
       isPinned: t.flag,
       /** The last batch from each outbox before `endOffset`, or null if there is none. */
       outboxMarks: t.since(JOB_STEPS_LEVEL, t.nullable(t.list(outboxMark)), null),
+      hasIds: t.since(RESTORED_IDS_LEVEL, t.flag, false),
     },
     BACKUP,
   ),
@@ -227,6 +230,36 @@ export const restoreBatchesMethod = batchMethod(
   RESTORE,
 );
 
+/** The maximum number of job ids in one page, which must fit into a log entry. */
+export const PAGE_IDS = 20_000;
+
+/** Returns one page of the job ids of the offsets in [from, to). The read is linearizable. */
+export const backupIdsMethod = readMethod(
+  "broker.backup_ids",
+  { ...partitionFields, from: t.whole, to: t.whole, limit: t.whole },
+  {
+    /** The result of `encodeIds` in `partition/id_table.ts`, with dates as the expiry times. */
+    ids: t.binary,
+    /** The `from` of the next page, or null on the last page. */
+    next: t.nullable(t.whole),
+  },
+  { since: RESTORED_IDS_LEVEL, act: "back up job ids" },
+);
+
+/**
+ * Adds a page of job ids to a partition of a closed topic, after its batches. The pages must arrive
+ * in order. A page that is already stored has no effect.
+ */
+export const restoreIdsMethod = method(
+  "broker.restore_ids",
+  { ...partitionFields, ids: t.binary },
+  {
+    /** The number of ids for which the partition or its servers' memory had no room. */
+    omitted: t.whole,
+  },
+  { since: RESTORED_IDS_LEVEL, act: "restore job ids" },
+);
+
 /** Creates a topic that is closed to clients, retention and compaction. It is idempotent. */
 export const createClosedTopicMethod = method(
   "manager.create_closed_topic",
@@ -259,6 +292,8 @@ export const openRestoreMethod = method(
       t.nullable(t.record({ everyMs: t.whole, takenAtMs: t.whole, clusterId: t.token })),
       null,
     ),
+    /** The range in which the restored queues continue, or 0 if it is not to be recorded. */
+    offsetRange: t.since(OFFSET_RANGES_LEVEL, t.whole, 0),
   },
   changed,
   RESTORE,
@@ -280,6 +315,10 @@ export type RestoredTopic = t.Decoded<typeof restoredTopic>;
 export const restoredTopicsMethod = readMethod(
   "manager.restored_topics",
   {},
-  { topics: t.list(restoredTopic) },
+  {
+    topics: t.list(restoredTopic),
+    /** The highest range of offsets that a finished restore has chosen, or 0. */
+    offsetRange: t.since(OFFSET_RANGES_LEVEL, t.whole, 0),
+  },
   RESTORE,
 );

@@ -1,5 +1,5 @@
 /**
- * PURE. This module computes offsets across unclean recoveries.
+ * PURE. This module computes offsets across unclean recoveries and restores.
  *
  * The lost replicas may have returned offsets to producers and consumers that the surviving replica
  * never saw, and those offsets must not be reused. Each partition epoch therefore uses a separate
@@ -13,6 +13,17 @@
  * recoveries.
  */
 const EPOCH_OFFSETS = 1_000_000_000_000;
+/** The number of the last range that lies completely below 2^52, the limit of a partition's offsets. */
+export const LAST_RANGE = 4_502;
+
+export function rangeOf(offset: number): number {
+  return Math.floor(offset / EPOCH_OFFSETS);
+}
+
+/** Returns the offset that has the same position in `range` as `offset` has in its own range. */
+export function movedToRange(offset: number, range: number): number {
+  return range * EPOCH_OFFSETS + offset % EPOCH_OFFSETS;
+}
 
 /**
  * Returns the first offset of the next epoch. `survivorEnd` is the end of the surviving log, and

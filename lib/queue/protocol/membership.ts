@@ -11,6 +11,7 @@ import {
   FIRST_LEVEL,
   INCREMENTAL_HEARTBEATS_LEVEL,
   LARGE_BATCHES_LEVEL,
+  OFFSET_RANGES_LEVEL,
   PRODUCE_OPTIONS_LEVEL,
   PUBLIC_ADDRESSES_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
@@ -131,6 +132,8 @@ const assignedReplica = t.record({
   maxMessageBytes: t.since(LARGE_BATCHES_LEVEL, t.whole, 0),
   /** The topic's options that apply to the batches of Kafka clients, or null if they are unknown. */
   produceOptions: t.since(PRODUCE_OPTIONS_LEVEL, t.nullable(topicOptions), null),
+  /** The offset of the partition's first message; see `metadata/first_offsets.ts`. */
+  firstOffset: t.since(OFFSET_RANGES_LEVEL, t.whole, 0),
 });
 /**
  * The desired state of a partition on one broker. The broker hosts a replica if it is listed in

@@ -117,6 +117,7 @@ export class JobIds {
   ): Promise<ResponseOf<typeof findIdMethod>> {
     const { machine, replica } = partition;
     partition.requireLeader(ACTION);
+    partition.requireOpen(ACTION);
     requireClusterLevel(partition, this.clusterLevel(), JOB_IDS_LEVEL, "use job ids");
     await replica.readBarrier();
     return { found: machine.ids.find(idHash, replica.logTimeMs()), ids: machine.ids.size };

@@ -6,19 +6,26 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { CONSISTENT_BACKUPS_LEVEL, RESUMABLE_RESTORES_LEVEL } from "../../../base/levels.ts";
+import {
+  CONSISTENT_BACKUPS_LEVEL,
+  RESTORED_IDS_LEVEL,
+  RESUMABLE_RESTORES_LEVEL,
+} from "../../../base/levels.ts";
 import { type BatchHeader, emptyBatch, readBatchHeader } from "../../batch/batch_header.ts";
 import { endOffsetOf, validateStored } from "../../batch/batch_reader.ts";
 import type { CommandOf } from "../../partition/commands.ts";
 import {
   type backupFetchMethod,
+  type backupIdsMethod,
   type cutPartitionMethod,
   MAX_PIN_MS,
+  PAGE_IDS,
   type PartitionCut,
   type renewPinMethod,
   type RequestOf,
   type ResponseOf,
   type restoreBatchesMethod,
+  type restoreIdsMethod,
 } from "../../protocol/mod.ts";
 import { BatchReader, isAborted, notOnDiskError } from "../fetch/fetching.ts";
 import type { LatestAssignments } from "../replicas/latest_assignments.ts";
@@ -31,6 +38,7 @@ import {
 } from "../served_partition.ts";
 import { requireLevel } from "../feature_level.ts";
 import { migrateForBackup } from "../compat/offset_migration.ts";
+import { decodeIdPage, encodeIds, MAX_ID_EXPIRY_MS } from "../../partition/id_table.ts";
 
 /** Validates a batch from a backup. Returns null for a large batch, which is validated later. */
 function validateUnlessLarge(partition: ServedPartition, batch: Uint8Array): BatchHeader | null {
@@ -39,6 +47,20 @@ function validateUnlessLarge(partition: ServedPartition, batch: Uint8Array): Bat
   } catch (thrown) {
     if (isTooLarge(thrown) && partition.largeBatches.areSupported) return null;
     throw thrown;
+  }
+}
+
+function requireRestoring(partition: ServedPartition): void {
+  partition.requireLeader("restore");
+  if (!partition.isRestoring() && !partition.isAssigned()) {
+    const reason = "its broker has not heard from the managers since it started";
+    throw new TrilogError("unavailable", `Cannot restore ${partition.label}: ${reason}`);
+  }
+  if (!partition.isRestoring()) {
+    const reason =
+      "its topic is open to clients, and a restore writes only to topics that it has " +
+      "created and not yet opened";
+    throw new TrilogError("invalid_argument", `Cannot restore ${partition.label}: ${reason}`);
   }
 }
 
@@ -65,7 +87,8 @@ export class PartitionBackups {
     const open = [...machine.transactions.open];
     const outboxMarks = machine.outboxMarks.isEmpty ? null : machine.outboxMarks.list();
     const { startOffset } = partition;
-    return { startOffset, endOffset: machine.endOffset, open, isPinned, outboxMarks };
+    const hasIds = machine.ids.size > 0;
+    return { startOffset, endOffset: machine.endOffset, open, isPinned, outboxMarks, hasIds };
   }
 
   async renewPin(
@@ -110,17 +133,7 @@ export class PartitionBackups {
     partition: ServedPartition,
     { after, batches, endOffset }: RequestOf<typeof restoreBatchesMethod>,
   ): Promise<ResponseOf<typeof restoreBatchesMethod>> {
-    partition.requireLeader("restore");
-    if (!partition.isRestoring() && !partition.isAssigned()) {
-      const reason = "its broker has not heard from the managers since it started";
-      throw new TrilogError("unavailable", `Cannot restore ${partition.label}: ${reason}`);
-    }
-    if (!partition.isRestoring()) {
-      const reason =
-        "its topic is open to clients, and a restore writes only to topics that it has " +
-        "created and not yet opened";
-      throw new TrilogError("invalid_argument", `Cannot restore ${partition.label}: ${reason}`);
-    }
+    requireRestoring(partition);
     partition.requireSpace("restore", batches.reduce((sum, { length }) => sum + length, 0));
     const commands: CommandOf<"restore_at">[] = [];
     let end = after;
@@ -142,6 +155,41 @@ export class PartitionBackups {
     }
     await this.proposeAll(partition, commands);
     return { endOffset: partition.machine.restoredEnd() };
+  }
+
+  async readIds(
+    partition: ServedPartition,
+    { from, to, limit }: RequestOf<typeof backupIdsMethod>,
+  ): Promise<ResponseOf<typeof backupIdsMethod>> {
+    const { machine, replica } = partition;
+    partition.requireLeader("back up");
+    await replica.readBarrier();
+    const [count, nowMs] = [Math.max(1, Math.min(limit, PAGE_IDS)), replica.logTimeMs()];
+    const page = machine.ids.page(from, to, count, nowMs)
+      .map((id) => ({ ...id, expiresAtMs: replica.time.toDate(id.expiresAtMs, nowMs) }));
+    return { ids: encodeIds(page), next: page.length < count ? null : page.at(-1)!.offset + 1 };
+  }
+
+  async restoreIds(
+    partition: ServedPartition,
+    { ids }: RequestOf<typeof restoreIdsMethod>,
+  ): Promise<ResponseOf<typeof restoreIdsMethod>> {
+    const { machine, replica, memory } = partition;
+    requireRestoring(partition);
+    await requireLevel(partition, RESTORED_IDS_LEVEL, this.coordinators, "use");
+    await replica.readBarrier();
+    const nowMs = replica.logTimeMs();
+    const page = decodeIdPage(ids, 0, machine.restoredEnd()).map((id) => ({
+      ...id,
+      expiresAtMs: Math.min(replica.time.toLogTime(id.expiresAtMs, nowMs), MAX_ID_EXPIRY_MS),
+    }));
+    const missing = machine.ids.missingAmong(page, nowMs);
+    // A refusal would keep servers with less memory from restoring the jobs.
+    if (missing.length > 0 && !memory.isUsedUp("job_ids")) {
+      partition.requireSpace("restore", ids.length);
+      await proposeBoundsCommand(partition, { kind: "restore_ids", ids: encodeIds(missing) });
+    }
+    return { omitted: machine.ids.missingAmong(missing, replica.logTimeMs()).length };
   }
 
   private async proposeAll(

@@ -59,6 +59,7 @@ import { partitionLabel } from "../../protocol/partition_label.ts";
 import type { PartitionIdentity, ServedReplica } from "../../replica/served_replica.ts";
 import { reopenStranded } from "../compat/stranded_replicas.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
+import { OFFSET_RANGES_LEVEL } from "../../../base/levels.ts";
 
 export interface HostingOptions extends ReplicaFilesOptions, ReplicaStartOptions {
   /** The layer of `disk` that defers syncs, so that many replicas can be synced together. */
@@ -74,6 +75,7 @@ export interface InitialState extends PartitionIdentity {
   readonly bootstrap: Membership | null;
   readonly assignedVersion: number;
   readonly rejoinFence: LogId;
+  readonly firstOffset?: number;
 }
 
 /**
@@ -456,12 +458,14 @@ export class Hosting {
     const manifest = {
       ...fields,
       state: "open",
+      firstOffset: initial.firstOffset ?? 0,
       replica: this.options.identity.replicaId,
     } as const;
     // An earlier build would open the store as a coordinator partition, so it must refuse this disk.
     if (isStorePartition(manifest) && isCoordinatorPartition(manifest, this.options)) {
       this.options.identity.raiseLevel(STORE_FEATURE.since);
     }
+    if (manifest.firstOffset > 0) this.options.identity.raiseLevel(OFFSET_RANGES_LEVEL);
     const number = this.lastNumber += 1;
     return { number, directory: groupDirectory(number), manifest, partition: null };
   }

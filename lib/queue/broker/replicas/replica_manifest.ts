@@ -71,6 +71,7 @@ import {
 } from "../../../consensus/storage/file_format.ts";
 import { partitionFields } from "../../protocol/method.ts";
 import { HOSTING_FILE, joinPath } from "../../../consensus/storage/layout.ts";
+import { OFFSET_RANGES_LEVEL } from "../../../base/levels.ts";
 
 export type HostingState = "open" | "quarantined" | "deleting";
 
@@ -102,6 +103,8 @@ const manifestRecord = t.record({
   rejoinFence: t.record<LogId>({ index: t.whole, term: t.whole }),
   /** The replica id of the broker that owns this directory. It is null in format version 1. */
   replica: t.nullable(t.token),
+  /** It is stored here because a replica may lead before its broker has heard from the managers. */
+  firstOffset: t.since(OFFSET_RANGES_LEVEL, t.whole, 0),
 });
 export type ReplicaManifest = t.Decoded<typeof manifestRecord>;
 const codec = t.extended(manifestRecord, { fields: 7, added: [null] });
@@ -151,5 +154,6 @@ export function manifestForLostReplica(group: string, replica: string): ReplicaM
     assignedVersion: 0,
     rejoinFence: { index: 0, term: 0 },
     replica,
+    firstOffset: 0,
   };
 }

@@ -26,8 +26,7 @@ export async function restoredAddressOf(
   if (origin !== null && origin.clusterId !== lost.clusterId) throw new ClusterRestoredError();
   const saved = origin?.partitions[partition];
   // An address that was given as text may come from a client that has found the restore earlier.
-  const isNewJob = raftGroupId === null && saved !== undefined &&
-    isNextRange(offset, saved.endOffset);
+  const isNewJob = raftGroupId === null && isNextRange(offset, saved?.endOffset ?? 0);
   if (isNewJob) return address;
   const isSameTopic = raftGroupId === null || raftGroupId === saved?.raftGroupId;
   if (saved === undefined || !isSameTopic || offset >= saved.endOffset) {

@@ -536,6 +536,8 @@ const backupRows: readonly Row[] = [
     return { ...await newTopic(user), restoreId: user.cluster.newName() };
   }, { note: "also for the other topics of the restore" }),
   row(ADMIN, protocol.restoreBatchesMethod, { after: 0, batches: [], endOffset: 0 }),
+  row(ADMIN, protocol.backupIdsMethod, { from: 0, to: 1, limit: 1 }),
+  row(ADMIN, protocol.restoreIdsMethod, { ids: new Uint8Array() }),
   row(ADMIN, protocol.restoreJobsMethod, {
     group: "restored",
     settings: DEFAULT_WORK_SETTINGS,

@@ -1,0 +1,50 @@
+/**
+ * This module chooses the range of offsets in which the queues of a restore continue, so that no new
+ * job gets the address of a lost one.
+ */
+
+import { createHash } from "node:crypto";
+import { isUntilDone, LAST_RANGE, rangeOf } from "../../queue/protocol/mod.ts";
+import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import type { BackedUpTopic } from "./backup_file.ts";
+import type { BackupSummary } from "./restore_summary.ts";
+
+const CHOICES = 100;
+/** A restore uses up at most this share of the remaining ranges, so that later ones find some too. */
+const MAX_SHARE = 0.1;
+
+export interface TargetCluster {
+  readonly clusterId: string;
+  /** The highest range that its own restores have chosen. */
+  readonly offsetRange: number;
+}
+
+/** Other streams keep continuous offsets, because consumers would report a loss in an exact copy. */
+export function jumpingTopicsOf({ topics, cluster, jobTopics }: BackupSummary): BackedUpTopic[] {
+  return topics.filter(({ topic, options }) =>
+    isUntilDone(options ?? []) || (cluster.routineEveryMs !== null && jobTopics.has(topic))
+  );
+}
+
+function highestRangeOf(summary: BackupSummary): number {
+  let highest = summary.cluster.offsetRange;
+  for (const { topic, partitions } of jumpingTopicsOf(summary)) {
+    for (let partition = 0; partition < partitions; partition += 1) {
+      const end = summary.offsets.get(partitionLabel({ topic, partition }))?.end ?? 0;
+      highest = Math.max(highest, rangeOf(end));
+    }
+  }
+  return highest;
+}
+
+/**
+ * Returns 0 if no range is left. The cluster's random id decides the draw, so every run of one restore
+ * gets the same result.
+ */
+export function drawRange(summary: BackupSummary, target: TargetCluster): number {
+  const highest = Math.max(highestRangeOf(summary), target.offsetRange);
+  if (highest >= LAST_RANGE) return 0;
+  const choices = Math.min(CHOICES, (LAST_RANGE - highest) * MAX_SHARE);
+  const fraction = createHash("sha256").update(target.clusterId).digest().readUInt32BE() / 2 ** 32;
+  return highest + 1 + Math.floor(fraction * choices);
+}
