@@ -16,6 +16,7 @@ import { showBackups } from "../lib/cli/backup/backup_routine.ts";
 import { managersCommand } from "../lib/cli/shared/managers_client.ts";
 import { recoverPartitions } from "../lib/cli/cluster/partition_recovery.ts";
 import { restoreFrom } from "../lib/cli/backup/restore.ts";
+import { openCluster } from "../lib/cli/backup/open_cluster.ts";
 
 const status = managersCommand({
   name: "status",
@@ -299,6 +300,8 @@ const restore = defineCommand({
   examples: [
     "trilog cluster restore all.backup",
     "gunzip -c all.backup.gz | trilog cluster restore -",
+    "trilog cluster restore all.backup --only mail",
+    "trilog cluster restore all.backup --rehearsal",
     "trilog cluster restore all.backup --check",
     "trilog cluster restore all.backup --abandon",
   ],
@@ -310,7 +313,18 @@ const restore = defineCommand({
     },
     abandon: {
       type: "boolean",
-      help: "delete everything that an unfinished restore of this file has created",
+      help: "delete everything that an unfinished restore of this file has created; repeat its " +
+        "--only or --rehearsal",
+    },
+    only: {
+      type: "names",
+      help:
+        "restore only these deleted queues or topics, beside the others; the queues return paused",
+    },
+    rehearsal: {
+      type: "boolean",
+      help:
+        "make a copy that refuses routine backups, and that no running client takes for its cluster",
     },
     withoutKeys: {
       type: "boolean",
@@ -319,6 +333,16 @@ const restore = defineCommand({
     ...queueFlags,
   },
   run: restoreFrom,
+});
+
+const open = managersCommand({
+  name: "open",
+  summary: "let applications use a new cluster that was started with --start-closed",
+  details: "Run it once, after the first installation. If the cluster replaces a lost one,\n" +
+    "run `trilog cluster restore` instead, which opens it too.",
+  examples: ["trilog cluster open", "trilog cluster open --bootstrap 10.0.0.1:9001"],
+  flags: {},
+  run: openCluster,
 });
 
 const audit = managersCommand({
@@ -379,6 +403,7 @@ export const command = defineCommand({
     backup,
     backups,
     restore,
+    open,
     audit,
     level,
   ],

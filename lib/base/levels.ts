@@ -198,6 +198,8 @@ export const STABLE_SENT_KEYS_LEVEL = SIXTH_LEVEL;
 export const OFFSET_RANGES_LEVEL = SIXTH_LEVEL;
 /** A backup holds the job ids that partitions remember. */
 export const RESTORED_IDS_LEVEL = SIXTH_LEVEL;
+/** A new cluster may be closed to applications until a restore or an operator opens it. */
+export const CLOSED_CLUSTERS_LEVEL = SIXTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 6;

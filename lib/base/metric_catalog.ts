@@ -152,6 +152,9 @@ const CLUSTER_METRICS = {
     "Internal partitions with a replica that is quarantined or on a dead broker.",
   ),
   trilog_tombstones: gauge("Replicas that brokers still have to delete."),
+  trilog_cluster_closed: gauge(
+    "1 while a cluster that was founded with --start-closed refuses applications.",
+  ),
   trilog_backup_interval_seconds: gauge(
     "The interval of `cluster backups --every`. Without one, the metrics of backups are absent.",
   ),

@@ -65,6 +65,7 @@ export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
       clusterId: () => directory.cluster,
       topicOf: (raftGroupId) => broker.topicOf(raftGroupId),
       assignments: broker.assignments,
+      isClusterClosed: () => broker.assignments.current.isClosed,
       metrics: broker.metrics,
       served: (topic, partition) => broker.servedReplica(topic, partition),
       upgradeFromLevel1: (partition) => broker.leaveFirstLevel(partition),

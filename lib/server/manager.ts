@@ -32,7 +32,7 @@ export interface ManagerSettings extends
   Required<
     Pick<ManagerOptions, "liveness" | "maintenance" | "maxPartitions" | "groupRetentionMs">
   >,
-  Pick<ManagerOptions, "defaultRetentionMs" | "marks"> {
+  Pick<ManagerOptions, "defaultRetentionMs" | "startsClosed" | "marks"> {
   /**
    * Whether the manager, while it leads, periodically records samples of the cluster's state (see
    * `queue/metadata/history.ts`).

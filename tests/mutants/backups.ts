@@ -62,7 +62,7 @@ export const backupMutants: readonly Mutant[] = [
   {
     name: "restore-forgets-routine",
     file: "lib/cli/backup/restore_plan.ts",
-    find: "everyMs ? { everyMs, takenAtMs, clusterId } : null",
+    find: "isSuccessor && everyMs ? { everyMs, takenAtMs, clusterId } : null",
     put: "null",
     breaks: "A restored cluster refuses its routine backups, and does not report that.",
     killers: [ROUTINE],

@@ -19,37 +19,62 @@ import { readStream, STREAM_ARGUMENT } from "./backup_stream.ts";
 import { clusterLevel } from "../shared/managers_client.ts";
 import { reportOutages, withClient } from "../shared/queue_client.ts";
 import { restoreDirectly } from "./restore_direct.ts";
-import { type CheckedBackup, checkRestorable } from "./restore_plan.ts";
+import { type CheckedBackup, checkSummary } from "./restore_plan.ts";
 import { abandonKeys, abandonRestore, ResumableRestore } from "./restore_resumable.ts";
-import { restoreIdOfFile } from "./restore_summary.ts";
+import {
+  type BackupSummary,
+  readSummary,
+  restoreIdOfFile,
+  type RestoreScope,
+} from "./restore_summary.ts";
+import { pausedGroupsOf, selectForCluster } from "./restore_only.ts";
+import { selectTopics } from "./restore_selection.ts";
+import { RESTORE_CLIENT_NAME } from "../../queue/protocol/closed_cluster.ts";
 
 type RestoreFlags = QueueFlags & {
   readonly check: boolean;
   readonly abandon: boolean;
   readonly withoutKeys: boolean;
+  readonly rehearsal: boolean;
+  readonly only: readonly string[] | undefined;
 };
 
 export async function restoreFrom(
   { flags, args: { file }, terminal, json }: Invocation<RestoreFlags, RequiredArgs<"file">>,
 ): Promise<number> {
   const output = { terminal, json };
+  const { only, rehearsal: isRehearsal } = flags;
   if (flags.check && flags.abandon) {
     throw new TrilogError("usage", "Cannot restore: give either --check or --abandon");
   }
+  if (only !== undefined && isRehearsal) {
+    throw new TrilogError("usage", "Cannot restore: give either --only or --rehearsal");
+  }
   using stream = file === STREAM_ARGUMENT ? await readStream(terminal) : null;
+  const connected = (run: (client: Client) => Promise<void>) =>
+    withClient(flags, run, { name: RESTORE_CLIENT_NAME });
   if (flags.abandon) {
-    await withClient(flags, (client) => abandon(client, stream ?? file, output));
+    await connected((client) => abandon(client, stream ?? file, { only, isRehearsal }, output));
     return exitStatus.done;
   }
-  // The whole file is checked before the cluster is touched.
-  const checked = checkRestorable(stream ?? file);
-  const { store } = checked;
-  const backup = flags.withoutKeys
-    ? { ...checked, store: store && { ...store, keys: 0 } }
-    : checked;
-  for (const warning of backup.warnings) printError(terminal, warningLine(warning, json));
-  if (flags.check) await reportCheck(backup, output);
-  else await withClient(flags, (client) => restore(client, backup, output));
+  // The whole file is checked before the cluster is changed.
+  const check = (summary: BackupSummary): CheckedBackup => {
+    const checked = checkSummary(summary);
+    const { store, warnings } = checked;
+    for (const warning of warnings) printError(terminal, warningLine(warning, json));
+    return flags.withoutKeys ? { ...checked, store: store && { ...store, keys: 0 } } : checked;
+  };
+  const whole = { ...readSummary(stream ?? file), isRehearsal };
+  if (flags.check) {
+    await reportCheck(check(only ? selectTopics(whole, only, new Set()) : whole), output);
+  } else if (only !== undefined) {
+    await connected(async (client) =>
+      restore(client, check(await selectForCluster(client, whole, only)), output)
+    );
+  } else {
+    const backup = check(whole);
+    await connected((client) => restore(client, backup, output));
+  }
   return exitStatus.done;
 }
 
@@ -65,11 +90,14 @@ async function restore(client: Client, backup: CheckedBackup, output: ResultOutp
     .finally(() => outageReportTimer?.cancel());
   for (const warning of resumable?.warnings ?? []) printError(terminal, warningLine(warning, json));
   const counts = countsOf(backup);
-  await printResult(
-    output,
-    { file: argumentOf(backup.file), ...counts },
+  const paused = backup.only && await pausedGroupsOf(client, backup);
+  await printResult(output, { file: argumentOf(backup.file), ...counts, ...paused && { paused } }, [
     `${countsText(counts)} restored`,
-  );
+    ...(paused ?? []).map((group) =>
+      `${group} is paused, because the jobs that it finished after the backup will run again; ` +
+      `\`trilog group resume ${group}\` starts it`
+    ),
+  ]);
   await resumable?.endRestore();
 }
 
@@ -87,14 +115,21 @@ async function reportCheck(backup: CheckedBackup, output: ResultOutput): Promise
   );
 }
 
-async function abandon(client: Client, file: BackupFile, output: ResultOutput): Promise<void> {
-  const restoreId = restoreIdOfFile(file);
+async function abandon(
+  client: Client,
+  file: BackupFile,
+  scope: RestoreScope,
+  output: ResultOutput,
+): Promise<void> {
+  const restoreId = restoreIdOfFile(file, scope);
   const level = await clusterLevel(client.managers);
   if (level < RESUMABLE_RESTORES_LEVEL) {
     throw levelTooLowError("abandon a restore", RESUMABLE_RESTORES_LEVEL, level);
   }
   const deleted = await abandonRestore(client, restoreId);
-  const keysText = await abandonKeys(client, restoreId) ? " and the restored keys" : "";
+  const keysText = scope.only === undefined && await abandonKeys(client, restoreId)
+    ? " and the restored keys"
+    : "";
   const text = deleted.length === 0 && keysText === ""
     ? `the cluster has no unfinished restore of ${file}`
     : `the restore is abandoned: ${counted(deleted.length, "topic")}${keysText} deleted`;

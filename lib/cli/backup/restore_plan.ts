@@ -29,12 +29,13 @@ import type {
 import { MAX_SKIPPED_REVISION, restoreKeysMethod } from "../../queue/protocol/store_backups.ts";
 import { counted, groupedNumber } from "../../base/units.ts";
 import { clipBatch } from "./backup_batches.ts";
-import { type BackedUpTopic, type BackupFile, type Part, readBackup } from "./backup_file.ts";
+import { type BackedUpTopic, type BackupFile, type Part } from "./backup_file.ts";
 import type { SavedOffset } from "./backup_source.ts";
 import { pagesOfKeys } from "./backup_store.ts";
 import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 import { type BackupSummary, readSummary, restoreIdOf } from "./restore_summary.ts";
 import { jumpingTopicsOf } from "./restore_range.ts";
+import { selectedParts } from "./restore_selection.ts";
 
 /** The size limits of one restore request. Tests use smaller values. */
 export interface RestoreLimits {
@@ -96,12 +97,17 @@ export interface CheckedBackup extends BackupSummary {
 
 /** Reads a whole backup. Throws `corrupt` or `invalid_argument` if a restore would fail. */
 export function checkRestorable(file: BackupFile, sizes = RESTORE_LIMITS): CheckedBackup {
-  const summary = readSummary(file);
+  return checkSummary(readSummary(file), sizes);
+}
+
+export function checkSummary(summary: BackupSummary, sizes = RESTORE_LIMITS): CheckedBackup {
+  const { file } = summary;
   const warnings = new Set<string>();
   if (!summary.cluster.withData) {
     warnings.add(
-      "this backup holds no messages, keys, committed offsets or job states, only the settings " +
-        "of topics and work groups, and users; `trilog cluster backup --with-data` includes them",
+      "THIS FILE HOLDS NO JOBS. Without --with-data, this backup holds no messages, keys or " +
+        "committed offsets either, only settings and users. To save the jobs, run " +
+        "`trilog cluster backup FILE --with-data`",
     );
   }
   const partitions = summary.topics.reduce((sum, topic) => sum + topic.partitions, 0);
@@ -129,13 +135,14 @@ export function* planRestore(
   offsetRange = 0,
   warn: (text: string) => void = () => {},
 ): Generator<Step, void, undefined> {
-  const restoreId = restoreIdOf(summary.cluster);
+  const restoreId = restoreIdOf(summary.cluster, summary);
+  const isSuccessor = !summary.isRehearsal && summary.only === undefined;
   for (const { topic: name, partitions, options, retentionBytes, retentionMs } of summary.topics) {
     const settings = { retentionBytes, retentionMs };
     const request = { restoreId, name, partitions, settings, options: options ?? [] };
     yield { kind: "topic", request };
   }
-  yield* originSteps(summary, restoreId);
+  if (isSuccessor) yield* originSteps(summary, restoreId);
   const packer = new BatchPacker(sizes);
   const committedOffsets: SavedOffset[] = [];
   const groups = new Map<string, WorkSettings>();
@@ -182,7 +189,7 @@ export function* planRestore(
     yield { kind: "users", request: { restoreId, users: users.slice(at, at + sizes.pageUsers) } };
   }
   const { routineEveryMs: everyMs, takenAtMs, clusterId } = summary.cluster;
-  const routine = everyMs ? { everyMs, takenAtMs, clusterId } : null;
+  const routine = isSuccessor && everyMs ? { everyMs, takenAtMs, clusterId } : null;
   yield {
     kind: "open",
     request: { restoreId, topics: topics.length, users: users.length, routine, offsetRange },
@@ -239,11 +246,11 @@ function originSteps({ origins, offsets, cluster }: BackupSummary, restoreId: st
  * clamped to the end of their partition, because a group would otherwise skip new messages.
  */
 export function* restorableParts(
-  { file, offsets }: BackupSummary,
+  summary: BackupSummary,
   warn: (text: string) => void = () => {},
 ): Generator<Part, void, undefined> {
   const nextOffsets = new Map<string, number>();
-  for (const part of readBackup(file)) {
+  for (const part of selectedParts(summary)) {
     if (
       !("partition" in part) || part.kind === "partition" || part.kind === "work_failures" ||
       part.kind === "ids"
@@ -252,7 +259,7 @@ export function* restorableParts(
       continue;
     }
     const name = partitionLabel(part);
-    const { start, end } = offsets.get(name) ?? { start: 0, end: 0 };
+    const { start, end } = summary.offsets.get(name) ?? { start: 0, end: 0 };
     if (part.kind === "batch") {
       const bytes = clipBatch(part.bytes, nextOffsets.get(name) ?? start);
       if (bytes === null) continue;

@@ -9,7 +9,8 @@ import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 import type { BackedUpTopic } from "./backup_file.ts";
 import type { BackupSummary } from "./restore_summary.ts";
 
-const CHOICES = 100;
+/** A cluster may see many restores of single queues, and knows which ranges they have taken. */
+const CHOICES = { ofCluster: 100, ofTopics: 10 };
 /** A restore uses up at most this share of the remaining ranges, so that later ones find some too. */
 const MAX_SHARE = 0.1;
 
@@ -20,9 +21,12 @@ export interface TargetCluster {
 }
 
 /** Other streams keep continuous offsets, because consumers would report a loss in an exact copy. */
-export function jumpingTopicsOf({ topics, cluster, jobTopics }: BackupSummary): BackedUpTopic[] {
+export function jumpingTopicsOf(
+  { topics, cluster, jobTopics, only }: BackupSummary,
+): BackedUpTopic[] {
   return topics.filter(({ topic, options }) =>
-    isUntilDone(options ?? []) || (cluster.routineEveryMs !== null && jobTopics.has(topic))
+    isUntilDone(options ?? []) || only?.includes(topic) ||
+    (cluster.routineEveryMs !== null && jobTopics.has(topic))
   );
 }
 
@@ -44,7 +48,8 @@ function highestRangeOf(summary: BackupSummary): number {
 export function drawRange(summary: BackupSummary, target: TargetCluster): number {
   const highest = Math.max(highestRangeOf(summary), target.offsetRange);
   if (highest >= LAST_RANGE) return 0;
-  const choices = Math.min(CHOICES, (LAST_RANGE - highest) * MAX_SHARE);
+  const most = summary.only ? CHOICES.ofTopics : CHOICES.ofCluster;
+  const choices = Math.min(most, (LAST_RANGE - highest) * MAX_SHARE);
   const fraction = createHash("sha256").update(target.clusterId).digest().readUInt32BE() / 2 ** 32;
   return highest + 1 + Math.floor(fraction * choices);
 }

@@ -30,6 +30,7 @@ import { partitionLabel } from "../../queue/protocol/partition_label.ts";
 import { type BatchesStep, planRestore, RESTORE_LIMITS, type Step } from "./restore_plan.ts";
 import { type BackupSummary, restoreIdOf } from "./restore_summary.ts";
 import { drawRange } from "./restore_range.ts";
+import { sharedGroupsOf } from "./restore_only.ts";
 
 const MANAGER_TIMEOUT_MS = 30_000;
 /**
@@ -48,7 +49,7 @@ const OVERWRITING_STEPS: readonly Step["kind"][] = ["positions", "schedule"];
  */
 export async function refuseExisting(
   client: Client,
-  { topics }: BackupSummary,
+  { topics, only }: BackupSummary,
   restoreTopics: ReadonlySet<string> = new Set(),
   closedTopics: ReadonlySet<string> = new Set(),
 ): Promise<void> {
@@ -58,9 +59,14 @@ export async function refuseExisting(
   );
   if (conflicts.length === 0) return;
   const advice = conflicts.some((topic) => closedTopics.has(topic))
-    ? ", from an unfinished restore of another file. Resume that restore, or delete it with " +
-      "--abandon"
-    : "";
+    ? ", from an unfinished restore of another file or with other flags. Resume that restore, " +
+      "or delete it with --abandon"
+    : only !== undefined
+    ? ". If the application has created it again, stop the programs that add to it, let its " +
+      "new jobs finish, stop its workers, and delete it with `queue.delete()` or " +
+      "`trilog topic delete`. Then run this command again"
+    : ". Restore into new servers that have --start-closed, or bring back a deleted queue with " +
+      "--only NAME";
   const reason = `the cluster has ${listed(conflicts)} already${advice}`;
   throw new TrilogError("topic_exists", `Cannot restore: ${reason}`);
 }
@@ -82,7 +88,7 @@ export class ResumableRestore {
     private readonly progress: BackupContext["progress"],
     private readonly sizes = RESTORE_LIMITS,
   ) {
-    this.restoreId = restoreIdOf(summary.cluster);
+    this.restoreId = restoreIdOf(summary.cluster, summary);
     this.store = new StoreRestore(client, this.restoreId);
   }
 
@@ -106,7 +112,7 @@ export class ResumableRestore {
     await refuseExisting(client, summary, closedTopics, closedAmong(topicsOfAllRestores));
     const range = this.chooseRange(offsetRange);
     this.isResumed = restoreTopics.length > 0;
-    await this.store.begin(summary.store, this.isResumed);
+    if (summary.only === undefined) await this.store.begin(summary.store, this.isResumed);
     if (this.store.state?.phase === "done") {
       this.warnings.push(
         "the keys of this backup were restored earlier, so the store is unchanged",
@@ -199,7 +205,7 @@ export class ResumableRestore {
   private async prepareFor({ kind }: Step): Promise<void> {
     if (kind === "open") {
       await this.warnOfKeptSettings();
-      return await this.restoreKeys();
+      return await (this.summary.only ? this.pauseGroups() : this.restoreKeys());
     }
     if (kind === "topic" || kind === "origin" || kind === "users") return;
     const topics = this.summary.topics.slice(0, 1).map(({ topic }) => topic);
@@ -209,6 +215,26 @@ export class ResumableRestore {
       MANAGER_TIMEOUT_MS,
     );
     await this.client.refresh(MANAGER_TIMEOUT_MS);
+  }
+
+  /** The jobs that have finished since the backup would otherwise run again before anyone can object. */
+  private async pauseGroups(): Promise<void> {
+    const { client, summary } = this;
+    if (await this.hasEndedElsewhere()) return;
+    const shared = await sharedGroupsOf(client, summary);
+    for (const [group, { settings: { history } }] of summary.groups) {
+      if (history !== null && !summary.topics.some(({ topic }) => topic === history.topic)) {
+        this.warnings.push(
+          `the history of ${group} is not restored; topic ${history.topic} stays as it is`,
+        );
+      }
+      if (shared.includes(group)) {
+        this.warnings.push(`group ${group} is not paused, because it also reads other topics`);
+      } else {
+        const request = { group, isPaused: true };
+        await callCoordinatorOf(client, group, protocol.pauseWorkMethod, request, LONG_TIMEOUT_MS);
+      }
+    }
   }
 
   private async restoreKeys(): Promise<void> {
@@ -279,7 +305,9 @@ export class ResumableRestore {
     request: protocol.RequestOf<typeof protocol.openRestoreMethod>,
   ): Promise<void> {
     const offsetRange = this.level < OFFSET_RANGES_LEVEL ? 0 : request.offsetRange;
-    if (request.topics + request.users + offsetRange === 0 && request.routine === null) return;
+    const isEmpty = request.topics + request.users === 0 && request.routine === null;
+    // Even an empty backup brings a range of offsets, and opens a closed cluster.
+    if (isEmpty && this.level < OFFSET_RANGES_LEVEL) return;
     await this.client.managers.request(
       protocol.openRestoreMethod,
       { ...request, offsetRange },

@@ -3,13 +3,18 @@
  * file) and collects the information that the restore planner needs.
  */
 
+import { createHash } from "node:crypto";
 import { validationRefusal } from "../../apps/kv/refusals.ts";
 import { keyOf } from "../../apps/kv/stored_bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/failures.ts";
 import { validateStored } from "../../queue/batch/batch_reader.ts";
 import { LARGEST_LIMITS } from "../../queue/batch/size_limits.ts";
-import { endOfSavedSharePartition, type UserRecord } from "../../queue/protocol/mod.ts";
+import {
+  endOfSavedSharePartition,
+  type UserRecord,
+  type WorkSettings,
+} from "../../queue/protocol/mod.ts";
 import {
   type BackedUpTopic,
   type BackupFile,
@@ -22,7 +27,19 @@ import { decodeIdPage } from "../../queue/partition/id_table.ts";
 
 type PartOf<Kind> = Extract<Part, { kind: Kind }>;
 
-export interface BackupSummary {
+export interface SavedGroup {
+  readonly settings: WorkSettings;
+  readonly topics: Set<string>;
+}
+
+/** The flags that make a restore differ from that of a whole lost cluster. */
+export interface RestoreScope {
+  readonly isRehearsal?: boolean;
+  /** The names of the queues and topics to restore beside those that the cluster has. */
+  readonly only?: readonly string[] | undefined;
+}
+
+export interface BackupSummary extends RestoreScope {
   readonly file: BackupFile;
   readonly cluster: PartOf<"cluster">;
   /** The key-value store, or null if the file has none. */
@@ -38,7 +55,8 @@ export interface BackupSummary {
   readonly origins: readonly PartOf<"origin">[];
   /** The topics that work groups consume. */
   readonly jobTopics: ReadonlySet<string>;
-  readonly workGroups: number;
+  /** The settings and the topics of each work group, by name. */
+  readonly groups: ReadonlyMap<string, SavedGroup>;
   /**
    * The largest number of job spans (ranges of consecutive jobs with the same state) that any work
    * group has in one partition.
@@ -48,17 +66,23 @@ export interface BackupSummary {
 
 /**
  * Returns the id under which a backup is restored. The id is the same on every run, so a repeated
- * command can resume the restore.
+ * command can resume the restore, and a command with another scope cannot.
  */
-export function restoreIdOf({ clusterId, takenAtMs, withData }: PartOf<"cluster">): string {
-  return `${clusterId.slice(0, 200)}-${takenAtMs}${withData ? "" : "-settings"}`;
+export function restoreIdOf(
+  { clusterId, takenAtMs, withData }: PartOf<"cluster">,
+  { only, isRehearsal }: RestoreScope = {},
+): string {
+  const id = `${clusterId.slice(0, 200)}-${takenAtMs}${withData ? "" : "-settings"}`;
+  if (only === undefined) return isRehearsal ? `${id}-rehearsal` : id;
+  const names = [...new Set(only)].sort().join();
+  return `${id}-only-${createHash("sha256").update(names).digest("hex").slice(0, 16)}`;
 }
 
 /** Returns the restore id from the first part of a file. The rest of the file may be damaged. */
-export function restoreIdOfFile(file: BackupFile): string {
+export function restoreIdOfFile(file: BackupFile, scope: RestoreScope = {}): string {
   const [first] = readBackup(file);
   return first.kind === "cluster"
-    ? restoreIdOf(first)
+    ? restoreIdOf(first, scope)
     : throwCorrupt(file, "it has no cluster header");
 }
 
@@ -72,7 +96,7 @@ export function readSummary(file: BackupFile): BackupSummary {
   for (const part of readBackup(file)) reader.addPart(part);
   const { cluster, store, topics, users, offsets, origins, jobTopics, maxSpans } = reader;
   if (cluster === null) throwCorrupt(file, "it has no cluster header");
-  const workGroups = reader.workGroups.size;
+  const { groups } = reader;
   return {
     file,
     cluster,
@@ -82,7 +106,7 @@ export function readSummary(file: BackupFile): BackupSummary {
     offsets,
     origins,
     jobTopics,
-    workGroups,
+    groups,
     maxSpans,
   };
 }
@@ -101,7 +125,7 @@ class SummaryReader {
   private messages = 0;
   /** The offset after that of the last job id in each partition. */
   private readonly idEnds = new Map<string, number>();
-  readonly workGroups = new Set<string>();
+  readonly groups = new Map<string, SavedGroup>();
   /** The work group and partition of the last page of jobs, and where that page ended. */
   private jobs = { key: "", end: 0, spans: 0 };
   private readonly groupsWithSteps = new Set<string>();
@@ -148,7 +172,7 @@ class SummaryReader {
         return void this.origins.push(part);
       case "work_group":
         if (part.settings.steps) this.groupsWithSteps.add(part.group);
-        return void this.workGroups.add(part.group);
+        return void this.groups.set(part.group, { settings: part.settings, topics: new Set() });
       case "work_lane":
       case "work_page":
         return this.addJobs(part);
@@ -210,7 +234,7 @@ class SummaryReader {
     const previousPage = part.kind === "work_page" ? this.jobs : { key, end: part.first, spans: 0 };
     const end = endOfSavedSharePartition(part);
     const isContiguous = previousPage.key === key && previousPage.end === part.first;
-    if (!this.workGroups.has(part.group) || !isContiguous || !Number.isSafeInteger(end)) {
+    if (!this.groups.has(part.group) || !isContiguous || !Number.isSafeInteger(end)) {
       throwCorrupt(
         this.file,
         `the jobs of group ${part.group} in ${partitionLabel(part)} are inconsistent`,
@@ -219,6 +243,7 @@ class SummaryReader {
     this.jobs = { key, end, spans: previousPage.spans + part.jobs.length };
     this.maxSpans = Math.max(this.maxSpans, this.jobs.spans);
     this.jobTopics.add(part.topic);
+    this.groups.get(part.group)!.topics.add(part.topic);
     this.sharePartitions.add(key);
   }
 

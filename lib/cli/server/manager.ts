@@ -10,7 +10,13 @@ import { printError } from "../../terminal/terminal.ts";
 import { refuseOtherKind } from "./deno_directory_kind.ts";
 import { checkPeersIncludeSelf, descriptorBudget, processOptions } from "./deno_server_setup.ts";
 import { flagsMetric } from "./reported_flags.ts";
-import { httpAddressFlags, httpSettings, managerFlags, managerSettings } from "./server_flags.ts";
+import {
+  foundingFlags,
+  httpAddressFlags,
+  httpSettings,
+  managerFlags,
+  managerSettings,
+} from "./server_flags.ts";
 import { serve } from "./serving.ts";
 
 export const managerCommandFlags = {
@@ -28,6 +34,7 @@ export const managerCommandFlags = {
   data: { type: "path", required: true, help: "directory for this manager's data" },
   ...httpAddressFlags,
   ...managerFlags,
+  ...foundingFlags,
   ...nodeFlags,
 } as const;
 

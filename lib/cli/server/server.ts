@@ -32,6 +32,7 @@ import { flagsMetric } from "./reported_flags.ts";
 import {
   brokerFlags,
   brokerSettings,
+  foundingFlags,
   httpAddressFlags,
   httpSettings,
   managerFlags,
@@ -82,6 +83,7 @@ export const serverCommandFlags = {
   ...httpAddressFlags,
   http: { type: "address", help: "an additional address that serves only HTTP (default: none)" },
   ...managerFlags,
+  ...foundingFlags,
   ...brokerFlags,
   ...nodeFlags,
 } as const;

@@ -117,6 +117,15 @@ export const managerFlags = {
   dashboardOperations,
 } as const;
 
+/** The flags that matter only when managers found a cluster. */
+export const foundingFlags = {
+  startClosed: {
+    type: "boolean",
+    help: "if the cluster is new, refuse applications until `cluster restore` or `cluster open` " +
+      "has run; give it to every server, at every start",
+  },
+} as const;
+
 /** A smaller limit could not hold the largest record of one job below three quarters of it. */
 const MIN_JOB_RECORDS_BYTES = 1024 * 1024;
 
@@ -180,7 +189,7 @@ export const httpAddressFlags = {
 /** Returns a manager's settings. Throws `usage` if the flags conflict. */
 export function managerSettings(
   program: string,
-  flags: FlagValues<typeof managerFlags>,
+  flags: FlagValues<typeof managerFlags & typeof foundingFlags>,
 ): ManagerSettings {
   if (flags.heartbeatInterval === 0 || flags.timeToDead <= flags.heartbeatInterval) {
     const reason = "--time-to-dead must be longer than --heartbeat-interval, which must be above 0";
@@ -196,6 +205,7 @@ export function managerSettings(
     maxPartitions: flags.maxPartitions,
     groupRetentionMs: flags.groupRetention,
     defaultRetentionMs: flags.defaultRetentionTime,
+    startsClosed: flags.startClosed,
     recordsHistory: true,
   };
 }

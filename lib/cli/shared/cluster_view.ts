@@ -173,6 +173,7 @@ function summary(status: ClusterStatus, stale: boolean): string {
   const storeState = store === undefined ? "ok" : partitionState(store, brokers);
   const closed = closedTopicsText(status);
   return [
+    ...(status.isClosed ? ["CLOSED until `cluster restore` or `cluster open`"] : []),
     ...(growth === null ? [] : [growth.text]),
     ...(closed === null ? [] : [closed]),
     ...fractionText(managers.filter(isOutOfContact), `${managers.length} managers SILENT`),

@@ -84,6 +84,7 @@ export function explainCluster(evidence: Evidence): Finding[] {
     ...explainServerMetrics(evidence),
     ...tooFewBrokers(evidence),
     ...explainGrowth(evidence),
+    ...explainClosedCluster(evidence),
     ...explainRestore(evidence),
     ...explainPartitions(evidence, evidence.status.partitions, new Set(alreadyReported)),
     ...explainTopicMetrics(evidence),
@@ -118,6 +119,20 @@ export function explainGrowth({ status, ageMs }: Evidence): Finding[] {
     ageMs,
     advice,
     command,
+  }];
+}
+
+function explainClosedCluster({ status, ageMs }: Evidence): Finding[] {
+  if (!status.isClosed) return [];
+  return [{
+    ...codeAndLevel("cluster_closed"),
+    subject: "cluster",
+    text: "The cluster is new, and closed to applications",
+    fact: "its servers started on empty directories with --start-closed",
+    ageMs,
+    advice: "If this is a first installation, run `trilog cluster open`. If it replaces a lost " +
+      "cluster, restore the latest backup",
+    command: clientCommand(status, "cluster restore FILE"),
   }];
 }
 

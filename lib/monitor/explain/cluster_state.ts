@@ -141,7 +141,8 @@ export function clusterState(
   const partitions = status.partitions.map((partition) =>
     partitionState(partition, status.brokers)
   );
-  const hasTrouble = brokers.includes("dead") || brokers.length < neededBrokers(status) ||
+  const hasTrouble = status.isClosed || brokers.includes("dead") ||
+    brokers.length < neededBrokers(status) ||
     status.managers.some(isOutOfContact) || partitions.includes("stalled") ||
     partitions.includes("degraded");
   if (hasTrouble || impairments.some(({ level }) => level === "trouble")) return "trouble";

@@ -58,7 +58,10 @@ export class OtherClusterRefusals {
       .then((origin) => origin.restoredFrom, (thrown) => {
         const { retryable, code } = toTrilogError(thrown);
         if (!retryable && code !== "unavailable") return null;
-        throw requestError("unavailable", "the managers of this server's cluster do not respond");
+        throw requestError(
+          "unavailable",
+          "this server's cluster awaits a restore, or its managers do not respond",
+        );
       })
       .finally(() => last.untilMs = clock.monotonicMs() + REUSE_MS);
     const last = this.last = { restoredFrom, untilMs: Infinity };

@@ -57,6 +57,8 @@ export interface KafkaConnectionOptions {
   /** Waits until a small server may read a request. A result of null closes the connection. */
   readonly waitForTurn?: Reserve | null;
   readonly appends?: AppendQueue | undefined;
+  /** While it returns true, a request ends the connection, after which every client tries again. */
+  readonly isClusterClosed?: (() => boolean) | undefined;
 }
 
 /** A response frame, or null if the client expects none. */
@@ -137,7 +139,7 @@ export class KafkaConnection {
     for (;;) {
       this.lastRequestMs = this.options.clock.monotonicMs();
       const length = await this.reader.nextLength();
-      if (length === null) return;
+      if (length === null || this.options.isClusterClosed?.()) return;
       if (login.isRequired && length > limits.kafkaLoginBytes) {
         throw frameTooLarge(length, limits.kafkaLoginBytes);
       }

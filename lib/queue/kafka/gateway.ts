@@ -197,7 +197,8 @@ export class KafkaGateway implements OtherProtocol {
     const line = throttle && (this.line ??= separateLine(clock, throttle, THROTTLE_WAIT_MS));
     const waitForTurn = line && ((bytes: number) => line(bytes, connection.signal));
     await this.whenLevelIsKnown();
-    await new KafkaConnection({ ...options, waitForTurn, appends: this.host.appends }).serve();
+    const { appends, isClusterClosed } = this.host;
+    await new KafkaConnection({ ...options, waitForTurn, appends, isClusterClosed }).serve();
   }
 
   /**

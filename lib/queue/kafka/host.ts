@@ -81,6 +81,7 @@ export interface KafkaHost {
   topicOf(raftGroupId: string): string | undefined;
   /** The replicas that the managers have assigned to this broker. */
   readonly assignments?: Pick<LatestAssignments, "version" | "replicaOf">;
+  readonly isClusterClosed?: () => boolean;
   /** The broker's traffic metrics, which count Kafka's clients together with trilog's own. */
   readonly metrics?: Pick<BrokerMetrics, "recordProduce" | "recordFetch">;
   /** Returns the local replica of a partition, or undefined if this broker has none. */

@@ -12,6 +12,7 @@ import type { BrokerService } from "./broker_service.ts";
 import type { DefaultRetention } from "./default_retention.ts";
 import type { ManagerNode, ServiceContext } from "./leadership.ts";
 import type { Liveness } from "./liveness.ts";
+import { requireOpenCluster, RESTORE_CLIENT_NAME } from "../protocol/closed_cluster.ts";
 
 export interface ClusterViewsOptions extends ServiceContext {
   readonly node: ManagerNode;
@@ -40,6 +41,10 @@ export class ClusterViews {
       await this.options.responseThrottle.acquire(call);
     }
     const { state } = this.options.machine;
+    // A client that knows no topic can reach no partition, no coordinator and no key.
+    if (state.isClosed && request.topics?.length !== 0 && isOfApplication(call)) {
+      requireOpenCluster(state, "read topics");
+    }
     const { leader, members } = this.options.node.status();
     return {
       clusterId: requireClusterId(state, "read metadata"),
@@ -114,8 +119,14 @@ export class ClusterViews {
       tombstones: state.tombstones.size,
       heartbeatIntervalMs: this.options.liveness.settings.intervalMs,
       closedTopics: [...state.restoredTopics.values()].filter(({ isOpen }) => !isOpen).length,
+      isClosed: state.isClosed,
     };
   }
+}
+
+function isOfApplication(call: Call | undefined): boolean {
+  return call !== undefined && call.principal.kind !== "peer" &&
+    call.caller.name !== RESTORE_CLIENT_NAME;
 }
 
 /**

@@ -11,7 +11,7 @@
 import type { Clock, Timer } from "../../base/clock.ts";
 import { ResponseThrottle } from "../../base/response_throttle.ts";
 import { toTrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, MIN_REPLICAS_LEVEL } from "../../base/levels.ts";
+import { CLOSED_CLUSTERS_LEVEL, FIRST_LEVEL, MIN_REPLICAS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import { every } from "../../base/periodic.ts";
@@ -79,6 +79,8 @@ export interface ManagerOptions {
   readonly groupRetentionMs?: number;
   /** The retention time for new topics while this manager leads. The default is 0 (no limit). */
   readonly defaultRetentionMs?: number;
+  /** Whether a cluster that this manager founds refuses applications until it is opened. */
+  readonly startsClosed?: boolean;
   /** The service that raises the cluster's feature level. */
   readonly levels?: LevelService;
   /** The client for the coordinator partitions, which coordinate groups from feature level 2 on. */
@@ -239,10 +241,15 @@ export class Manager {
       ? this.leadership.run(setMinReplicas, { term, minimum })
       : Promise.resolve();
     if (state.clusterId === "" && cluster !== null) {
+      const { startsClosed = false, logger } = this.options;
+      const isClosed = startsClosed && level >= CLOSED_CLUSTERS_LEVEL;
+      if (startsClosed && !isClosed) {
+        logger.warn(`--start-closed has no effect below feature level ${CLOSED_CLUSTERS_LEVEL}`);
+      }
       // The cluster id is set after the minimum replication factor. As soon as the id exists,
       // brokers can register and topics can be created.
       const initialised = minimumSet.then(() =>
-        this.leadership.run(initialise, { clusterId: cluster })
+        this.leadership.run(initialise, { clusterId: cluster, isClosed })
       );
       this.inBackground("set the cluster id", initialised);
     } else this.inBackground("set the minimum replication factor", minimumSet);

@@ -59,6 +59,7 @@ export function managerFamilies(state: MetadataView, leadership: Leadership): Me
     metric("trilog_registered_producers", state.producers.size),
     metric("trilog_registered_consumers", state.consumers.size),
     metric("trilog_tombstones", state.tombstones.size),
+    metric("trilog_cluster_closed", Number(state.isClosed)),
     ...backupFamilies(routineStatusOf(state, leadership)),
   ];
 }

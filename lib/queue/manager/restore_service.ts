@@ -13,6 +13,7 @@ import { requireClusterId } from "../metadata/brokers.ts";
 import {
   createClosedTopic,
   endRestore,
+  openCluster,
   openRestore,
   recordOrigin,
   stageUsers,
@@ -69,7 +70,9 @@ export function serveRestores(context: GatedContext): void {
   });
   serve(rpc, protocol.openRestoreMethod, async (request, call) => {
     await leadership.barrier(call);
-    if (request.users > 0 || request.routine !== null) gate.cluster(request, call);
+    if (request.users > 0 || request.routine !== null || machine.state.isClosed) {
+      gate.cluster(request, call);
+    }
     requireRestore(request.restoreId, call);
     // The administrator of some topics must not move the offsets of everyone's later queues.
     const offsetRange = gate.allows(call, "admin", CLUSTER) ? request.offsetRange : 0;
@@ -80,6 +83,10 @@ export function serveRestores(context: GatedContext): void {
     endRestore,
     ({ restoreId }, call) => requireRestore(restoreId, call),
   );
+  serveChange(protocol.openClusterMethod, openCluster, (request, call) => {
+    gate.cluster(request, call);
+    requireClusterId(machine.state, "open the cluster");
+  });
   serveReads(context);
 }
 
@@ -87,6 +94,7 @@ function serveReads({ rpc, machine, leadership }: GatedContext): void {
   serve(rpc, protocol.originMethod, async ({ topic }, call) => {
     await leadership.barrier(call);
     const { state } = machine;
+    protocol.requireOpenCluster(state, "read the origin of the cluster");
     return {
       clusterId: requireClusterId(state, "read the origin of the cluster"),
       restoredFrom: state.restoredFrom,
@@ -95,7 +103,7 @@ function serveReads({ rpc, machine, leadership }: GatedContext): void {
   });
   serve(rpc, protocol.restoredTopicsMethod, async (_, call) => {
     await leadership.barrier(call);
-    const { restoredTopics, offsetRange } = machine.state;
-    return { topics: sortedValues(restoredTopics), offsetRange };
+    const { restoredTopics, offsetRange, isClosed } = machine.state;
+    return { topics: sortedValues(restoredTopics), offsetRange, isClosed };
   });
 }

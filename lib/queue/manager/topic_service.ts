@@ -77,7 +77,7 @@ export class TopicService {
       ? state.sortedTopics().filter(({ name }) => name !== protocol.COORDINATOR_TOPIC)
         .map((topic) => topicEntryOf(topic, state.topicOptions.get(topic.name)))
       : null;
-    return { clusterId, version: state.version, topics };
+    return { clusterId, version: state.version, topics, isClosed: state.isClosed };
   }
 
   private serveCommand<Fields, Reply>(
@@ -100,6 +100,7 @@ export class TopicService {
     };
     const canCreateTopic: PermissionCheck<NewTopic> = (request, call) => {
       canAdministerTopic(request, call);
+      protocol.requireOpenCluster(machine.state, `create topic ${request.name}`);
       // A retry skips the capacity check, because the first attempt may have used up the remaining
       // capacity.
       if (machine.state.requests.has(request.requestId)) return;

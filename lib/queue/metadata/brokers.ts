@@ -12,7 +12,11 @@
 
 import * as t from "../../base/codec.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
-import { COMBINED_SERVERS_LEVEL, PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
+import {
+  CLOSED_CLUSTERS_LEVEL,
+  COMBINED_SERVERS_LEVEL,
+  PUBLIC_ADDRESSES_LEVEL,
+} from "../../base/levels.ts";
 import { serverFields } from "../protocol/method.ts";
 import { nodeNumbers } from "../protocol/mod.ts";
 import { change, command, leaderChange } from "./command.ts";
@@ -34,8 +38,8 @@ export function requireClusterId(
  */
 export const initialise = change({
   name: "cluster.initialise",
-  fields: t.record({ clusterId: t.token }),
-  apply(state, { clusterId }) {
+  fields: t.record({ clusterId: t.token, isClosed: t.since(CLOSED_CLUSTERS_LEVEL, t.flag, false) }),
+  apply(state, { clusterId, isClosed }) {
     if (state.clusterId !== "" && state.clusterId !== clusterId) {
       throw new TrilogError(
         "wrong_cluster",
@@ -44,6 +48,7 @@ export const initialise = change({
     }
     if (state.clusterId === "") {
       state.clusterId = clusterId;
+      state.isClosed = isClosed;
       state.touch(true);
     }
   },

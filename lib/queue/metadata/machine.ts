@@ -211,6 +211,7 @@ export class MetadataMachine implements StateMachine {
     const { backupRoutine, topicOrigins, offsetRange, firstOffsets } = this.current;
     if (topicOrigins.size > 0) sizes.push(topicOrigins.size);
     if (offsetRange > 0) sizes.push(offsetRange, firstOffsets.size);
+    if (this.current.isClosed) sizes.push(1);
     const routine = backupRoutine ? [backupRoutine.everyMs, backupRoutine.storedAtMs ?? 0] : [];
     return mixOf(version, placementVersion, ...numbers, ...sizes, ...routine);
   }

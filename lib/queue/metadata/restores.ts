@@ -6,7 +6,11 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { RESTORE_ORIGINS_LEVEL, RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
+import {
+  CLOSED_CLUSTERS_LEVEL,
+  RESTORE_ORIGINS_LEVEL,
+  RESUMABLE_RESTORES_LEVEL,
+} from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import {
   createClosedTopicMethod,
@@ -22,6 +26,7 @@ import { addTopic } from "./topic_options.ts";
 import { deleteTopic } from "./topics.ts";
 import { detachedUser, isClusterAdmin, USERS } from "./users.ts";
 import { LAST_RANGE } from "../protocol/epoch_offsets.ts";
+import { openClusterMethod } from "../protocol/closed_cluster.ts";
 
 export const createClosedTopic = change({
   name: "restores.create_topic",
@@ -92,6 +97,7 @@ export const openRestore = change({
     for (const user of added) state.users.set(user.name, user);
     if (added.length > 0) state.nextNumber(USERS);
     state.offsetRange = Math.max(state.offsetRange, offsetRange);
+    state.isClosed = false;
     if (routine) {
       // The file is the last stored backup of what this cluster now holds.
       const { everyMs, takenAtMs: storedAtMs } = routine;
@@ -122,12 +128,31 @@ export const endRestore = change({
   },
 });
 
+export const openCluster = change({
+  name: "cluster.open",
+  since: CLOSED_CLUSTERS_LEVEL,
+  fields: openClusterMethod.request,
+  audit: (_, { isClosed }) => isClosed ? "open the cluster" : null,
+  apply(state) {
+    if (!state.isClosed) return;
+    // Running applications would take it for a foreign cluster, and restarted ones could block the restore.
+    if (state.restoredTopics.size > 0) {
+      const reason = "a restore has not finished. Run it again, which opens the cluster, or " +
+        "delete it with `trilog cluster restore FILE --abandon`";
+      throw new TrilogError("invalid_argument", `Cannot open the cluster: ${reason}`);
+    }
+    state.isClosed = false;
+    state.touch(true);
+  },
+});
+
 export const restoreCommands = [
   createClosedTopic,
   recordOrigin,
   stageUsers,
   openRestore,
   endRestore,
+  openCluster,
 ];
 
 /**

@@ -114,6 +114,10 @@ export const sections: readonly Section[] = [
     add: (state, range) => state.offsetRange = range,
   })),
   optional(valueSection("first_offsets", t.token, t.whole, (state) => state.firstOffsets)),
+  optional(listSection("closed", t.flag, {
+    all: ({ isClosed }) => isClosed ? [true] : [],
+    add: (state, isClosed) => state.isClosed = isClosed,
+  })),
   optional(listSection("history", historySample, {
     all: (state) => state.history.list,
     add: (state, sample) => state.history.add(sample),

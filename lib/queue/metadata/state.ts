@@ -289,6 +289,8 @@ export class MetadataState extends LevelOneGroupState {
   readonly topicOrigins = new Map<string, TopicOrigin>();
   /** The highest range of offsets that a finished restore has chosen, or 0. */
   offsetRange = 0;
+  /** Whether the cluster refuses applications. It is set only together with the cluster id. */
+  isClosed = false;
   /** The first offsets other than 0, by Raft group id; see `first_offsets.ts`. */
   readonly firstOffsets = new Map<string, number>();
   /**

@@ -82,6 +82,7 @@ export function assignmentsView(state: MetadataView, replicaId: string): Assignm
       }))
     ),
     superseded: [...brokers.flatMap((broker) => broker.superseded), ...state.removed],
+    isClosed: state.isClosed,
   };
 }
 

@@ -11,6 +11,7 @@ import * as t from "../../base/codec.ts";
 import {
   BACKUP_DELAYS_LEVEL,
   BACKUP_ROUTINE_LEVEL,
+  CLOSED_CLUSTERS_LEVEL,
   CONSISTENT_BACKUPS_LEVEL,
   JOB_STEPS_LEVEL,
   OFFSET_RANGES_LEVEL,
@@ -278,7 +279,8 @@ export const stageUsersMethod = method(
 
 /**
  * Opens all topics of a restore and adds its users, in one log entry. `topics` and `users` must
- * equal the numbers of topics and users that the restore has created and staged.
+ * equal the numbers of topics and users that the restore has created and staged. It also opens a
+ * closed cluster.
  */
 export const openRestoreMethod = method(
   "manager.open_restore",
@@ -319,6 +321,8 @@ export const restoredTopicsMethod = readMethod(
     topics: t.list(restoredTopic),
     /** The highest range of offsets that a finished restore has chosen, or 0. */
     offsetRange: t.since(OFFSET_RANGES_LEVEL, t.whole, 0),
+    /** Whether the cluster refuses applications; see `closed_cluster.ts`. */
+    isClosed: t.since(CLOSED_CLUSTERS_LEVEL, t.flag, false),
   },
   RESTORE,
 );

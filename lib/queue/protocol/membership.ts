@@ -5,6 +5,7 @@
 
 import * as t from "../../base/codec.ts";
 import {
+  CLOSED_CLUSTERS_LEVEL,
   COMBINED_SERVERS_LEVEL,
   COMPACTION_LEVEL,
   COORDINATOR_LEVEL,
@@ -163,6 +164,8 @@ const assignments = t.record({
   peers: t.list(peer),
   /** The replica ids whose disks are lost and that are excluded from Raft. */
   superseded: t.list(t.token),
+  /** Whether the cluster refuses applications; see `closed_cluster.ts`. */
+  isClosed: t.since(CLOSED_CLUSTERS_LEVEL, t.flag, false),
 });
 export type Assignments = t.Decoded<typeof assignments>;
 

@@ -11,6 +11,7 @@
 
 export * from "./backup_routine.ts";
 export * from "./backups.ts";
+export * from "./closed_cluster.ts";
 export * from "./epoch_offsets.ts";
 export * from "./groups.ts";
 export * from "./history.ts";

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
+import { CLOSED_CLUSTERS_LEVEL, RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
 import { queryMethod } from "./metadata.ts";
 import { partitionFields, type ResponseOf, serverFields } from "./method.ts";
 
@@ -99,5 +99,7 @@ export const clusterStatusMethod = queryMethod("manager.cluster_status", {
   heartbeatIntervalMs: t.whole,
   /** The number of topics that are closed to clients because their restore has not finished. */
   closedTopics: t.since(RESUMABLE_RESTORES_LEVEL, t.whole, 0),
+  /** Whether the cluster refuses applications; see `closed_cluster.ts`. */
+  isClosed: t.since(CLOSED_CLUSTERS_LEVEL, t.flag, false),
 });
 export type ClusterStatus = ResponseOf<typeof clusterStatusMethod>;

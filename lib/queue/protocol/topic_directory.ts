@@ -1,7 +1,7 @@
 /** PURE. This module declares the long poll with which each server follows the cluster's topics. */
 
 import * as t from "../../base/codec.ts";
-import { TOPIC_DIRECTORY_LEVEL } from "../../base/levels.ts";
+import { CLOSED_CLUSTERS_LEVEL, TOPIC_DIRECTORY_LEVEL } from "../../base/levels.ts";
 import { consistency, type TopicMetadata } from "./metadata.ts";
 import { readMethod, type ResponseOf } from "./method.ts";
 import { type TopicOption, topicOptions } from "./topic_options.ts";
@@ -45,5 +45,7 @@ export const topicDirectoryMethod = readMethod("manager.topic_directory", {
   version: t.whole,
   /** All topics that hold messages, or null if none has changed since the caller's version. */
   topics: t.nullable(t.list(topicEntry)),
+  /** Whether the cluster refuses applications; see `closed_cluster.ts`. */
+  isClosed: t.since(CLOSED_CLUSTERS_LEVEL, t.flag, false),
 }, { since: TOPIC_DIRECTORY_LEVEL, act: "wait for changes of topics" });
 export type DirectoryUpdate = ResponseOf<typeof topicDirectoryMethod>;

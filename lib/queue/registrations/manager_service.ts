@@ -27,6 +27,7 @@ import { serve } from "../protocol/calls.ts";
 import { isReservedTopic, reservedTopicError } from "../protocol/reserved_topics.ts";
 import type { GatedContext } from "../manager/gate.ts";
 import { serveCommand, type ServiceContext } from "../manager/leadership.ts";
+import { requireOpenCluster } from "../protocol/closed_cluster.ts";
 
 interface Use {
   readonly kind: RegistrationKind;
@@ -95,6 +96,7 @@ export function serveRegistrations(context: GatedContext): { stop(): void } {
   serve(rpc, registerMethod, async (request, call) => {
     const { kind, topic, requestId } = request;
     await leadership.barrier(call);
+    requireOpenCluster(machine.state, `register a ${kind}`);
     // Registering a producer creates a missing topic.
     const mayMakeTopic = !machine.state.topics.has(topic);
     if (mayMakeTopic) {

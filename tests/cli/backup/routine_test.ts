@@ -8,7 +8,7 @@ import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
-import { World } from "./world.ts";
+import { ONE_SERVER, World } from "./world.ts";
 
 const EVERY_MS = 3_000;
 /** The simulated clocks differ by up to a second. */
@@ -65,4 +65,20 @@ Deno.test("only a confirmed backup counts as stored, and a restore brings the ro
   const [{ takenAtMs }] = readBackup(file);
   assertEquals([routine.everyMs, routine.storedAtMs], [EVERY_MS, takenAtMs]);
   await restored.backUp({ isRoutine: true });
+});
+
+Deno.test("a rehearsal takes no routine backups, attracts no clients, and resumes only as one", async () => {
+  const world = await World.start(2, ONE_SERVER);
+  await change(world, protocol.setBackupRoutineMethod, { everyMs: EVERY_MS });
+  await world.createTopic("t");
+  await world.produce("t", "saved");
+  const file = await world.backUp({ isRoutine: true });
+  await world.burn(true);
+  await world.interruptRestore(file, "broker.restore_batches", { isRehearsal: true });
+  await rejectsWith("topic_exists", () => world.restore(file), "with other flags");
+  await world.restore(file, { isRehearsal: true });
+  assertEquals(await world.values("t"), ["saved"]);
+  await rejectsWith("invalid_argument", () => world.backUp({ isRoutine: true }), "expects no");
+  const { restoredFrom, topic } = await world.ask(protocol.originMethod, { topic: "t" });
+  assertEquals([restoredFrom, topic], [null, null]);
 });

@@ -16,8 +16,10 @@ import { World } from "./world.ts";
 /** A cluster with routine backups, whose applications cannot reach it during a restore. */
 class Site {
   readonly warnings: string[] = [];
-  /** Whether new jobs get the addresses of lost ones, as in a queue that the backup lacks. */
+  /** Whether new jobs get the addresses of lost ones, as when two restores draw one range. */
   reusesAddresses = false;
+  /** The start of the range of offsets that each restore has drawn. */
+  readonly firstOffsets: number[] = [];
   private isHidden = false;
   private applications = 0;
 
@@ -52,11 +54,12 @@ class Site {
     this.isHidden = true;
     world.cluster.deployment.replaceCluster(1_000);
     await world.cluster.run(5_000);
-    const backup = {
-      ...checkRestorable(file),
-      ...this.reusesAddresses && { jobTopics: new Set() },
-    };
-    await world.settle(new ResumableRestore(world.newProgram().client, backup, { add() {} }).run());
+    const restore = new ResumableRestore(world.newProgram().client, checkRestorable(file), {
+      add() {},
+    });
+    if (this.reusesAddresses) restore.chooseRange = () => 0;
+    await world.settle(restore.run());
+    this.firstOffsets.push(1e12 * world.cluster.deployment.metadata.offsetRange);
     await world.settle(meanwhile(world.newProgram().client));
     this.isHidden = false;
   }
@@ -230,7 +233,7 @@ Deno.test("an idle client finds a job of the restored cluster by its stored addr
   await rejectsWith("no_such_job", () => world.settle(ofLost.status()));
 });
 
-Deno.test("offsets jump only with a routine and a work group, and consumers pass the gap", async () => {
+Deno.test("a stream jumps only with a routine and a work group, and consumers pass the gap", async () => {
   for (const hasRoutine of [true, false]) {
     const site = await Site.start(7, hasRoutine);
     const { world } = site;
@@ -242,7 +245,7 @@ Deno.test("offsets jump only with a routine and a work group, and consumers pass
     await world.commit("idle", "empty", 0);
     await site.burnAndRestore(await world.backUp());
     const { client } = world.newProgram();
-    const gap = hasRoutine ? 1e12 : 0;
+    const gap = hasRoutine ? site.firstOffsets[0] : 0;
     for (const topic of ["jobs", "stream", "empty"]) await world.settle(client.enqueue(topic, "c"));
     const read = async (group, topic, count) => {
       const [offsets, losses] = [[], []];
@@ -272,13 +275,14 @@ Deno.test("relative positions count no offset that a restore has skipped", async
     const offsets = () => Promise.resolve(new Map([[0, current]]));
     return (await world.settle(resetTargets(world.client, "jobs", 0, to, offsets)))[0].offset;
   };
-  const offsets = [0, 1, 1e12 + 2, 1e12 + 3, 2e12 + 4];
+  const [first, second] = site.firstOffsets;
+  const offsets = [0, 1, first + 2, first + 3, second + 4];
   for (const count of [0, 1, 2, 3, 4, 5]) {
     assertEquals(await resolve({ kind: "before_end", count }), offsets[Math.max(0, 4 - count)]);
   }
-  assertEquals(await resolve({ kind: "moved", by: 2 }, 1), 1e12 + 3);
-  assertEquals(await resolve({ kind: "moved", by: -2 }, 1e12 + 3), 1);
-  assertEquals(await resolve({ kind: "moved", by: 9 }, 1), 2e12 + 4);
+  assertEquals(await resolve({ kind: "moved", by: 2 }, 1), first + 3);
+  assertEquals(await resolve({ kind: "moved", by: -2 }, first + 3), 1);
+  assertEquals(await resolve({ kind: "moved", by: 9 }, 1), second + 4);
 });
 
 Deno.test("a handle never names a job of an earlier topic with the same name", async () => {

@@ -11,7 +11,11 @@ import { backUp, type BackupOptions } from "../../../lib/cli/backup/backup.ts";
 import { BackupWriter } from "../../../lib/cli/backup/backup_file.ts";
 import { BACKUP_LIMITS, type BackupLimits } from "../../../lib/cli/backup/backup_source.ts";
 import { restoreDirectly } from "../../../lib/cli/backup/restore_direct.ts";
-import { checkRestorable, RESTORE_LIMITS } from "../../../lib/cli/backup/restore_plan.ts";
+import {
+  checkRestorable,
+  checkSummary,
+  RESTORE_LIMITS,
+} from "../../../lib/cli/backup/restore_plan.ts";
 import { ResumableRestore } from "../../../lib/cli/backup/restore_resumable.ts";
 import { ClientProcess, readAll } from "../../../lib/verify/sim/deployment/clients.ts";
 import { identityFrom } from "../../../lib/verify/sim/deployment/machine.ts";
@@ -19,7 +23,12 @@ import type { DeploymentOptions } from "../../../lib/verify/sim/deployment/optio
 import { temporaryFile } from "../../support/surroundings.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
+import { selectForCluster } from "../../../lib/cli/backup/restore_only.ts";
+import { readSummary, type RestoreScope } from "../../../lib/cli/backup/restore_summary.ts";
+import { TrilogError } from "../../../lib/base/errors.ts";
+import { rejectsWith } from "../../support/refusals.ts";
 
+export const ONE_SERVER = { managers: 1, brokers: 1 };
 export const DEADLINE_MS = 20_000;
 export const PASSWORD = "a password of the tests";
 
@@ -78,14 +87,15 @@ export class World {
     this.mainProgram = this.newProgram();
   }
 
-  newProgram(): Program {
+  newProgram(name = `tool${this.programs + 1}`): Program {
     const { deployment } = this.cluster;
     const random = this.cluster.random.fork();
-    const plain = new ClientProcess(deployment, `tool${++this.programs}`, random);
+    const plain = new ClientProcess(deployment, `tool${++this.programs}`, random, { name });
     if (this.user === null) return plain;
     const { process, clock, sockets } = plain;
     const client = Client.unconnected({
       bootstrap: deployment.peers.map(({ address }) => address),
+      name,
       user: this.user,
       password: PASSWORD,
       newRequestId: () => identityFrom(random),
@@ -186,13 +196,45 @@ export class World {
 
   /** Starts a restore in a process of its own. */
   startRestore(file: string, sizes = RESTORE_LIMITS, onStep = (_: Program) => {}) {
-    const program = this.newProgram();
+    const program = this.newProgram(protocol.RESTORE_CLIENT_NAME);
     const progress = { add: () => onStep(program) };
     const backup = checkRestorable(file, sizes);
     const restore = new ResumableRestore(program.client, backup, progress, sizes);
     const done = restore.run();
     done.catch(() => {});
     return { ...program, restore, done };
+  }
+
+  /** Restores a file as the command does with these flags. */
+  async restore(
+    file: string,
+    scope: RestoreScope = {},
+    program = this.newProgram(protocol.RESTORE_CLIENT_NAME),
+  ): Promise<string[]> {
+    const { client } = program;
+    const whole = { ...readSummary(file), isRehearsal: scope.isRehearsal };
+    const summary = scope.only
+      ? await this.settle(selectForCluster(client, whole, scope.only))
+      : whole;
+    const restore = new ResumableRestore(client, checkSummary(summary), { add() {} });
+    await this.settle(restore.run().then(() => restore.endRestore()));
+    return restore.warnings;
+  }
+
+  /** Runs a restore that fails at its first request with the method `name` to a partition. */
+  async interruptRestore(file: string, name: string, scope: RestoreScope = {}): Promise<void> {
+    const program = this.newProgram(protocol.RESTORE_CLIENT_NAME);
+    beforeRequests(program, (method) => {
+      if (method === name) throw new TrilogError("cancelled", "interrupted");
+    });
+    await rejectsWith("cancelled", () => this.restore(file, scope, program));
+  }
+
+  /** Replaces the cluster with an empty one at the same addresses. */
+  async burn(startsClosed = false): Promise<void> {
+    this.cluster.deployment.replaceCluster(1_000, startsClosed);
+    await this.cluster.run(5_000);
+    this.mainProgram = this.newProgram();
   }
 
   /** Starts a new cluster and restores a file into it. */

@@ -1,4 +1,4 @@
-/** PURE. This module defines the finding about routine backups. */
+/** PURE. This module defines the findings about routine backups and about a closed cluster. */
 
 import type { FindingDefinitions } from "./definition.ts";
 
@@ -22,6 +22,19 @@ export const BACKUP_FINDINGS = {
       description: `The last stored backup is more than ${OVERDUE_INTERVALS} times as old as the ` +
         "interval of `trilog cluster backups --every`. Read the log of the timer or CronJob that " +
         "takes the backups.",
+    },
+  },
+  cluster_closed: {
+    level: "trouble",
+    meaning: "A new cluster refuses applications until it is restored or opened.",
+    alert: {
+      name: "TrilogClusterIsClosed",
+      expression: ["min by (job) (trilog_cluster_closed) > 0"],
+      duration: "1m",
+      severity: "critical",
+      summary: "The cluster {{ $labels.job }} is closed",
+      description: "Its servers started without data. Restore the latest backup, or run " +
+        "`trilog cluster open` if this is a first installation.",
     },
   },
 } as const satisfies FindingDefinitions;

@@ -14,6 +14,7 @@ const NO_ASSIGNMENTS: Assignments = {
   tombstones: [],
   peers: [],
   superseded: [],
+  isClosed: false,
 };
 
 export class LatestAssignments {

@@ -36,6 +36,7 @@ export async function pollTopics(
   const options = new Map(topics.map(({ topic, options }) => [topic, options]));
   return {
     clusterId: metadata.clusterId,
+    isClosed: false,
     // Two stale reads may come from different managers, so together they have no version.
     version: consistency === "stale" ? 0 : metadata.version,
     topics: metadata.topics.map((topic) => topicEntryOf(topic, options.get(topic.name))),

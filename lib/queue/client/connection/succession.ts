@@ -66,7 +66,8 @@ export class Succession {
     const verdict = await this.verdict;
     if (verdict === "restored") return new ClusterRestoredError();
     if (verdict === "foreign" || failure.code !== "wrong_cluster") return failure;
-    const reason = "another cluster runs at its addresses, whose managers do not respond yet";
+    const reason =
+      "another cluster runs at its addresses, which is still starting or awaits a restore";
     return new TrilogError("unavailable", `Cannot reach the cluster of this client: ${reason}`);
   }
 

@@ -17,6 +17,7 @@ export interface Topics {
   readonly clusterId: string;
   readonly version: number;
   readonly byName: ReadonlyMap<string, TopicEntry>;
+  readonly isClosed: boolean;
 }
 
 const LONG_POLL_MS = 5_000;
@@ -132,7 +133,8 @@ export class TopicDirectory {
       });
     if (update?.topics && update.version > (this.current?.version ?? -1)) {
       const byName = new Map(update.topics.map((entry) => [entry.name, entry]));
-      this.current = { clusterId: update.clusterId, version: update.version, byName };
+      const { clusterId, version, isClosed } = update;
+      this.current = { clusterId, version, byName, isClosed };
     }
     if (consistency === "stale") return;
     this.isReachable = true;

@@ -9,6 +9,7 @@ import type { Producer } from "../../client/producer/producer.ts";
 import type { ActionContext } from "../action.ts";
 import { noSuchQueueError } from "../errors.ts";
 import { Catalog, type Queue } from "./catalog.ts";
+import { requireOpenCluster } from "../../protocol/closed_cluster.ts";
 
 /**
  * The timeout of a request to the cluster. It is longer than a failover, and shorter than the
@@ -72,6 +73,7 @@ export class ServerQueues {
   }
 
   private catalogOf(topics: Topics): Catalog {
+    requireOpenCluster(topics, "use queues");
     if (this.catalog?.topics === topics) return this.catalog;
     for (const [name, { id }] of this.producers) {
       if (topics.byName.get(name)?.id !== id) this.producers.delete(name);

@@ -26,7 +26,7 @@ export class ClientProcess {
     readonly deployment: Deployment,
     readonly name: string,
     readonly random: Prng,
-    options: Pick<ClientOptions, "user" | "password" | "token" | "warn"> = {},
+    options: Pick<ClientOptions, "user" | "password" | "token" | "warn" | "name"> = {},
   ) {
     const { scheduler, streams, options: { turnMs } } = deployment;
     this.process = new SimProcess(scheduler, name);

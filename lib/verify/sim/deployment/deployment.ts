@@ -153,7 +153,8 @@ export class Deployment extends World<Machine> implements DeploymentContext {
   }
 
   /** Empties all disks. After `forMs`, the members start a new cluster with the newest build. */
-  replaceCluster(forMs: number): void {
+  replaceCluster(forMs: number, startsClosed = false): void {
+    this.options.startsClosed = startsClosed;
     for (const machine of this.machines) {
       if (machine.lifecycle === "leaving") machine.lifecycle = "gone";
       machine.maxLevel = this.options.newLevel;

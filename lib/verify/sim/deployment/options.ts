@@ -47,6 +47,8 @@ export interface DeploymentOptions extends Omit<WorldOptions, "faultsMs" | "faul
   readonly retentionEveryMs: number;
   /** The time after which a consumer group without members is deleted. By default it never is. */
   readonly groupRetentionMs?: number;
+  /** Whether the managers have `--start-closed` at their next start. */
+  startsClosed?: boolean;
   /** The limits that differ from those of real servers. All servers get the same values. */
   readonly limits?: Partial<ServerLimits>;
   /** The memory budget of each broker, or null for an unlimited one, and the shares that they limit. */

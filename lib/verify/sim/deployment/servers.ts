@@ -155,13 +155,14 @@ function timed({ disk, clock }: Pick<ProcessOptions, "disk" | "clock">) {
 }
 
 function managerSettings({ options, marks }: DeploymentContext): ManagerSettings {
-  const { liveness, maintenance, groupRetentionMs = 0 } = options;
+  const { liveness, maintenance, groupRetentionMs = 0, startsClosed = false } = options;
   return {
     liveness,
     maintenance,
     marks,
     maxPartitions: limits.defaultPartitions,
     groupRetentionMs,
+    startsClosed,
   };
 }
 

@@ -527,6 +527,7 @@ const backupRows: readonly Row[] = [
   row(CLUSTER, protocol.beginBackupMethod, { requestId: "begin" }),
   row(CLUSTER, protocol.confirmBackupMethod, { requestId: "confirm" }),
   row("login", protocol.restoredTopicsMethod, {}),
+  row(CLUSTER, protocol.openClusterMethod, {}),
   row("login", protocol.originMethod, { topic: null }),
   row(CLUSTER, protocol.recordOriginMethod, {
     restoreId: "none",

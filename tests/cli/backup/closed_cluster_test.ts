@@ -1,0 +1,115 @@
+/** These tests cover a cluster that was founded with `--start-closed`. */
+
+import { assert, assertEquals } from "@std/assert";
+import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { rejectsWith } from "../../support/refusals.ts";
+import { ONE_SERVER, World } from "./world.ts";
+import { backupFile } from "./files.ts";
+import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
+import { clusterState } from "../../../lib/monitor/explain/cluster_state.ts";
+import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
+import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
+import { request } from "../../../lib/verify/sim/deployment/http.ts";
+
+async function closedWorld(seed: number): Promise<World> {
+  const world = await World.start(seed, { ...ONE_SERVER, hasOtherClients: true });
+  await world.burn(true);
+  return world;
+}
+
+const statusOf = (world: World) =>
+  world.ask(protocol.clusterStatusMethod, { consistency: "linearizable" });
+
+Deno.test("running and restarted applications wait for the restore, and cannot get in its way", async () => {
+  const world = await World.start(1);
+  const { client: running } = world;
+  await world.ask(protocol.setBackupRoutineMethod, { requestId: "routine", everyMs: 900_000 });
+  const saved = await world.settle(
+    running.queue("mail").add("saved", { id: "a", delayMs: 30_000 }),
+  );
+  running.queue("mail").process((job) => `sent ${job.data}`);
+  await world.createTopic("stream");
+  await world.produce("stream", "read", "unread");
+  await world.commit("readers", "stream", 1);
+  await world.settle(running.kv.set("saved", "1"));
+  const file = await world.backUp();
+  await world.burn(true);
+
+  const supervised = async (run) => {
+    for (;;) {
+      const { client } = world.newProgram();
+      try {
+        return await run(client);
+      } catch (thrown) {
+        assertEquals(thrown.code, "unavailable", thrown.message);
+        client.close();
+      }
+    }
+  };
+  const restarted = Promise.all([
+    supervised(async (client) => (await client.queue("mail").add("again", { id: "a" })).address),
+    supervised(async (client) => (await client.consumer("readers", ["stream"]).next()).offset),
+    supervised((client) => client.kv.set("new", "2").then(() => true)),
+  ]);
+  await world.cluster.run(40_000);
+  await world.interruptRestore(file, "groups.restore_jobs");
+  await rejectsWith(
+    "invalid_argument",
+    () => world.ask(protocol.openClusterMethod, {}),
+    "restore has not finished",
+  );
+  await world.cluster.run(10_000);
+  await world.restore(file);
+  assertEquals(await world.settle(restarted), [saved.address, 1, true]);
+  assertEquals(await world.settle(saved.result()), "sent saved");
+});
+
+Deno.test("a cluster stays closed and then open, whatever flag its servers restart with", async () => {
+  const world = await closedWorld(2);
+  const { deployment } = world.cluster;
+  const restart = async (startsClosed) => {
+    deployment.options.startsClosed = startsClosed;
+    for (const machine of deployment.machines) deployment.crash(machine, "power", 100);
+    await world.cluster.run(5_000);
+  };
+  await restart(false);
+  const status = await statusOf(world);
+  assertEquals(clusterState(status, false), "trouble");
+  assert(
+    explainSubject("cluster", evidenceOf(status, {})).some(({ code }) => code === "cluster_closed"),
+  );
+  await rejectsWith("unavailable", () => world.createTopic("t"), "trilog cluster open");
+  const copy = new MetadataMachine();
+  copy.restore(deployment.managers[0].metadata.snapshot());
+  assert(copy.state.isClosed);
+  await world.ask(protocol.openClusterMethod, {});
+  await restart(true);
+  await world.createTopic("t");
+});
+
+Deno.test("HTTP, SQS and Kafka report an outage until even an empty backup has been restored", async () => {
+  const world = await closedWorld(3);
+  const { sockets } = world.newProgram();
+  const [{ address }] = world.cluster.deployment.brokers;
+  const http = async (...call) => (await world.settle(request(sockets, address, ...call))).status;
+  const sqs = {
+    "x-amz-target": "AmazonSQS.ListQueues",
+    "content-type": "application/x-amz-json-1.0",
+  };
+  const answersKafka = async () => {
+    const socket = await sockets.connect(address);
+    const apiVersions = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0, 0];
+    await socket.write(Uint8Array.from(apiVersions));
+    return await socket.read(new Uint8Array(4)) !== null;
+  };
+  const answers = async () => [
+    await http("GET /health/ready", ""),
+    await http("GET /topics", ""),
+    await http("POST /", "{}", sqs),
+    await world.settle(answersKafka()),
+  ];
+  assertEquals(await answers(), [200, 503, 503, false]);
+  await world.restore(backupFile());
+  await world.cluster.run(1_000);
+  assertEquals(await answers(), [200, 200, 200, true]);
+});
