@@ -83,6 +83,9 @@ spec:
             - --token-file=/etc/trilog/token
             # This flag is needed because the mounted token file is readable by the pod's group.
             - --insecure
+            # Enable this in production, and run `trilog cluster open` once. If all volumes are lost,
+            # applications then wait for the restore (see docs/operations/after-a-fire.md).
+            # - --start-closed
           ports:
             - containerPort: 9001
           # The server keeps within this limit. docs/operations/memory.md has a table of sizes.

@@ -13,7 +13,13 @@ import { PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
 import { isValidName } from "../../base/limits.ts";
 import { type Packable } from "../../base/msgpack.ts";
 import { packStandard } from "../../base/standard_msgpack.ts";
-import { isCurrentVerifier, isUpToDate, type Principal, type Verifier } from "./credentials.ts";
+import {
+  awaitsFirstUsers,
+  isCurrentVerifier,
+  isUpToDate,
+  type Principal,
+  type Verifier,
+} from "./credentials.ts";
 import {
   badHandshake,
   checkSides,
@@ -225,7 +231,7 @@ export class AcceptHandshake {
     const message = signedMessage(role, this.transcript);
     if (user !== null) {
       const { name, verifier } = user;
-      if (!users.ready) throw usersNotLoaded();
+      if (!users.ready || awaitsFirstUsers(users)) throw usersNotLoaded();
       const isProofValid = () =>
         verifier !== null && proof !== null &&
         isCurrentVerifier(users, name, "sha-256", verifier) &&

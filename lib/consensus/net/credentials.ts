@@ -134,3 +134,11 @@ export class AuthenticatedLogin {
     return true;
   }
 }
+
+/**
+ * Returns whether there are no users yet, although some may come, as in a cluster that awaits its
+ * restore. No password can be guessed then, so a login must not count as a failed attempt.
+ */
+export function awaitsFirstUsers(users: UserDirectory): boolean {
+  return !users.required && !isUpToDate(users);
+}

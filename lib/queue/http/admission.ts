@@ -12,6 +12,7 @@ import { isPassword } from "../../consensus/net/scram.ts";
 import type { Access, Permission, Principal } from "../access/access.ts";
 import { requestError } from "./message.ts";
 import type { Parameters } from "./parameters.ts";
+import { awaitsFirstUsers } from "../../consensus/net/credentials.ts";
 
 export interface AdmissionOptions {
   /** The token that `Bearer` must carry, or "" if clients need no token. */
@@ -98,6 +99,7 @@ export class Admission {
   private login(encoded: string, from: string): Principal {
     const { access, attempts } = this.options;
     const [, name = "", password = ""] = /^([^:]*):(.*)$/s.exec(decodeCredentials(encoded)) ?? [];
+    if (awaitsFirstUsers(access)) throw usersNotLoadedError();
     const verifiers = access.find(name);
     const isCorrect = () => verifiers !== null && isPassword(verifiers["sha-256"], password);
     if (!attempts.checkerFor(from)(name, isCorrect) || verifiers === null) {

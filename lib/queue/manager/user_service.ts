@@ -73,7 +73,9 @@ export class UserService {
   constructor(private readonly options: UserServiceOptions) {
     const { machine, clock, access, leadership } = options;
     this.changes = new ChangeNotifier(clock);
-    access.isCurrent = () => leadership.node.status().leader !== null;
+    // A closed cluster gets its users with the restore, and `unauthorized` would end their programs.
+    const mayBeClosed = () => machine.state.isClosed || machine.state.clusterId === "";
+    access.isCurrent = () => leadership.node.status().leader !== null && !mayBeClosed();
     machine.onUsers(() => {
       if (access.ready || machine.state.users.size > 0) this.loadUsers();
       this.changes.release();
@@ -217,7 +219,8 @@ export class UserService {
       gate.require(call, "admin", CLUSTER);
       this.warnOfEarlierBackup(call);
       const version = usersVersion(machine.state);
-      return { version, users: isNew() ? sortedValues(machine.state.users) : null };
+      const { users, isClosed } = machine.state;
+      return { version, users: isNew() ? sortedValues(users) : null, isClosed };
     });
   }
 }

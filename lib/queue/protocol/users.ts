@@ -3,7 +3,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { INSPECT_PERMISSION_LEVEL, SQS_LEVEL } from "../../base/levels.ts";
+import { CLOSED_CLUSTERS_LEVEL, INSPECT_PERMISSION_LEVEL, SQS_LEVEL } from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { queryMethod } from "./metadata.ts";
 import { changed, commandMethod, method, readMethod } from "./method.ts";
@@ -161,6 +161,8 @@ export const userDirectoryMethod = readMethod("manager.user_directory", {
   version: t.whole,
   /** The users, or null if the caller already has the latest version. */
   users: t.nullable(t.list(userRecord)),
+  /** Whether the cluster is closed, so that a restore may still bring a user who is missing. */
+  isClosed: t.since(CLOSED_CLUSTERS_LEVEL, t.flag, false),
 });
 
 const userOffer = {

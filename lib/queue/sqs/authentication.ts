@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { RecentMap } from "../../base/lru.ts";
-import type { UserVerifiers } from "../../consensus/net/credentials.ts";
+import { awaitsFirstUsers, type UserVerifiers } from "../../consensus/net/credentials.ts";
 import type { Access, Principal } from "../access/access.ts";
 import { secretKeyOf, TOKEN_ACCESS_KEY } from "../access/secret_keys.ts";
 import { usersNotLoadedError } from "../http/admission.ts";
@@ -51,6 +51,7 @@ export class Authentication {
       throw new SqsError("MissingAuthenticationToken", message);
     }
     checkScope(request, signature, clock.wallMs());
+    if (!isToken && awaitsFirstUsers(access)) throw usersNotLoadedError();
     if (this.verify(request, signature, isToken)) {
       return isToken ? { kind: "client" } : { kind: "user", name: signature.accessKey };
     }

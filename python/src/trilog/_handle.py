@@ -64,7 +64,7 @@ class _Pin:
             raise error
         end = dict(enumerate(origin["end_offsets"])).get(int(partition))
         # An address that was given as text may come from a client that found the restore earlier.
-        is_new_job = self.cluster is None and end is not None and int(offset) - end >= _OFFSET_JUMP
+        is_new_job = self.cluster is None and int(offset) - (end or 0) >= _OFFSET_JUMP
         if int(offset) >= (end or 0) and not is_new_job:
             self.cluster = error.lost
             reason = "the cluster was restored from a backup that does not have it. Add it again"

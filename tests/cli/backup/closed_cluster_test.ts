@@ -3,13 +3,16 @@
 import { assert, assertEquals } from "@std/assert";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
-import { ONE_SERVER, World } from "./world.ts";
+import { ONE_SERVER, PASSWORD, World } from "./world.ts";
 import { backupFile } from "./files.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { clusterState } from "../../../lib/monitor/explain/cluster_state.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { request } from "../../../lib/verify/sim/deployment/http.ts";
+import { limits } from "../../../lib/base/limits.ts";
+import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
 
 async function closedWorld(seed: number): Promise<World> {
   const world = await World.start(seed, { ...ONE_SERVER, hasOtherClients: true });
@@ -112,4 +115,28 @@ Deno.test("HTTP, SQS and Kafka report an outage until even an empty backup has b
   await world.restore(backupFile());
   await world.cluster.run(1_000);
   assertEquals(await answers(), [200, 200, 200, true]);
+});
+
+Deno.test("a program that logs in as a user waits for the restore to bring that user", async () => {
+  const world = await World.start(4, { ...ONE_SERVER, hasOtherClients: true });
+  const verifiers = verifiersOf(PASSWORD, () => new Uint8Array(16), MIN_ITERATIONS);
+  const grants = [{ right: "admin", topics: "*" }];
+  await world.ask(protocol.setBackupRoutineMethod, { requestId: "routine", everyMs: 900_000 });
+  await world.ask(protocol.addUserMethod, { requestId: "user", user: "app", verifiers, grants });
+  await world.cluster.run(500);
+  world.logIn("app");
+  const mail = world.client.queue("mail");
+  await world.settle(mail.process(() => "sent").ready);
+  const file = await world.backUp();
+  world.user = null;
+  await world.burn(true);
+  const [{ address }] = world.cluster.deployment.brokers;
+  const login = { authorization: `Basic ${btoa(`app:${PASSWORD}`)}` };
+  for (let attempt = 0; attempt < 2 * limits.loginAttempts; attempt += 1) {
+    const response = request(world.cluster.program.sockets, address, "GET /topics", "", login);
+    assertEquals((await world.settle(response)).status, 503);
+  }
+  await world.cluster.run(10_000);
+  await world.restore(file);
+  assertEquals(await world.settle(mail.add(1).then((job) => job.result())), "sent");
 });

@@ -55,9 +55,10 @@ export class UserCache {
    * their version is current, because managers omit the grants that an earlier release cannot decode.
    */
   private isComplete = false;
+  private isClusterClosed = false;
 
   constructor(private readonly options: UserCacheOptions) {
-    options.access.isCurrent = () => this.hasResponse;
+    options.access.isCurrent = () => this.hasResponse && !this.isClusterClosed;
   }
 
   /**
@@ -91,6 +92,7 @@ export class UserCache {
         const response = await managers.request(userDirectoryMethod, request, timeoutMs, timeoutMs);
         if (this.stopped) return;
         this.hasResponse = true;
+        this.isClusterClosed = response.isClosed;
         if (response.users !== null) this.update(response.version, response.users);
         else if (hasResponse && clock.monotonicMs() - startMs < RETRY_DELAY_MS) {
           await sleep(clock, RETRY_DELAY_MS);

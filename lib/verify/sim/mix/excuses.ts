@@ -96,8 +96,7 @@ export const EXCUSES = {
   },
   new_topic: {
     page: "jobs/queue-details.md",
-    sentence:
-      "or is deleted and created again, remembers no ids, so it accepts each of them once more",
+    sentence: "remembers no ids, so it accepts each of them once more",
   },
   purged_ids: {
     page: "jobs/queue-details.md",
@@ -174,7 +173,7 @@ export const EXCUSES = {
     sentence: "This loses acknowledged messages, and it cannot be undone.",
   },
   restore: {
-    page: "operations/backup-and-restore.md",
+    page: "operations/after-a-restore.md",
     sentence: "Everything that was written after the backup is missing afterwards.",
   },
 } as const satisfies Readonly<Record<string, Excuse>>;
