@@ -6,83 +6,17 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { eventually, type Harness, withHarness } from "../../e2e/harness.ts";
-import { execute, findProgram } from "../../support/programs.ts";
+import { findProgram } from "../../support/programs.ts";
 import { cronJobCommand, DEPLOYED, unitCommand } from "./deployed_commands.ts";
+import { FOLDER, MIB, RESTORE, Site } from "./site.ts";
 
-const BOOTSTRAP = "127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003";
 const KEYS = { accessKey: "dummy", secretKey: "dummy" };
-const FOLDER = { RESTIC_REPOSITORY: "repository" };
 const S3 = {
   RESTIC_REPOSITORY: "s3:http://127.0.0.1:8333/backups",
   AWS_ACCESS_KEY_ID: KEYS.accessKey,
   AWS_SECRET_ACCESS_KEY: KEYS.secretKey,
   AWS_DEFAULT_REGION: "us-east-1",
 };
-const RESTORE = "restic dump latest trilog.backup | trilog cluster restore -";
-const MIB = 2 ** 20;
-
-class Site {
-  readonly cwd: string;
-  private servers = [];
-
-  constructor(private readonly harness: Harness) {
-    this.cwd = harness.temporaryDirectory();
-    for (const name of ["bin", "scratch", "secret"]) Deno.mkdirSync(join(this.cwd, name));
-    Deno.symlinkSync(harness.binary, join(this.cwd, "bin/trilog"));
-  }
-
-  execute(words: readonly string[], variables = {}) {
-    const env = {
-      PATH: [join(this.cwd, "bin"), DEPLOYED, Deno.env.get("PATH")].join(":"),
-      TRILOG_TOKEN_FILE: "token",
-      RESTIC_PASSWORD: "dummy",
-      RESTIC_CACHE_DIR: join(this.cwd, "scratch/restic"),
-      ...variables,
-      // The names of pods do not resolve here.
-      TRILOG_BOOTSTRAP: BOOTSTRAP,
-    };
-    return execute(words, { cwd: this.cwd, env, timeoutMs: 120_000 });
-  }
-
-  /** Runs a shell command, or the words of a program, and returns what it printed. */
-  async run(command: string | readonly string[], variables = {}, succeeds = true): Promise<string> {
-    const words = typeof command === "string"
-      ? ["bash", "-eo", "pipefail", "-c", command]
-      : command;
-    const { success, printed } = await this.execute(words, variables);
-    assertEquals(success, succeeds, `${command}: ${printed}`);
-    return printed;
-  }
-
-  async startServers(): Promise<void> {
-    this.servers = BOOTSTRAP.split(",").map((address, at) =>
-      this.harness.start(
-        "server",
-        `--listen=${address}`,
-        `--join=${BOOTSTRAP}`,
-        `--data=${this.cwd}/data/s${at}`,
-        `--token-file=${this.cwd}/token`,
-      )
-    );
-    for (const server of this.servers) await server.line("stderr", /^listening on /);
-    await this.run("trilog cluster status --wait");
-  }
-
-  async burn(): Promise<void> {
-    await Promise.all(this.servers.map((server) => server.kill()));
-    Deno.removeSync(join(this.cwd, "data"), { recursive: true });
-  }
-
-  /** Produces random lines of 1 KiB, which restic cannot compress below three quarters. */
-  produce(mebibytes: number): Promise<string> {
-    const lines = `head -c ${mebibytes * MIB * 3 / 4} /dev/urandom | base64 -w 1024`;
-    return this.run(`${lines} | trilog produce orders`);
-  }
-
-  async snapshots(repository): Promise<{ summary: Record<string, number> }[]> {
-    return JSON.parse(await this.run("restic snapshots --json", repository));
-  }
-}
 
 async function verifyUnits(site: Site): Promise<void> {
   if (findProgram("systemd-analyze") === null) return;
