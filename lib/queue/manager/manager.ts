@@ -122,6 +122,7 @@ export class Manager {
       access,
       token: options.token ?? "",
       storedSigningKey: options.storedSigningKey,
+      startsClosed: options.startsClosed,
     });
     this.brokers = new BrokerService({ ...context, liveness: this.liveness });
     const coordinatorPartitions = options.homes ?? null;

@@ -59,6 +59,7 @@ export interface UserServiceOptions extends GatedContext, SigningKeySource {
    * marks it as ready once the users are known.
    */
   readonly access: Access;
+  readonly startsClosed?: boolean | undefined;
 }
 
 /** The delay between attempts to find out whether the cluster has users. */
@@ -73,9 +74,7 @@ export class UserService {
   constructor(private readonly options: UserServiceOptions) {
     const { machine, clock, access, leadership } = options;
     this.changes = new ChangeNotifier(clock);
-    // A closed cluster gets its users with the restore, and `unauthorized` would end their programs.
-    const mayBeClosed = () => machine.state.isClosed || machine.state.clusterId === "";
-    access.isCurrent = () => leadership.node.status().leader !== null && !mayBeClosed();
+    access.isCurrent = () => leadership.node.status().leader !== null && !this.isClusterClosed;
     machine.onUsers(() => {
       if (access.ready || machine.state.users.size > 0) this.loadUsers();
       this.changes.release();
@@ -113,6 +112,12 @@ export class UserService {
     const hasStore = state.topics.get(COORDINATOR_TOPIC)?.partitions[STORE_PARTITION] !== undefined;
     if (!hasStore || levelOf(caller) >= STORE_LEVEL) return;
     logger.warn("the backup command of an earlier release omits the key-value store", { from });
+  }
+
+  /** A closed cluster gets its users with the restore, and `unauthorized` would end their programs. */
+  private get isClusterClosed(): boolean {
+    const { machine: { state }, startsClosed = false } = this.options;
+    return state.clusterId === "" ? startsClosed : state.isClosed;
   }
 
   private loadUsers(): void {
@@ -219,8 +224,8 @@ export class UserService {
       gate.require(call, "admin", CLUSTER);
       this.warnOfEarlierBackup(call);
       const version = usersVersion(machine.state);
-      const { users, isClosed } = machine.state;
-      return { version, users: isNew() ? sortedValues(users) : null, isClosed };
+      const users = isNew() ? sortedValues(machine.state.users) : null;
+      return { version, users, isClosed: this.isClusterClosed };
     });
   }
 }

@@ -139,6 +139,7 @@ const samples: readonly Sample[] = [
           recovery: { endOffset: 9 },
           untilDone: true,
           isRestoring: false,
+          firstOffset: 7e12,
           maxMessageBytes: 0,
           produceOptions: null,
           compaction: {
@@ -153,6 +154,7 @@ const samples: readonly Sample[] = [
         tombstones: [where],
         peers: [{ replicaId: "00ff", id: "b1", address: "127.0.0.1:9101" }],
         superseded: ["0bad"],
+        isClosed: true,
       },
       level: 2,
       resend: true,
@@ -188,6 +190,7 @@ const samples: readonly Sample[] = [
     tombstones: 0,
     heartbeatIntervalMs: 1_000,
     closedTopics: 0,
+    isClosed: true,
   }),
   sample(produceMethod, { ...where, batch: new Uint8Array([1, 2]), acks: "quorum" }, {
     baseOffset: 2 ** 52,

@@ -33,7 +33,7 @@ Deno.test("a backup restores results in their order, and the ids of unfinished j
   await world.settle(queue.cancel({ id: "cancelled" }));
   const withoutTimes = ({ results }) => results.map(({ endedAtMs: _, ...result }) => result);
   const before = withoutTimes(await world.settle(queue.results()));
-  const file = await world.backUp();
+  const file = await world.backUp({ maxLevel: 5 });
   const restored = await World.restored(file);
   const copy = restored.client.queue("q");
   assertEquals(withoutTimes(await restored.settle(copy.results())), before);
