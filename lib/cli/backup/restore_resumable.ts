@@ -74,6 +74,7 @@ export async function refuseExisting(
 export class ResumableRestore {
   /** The warnings that {@link run} has for the user. */
   readonly warnings: string[] = [];
+  readonly topicsLackingIds = new Set<string>();
   private readonly restoreId: string;
   private readonly store: StoreRestore;
   /** The end offset that each partition's leader last reported, by `TOPIC/PARTITION`. */
@@ -341,9 +342,12 @@ export class ResumableRestore {
     const method = protocol.restoreIdsMethod;
     const { omitted } = await this.client
       .partitionRequest(topic, partition, method, { ids }, { deadlineMs: LONG_TIMEOUT_MS });
-    const warning = `some job ids of ${topic} are omitted because the servers have too little ` +
-      "memory, so their jobs can be added again";
-    if (omitted > 0 && !this.warnings.includes(warning)) this.warnings.push(warning);
+    if (omitted === 0 || this.topicsLackingIds.has(topic)) return;
+    this.topicsLackingIds.add(topic);
+    this.warnings.push(
+      `some job ids of ${topic} are omitted because the servers have too little memory, so they ` +
+        "no longer prevent duplicates",
+    );
   }
 
   /**

@@ -8,7 +8,8 @@ import { MACHINE_FAULTS } from "./faults/machines.ts";
 import { OUTAGES } from "./faults/outages.ts";
 import { PROGRAM_FAULTS } from "./faults/programs.ts";
 import { TIME_FAULTS } from "./faults/time.ts";
-import { BACKUP_COMMANDS } from "./operator/backups.ts";
+import { backup } from "./operator/backups.ts";
+import { RESTORES } from "./operator/restores.ts";
 import { MEMBER_COMMANDS } from "./operator/members.ts";
 import { PLACEMENT_COMMANDS } from "./operator/placement.ts";
 import { ACCOUNT_COMMANDS } from "./operator/accounts.ts";
@@ -64,7 +65,8 @@ export const SHARED_ACTIONS: Readonly<Record<string, AnyAction>> = {
   ...DAMAGE_FAULTS,
   ...LOST_MAJORITIES,
   ...OUTAGES,
-  ...BACKUP_COMMANDS,
+  backup,
+  ...RESTORES,
   ...MEMBER_COMMANDS,
   ...PLACEMENT_COMMANDS,
   ...TOPIC_COMMANDS,

@@ -172,6 +172,14 @@ export const EXCUSES = {
     page: "operations/salvage.md",
     sentence: "This loses acknowledged messages, and it cannot be undone.",
   },
+  same_range: {
+    page: "operations/after-a-restore.md",
+    sentence: "Two restores of the same file draw the same range once in 100 times",
+  },
+  omitted_ids: {
+    page: "operations/backup-and-restore.md",
+    sentence: "The jobs are complete, but those ids no longer prevent duplicates.",
+  },
   restore: {
     page: "operations/after-a-restore.md",
     sentence: "Everything that was written after the backup is missing afterwards.",

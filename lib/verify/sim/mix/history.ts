@@ -62,6 +62,8 @@ export interface Loss {
   readonly fromMs: number;
   /** The offsets that may be lost, if the operator was told them. Other messages are safe. */
   readonly offsets?: readonly LostRange[];
+  /** Whether the ids of the jobs from before `fromMs` are safe. */
+  keepsIds?: boolean;
   /** The call that causes the loss. Later writes are safe, and so are all if it is refused. */
   readonly cause: Pick<Call, "startMs" | "effectUntilMs" | "outcome">;
 }

@@ -72,8 +72,8 @@ export class MixWorld {
   private readonly generators = new Counts();
   private readonly healers: (() => void)[] = [];
   private isApplicationStopped = false;
-  /** The role of the programs that run although the application is stopped. */
-  private runningRole: ProgramRole | null = null;
+  /** The roles of the programs that run although the application is stopped. */
+  private runningRoles: readonly ProgramRole[] = [];
 
   constructor(readonly plan: Plan, readonly scheduler: Scheduler) {
     this.deployment = new Deployment(scheduler, plan.cluster, this.newRandom("deployment"));
@@ -149,7 +149,9 @@ export class MixWorld {
   startProgram(definition: ProgramDefinition): Program {
     const { user, name, role } = definition;
     const newSession = () =>
-      this.isApplicationStopped && role !== this.runningRole ? null : this.newSession(user, name);
+      this.isApplicationStopped && !this.runningRoles.includes(role)
+        ? null
+        : this.newSession(user, name);
     const program = new Program(definition, this.scheduler, newSession);
     this.programs.push(program);
     program.start();
@@ -171,7 +173,7 @@ export class MixWorld {
    */
   stopApplication(): () => void {
     this.isApplicationStopped = true;
-    this.runningRole = null;
+    this.runningRoles = [];
     this.restartSessions();
     return () => {
       this.isApplicationStopped = false;
@@ -179,9 +181,9 @@ export class MixWorld {
     };
   }
 
-  /** Starts the programs of one role while the rest of the application stays stopped. */
-  startEarly(role: ProgramRole): void {
-    this.runningRole = role;
+  /** Starts the programs of some roles while the rest of the application stays stopped. */
+  startEarly(...roles: ProgramRole[]): void {
+    this.runningRoles = roles;
     for (const program of this.programs) program.start();
   }
 
@@ -273,7 +275,7 @@ export class MixWorld {
     return this.sessions.some((session) => session.isRunning(call));
   }
 
-  private loginOf(user: string): Login {
+  loginOf(user: string): Login {
     return user === "" ? {} : { user, password: this.users.passwordOf(user) };
   }
 

@@ -8,7 +8,7 @@ export const REQUEST_TIMEOUT_MS = 5_000;
 export const RETRY_DELAY_MS = 200;
 
 /** The kinds of the periods in which the operator repairs or rearranges the cluster. */
-const PROCEDURES = ["recovery", "retire", "new_manager", "outage"];
+const PROCEDURES = ["recovery", "retire", "new_manager", "outage", "restore_queue"];
 
 /** Returns whether the operator is in the middle of a procedure that must be completed. */
 export function isOperatorBusy({ history, nowMs }: MixWorld): boolean {

@@ -141,8 +141,10 @@ export class JobAdder {
     const toMs = Math.max(effectUntilMs, other.message.call.effectUntilMs);
     const fromMs = Math.min(startMs, other.message.call.startMs);
     const isGrown = history.possibleCalls(["add_partition"], topic, 0, toMs).length > 0;
+    const firstStoredMs = Math.min(effectUntilMs, other.message.call.effectUntilMs);
     const loss = history.losses.find(({ cause, ...loss }) =>
-      (loss.topic ?? topic) === topic && cause.startMs <= toMs && cause.effectUntilMs >= fromMs
+      (loss.topic ?? topic) === topic && !(loss.keepsIds && firstStoredMs < loss.fromMs) &&
+      cause.startMs <= toMs && cause.effectUntilMs >= fromMs
     );
     const isPurged = history.possibleCalls(["purge"], topic, fromMs, toMs).length > 0;
     judge.requireExcuse(
