@@ -318,6 +318,18 @@ groups:
             The last stored backup is more than 2 times as old as the interval of `trilog cluster
             backups --every`. Read the log of the timer or CronJob that takes the backups.
 
+      - alert: TrilogClusterIsClosed
+        expr: |
+          min by (job) (trilog_cluster_closed) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The cluster {{ $labels.job }} is closed"
+          description: >-
+            Its servers started without data. Restore the latest backup, or run `trilog cluster
+            open` if this is a first installation.
+
   - name: trilog-consumer-groups
     rules:
       - alert: TrilogConsumersLag

@@ -221,7 +221,9 @@ def test_an_application_continues_with_a_restored_cluster(tmp_path, name, comman
                 call()
         with fails_with("wrong_cluster"):
             producer.enqueue("{}")
-        assert asyncio.run(idle.add({})).address == f"{name}/0/{10**12 + 2}"
+        offset = int(asyncio.run(idle.add({})).address.rpartition("/")[2])
+        assert offset > 10**12
+        assert offset % 10**12 == 2
         worker.await_output("this client continues with it")
         gate.touch()
         assert saved.result(PATIENCE) == 1

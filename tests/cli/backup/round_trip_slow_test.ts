@@ -111,7 +111,9 @@ async function checkMessages(
       const name = `${topic}/${partition}`;
       const { start, end } = offsets.get(name)!;
       assert(end >= (ends.get(name) ?? 0), `${name} has all that was acknowledged before`);
-      assertEquals(await world.settle(world.client.offset(topic, partition, "latest")), end, name);
+      const range = topic === "jobs" ? world.cluster.deployment.metadata.offsetRange : 0;
+      const next = protocol.movedToRange(end, range);
+      assertEquals(await world.settle(world.client.offset(topic, partition, "latest")), next, name);
       const { startOffset, values } = await world.read(topic, partition);
       if (retentionBytes === undefined) assertEquals(startOffset, start, name);
       if (topic !== "expiring" && topic !== "jobs") assertEquals(start, 0, name);
@@ -127,7 +129,8 @@ async function checkMessages(
       }
       const method = protocol.lostOffsetsMethod;
       const lost = world.client.partitionRequest(topic, partition, method, {}, { deadlineMs: 9e3 });
-      assertEquals((await world.settle(lost)).ranges, [], `${name} reports no loss`);
+      const jumps = next > end ? [{ from: end, to: next }] : [];
+      assertEquals((await world.settle(lost)).ranges, jumps, `${name} reports no other loss`);
     }
   }
   return transactional;
@@ -167,7 +170,7 @@ async function checkJobs(world: World, load: Workload, doneBefore: readonly numb
     (await world.settle(saveWork(world.client, "workers")))!;
   assertEquals([settings.retries, settings.leaseMs], [3, 7_000]);
   const spans = sharePartition.jobs.flatMap((span) =>
-    Array(span.count).fill(span) as typeof span[]
+    Array(protocol.movedToRange(span.count, 0)).fill(span) as typeof span[]
   );
   const { values } = await world.read("jobs");
   for (const [offset, value] of load.sent.get("jobs/0")!) {
@@ -188,8 +191,8 @@ async function checkJobs(world: World, load: Workload, doneBefore: readonly numb
 }
 
 /**
- * Returns the content of a backup, except for its origin. For a compacted topic, only each key's
- * last message is included.
+ * Returns the content of a backup, except for its origin and its jumps. For a compacted topic, only
+ * each key's last message is included.
  */
 function contentOf(file: string) {
   const messages = new Map<string, unknown>();
@@ -205,8 +208,12 @@ function contentOf(file: string) {
     } else if (part.kind === "work_lane" || part.kind === "work_page") {
       let offset = part.first;
       for (const { count, ...job } of part.jobs) {
-        for (let left = count; left > 0; left -= 1) jobs.push({ offset: offset++, ...job });
+        for (let left = protocol.movedToRange(count, 0); left > 0; left -= 1) {
+          jobs.push({ offset: offset++, ...job });
+        }
       }
+    } else if (part.kind === "partition") {
+      others.push(JSON.stringify({ ...part, endOffset: protocol.movedToRange(part.endOffset, 0) }));
     } else if (part.kind !== "cluster" && part.kind !== "end") others.push(JSON.stringify(part));
   }
   return { messages, jobs, others: others.sort() };

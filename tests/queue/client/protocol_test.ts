@@ -189,7 +189,7 @@ const samples: readonly Sample[] = [
     }],
     tombstones: 0,
     heartbeatIntervalMs: 1_000,
-    closedTopics: 0,
+    closedTopics: 2,
     isClosed: true,
   }),
   sample(produceMethod, { ...where, batch: new Uint8Array([1, 2]), acks: "quorum" }, {

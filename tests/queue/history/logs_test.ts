@@ -352,8 +352,9 @@ Deno.test("a restored job keeps its lines, and gets none of an earlier job at it
   }
   const file = await source.backUp();
   const world = await World.start(2, { managers: 1, brokers: 1 });
+  // The clock of a simulated server may be five seconds behind.
   await world.settle(
-    sleep(world.client.clock, source.client.clock.wallMs() - world.client.clock.wallMs() + 1_000),
+    sleep(world.client.clock, source.client.clock.wallMs() - world.client.clock.wallMs() + 6_000),
   );
   await world.settle(world.startRestore(file).done);
   await world.settle(world.client.queue("q").retry("q/0/0"));
