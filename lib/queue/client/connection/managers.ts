@@ -58,11 +58,11 @@ export class Managers {
   }
 
   /**
-   * Why no manager has responded lately, or null. It serves a caller that stops waiting for a
+   * Why no manager has served a request lately, or null. It is for a caller that stops waiting for a
    * request before the request itself fails.
    */
   get silence(): string | null {
-    return this.lastFailures?.lastResponse === null ? silenceOf(this.lastFailures) : null;
+    return this.lastFailures && (this.lastFailures.lastResponse ?? silenceOf(this.lastFailures));
   }
 
   /** Replaces the list of managers. The leader comes first. */
