@@ -12,7 +12,7 @@ import type { BackupSummary } from "./restore_summary.ts";
 /** A cluster may see many restores of single queues, and knows which ranges they have taken. */
 const CHOICES = { ofCluster: 100, ofTopics: 10 };
 /** A restore uses up at most this share of the remaining ranges, so that later ones find some too. */
-const MAX_SHARE = 0.1;
+const MAX_SHARE = 0.2;
 
 export interface TargetCluster {
   readonly clusterId: string;

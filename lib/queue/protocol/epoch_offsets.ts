@@ -13,8 +13,11 @@
  * recoveries.
  */
 const EPOCH_OFFSETS = 1_000_000_000_000;
-/** The number of the last range that lies completely below 2^52, the limit of a partition's offsets. */
-export const LAST_RANGE = 4_502;
+/**
+ * The last range that a restore may choose. Released commands, the HTTP API and SQS's receipt handles
+ * allow offsets of 15 digits, and unclean recoveries need some ranges too.
+ */
+export const LAST_RANGE = 950;
 
 export function rangeOf(offset: number): number {
   return Math.floor(offset / EPOCH_OFFSETS);

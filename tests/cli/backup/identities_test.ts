@@ -83,7 +83,7 @@ Deno.test("a restore draws among 100 ranges above all known ones, until none is 
   }
   const chain = [0];
   do chain.push(draw(chain.at(-1), 0, `c${chain.length}`)); while (chain.at(-1) > 0);
-  assert(chain.length > 130);
+  assert(chain.length > 40);
   assertEquals(chain.at(-2), protocol.LAST_RANGE);
 });
 

@@ -242,6 +242,11 @@ for (let seed = FIRST_SEED; seed <= LAST_SEED; seed += 1) {
     const metadata = [source, target].map(({ cluster }) => cluster.deployment.metadata!);
     assertEquals(metadata[1].users, metadata[0].users);
     assertEquals(metadata[1].topicOptions, metadata[0].topicOptions);
-    assertEquals(contentOf(again), contentOf(file));
+    const [first, second] = [file, again].map(contentOf);
+    // The restored group scans the messages that arrived between its job states and the cut.
+    for (const { state, attempts } of second.jobs.splice(first.jobs.length)) {
+      assertEquals([state, attempts], ["waiting", 0]);
+    }
+    assertEquals(second, first);
   });
 }
