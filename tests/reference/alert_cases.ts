@@ -169,7 +169,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     59,
     'schedule="n",topic="t"',
   ),
-  TrilogClusterIsClosed: lasting("trilog_cluster_closed", 1, 0, ""),
+  TrilogClusterIsClosed: { ...lasting("trilog_cluster_closed", 1, 0, ""), hasOtherEvidence: true },
   TrilogBackupIsOverdue: {
     fires: backupAge(always(1_801)),
     labels: "",
