@@ -32,7 +32,7 @@ export async function lookUp(
 ): Promise<void> {
   const target: Target = isById
     ? { id: job?.id ?? "unknown" }
-    : { address: job?.address ?? `${cluster.names.topic}/0/1000000` };
+    : { address: job?.address ?? `${cluster.names.topic}/0/${1e15 - 1}` };
   const fromMs = cluster.nowMs;
   const answer = await drivers[driver].lookUp!(target, timeoutMs)
     .catch((thrown): Answer => ({ state: "error", value: String(thrown) }));
