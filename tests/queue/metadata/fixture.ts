@@ -51,7 +51,7 @@ export class Cluster {
   }
 
   initialise(): void {
-    this.run(initialise, { clusterId: "c1" });
+    this.run(initialise, { clusterId: "c1", isClosed: false });
   }
 
   register(id: string, replicaId = `r-${id}`, rack = "", server = ""): void {

@@ -548,7 +548,13 @@ const backupRows: readonly Row[] = [
     page: { ...protocol.EMPTY_STEPS, group: "restored", topic, number: 0 },
   }),
   row(CLUSTER, protocol.stageUsersMethod, { ...restore, users: [] }),
-  row(CLUSTER, protocol.openRestoreMethod, { ...restore, topics: 0, users: 0, routine: null }),
+  row(CLUSTER, protocol.openRestoreMethod, {
+    ...restore,
+    topics: 0,
+    users: 0,
+    routine: null,
+    offsetRange: 0,
+  }),
   row(CLUSTER, protocol.endRestoreMethod, restore),
 ];
 
