@@ -24,6 +24,8 @@ class World {
   /** The leader that the other replicas follow, and its term. */
   leader = { address: "b1:1", term: 1 };
   queryMs = 1;
+  dialMs = 0;
+  readonly unconnected = new Set<string>();
   readonly watch: LeaderWatch;
 
   constructor() {
@@ -37,12 +39,13 @@ class World {
     const call = async (broker: string, _: string, params: Packable): Promise<Packable> => {
       const { groups } = leadersMethod.request.decode(params, "request");
       this.asked.push({ broker, groups: groups.length });
-      await sleep(this.clock, this.queryMs);
+      await sleep(this.clock, this.queryMs + (this.unconnected.delete(broker) ? this.dialMs : 0));
       return leadersMethod.answer.encode({
         leaders: groups.map(({ raftGroupId }) => ({ raftGroupId, ...this.leader })),
       });
     };
-    this.watch = new LeaderWatch(this.clock, { call }, this.routing);
+    const serverAt = (broker: string) => this.unconnected.has(broker) ? null : {};
+    this.watch = new LeaderWatch(this.clock, { call, serverAt }, this.routing);
   }
 
   route(partition = 0): Route {
@@ -123,6 +126,16 @@ Deno.test("a busy broker gets no further leader query for a while", async () => 
   assertEquals(world.asked.map(({ broker }) => broker), ["b2:1", "b3:1"]);
 });
 
+Deno.test("a client that must first connect to distant brokers finds the new leader as soon", async () => {
+  const world = Object.assign(new World(), { queryMs: 50, dialMs: 200 });
+  world.unconnected.add("b2:1").add("b3:1");
+  const failure = assertRejects(() => world.watch.watch(world.route(), 0, never));
+  await world.clock.run(600);
+  world.leader = { address: "b2:1", term: 2 };
+  await world.clock.settle(failure, 5_000);
+  assert(world.clock.nowMs <= 800, `${world.clock.nowMs} ms`);
+});
+
 Deno.test("a long poll causes no checks before it is overdue", async () => {
   const { clock, watch, routing } = new World();
   const after = clock.after.bind(clock);
@@ -131,4 +144,13 @@ Deno.test("a long poll causes no checks before it is overdue", async () => {
   void watch.watch(routing.route("t", 0), 10_000, never);
   await clock.run(10_000);
   assertEquals(timers, 1);
+});
+
+Deno.test("a long poll that begins after the close leaves no timer", async () => {
+  const { clock, watch, routing } = new World();
+  watch.close();
+  await assertRejects(() =>
+    watch.watch(routing.route("t", 0), 20_000, Promise.reject(new Error()))
+  );
+  assertEquals(clock.pendingTimers, 0);
 });

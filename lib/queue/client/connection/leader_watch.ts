@@ -13,7 +13,7 @@
 import type { BackoffRange } from "../../../base/backoff.ts";
 import type { Clock, Timer } from "../../../base/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import type { Caller } from "../../../consensus/net/rpc_client.ts";
+import type { Caller, RpcClient } from "../../../consensus/net/rpc_client.ts";
 import { callMethod } from "../../protocol/calls.ts";
 import { leadersMethod } from "../../protocol/mod.ts";
 import type { BrokerProbes } from "./broker_probes.ts";
@@ -72,6 +72,7 @@ export class LeaderWatch {
   private readonly pending = new Set<PendingRequest>();
   private timer: Timer | null = null;
   private timerDueMs = 0;
+  private isClosed = false;
   /** Before this time no request is suspect, provided that all probes are answered. */
   private calmUntilMs = -Infinity;
   private averageLatencyMs = 0;
@@ -85,7 +86,7 @@ export class LeaderWatch {
 
   constructor(
     private readonly clock: Clock,
-    private readonly caller: Caller,
+    private readonly caller: Caller & Partial<Pick<RpcClient, "serverAt">>,
     private readonly routing: Routing,
     private readonly probes: BrokerProbes | null = null,
   ) {}
@@ -95,6 +96,8 @@ export class LeaderWatch {
    * the long-poll time of the request.
    */
   watch<T>(route: Route, longPollMs: number, call: Promise<T>): Promise<T> {
+    // The timer of a long poll would keep the process from exiting.
+    if (this.isClosed) return call;
     const startMs = this.clock.monotonicMs();
     return new Promise((resolve, reject) => {
       const isLong = longPollMs > LONG_POLL_MS;
@@ -127,6 +130,7 @@ export class LeaderWatch {
   }
 
   close(): void {
+    this.isClosed = true;
     this.cancelCheck();
     this.pending.clear();
   }
@@ -254,7 +258,9 @@ export class LeaderWatch {
     const routes = new Map(suspects.map(({ route }) => [route.raftGroupId, route]));
     const request = { groups: [...routes.values()] };
     const startMs = this.clock.monotonicMs();
-    let hasNews = false;
+    // A new connection takes several round trips, even to an idle broker.
+    const mustConnect = this.caller.serverAt?.(broker) === null;
+    let mayBeBusy = true;
     this.nextQueryMs.set(broker, Infinity);
     try {
       const { leaders } = await callMethod(
@@ -264,11 +270,12 @@ export class LeaderWatch {
         request,
         QUERY_TIMEOUT_MS,
       );
+      if (mustConnect) mayBeBusy = false;
       const byGroup = new Map(leaders.map((leader) => [leader.raftGroupId, leader]));
       for (const { route, fail } of suspects) {
         const reported = byGroup.get(route.raftGroupId);
         if (reported?.address === route.address) continue;
-        hasNews = true;
+        mayBeBusy = false;
         if (reported === undefined) continue;
         if (this.routing.recordLeader(route.raftGroupId, reported.address, reported.term)) {
           fail(leaderMovedError(route));
@@ -278,9 +285,9 @@ export class LeaderWatch {
       // The next check queries another replica.
     }
     const endMs = this.clock.monotonicMs();
-    const excessMs = hasNews ? 0 : Math.min(endMs - startMs, QUERY_TIMEOUT_MS) - CHECK_INTERVAL_MS;
-    if (excessMs > 0) this.nextQueryMs.set(broker, endMs + BUSY_PAUSE_FACTOR * excessMs);
-    else this.nextQueryMs.delete(broker);
+    const excessMs = Math.min(endMs - startMs, QUERY_TIMEOUT_MS) - CHECK_INTERVAL_MS;
+    if (!mayBeBusy || excessMs <= 0) this.nextQueryMs.delete(broker);
+    else this.nextQueryMs.set(broker, endMs + BUSY_PAUSE_FACTOR * excessMs);
   }
 }
 
