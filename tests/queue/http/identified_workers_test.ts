@@ -68,7 +68,8 @@ test("the next coordinator releases the jobs of a lost response", {}, async (wor
 test("the next coordinator answers a repetition with the same job", {}, async (world, worker) => {
   const lost = await sendAndTake(world, worker, "lost");
   world.killCoordinator();
-  assertEquals(await worker.take({ sequence: 1 }), [lost]);
+  const { jobs, repeated } = await worker.ask({ sequence: 1 });
+  assertEquals([jobs, repeated], [[lost], true]);
 });
 
 test("an earlier delivery in the list does not hide a lost one", {}, async (world, worker) => {

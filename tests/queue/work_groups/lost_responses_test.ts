@@ -109,3 +109,25 @@ Deno.test("while leaders keep changing, a silent worker loses its job and a live
     assertEquals([isLeased(renewed), isLeased(silent)], [true, false], `seed ${seed}`);
   }
 });
+
+Deno.test("the next leader releases no running job because of a list that is older than it", async () => {
+  const { world, jobs } = await afterFailover();
+  world.produce(0);
+  const [later] = await ask(world, "a", { ...TAKE, sequence: 3 });
+  world.newLeader();
+  await ask(world, "a", { leased: [...jobs, later] });
+  for (const sequence of [2, 3]) {
+    assertEquals(offsetsOf(await ask(world, "a", { ...TAKE, sequence, leased: jobs })), []);
+  }
+  assertEquals(offsetsOf(await ask(world, "b", TAKE)), []);
+});
+
+Deno.test("a delayed request does not displace the jobs of a later one", async () => {
+  const { world } = await afterFailover();
+  world.produce(0);
+  const lost = await ask(world, "a", { ...TAKE, sequence: 3 });
+  world.newLeader();
+  world.produce(0);
+  await ask(world, "a", { ...TAKE, sequence: 2 });
+  assertEquals(await ask(world, "a", { ...TAKE, sequence: 3 }), lost);
+});

@@ -63,7 +63,7 @@ export class Worker {
   }
 
   /** Records a request's sequence number. A worker that has left may return with a higher one. */
-  recordSequence({ sequence, maxJobs }: WorkRequest): void {
+  recordSequence({ sequence, maxJobs }: Pick<WorkRequest, "sequence" | "maxJobs">): void {
     if (sequence <= this.highestSequence) return;
     this.highestSequence = sequence;
     if (maxJobs > 0) this.hasLeft = false;

@@ -38,15 +38,13 @@ export class RequestIntake {
     isCancelled: () => boolean = () => false,
     authorize = BY_SERVER,
   ): Promise<WorkResponse> {
-    const { group, worker: id, client, sequence } = request;
+    const { group, worker: id, sequence } = request;
     const nowMs = this.options.clock.monotonicMs();
     const key = workerKeyOf(group, id);
     const worker = this.options.workers.recordContact(
       key,
       nowMs,
-      () =>
-        this.options.queues.waitingWorker(key) ??
-          new Worker(id, group, client, host, request.acceptsEarly),
+      () => this.options.queues.waitingWorker(key) ?? this.newWorker(request, host),
     );
     const highestSequence = worker.sequenceReaching(request);
     if (sequence > 0 && worker.lastResponse?.sequence === sequence) {
@@ -80,6 +78,22 @@ export class RequestIntake {
       if (worker.lastResponse?.response === response) worker.lastResponse = null;
       throw thrown;
     }
+  }
+
+  /**
+   * A worker that holds jobs of an earlier leader continues from the request that got them. The list
+   * of a delayed, older request would otherwise release them while they run.
+   */
+  private newWorker(
+    { worker: id, group, client, acceptsEarly }: WorkRequest,
+    host: string,
+  ): Worker {
+    const worker = new Worker(id, group, client, host, acceptsEarly);
+    const { servedRequests } = this.options.machine;
+    if (servedRequests.deliveriesOf(worker.key).length > 0) {
+      worker.recordSequence({ sequence: servedRequests.sequenceOf(worker.key)!, maxJobs: 0 });
+    }
+    return worker;
   }
 
   private async enqueueRequest(

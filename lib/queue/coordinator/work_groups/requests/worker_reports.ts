@@ -64,14 +64,15 @@ export class WorkerReports {
   releaseUndelivered({ request, worker }: PendingRequest, changes: JobChanges): void {
     const { leased, results, sequence } = request;
     if (leased === null || sequence === 0) return;
+    // The list in a copy of a served request is older than the jobs of that request.
+    if (this.options.machine.servedRequests.sequenceOf(worker.key) === sequence) return;
     const reported = new Set([...leased, ...results].map(deliveryKeyOf));
     // An earlier coordinator may have delivered a job in response to any request up to the latest.
     const assigned = [...worker.jobs].filter((job) =>
       job.sequence > 0 ? job.sequence < sequence : !worker.hasSuperseded(request)
     );
-    for (
-      const job of [...assigned, ...unclaimedDeliveries(this.options, worker, request, "earlier")]
-    ) {
+    const unclaimed = unclaimedDeliveries(this.options, worker, request, "earlier");
+    for (const job of [...assigned, ...unclaimed]) {
       if (reported.has(deliveryKeyOf(job))) continue;
       this.options.marks?.reach("undelivered_job_released");
       const { sharePartition, offset, delivery } = job;
