@@ -83,8 +83,8 @@ const SERVER_METRICS = {
     "peer",
   ),
   trilog_avoids_leadership: gauge(
-    "1 while the server gives its leaderships to healthier ones, because it has or has just had " +
-      "a broken link, a full disk or a slow disk. Otherwise 0.",
+    "1 while the server leaves leaderships to healthier ones, because it has or has just had " +
+      "a broken link, a full disk or slow syncs. Otherwise 0.",
   ),
   trilog_connections: gauge("Open connections."),
   trilog_event_loop_delay_seconds: gauge(

@@ -89,3 +89,15 @@ for (const [stallMs, periodMs] of sweepCases(STALLS, (_, at) => at === 0)) {
     assertEquals([codes, status.state], [["disk_slow"], "suspect"]);
   });
 }
+
+Deno.test("a metric shows that a server gets no leaderships back after one stall", async () => {
+  const { world, cluster } = await startJobs(1);
+  const { disk, server: { fitness }, replicaId } = world.machine("s1");
+  disk.setSlow(1_500);
+  await cluster.run(1_000);
+  disk.setSlow(0);
+  await cluster.run(5_000);
+  assert(!world.machine("s2").server.fitness.mayTransferTo(replicaId));
+  const [, slow, avoids] = fitness.metricFamilies();
+  assertEquals([slow.samples[0].value, avoids.samples[0].value], [0, 1]);
+});

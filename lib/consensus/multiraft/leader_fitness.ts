@@ -160,10 +160,11 @@ export class LeaderFitness {
 
   metricFamilies(): MetricFamily[] {
     const names = new Set([...this.links.names, ...this.otherLinks?.names ?? []]);
+    const { penalty, hasSlowSyncs } = this.latest;
     return [
       labelledMetric("trilog_link_broken", [...names].map((name) => [[name], 1])),
       metric("trilog_disk_slow", Number(this.disk?.isSlow ?? false)),
-      metric("trilog_avoids_leadership", Number(this.latest.penalty > 0)),
+      metric("trilog_avoids_leadership", Number(penalty > 0 || hasSlowSyncs)),
       labelledMetric("trilog_peer_event_loop_delay_seconds", this.overloadedPeers()),
     ];
   }
